@@ -5,6 +5,7 @@ They see the same, and each ends what the other finds.
 
 from __future__ import annotations
 
+import time
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -76,9 +77,10 @@ def test_both_see_the_same(
 
 
 def leave_behind(broker: Broker, topic: str, producer_id: int) -> None:
-    """A transaction that no coordinator knows of."""
+    """A transaction that no coordinator knows of. It is old enough to hang, but not to expire."""
+    an_hour_ago_ms = int((time.time() - 3600) * 1000)
     batch = build_batch(
-        [NewRecord(1, None, b"value")],
+        [NewRecord(an_hour_ago_ms, None, b"value")],
         producer_id=producer_id,
         producer_epoch=0,
         base_sequence=0,

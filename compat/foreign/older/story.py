@@ -9,13 +9,15 @@ import json
 import sys
 import threading
 import time
+import traceback
 import uuid
 from abc import ABC, abstractmethod
 from typing import Any
 
 WAIT_S = 40
 SESSION = uuid.uuid4().hex[:8]
-TIMESTAMP_MS = 1_700_000_000_000
+# Not a fixed date: a broker deletes old records at its next retention check, even in mid-test.
+TIMESTAMP_MS = int(time.time() * 1000) - 60_000
 PARTITIONS = 2
 
 
@@ -89,7 +91,7 @@ def run(make: type[Client]) -> None:
             story[name] = action(*arguments)
         except Exception as error:
             story[name] = f"error: {type(error).__name__}"
-            print(f"{name}: {error!r}", file=sys.stderr)
+            print(f"{name}: {traceback.format_exc()}", file=sys.stderr)
 
     for codec in client.codecs:
         topic = f"{codec}-{SESSION}"
@@ -124,17 +126,23 @@ class _Driven:
         except Exception as error:
             self._error = error
 
-    def partitions(self) -> set[int]:
+    def _check(self) -> None:
         if self._error is not None:
             raise self._error
+
+    def partitions(self) -> set[int]:
+        self._check()
         return set(self.member.partitions())
+
+    def has_read(self, count: int) -> bool:
+        self._check()
+        return len(self.seen) >= count
 
     def end(self) -> None:
         """Commit what was read and leave."""
         self._end.set()
         self._thread.join(WAIT_S)
-        if self._error is not None:
-            raise self._error
+        self._check()
 
 
 def share(client: Client, topic: str) -> dict[str, Any]:
@@ -144,7 +152,7 @@ def share(client: Client, topic: str) -> dict[str, Any]:
     everything = set(range(PARTITIONS))
     first = _Driven(client.member(topic, group))
     await_that(lambda: first.partitions() == everything)
-    await_that(lambda: len(first.seen) == count)
+    await_that(lambda: first.has_read(count))
     second = _Driven(client.member(topic, group))
     await_that(
         lambda: (
@@ -156,7 +164,7 @@ def share(client: Client, topic: str) -> dict[str, Any]:
     first.end()
     more = client.produce(topic, "none")
     third = _Driven(client.member(topic, group))
-    await_that(lambda: len(third.seen) == count)
+    await_that(lambda: third.has_read(count))
     third.end()
     return {"first": sorted(first.seen), "more": more, "third": sorted(third.seen)}
 

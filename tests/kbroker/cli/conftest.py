@@ -20,7 +20,9 @@ if TYPE_CHECKING:
 
 @pytest.fixture(scope="package")
 def served() -> Iterator[Kafka]:
-    with broker(topics=("orders:3:retention.ms=100000",)) as kafka:
+    # Tests write records with fixed dates, which a retention check would delete under them.
+    settings = {"log.initial.task.delay.ms": "86400000"}
+    with broker(topics=("orders:3:retention.ms=100000",), settings=settings) as kafka:
         yield kafka
 
 
