@@ -173,6 +173,7 @@ def assemble(
         moves,
         fetchers,
         isr_changes,
+        partial(registration.is_in, image),
     )
     withdrawals = Withdrawals(assignments, moves, image)
     store.on_full = withdrawals.withdraw

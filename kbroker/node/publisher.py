@@ -9,15 +9,16 @@ Source: BrokerMetadataPublisher.
 from __future__ import annotations
 
 import logging
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final, Protocol
 
 import trio
 
 from kbroker.config import log_config
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
-from kbroker.controller.model import LOST_DIRECTORY
+from kbroker.controller.model import LOST_DIRECTORY, NO_LEADER
 from kbroker.log_dirs.store import OfflineLogDir
-from kbroker.partitions.partition import Partition
+from kbroker.partitions.partition import NO_LEADER_EPOCH, Partition
 from kbroker.partitions.turns import Turn
 from kbroker.storage.errors import DiskError, DiskFull, StorageError
 from kbroker.wire.codes import ResourceType
@@ -72,8 +73,11 @@ class Publisher:
         moves: Moves,
         fetchers: Fetchers,
         isr_keeper: IsrKeeper,
+        is_registered: Callable[[], bool],
     ) -> None:
-        """`coordinators` by the name of the topic that each keeps its state in."""
+        """`coordinators` by the name of the topic that each keeps its state in. `is_registered`:
+        whether the image has the registration of this very process.
+        """
         self._node_id = node_id
         self._table = table
         self._store = store
@@ -84,7 +88,10 @@ class Publisher:
         self._moves = moves
         self._fetchers = fetchers
         self._isr_keeper = isr_keeper
+        self._is_registered = is_registered
         self._news = LeaderNews()
+        # Partitions whose leader is an earlier process of this broker.
+        self._led_before: dict[tuple[bytes, int], None] = {}
         # Partitions that could not be made for want of room, whoever waits longest first.
         self._awaiting_space: dict[tuple[bytes, int], None] = {}
         # Topics whose configuration has changed; None: perhaps that of all.
@@ -110,6 +117,12 @@ class Publisher:
                 for index in sorted(indexes):
                     await turn.next()
                     await self._follow(topic, index, image.metadata_version)
+            while self._led_before and self._is_registered():
+                # A controller normally elects anew when a broker registers, so none are left.
+                (topic_id, index), _ = self._led_before.popitem()
+                if topic_id in image.topics_by_id:
+                    await turn.next()
+                    await self._follow(image.topics_by_id[topic_id], index, image.metadata_version)
             self._news.tell(image)
 
     async def open_awaiting_space(self, image: MetadataImage) -> None:
@@ -126,8 +139,23 @@ class Publisher:
                 await self._follow(topic, index, image.metadata_version)
                 failures += (topic_id, index) in self._awaiting_space
 
-    async def _follow(self, topic: TopicImage, index: int, metadata_version: int) -> None:
+    def _state_of(self, topic: TopicImage, index: int) -> PartitionImage:
+        """The partition as this process may act on it: it leads nothing before it is registered.
+
+        A crash may have cost the log its tail. New records in the old epoch, such as the abort of a
+        transaction that times out, would take offsets at which the followers have other records.
+        No truncation by epoch could find that difference.
+        """
         state = topic.partitions[index]
+        if state.leader == self._node_id and not self._is_registered():
+            self._led_before[topic.topic_id, index] = None
+            return replace(state, leader=NO_LEADER, leader_epoch=NO_LEADER_EPOCH)
+        self._led_before.pop((topic.topic_id, index), None)
+        return state
+
+    async def _follow(self, topic: TopicImage, index: int, metadata_version: int) -> None:
+        was_led_before = (topic.topic_id, index) in self._led_before
+        state = self._state_of(topic, index)
         knows_directories = metadata_version >= DIRECTORY_ASSIGNMENT_SINCE
         partition = self._table.get(topic.name, index)
         if partition is None:
@@ -192,9 +220,9 @@ class Publisher:
             was_leader = partition.is_leader
             if not self._fetchers.is_right(partition, state.leader, state.leader_epoch):
                 await self._fetchers.release(partition)
-            last_leader = partition.leader_id
+            last_leader = self._node_id if was_led_before else partition.leader_id
             partition.apply(state)
-            self._news.note(partition, last_leader, state)
+            self._news.note(partition, last_leader, topic.partitions[index])
         if not partition.is_leader and not self._fetchers.is_right(
             partition, state.leader, state.leader_epoch
         ):

@@ -121,6 +121,13 @@ class Registration:
                 pause_s = REGISTRATION_RETRY_S
             await trio.sleep(pause_s)
 
+    def is_in(self, image: MetadataImage) -> bool:
+        """Whether the image has this incarnation of the broker, and not an earlier one."""
+        me, request = image.brokers.get(self._node_id), self._registration
+        if me is None or request is None:
+            return False
+        return me.incarnation_id == request.incarnation_id
+
     def on_metadata(self, delta: ImageDelta, image: MetadataImage) -> None:
         """A listener of the metadata. Registers this broker once more, in the same life, when
         metadata.version comes to know of log directories (BrokerRegistrationTracker). Tells the

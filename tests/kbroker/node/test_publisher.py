@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 
+from kbroker.controller.delta import ImageDelta
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
 from kbroker.controller.model import LOST_DIRECTORY
 from kbroker.node.settings import TopicSpec
@@ -106,3 +107,15 @@ async def fetch(client: Client) -> OffsetFetchResponseGroup:
 def offsets(group: OffsetFetchResponseGroup) -> list[int]:
     assert group.error_code == ErrorCode.NONE
     return [each.committed_offset for topic in group.topics for each in topic.partitions]
+
+
+async def test_a_broker_leads_nothing_before_it_is_registered() -> None:
+    rig = Rig()
+    rig.is_registered = False
+    await rig.add_topic()
+    assert rig.partition.leader_id == -1
+    assert rig.partition.log.epochs.latest_epoch is None
+    rig.is_registered = True
+    await rig.publish(ImageDelta())
+    assert rig.partition.leader_id == NODE_ID
+    assert rig.partition.log.epochs.latest_epoch == rig.partition.leader_epoch

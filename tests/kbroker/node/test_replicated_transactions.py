@@ -25,7 +25,7 @@ from kbroker.wire.messages.list_transactions import (
 )
 from tests.kbroker.transactional import EXPLICIT, TRANSACTION, Producer, read_committed
 from tests.sim.broker import Caller, ConnectionEnded
-from tests.sim.cluster import PORT, simulate
+from tests.sim.cluster import DATA, PORT, simulate
 
 from .replicated import BROKERS, CONTROLLER, TOPIC, apart, create_on, in_sync, others
 
@@ -446,6 +446,30 @@ def test_the_next_coordinator_aborts_what_takes_too_long() -> None:
             assert len(found.aborted_transactions or ()) == 1
 
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
+
+
+def test_a_restarted_coordinator_writes_nothing_in_the_epoch_of_its_last_life() -> None:
+    """The metadata name it as the leader until its old session ends, and a timeout falls due. If it
+    has lost its log's tail, what it writes would differ from what its followers have there.
+    """
+
+    async def story(cluster: SimCluster) -> None:
+        await begin(cluster, 12, timeout_ms=2_000)
+        node = cluster.node(await coordinator(cluster, 1))
+        path = f"{DATA}/{TRANSACTION_STATE}-0/{0:020}.log"
+        before = bytes(node.disk.seen(path))
+        node.lose_power(cluster.world.rng("power"))
+        node.start()
+        await trio.sleep(5)
+        assert not node.is_ready
+        assert node.disk.seen(path) == before
+        assert {partition.is_leader for partition in node.partitions} == {False}
+        await cluster.ready()
+
+    def synced(node_id: int) -> dict[str, str]:
+        return {**settings(node_id), "log.flush.interval.messages": "1"}
+
+    simulate(story, nodes=CONTROLLER, settings=synced, limit_s=LIMIT_S)
 
 
 async def init_again(producer: Producer) -> ErrorCode:

@@ -76,6 +76,7 @@ class Rig:
         self.moves = services.moves
         self.fetchers = new_fetchers(services, connect)
         self.assignments = Assignments(services.controller, NODE_ID, lambda: 1)
+        self.is_registered = True
         self.publisher = Publisher(
             NODE_ID,
             self.table,
@@ -87,6 +88,7 @@ class Rig:
             services.moves,
             self.fetchers,
             Isrs(),
+            lambda: self.is_registered,
         )
         self.maintenance = Maintenance(
             self.table,
