@@ -130,7 +130,9 @@ class _Decision:
             return
         isr = [each for each in self.isr if each not in self.removing]
         replicas = [each for each in self.replicas if each not in self.removing]
-        awaited = replicas if len(self.adding) < len(self.removing) else self.adding
+        # A reassignment may remove what the one before it was still adding.
+        adding = [each for each in self.adding if each not in self.removing]
+        awaited = replicas if len(adding) < len(self.removing) else adding
         if not isr or not set(awaited) <= set(isr):
             return
         self.isr, self.replicas = isr, replicas

@@ -116,6 +116,21 @@ def test_a_move_that_cannot_end_is_listed_and_cancelled() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+def test_a_move_that_cannot_end_is_replaced_by_one_back() -> None:
+    async def story(cluster: SimCluster) -> None:
+        await cluster.ready()
+        await create_on(cluster, [2, 3])
+        cluster.node(5).kill()
+        assert await reassign(cluster, 2, [4, 5]) == ErrorCode.NONE
+        await in_sync(cluster, 2, 3)
+        assert await reassign(cluster, 2, [2, 3]) == ErrorCode.NONE
+        assert await moving(cluster) == []
+        found = await partition(cluster, 2)
+        assert (found.replicas, found.isr) == ([2, 3], [2, 3])
+
+    simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
+
+
 def test_a_replica_that_moved_away_while_its_node_was_gone_begins_anew_there() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
