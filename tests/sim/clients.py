@@ -37,6 +37,7 @@ from kbroker.wire.messages.produce import (
 
 from .broker import Caller, ConnectionEnded
 from .cluster import BEGAN_MS, PORT
+from .lulls import Lulls
 from .model import Violation
 
 if TYPE_CHECKING:
@@ -72,8 +73,14 @@ class Scene:
         self.cluster = cluster
         self.model = model
         self.finish = finish
+        self.lulls = Lulls(())
         self._asked = 0
         self._epochs: dict[Where, int] = {}  # of the latest leaders that clients know
+
+    async def pause(self, seconds: float) -> None:
+        """Wait before the next request; longer in a lull."""
+        until_s = trio.current_time() + seconds
+        await trio.sleep_until(until_s + self.lulls.rest_s(until_s))
 
     def _node_ids(self) -> list[int]:
         """Another one first each time."""
@@ -170,7 +177,7 @@ class Producer:
                 async with self._scene.leader(self._where) as leader:
                     await self._write(leader)
             except MAY_PASS:
-                await trio.sleep(AGAIN_S)
+                await self._scene.pause(AGAIN_S)
 
     async def _write(self, leader: Caller) -> None:
         if self._producer is None:
@@ -189,7 +196,7 @@ class Producer:
                         ProduceRequest.API_KEY, ProduceResponse, PRODUCE
                     )
                     self._answered(batch, response)
-            await trio.sleep(self._rng.uniform(0, 2 * self._pause_s))
+            await self._scene.pause(self._rng.uniform(0, 2 * self._pause_s))
 
     def _add(self) -> None:
         values = [b"%s:%d" % (self._name.encode(), self._count + i) for i in range(3)]
@@ -257,7 +264,7 @@ async def write_carelessly(scene: Scene, where: Where, name: str, rng: Random) -
                     await leader.produce(where[0], batch, index=where[1], acks=1)
         except MAY_PASS:
             pass
-        await trio.sleep(rng.uniform(0, 1))
+        await scene.pause(rng.uniform(0, 1))
 
 
 async def read(scene: Scene, where: Where, rng: Random, *, to_end: bool = False) -> None:
@@ -284,7 +291,7 @@ async def read(scene: Scene, where: Where, rng: Random, *, to_end: bool = False)
                             model, leader, where, offset, rng, least=least, isolation=isolation
                         )
         except MAY_PASS:
-            await trio.sleep(AGAIN_S)
+            await scene.pause(AGAIN_S)
 
 
 async def read_followers(scene: Scene, where: Where, rng: Random) -> None:
@@ -300,7 +307,7 @@ async def read_followers(scene: Scene, where: Where, rng: Random) -> None:
             pass
         except OutOfRange:  # of one that has just begun
             pass
-        await trio.sleep(AGAIN_S)
+        await scene.pause(AGAIN_S)
 
 
 async def _latest(
@@ -387,7 +394,7 @@ async def consume(scene: Scene, group: str, topic: str, name: str, rng: Random) 
         except* ClientError:
             failed = True
         if failed:
-            await trio.sleep(AGAIN_S)
+            await scene.pause(AGAIN_S)
 
 
 async def _consume(
@@ -422,6 +429,6 @@ async def commit_alone(scene: Scene, group: str, where: Where) -> None:
                     found = await committed_offsets(client, group)
                     if found.get(where) != offset:
                         raise Violation(f"{group}: {found.get(where)} is committed, not {offset}")
-                    await trio.sleep(AGAIN_S)
+                    await scene.pause(AGAIN_S)
         except ClientError:
-            await trio.sleep(AGAIN_S)
+            await scene.pause(AGAIN_S)

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING
 from zlib import crc32
 
 import trio
+from outcome import Error
 
 from kbroker.client.cluster import connect
 from kbroker.config import BrokerConfig
@@ -87,7 +88,10 @@ class NodeDisk(SimDisk):
         super().call(operation, path, part)
 
     def wrote(self, path: str, position: int, content: bytes) -> None:
-        self._world.note(f"{self._name} wrote {len(content)} at {position} {crc32(content):08x}")
+        if self._world.trace is not None:
+            self._world.note(
+                f"{self._name} wrote {len(content)} at {position} {crc32(content):08x}"
+            )
 
 
 class NodeClock:
@@ -119,6 +123,7 @@ class Node:
         self.process: Process | None = None
         self.broker: Broker | None = None  # of the process that runs now, or ran last
         self.lives = 0
+        self.errors: list[BaseException] = []  # with which its processes ended by themselves
         self.is_ready = False
         self.look_s = 1e-6
         self._world = world
@@ -219,6 +224,8 @@ class Node:
     def _ended(self) -> None:
         assert self.process is not None
         self._world.note(f"{self.name} has ended")
+        if isinstance(self.process.outcome, Error):
+            self.errors.append(self.process.outcome.error)
         self.is_ready = False
         self._host.process_ended()
         self.disk.process_ended()

@@ -46,6 +46,7 @@ def min_isr(seed: int) -> int:
 
 KINDS = ("stop", "unheard stop", "pause", "cut", "cut from", "cut to", "reset", "slow", "skew")
 DISK_KINDS = ("full disk", "slow disk")
+FATAL_KINDS = ("full disk", "failed sync")  # a node may end, or fail to start, and says why
 SHARED_KINDS = ("flipped byte",)  # of nodes that fetch from each other
 
 

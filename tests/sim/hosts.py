@@ -44,6 +44,7 @@ class Wires:
         self.bytes_per_s = 100e6
         self.hosts: dict[str, Host] = {}
         self.sent_bytes = 0
+        self.tapped: dict[Socket, bytearray] | None = None  # what each has sent, if a test asks
         self._rng = world.rng("wires")
         self._cuts: set[tuple[str, str]] = set()
         self._slow: dict[tuple[str, str], float] = {}
@@ -51,7 +52,9 @@ class Wires:
         self.flips: dict[tuple[str, str], re.Pattern[bytes]] = {}
 
     def host(self, name: str) -> Host:
-        return self.hosts.setdefault(name, Host(self, name))
+        if name not in self.hosts:
+            self.hosts[name] = Host(self, name)
+        return self.hosts[name]
 
     def cut(
         self, some: Iterable[int | str], others: Iterable[int | str], *, one_way: bool = False
@@ -162,6 +165,30 @@ class Way:
         self._sent = deque([_nothing] * len(self._sent))
 
 
+class _Waiter:
+    """The task that waits for one direction of a socket. Like Trio, it allows only one."""
+
+    __slots__ = ("_waiting",)
+
+    def __init__(self) -> None:
+        self._waiting: tuple[Process, trio.lowlevel.Task] | None = None
+
+    async def wait(self) -> None:
+        if self._waiting is not None:
+            raise trio.BusyResourceError
+        self._waiting = current[-1], trio.lowlevel.current_task()
+        await trio.lowlevel.wait_task_rescheduled(self._give_up)
+
+    def _give_up(self, _: object) -> trio.lowlevel.Abort:
+        self._waiting = None
+        return trio.lowlevel.Abort.SUCCEEDED
+
+    def wake(self) -> None:
+        if self._waiting is not None:
+            (process, task), self._waiting = self._waiting, None
+            process.wake(task)
+
+
 class Socket:
     """One end of a connection; has the broker's transport surface."""
 
@@ -177,8 +204,8 @@ class Socket:
         self._is_closed = False
         self._on_way_bytes = 0  # sent, and not known to be read
         self._read_bytes = 0  # and not told to the peer
-        self._readable = trio.Event()
-        self._writable = trio.Event()
+        self._readable = _Waiter()
+        self._writable = _Waiter()
         host.sockets[self] = None
 
     # Transport
@@ -213,6 +240,8 @@ class Socket:
         self._on_way_bytes += len(content)
         assert self._peer is not None
         peer = self._peer
+        if self._host.wires.tapped is not None:
+            self._host.wires.tapped.setdefault(self, bytearray()).extend(content)
         if self._host.wires.flips:
             content = self._host.wires.carried(self._host.name, peer._host.name, content)
         self._way.carry(len(content), lambda: peer._take(content))
@@ -226,24 +255,23 @@ class Socket:
         return -1
 
     async def wait_readable(self) -> None:
-        await trio.lowlevel.checkpoint()
-        while not (self._content or self._is_ended or self._error):
+        if self._content or self._is_ended or self._is_closed:
+            await trio.lowlevel.checkpoint()
+        while not (self._content or self._is_ended):
             self._check()
-            self._readable = trio.Event()
             await self._readable.wait()
 
     async def wait_writable(self) -> None:
         await trio.lowlevel.checkpoint()
         while self._on_way_bytes >= WINDOW_BYTES and not self._error:
             self._check()
-            self._writable = trio.Event()
             await self._writable.wait()
 
     def close(self) -> None:
         if not self._is_closed:
             self._close()
-            self._readable.set()
-            self._writable.set()
+            self._readable.wake()
+            self._writable.wake()
 
     def _check(self) -> None:
         if self._is_closed:
@@ -281,7 +309,6 @@ class Socket:
         self._way.carry(0, lambda: self._host.wires.host(host).asked(port, self))
         try:
             while self._peer is None and self._error is None:
-                self._writable = trio.Event()
                 await self._writable.wait()
             self._check()
         except BaseException:
@@ -304,9 +331,9 @@ class Socket:
     def _take(self, content: bytes) -> None:
         wires = self._host.wires
         wires.sent_bytes += len(content)
-        wires.world.note(
-            f"{self.peer_address[0]} to {self.local_address[0]} {len(content)} {crc32(content):08x}"
-        )
+        if wires.world.trace is not None:
+            way = f"{self.peer_address[0]} to {self.local_address[0]}"
+            wires.world.note(f"{way} {len(content)} {crc32(content):08x}")
         if self._is_closed:
             peer = self._peer
             assert peer is not None
@@ -325,9 +352,9 @@ class Socket:
         self._wake(self._readable)
         self._wake(self._writable)
 
-    def _wake(self, event: trio.Event) -> None:
-        if not self._is_closed and not event.is_set():
-            self._host.call(event.set)
+    def _wake(self, waiter: _Waiter) -> None:
+        if not self._is_closed:
+            waiter.wake()
 
 
 class HostListener:

@@ -105,6 +105,12 @@ class Process:
         if self._runner.runq:
             self._plan_at(self._world.now_s)
 
+    def wake(self, task: trio.lowlevel.Task) -> None:
+        """Let one of its tasks go on. This is cheaper than `call`."""
+        self._runner.reschedule(task)
+        if self not in current:
+            self._plan_at(self._world.now_s)
+
     def pause(self) -> None:
         self.is_paused = True
 
@@ -183,7 +189,8 @@ class Process:
                 self._plan_at(deadline_s - self.clock.origin_s)
 
     def _note_turn(self) -> None:
-        self._world.note(f"{self.name} turn {self.turns} to {self.clock.now_s:.7f}")
+        if self._world.trace is not None:
+            self._world.note(f"{self.name} turn {self.turns} to {self.clock.now_s:.7f}")
 
     @property
     def _has_work(self) -> bool:

@@ -1,4 +1,9 @@
-"""Random faults under producers, readers, groups, transactions and topic changes."""
+"""Random faults under producers, readers, groups, transactions and topic changes.
+
+Most seeds take only some kinds of clients, which slow down between faults. Such a storm is cheaper,
+and it has idle partitions and connections, which a crowd never leaves (Groce et al., "Swarm
+Testing", 2012).
+"""
 
 from __future__ import annotations
 
@@ -24,6 +29,7 @@ from .clients import (
 )
 from .cluster import DATA
 from .faults import STORM_S, Fault, Losses, befall, faults_of, min_isr, started, syncs
+from .lulls import Lulls
 from .model import Violation
 from .replicas import Replicas
 from .storm import Storm
@@ -38,20 +44,49 @@ TOPIC = "orders"
 TRANSFERS = "transfers"  # of transactional producers
 STATE = "state"  # compacted
 PARTITIONS = 2
+SMALL_SEGMENTS = {"internal.segment.bytes": "3000"}
 REPLICAS = 3  # of each partition, where there are so many nodes
 WHOLE_S = 60.0  # in which every replica is in sync after the last fault
 CALM_S = 200.0  # in which all clients finish what they have begun: sessions end in 45 s
-SILENT_SEEDS = 8  # in one of so many somebody listens to the silence, as long as all else takes
+SILENT_SEEDS = 41  # in one of so many somebody listens to the silence, which takes long
 SETTLE_S = 60.0
 SILENCE_S = 60.0
 IDLE_TURNS_A_S_MAX = 60
 FOLLOWING_TURNS_A_S_MAX = 20  # more for each other node, whose partitions it follows
 IDLE_BYTES_A_S_MAX = 2000  # to and from each node but one
+# Beside one idempotent producer and one reader, which every storm has.
+CROWD = (
+    *("more producers", "acks=1", "readers of followers", "group", "lone commits"),
+    *("transactions", "compaction", "topic changes", "moves"),
+)
+NODES_MIN = {"acks=1": 2, "readers of followers": 2, "moves": REPLICAS + 1}
+CROWDED_SHARE = 0.02  # of all seeds
+KINDS_AT_ONCE = (1, 4)  # in the others
+AFTERMATH_S = 0.5  # for which clients go on after the last fault
 
 
 @dataclass(frozen=True)
 class RecordStorm(Storm):
-    """Over nodes that are each broker, controller and voter."""
+    """Over nodes that are each broker, controller and voter.
+
+    `clients`: the kinds that take part. The whole crowd never slows down.
+    """
+
+    clients: tuple[str, ...] = CROWD
+
+    @classmethod
+    def of(cls, seed: int, nodes: int = 1) -> RecordStorm:
+        """With the clients of the seed."""
+        rng = Random(f"{seed} clients")
+        if rng.random() < CROWDED_SHARE:
+            return cls(seed, nodes=nodes)
+        kinds = [kind for kind in CROWD if nodes >= NODES_MIN.get(kind, 1)]
+        return cls(seed, nodes=nodes, clients=tuple(rng.sample(kinds, rng.randint(*KINDS_AT_ONCE))))
+
+    def has(self, kind: str) -> bool:
+        """Whether these clients take part."""
+        assert kind in CROWD, kind
+        return kind in self.clients and self.nodes >= NODES_MIN.get(kind, 1)
 
     def _own_faults(self) -> tuple[Fault, ...]:
         return tuple(faults_of(self.seed, self.nodes))
@@ -61,6 +96,7 @@ class RecordStorm(Storm):
             "group.initial.rebalance.delay.ms": "0",
             "offsets.topic.num.partitions": "2",
             "transaction.state.log.num.partitions": "2",
+            "transaction.abort.timed.out.transaction.cleanup.interval.ms": "500",
             "log.cleaner.backoff.ms": "500",
             "log.flush.interval.messages": "1" if syncs(self.seed) else str(2**63 - 1),
         }
@@ -83,21 +119,20 @@ class RecordStorm(Storm):
         scene = Scene(cluster, model, finish)
         replicas = Replicas(cluster)
         await cluster.ready()
-        async with scene.client() as client:
-            for topic in (TOPIC, TRANSFERS):
-                configs = {"internal.segment.bytes": "3000"}
-                await create_topic(client, topic, PARTITIONS, None, configs)
-                model.topic_is(topic, True)
-            await create_topic(client, STATE, 1, None, table.CONFIG)
-            model.topic_is(STATE, True)
-        wheres = [(TOPIC, i) for i in range(PARTITIONS)]
-        async with trio.open_nursery() as watchers:
-            watchers.start_soon(replicas.watch)
-            others: list[Transactor | table.Table] = [
+        await _create(scene, TOPIC, PARTITIONS, SMALL_SEGMENTS)
+        wheres = [(TOPIC, i) for i in range(PARTITIONS if self.has("more producers") else 1)]
+        others: list[Transactor | table.Table] = []
+        if self.has("transactions"):
+            await _create(scene, TRANSFERS, PARTITIONS, SMALL_SEGMENTS)
+            others += [
                 Transactor(scene, TRANSFERS, PARTITIONS, f"g{name}", name, cluster.world.rng(name))
                 for name in ("t0", "t1")
             ]
+        if self.has("compaction"):
+            await _create(scene, STATE, 1, table.CONFIG)
             others.append(table.Table(scene, STATE, cluster.world.rng(STATE)))
+        async with trio.open_nursery() as watchers:
+            watchers.start_soon(replicas.watch)
             await _act(scene, self, replicas, wheres, pause_s, others)
             for where in wheres:
                 await read(scene, where, rng, to_end=True)
@@ -114,7 +149,7 @@ class RecordStorm(Storm):
 
 async def _act(
     scene: Scene,
-    storm: Storm,
+    storm: RecordStorm,
     replicas: Replicas,
     wheres: list[Where],
     pause_s: float,
@@ -122,28 +157,20 @@ async def _act(
 ) -> None:
     """Clients and faults, until the last are over and the first have finished."""
     cluster, finish = scene.cluster, scene.finish
+    if storm.clients != CROWD:
+        scene.lulls = Lulls(storm.all_faults)
     async with trio.open_nursery() as clients:
-        for i, where in enumerate([*wheres, wheres[0]]):
-            producer = Producer(scene, where, f"p{i}", cluster.world.rng(f"p{i}"), pause_s)
-            clients.start_soon(producer.run)
         for each in others:
             clients.start_soon(each.run)
-        for where in wheres:
-            clients.start_soon(read, scene, where, cluster.world.rng(f"reader of {where}"))
-        for i in range(2):
-            name = f"m{i}"
-            clients.start_soon(consume, scene, "readers", TOPIC, name, cluster.world.rng(name))
-        clients.start_soon(commit_alone, scene, "alone", wheres[0])
-        change = renew_topics if scene.has_others else change_topics
-        clients.start_soon(change, scene, "passing", cluster.world.rng("topics"))
-        if scene.has_others:
-            _start_more(clients, scene, wheres)
+        _start_clients(clients, scene, storm, wheres, pause_s)
         losses = Losses(replicas, storm.seed)
         async with trio.open_nursery() as faults:
-            faults.start_soon(trio.sleep, STORM_S)
+            if storm.clients == CROWD:
+                faults.start_soon(trio.sleep, STORM_S)
             for fault in storm.all_faults:
                 faults.start_soon(befall, cluster, fault, losses.allow)
         await _calm(cluster)
+        await trio.sleep(AFTERMATH_S)
         finish.set()
         clients.cancel_scope.deadline = trio.current_time() + CALM_S
         with trio.move_on_after(WHOLE_S):
@@ -157,14 +184,35 @@ async def _act(
         raise Violation(f"clients are not done {CALM_S:g} s after the last fault")
 
 
-def _start_more(clients: trio.Nursery, scene: Scene, wheres: list[Where]) -> None:
-    """Those who notice that there are several replicas."""
+def _start_clients(
+    clients: trio.Nursery, scene: Scene, storm: RecordStorm, wheres: list[Where], pause_s: float
+) -> None:
+    """Those who tell the model what they see."""
     rng = scene.cluster.world.rng
+    for i, where in enumerate([*wheres, wheres[0]] if storm.has("more producers") else wheres):
+        clients.start_soon(Producer(scene, where, f"p{i}", rng(f"p{i}"), pause_s).run)
     for i, where in enumerate(wheres):
-        clients.start_soon(write_carelessly, scene, where, f"c{i}", rng(f"c{i}"))
-        clients.start_soon(read_followers, scene, where, rng(f"followers of {where}"))
-    if len(scene.cluster.nodes) > REPLICAS:
+        clients.start_soon(read, scene, where, rng(f"reader of {where}"))
+        if storm.has("acks=1"):
+            clients.start_soon(write_carelessly, scene, where, f"c{i}", rng(f"c{i}"))
+        if storm.has("readers of followers"):
+            clients.start_soon(read_followers, scene, where, rng(f"followers of {where}"))
+    if storm.has("group"):
+        for name in ("m0", "m1"):
+            clients.start_soon(consume, scene, "readers", TOPIC, name, rng(name))
+    if storm.has("lone commits"):
+        clients.start_soon(commit_alone, scene, "alone", wheres[0])
+    if storm.has("topic changes"):
+        change = renew_topics if scene.has_others else change_topics
+        clients.start_soon(change, scene, "passing", rng("topics"))
+    if storm.has("moves"):
         clients.start_soon(move_replicas, scene, wheres[0], REPLICAS, rng("moves"))
+
+
+async def _create(scene: Scene, topic: str, partitions: int, configs: dict[str, str]) -> None:
+    async with scene.client() as client:
+        await create_topic(client, topic, partitions, None, configs)
+    scene.model.topic_is(topic, True)
 
 
 async def _calm(cluster: SimCluster) -> None:

@@ -1,8 +1,8 @@
 """The replicas of a simulated cluster as the nodes have them, beside what clients are told of them.
 
 Of each partition:
-- One node leads in an epoch, and it has everything that is committed. So has whoever is in sync:
-  it may lead next.
+- One node leads in an epoch, and it has everything that is committed. So has whoever is in sync
+  or eligible (KIP-966): it may lead next.
 - What a replica has below its high watermark, it keeps, and all replicas have it byte for byte.
 - Once all is calm each replica is in sync, and their logs are equal from end to end.
 
@@ -107,7 +107,7 @@ class Replicas:
         replicas: list[tuple[Node, Partition]],
         image: MetadataImage | None,
     ) -> None:
-        """Of the replicas that the controller has in sync, whatever the leader makes of them."""
+        """Of the replicas that the controller may elect, whatever the leader makes of them."""
         topic = None if image is None else image.topics_by_id.get(key[0])
         if topic is None or leader.followers is None:
             return
@@ -119,11 +119,11 @@ class Replicas:
             if (
                 node.is_ready
                 and partition.leader_epoch == leader.leader_epoch
-                and node.id in state.isr
+                and (node.id in state.isr or node.id in state.elr)
                 and partition.log_end_offset < committed
             ):
                 raise Violation(
-                    f"{node.name} has {partition} up to {partition.log_end_offset} and is in sync, "
+                    f"{node.name} has {partition} up to {partition.log_end_offset} and may lead, "
                     f"but {committed} were committed"
                 )
 

@@ -19,8 +19,11 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, TypeVar
 
+from kbroker.node.errors import BrokerStopped
+
 from .cluster import simulate
-from .model import Model
+from .faults import FATAL_KINDS
+from .model import Model, Violation
 from .trace import Trace
 
 if TYPE_CHECKING:
@@ -30,6 +33,8 @@ if TYPE_CHECKING:
     from .faults import Fault
 
 StormT = TypeVar("StormT", bound="Storm")
+
+YOUNG_OBJECTS_MAX = 500_000  # more than most storms make: they are collected between seeds
 
 
 @dataclass(frozen=True)
@@ -59,25 +64,32 @@ class Storm:
         raise NotImplementedError
 
 
-class _Remarks(logging.Handler):
-    """What nodes log, beside what they do."""
+class _Log(logging.Handler):
+    """What nodes log. A traceback shows an exception that their code did not expect."""
 
-    def __init__(self, trace: Trace) -> None:
+    def __init__(self, trace: Trace | None) -> None:
         super().__init__()
         self._trace = trace
+        self.unexpected: list[BaseException] = []
+
+    def remark(self, what: str) -> None:
+        if self._trace is not None:
+            self._trace.remark(what)
 
     def emit(self, record: logging.LogRecord) -> None:
-        self._trace.remark(f"{record.levelname} {record.name}: {record.getMessage()}")
+        self.remark(f"{record.levelname} {record.name}: {record.getMessage()}")
+        if record.levelno >= logging.ERROR and record.exc_info and record.exc_info[1] is not None:
+            self.unexpected.append(record.exc_info[1])
 
 
 @contextmanager
-def _log_in(trace: Trace) -> Iterator[None]:
-    handler, root = _Remarks(trace), logging.getLogger()
+def _log_in(trace: Trace | None) -> Iterator[_Log]:
+    handler, root = _Log(trace), logging.getLogger()
     before, level = root.handlers[:], root.level
     root.handlers[:] = [handler]
-    root.setLevel(logging.INFO if trace.has_text else logging.CRITICAL)
+    root.setLevel(logging.ERROR if trace is None else logging.INFO)
     try:
-        yield
+        yield handler
     finally:
         root.handlers[:] = before
         root.setLevel(level)
@@ -85,16 +97,17 @@ def _log_in(trace: Trace) -> Iterator[None]:
 
 def run(storm: Storm, trace: Trace | None = None) -> Model:
     """Violation, or whatever else went wrong."""
-    trace = trace or Trace()
-    model = Model(trace.remark)
 
     async def story(cluster: SimCluster) -> None:
         rng = cluster.world.rng("speeds")
         for node in cluster.nodes:
             node.look_s = rng.choice((1e-6, 1e-5, 1e-4))  # from its next start on
         await storm.happen(cluster, model)
+        for node in cluster.nodes:
+            _check_ends(node, storm)
 
-    with _log_in(trace):
+    with _log_in(trace) as log:
+        model = Model(log.remark)
         simulate(
             story,
             nodes=storm.nodes,
@@ -103,7 +116,20 @@ def run(storm: Storm, trace: Trace | None = None) -> Model:
             prepare=storm.prepare,
             trace=trace,
         )
+    if log.unexpected:
+        raise Violation(f"a node has logged {log.unexpected[0]!r}") from log.unexpected[0]
     return model
+
+
+def _check_ends(node: Node, storm: Storm) -> None:
+    """A storm starts again whichever node has ended, so clients do not notice a crash. Only
+    trouble with its own disk is a reason for a node to end.
+    """
+    has_reason = any(each.node == node.id and each.kind in FATAL_KINDS for each in storm.all_faults)
+    for error in node.errors:
+        for each in _leaves(error):
+            if not (has_reason and isinstance(each, BrokerStopped)):
+                raise Violation(f"{node.name} has crashed: {each!r}") from error
 
 
 def failure(storm: Storm, trace: Trace | None = None) -> str | None:
@@ -168,12 +194,13 @@ def main() -> int:
     # No exception: it would come to whatever simulated task has its turn, which may outlive it.
     signal.signal(signal.SIGINT, interrupt)
     gc.freeze()
+    gc.set_threshold(YOUNG_OBJECTS_MAX)
     for seed in range(options.begin, options.begin + options.seeds):
         if is_interrupted or time.monotonic() - began > options.seconds:
             break
         gc.collect()  # worlds are circles, and large
-        trace = Trace(options.trace)
-        storm = QuorumStorm.of(seed) if options.quorum else RecordStorm(seed, nodes=options.nodes)
+        trace = None if options.trace is None else Trace(options.trace)
+        storm = QuorumStorm.of(seed) if options.quorum else RecordStorm.of(seed, options.nodes)
         found = failure(storm, trace)
         done += 1
         if options.trace is not None:

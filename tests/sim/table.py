@@ -59,7 +59,7 @@ class Table:
             value = None if self._rng.random() < 0.2 else b"%d" % self._sequence
             await self._write(key, value)
             keep(self._values, key, value)
-            await trio.sleep(self._rng.uniform(0, 2 * PAUSE_S))
+            await self._scene.pause(self._rng.uniform(0, 2 * PAUSE_S))
 
     async def _write(self, key: bytes, value: bytes | None) -> None:
         while True:
@@ -82,7 +82,7 @@ class Table:
                     raise Violation(f"the table's record {self._sequence} is refused: {code.name}")
             except MAY_PASS:
                 pass
-            await trio.sleep(AGAIN_S)
+            await self._scene.pause(AGAIN_S)
 
     async def check(self) -> None:
         """Read the topic as somebody who starts with what it has. ClientError."""

@@ -85,10 +85,10 @@ def test_storms_over_three_nodes(seed: int) -> None:
 
 KINDS: dict[str, Callable[[int], Storm]] = {
     "of a quorum": QuorumStorm.of,
-    "over one node": RecordStorm,
+    "over one node": RecordStorm.of,
 }
 if "KBROKER_STORM_S" in os.environ:
-    KINDS["over three nodes"] = partial(RecordStorm, nodes=3)
+    KINDS["over three nodes"] = partial(RecordStorm.of, nodes=3)
 
 
 @pytest.mark.parametrize("storm_of", KINDS.values(), ids=KINDS.keys())

@@ -30,9 +30,5 @@ class Trace:
             self._text.write(f"    # {what}\n")
 
     @property
-    def has_text(self) -> bool:
-        return self._text is not None
-
-    @property
     def digest(self) -> str:
         return self._hash.hexdigest()

@@ -2,7 +2,8 @@
 not at all.
 
 It writes to a topic of its own, and commits a group's position in each transaction. Sometimes it
-dies and comes back under the same name, and what it has left open is aborted.
+dies and comes back under the same name, and what it has left open is aborted. Sometimes it dawdles
+until its transaction has timed out, and then tries to go on.
 """
 
 from __future__ import annotations
@@ -58,7 +59,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 GROUP_KEY, TRANSACTION_KEY = 0, 1
-TIMEOUT_MS = 30_000
+SHORT_TIMEOUT_MS, LONG_TIMEOUT_MS = 1000, 30_000
+DAWDLE_S = (0.9, 2.0)  # about as long as the coordinator needs to notice a short timeout
 
 
 class Outcome(Enum):
@@ -86,6 +88,7 @@ class Transactor:
         self._rng = rng
         # Producers of either kind: since transaction.version 2 partitions add themselves.
         self._is_implicit = rng.random() < 0.7
+        self._timeout_ms = rng.choice((SHORT_TIMEOUT_MS, LONG_TIMEOUT_MS))
         self._producer = (-1, -1)
         self._sequences: dict[Where, int] = {}
         self.outcomes: dict[int, Outcome] = {}
@@ -101,14 +104,14 @@ class Transactor:
                 await self._transact(number)
             except Refused:
                 self._producer = (-1, -1)
-            await trio.sleep(self._rng.uniform(0, 1))
+            await self._scene.pause(self._rng.uniform(0, 1))
         # Nothing may stay open.
         await self._begin_anew()
 
     async def _begin_anew(self) -> None:
         before = self._producer
         request = InitProducerIdRequest(
-            transactional_id=self._name, transaction_timeout_ms=TIMEOUT_MS
+            transactional_id=self._name, transaction_timeout_ms=self._timeout_ms
         )
 
         async def ask(coordinator: Caller) -> InitProducerIdResponse:
@@ -130,17 +133,34 @@ class Transactor:
                 value = b"%s:%d:%d:%d" % (self._name.encode(), number, where[1], i)
                 written.setdefault(where, []).append(value)
                 await self._write(where, value)
+            if self._timeout_ms == SHORT_TIMEOUT_MS and self._rng.random() < 0.15:
+                await trio.sleep(self._rng.uniform(*DAWDLE_S))
         await self._commit_position(number)
         if self._rng.random() < 0.3:
             await self._look_for(number)
         if self._rng.random() < 0.1:
-            raise Refused  # the producer dies
+            await self._be_fenced(number, next(iter(written)))
+            return
         is_commit = self._rng.random() < 0.7
         if is_commit:
             self.outcomes[number] = Outcome.IN_DOUBT
         await self._end(is_commit=is_commit)
         if is_commit:
             self.outcomes[number] = Outcome.COMMITTED
+
+    async def _be_fenced(self, number: int, where: Where) -> None:
+        """Another producer takes over while the transaction is open. The old one tries to go on."""
+        fenced = self._producer, dict(self._sequences)
+        await self._begin_anew()
+        successor = self._producer, self._sequences
+        self._producer, self._sequences = fenced
+        with suppress(Refused):
+            await self._write(where, b"%s:%d:fenced" % (self._name.encode(), number))
+            raise Violation(f"{self._name}: a fenced producer has written to {where}")
+        with suppress(Refused):
+            await self._end(is_commit=True)
+            raise Violation(f"{self._name}: a fenced producer has committed")
+        self._producer, self._sequences = successor
 
     async def _look_for(self, number: int) -> None:
         """Nobody may read of a transaction that is open."""
@@ -198,7 +218,7 @@ class Transactor:
                 self._check(response.responses[0].partition_responses[0].error_code)
                 break
             except MAY_PASS:
-                await trio.sleep(AGAIN_S)
+                await self._scene.pause(AGAIN_S)
         self._sequences[where] = sequence + 1
 
     async def _commit_position(self, number: int) -> None:
@@ -264,7 +284,7 @@ class Transactor:
                 self._check(code(answer))
                 return answer
             except MAY_PASS:
-                await trio.sleep(AGAIN_S)
+                await self._scene.pause(AGAIN_S)
 
     @asynccontextmanager
     async def _coordinator(self, key_type: int) -> AsyncIterator[Caller]:
@@ -305,7 +325,7 @@ class Transactor:
         for number, outcome in self.outcomes.items():
             values = [value for each in self._written[number].values() for value in each]
             counts = {seen.get(value, 0) for value in values}
-            if len(counts) > 1 or counts > {0, 1}:
+            if len(counts) > 1 or not counts <= {0, 1}:
                 raise Violation(f"{self._name}: of transaction {number} {seen} is there")
             is_there = counts == {1}
             if outcome is not Outcome.IN_DOUBT and is_there != (outcome is Outcome.COMMITTED):

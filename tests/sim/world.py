@@ -10,10 +10,10 @@ import math
 from random import Random
 from typing import TYPE_CHECKING
 
-from .trace import Trace
-
 if TYPE_CHECKING:
     from collections.abc import Callable
+
+    from .trace import Trace
 
 
 class Event:
@@ -35,7 +35,7 @@ class World:
     def __init__(self, seed: int, trace: Trace | None = None) -> None:
         self.seed = seed
         self.now_s = 0.0
-        self.trace = trace or Trace()
+        self.trace = trace
         self._events: list[tuple[float, int, Event]] = []
         self._count = 0
         self._limit_s = math.inf
@@ -59,7 +59,8 @@ class World:
         return time_s <= self._limit_s and (not self._events or self._events[0][0] > time_s)
 
     def note(self, what: str) -> None:
-        self.trace.note(self.now_s, what)
+        if self.trace is not None:
+            self.trace.note(self.now_s, what)
 
     def run(self, is_over: Callable[[], bool], limit_s: float) -> None:
         """Let things happen until `is_over`. TimeoutError after `limit_s` of virtual time."""

@@ -345,7 +345,7 @@ def test_a_group_rebalances_and_commits_while_its_coordinator_moves(seed: int) -
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster)
-        model = Model(cluster.world.trace.remark)
+        model = Model(cluster.world.note)
         finish = trio.Event()
         scene = Scene(cluster, model, finish)
         where = (TOPIC, 0)
