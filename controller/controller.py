@@ -43,6 +43,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from kbroker.wire.message import Message, Request
+    from kbroker.wire.messages.broker_registration import BrokerRegistrationRequest
 
     from .applier import Listener
     from .channel import ForwardingChannel
@@ -234,7 +235,21 @@ class Controller:
     def _look_for(self, broker: BrokerImage) -> None:
         if self._transport is not None and not broker.fenced:
             addresses = [Endpoint(each.host, each.port) for each in broker.endpoints.values()]
-            self._transport.look(addresses, partial(self._is_refused, broker.broker_id))
+            self._transport.look(
+                addresses, partial(self._is_vacated, broker.broker_id, broker.epoch)
+            )
+
+    def _look_for_predecessor(self, broker_id: int) -> None:
+        """A new life of the broker was refused. If the last one is gone, its next try succeeds."""
+        broker = self.image.brokers.get(broker_id)
+        if broker is not None and not self._contacts.has_heartbeats(broker_id):
+            self._look_for(broker)
+
+    def _is_vacated(self, broker_id: int, broker_epoch: int) -> None:
+        if self._active is not None:
+            self._active.sessions.vacate(broker_id, broker_epoch)
+        if broker_id != self._settings.node_id:
+            self._is_refused(broker_id)
 
     def refused(self, where: Endpoint) -> None:
         """Nobody listens at this address, where another voter did."""
@@ -283,6 +298,8 @@ class Controller:
         try:
             response = active.serve(row, request)
         except RequestError as error:
+            if error.code is ErrorCode.DUPLICATE_BROKER_REGISTRATION:
+                self._look_for_predecessor(cast("BrokerRegistrationRequest", request).broker_id)
             if row.refusal is None:
                 raise
             logger.info("%s refused: %s", type(request).__name__, error)
@@ -334,6 +351,10 @@ class Controller:
                 logger.error("cannot become the active controller now: %s", error)
                 return
             self._active = active
+            own = self.image.brokers.get(self._settings.node_id)
+            if own is not None and not driver.node.has_others:
+                # A lone controller becomes active before the broker in its process can register.
+                active.sessions.vacate(own.broker_id, own.epoch)
             self._look_due_ms = driver.now_ms() + self._settings.broker_suspect_ms
 
     def _on_applied(self) -> None:

@@ -138,17 +138,18 @@ def _check_predecessor(
     """RequestError if the broker's previous life may still go on.
 
     Kafka lets a new one begin once the session of the last is over, or it shuts down. Here it need
-    not wait where the connection of the last one's heartbeats is closed, and a log directory of the
-    last one is the new one's: a directory has one process at a time (its .lock file). Nor need the
-    broker in the controller's own process, whose last life ended with the last process.
+    not wait if the last one is gone, and it takes its place: it has one of its log directories, or
+    runs in this controller's process. A closed connection alone proves nothing, since the request
+    may be a late one, or come from a copy of the directory.
     """
     sessions, broker_id = context.sessions, request.broker_id
     if existing.in_controlled_shutdown:
         return
-    if broker_id == context.settings.node_id:
-        if not sessions.has_beaten(broker_id):
-            return
-    elif set(request.log_dirs) & set(existing.log_dirs) and not sessions.is_connected(broker_id):
+    is_gone = existing.fenced or sessions.is_vacated(broker_id)
+    is_successor = broker_id == context.settings.node_id or any(
+        each in existing.log_dirs for each in request.log_dirs
+    )
+    if is_gone and is_successor and not sessions.is_connected(broker_id):
         return
     if sessions.is_valid(broker_id, existing.epoch, context.now_ms):
         raise RequestError(

@@ -30,12 +30,16 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Session:
-    """`epoch` is the broker's; `shutdown_offset` is where its controlled shutdown ends, or -1."""
+    """`epoch` is the broker's; `shutdown_offset` is where its controlled shutdown ends, or -1.
+
+    `is_vacated`: nobody has listened at the broker's addresses since it was last heard of.
+    """
 
     epoch: int
     last_contact_ms: int
     metadata_offset: int = -1
     shutdown_offset: int = -1
+    is_vacated: bool = False
 
 
 class BrokerSessions:
@@ -71,10 +75,15 @@ class BrokerSessions:
             and now_ms < session.last_contact_ms + self._timeout_ms
         )
 
-    def has_beaten(self, broker_id: int) -> bool:
-        """Whether this controller has had a heartbeat of the broker's latest life."""
+    def vacate(self, broker_id: int, epoch: int) -> None:
+        """Nobody listens where that life of the broker did."""
         session = self._sessions.get(broker_id)
-        return session is not None and session.metadata_offset >= 0
+        if session is not None and session.epoch == epoch:
+            session.is_vacated = True
+
+    def is_vacated(self, broker_id: int) -> bool:
+        session = self._sessions.get(broker_id)
+        return session is not None and session.is_vacated
 
     def is_connected(self, broker_id: int) -> bool:
         """Whether the connection is open on which its heartbeats came."""
@@ -87,6 +96,7 @@ class BrokerSessions:
             session = Session(epoch, now_ms)
         session.last_contact_ms = now_ms
         session.metadata_offset = metadata_offset
+        session.is_vacated = False
         # At the end: the longest silent stands first.
         self._sessions[broker_id] = session
 

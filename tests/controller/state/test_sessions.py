@@ -77,13 +77,16 @@ def test_what_an_earlier_epoch_saw_does_not_count() -> None:
     assert fenced_at(cluster) == 10_000
 
 
-def test_a_new_life_may_begin_once_the_connection_of_the_last_is_closed() -> None:
+def test_a_new_life_may_begin_once_the_last_is_neither_connected_nor_listens() -> None:
     cluster = two_brokers()
     with pytest.raises(RequestError) as refusal:
         cluster.send(registration(2, incarnation=9))
     assert refusal.value.code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
     cluster.contacts.connected(2, beats=False)  # the new process
     lose_both(cluster)
+    with pytest.raises(RequestError):
+        cluster.send(registration(2, incarnation=9))
+    cluster.sessions.vacate(2, cluster.image.brokers[2].epoch)
     with pytest.raises(RequestError):
         cluster.send(registration(2, incarnation=9, directories=[b"another disk id."]))
     cluster.send(registration(2, incarnation=9))
