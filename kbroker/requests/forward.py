@@ -5,12 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from kbroker.errors import refusal
+from kbroker.requests.services import ControllerServices
+from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
     from kbroker.requests.services import NodeContext
-    from kbroker.wire.errors import ErrorCode
     from kbroker.wire.message import Message, Request
 
     ResponseT = TypeVar("ResponseT", bound=Message)
@@ -36,10 +37,17 @@ async def forward_or_refuse(
 
     If that fails, the response is what `refuse` makes, so that only these parts fail. `what` names
     for the log what has failed. `version`: as for ForwardingChannel.
+
+    A controller that is not active refuses the whole request with RequestError NOT_CONTROLLER. A
+    broker that has sent it in an envelope looks for the active one only then.
     """
     try:
         channel = ctx.services.controller
         return await channel.forward(request, ctx.connection.peer_host, version)
     except Exception as error:
         refused = refusal(error, what)
+        if refused.code is ErrorCode.NOT_CONTROLLER and isinstance(
+            ctx.services, ControllerServices
+        ):
+            raise
         return refuse(request, request.MAX_VERSION, refused.code, refused.message)

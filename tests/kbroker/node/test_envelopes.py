@@ -9,17 +9,40 @@ import pytest
 from kbroker.client.connection import Connection
 from kbroker.node.controller_channel import ANONYMOUS
 from kbroker.wire import codec, frame
+from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages import alter_configs
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest
-from kbroker.wire.messages.create_topics import CreateTopicsRequest
+from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from kbroker.wire.messages.envelope import EnvelopeRequest, EnvelopeResponse
+from kbroker.wire.messages.incremental_alter_configs import (
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+)
 from kbroker.wire.messages.metadata import MetadataRequest
+from tests.kbroker.node.replicated import another
 from tests.kbroker.node.several import NODES, leader, settings
 from tests.sim.cluster import simulate
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message
-    from tests.sim.cluster import SimCluster
+    from tests.sim.cluster import Node, SimCluster
+
+
+async def send_enveloped(cluster: SimCluster, node: Node, request: Message) -> ErrorCode:
+    """What the controller on that node says of the envelope."""
+    connection = await Connection.open(node.name, 9093, cluster.here.open_stream, spoken={})
+    assert request.API_KEY is not None
+    version = request.MAX_VERSION
+    enveloped = EnvelopeRequest(
+        request_data=frame.request_header(request.API_KEY, version, 0, "")
+        + codec.encode(request, version),
+        request_principal=ANONYMOUS,
+        client_host_address=bytes(4),
+    )
+    answer = await connection.ask(enveloped, EnvelopeResponse)
+    await connection.close()
+    return ErrorCode(answer.error_code)
 
 
 @pytest.mark.parametrize(
@@ -37,17 +60,30 @@ def test_only_what_a_client_may_ask_the_controller_comes_in_one(
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         active = await leader(cluster, 1)
-        connection = await Connection.open(active.name, 9093, cluster.here.open_stream, spoken={})
-        assert request_.API_KEY is not None
-        version = request_.MAX_VERSION
-        enveloped = EnvelopeRequest(
-            request_data=frame.request_header(request_.API_KEY, version, 0, "")
-            + codec.encode(request_, version),
-            request_principal=ANONYMOUS,
-            client_host_address=bytes(4),
-        )
-        answer = await connection.ask(enveloped, EnvelopeResponse)
-        await connection.close()
-        assert answer.error_code == code
+        assert await send_enveloped(cluster, active, request_) == code
+
+    simulate(story, nodes=NODES, settings=settings)
+
+
+@pytest.mark.parametrize(
+    "request_",
+    [
+        CreateTopicsRequest(topics=[CreatableTopic(name="t")]),
+        alter_configs.AlterConfigsRequest(
+            resources=[alter_configs.AlterConfigsResource(resource_type=ResourceType.BROKER)]
+        ),
+        IncrementalAlterConfigsRequest(
+            resources=[AlterConfigsResource(resource_type=ResourceType.BROKER)]
+        ),
+    ],
+    ids=lambda value: type(value).__name__,
+)
+def test_a_controller_that_is_not_active_says_so_on_the_envelope(request_: Message) -> None:
+    """A broker does not look inside, and would go on asking this controller."""
+
+    async def story(cluster: SimCluster) -> None:
+        await cluster.ready()
+        other = another(cluster, (await leader(cluster, 1)).id)
+        assert await send_enveloped(cluster, other, request_) is ErrorCode.NOT_CONTROLLER
 
     simulate(story, nodes=NODES, settings=settings)
