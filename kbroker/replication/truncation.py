@@ -65,6 +65,11 @@ class Cut:
                 if self._step is None or not isinstance(error, DiskFull):
                     self._give_up(error)
                 raise
+            except BaseException:
+                # This ends the broker. Whoever waits in `hurry` cannot be cancelled.
+                self._partition.go_offline()
+                self.ended.set()
+                raise
         self._partition.truncated()
         self.ended.set()
 

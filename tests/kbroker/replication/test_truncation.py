@@ -9,8 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kbroker.replication.truncation import truncation_offset
+from kbroker.replication.truncation import Cut, truncation_offset
 from kbroker.storage.leader_epochs import LeaderEpochCache
+from tests.kbroker.partitions.rig import new_rig
 from tests.sim.disk import SimDisk
 
 REPLICAS = 3
@@ -85,3 +86,15 @@ def test_where_a_log_is_cut(
     starts: list[tuple[int, int]], end: int, answer: tuple[int, int], expected: int
 ) -> None:
     assert truncation_offset(epochs_of([], *starts), end, *answer) == expected
+
+
+async def test_nobody_waits_for_a_cut_that_has_failed_unexpectedly() -> None:
+    def step() -> None:
+        raise MemoryError
+
+    partition = (await new_rig({})).partition
+    cut = Cut(partition, iter([step]))
+    with pytest.raises(MemoryError):
+        await cut.go_on()
+    assert cut.ended.is_set()
+    assert partition.offline
