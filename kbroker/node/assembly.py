@@ -153,7 +153,7 @@ def assemble(
         Surroundings(
             config=config,
             clock=clock,
-            connect=network.open_stream,
+            connect=partial(network.open_stream, receive_buffer=_follower_buffer(config)),
             store=store,
             moves=moves,
             throttle=follower_throttle(configs),
@@ -258,3 +258,9 @@ def assemble(
         member=member,
         stopping=stopping,
     )
+
+
+def _follower_buffer(config: BrokerConfig) -> int:
+    """The system grows a buffer as far as the network needs; Kafka's default would prevent that."""
+    is_set = "replica.socket.receive.buffer.bytes" in config.set_names
+    return config.replica_socket_receive_buffer_bytes if is_set else -1

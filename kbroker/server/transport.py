@@ -97,8 +97,8 @@ class Network(Protocol):
         """
         ...
 
-    async def open_stream(self, host: str, port: int) -> Stream:
-        """A connection to another node. OSError."""
+    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> Stream:
+        """A connection to another node, with a buffer of so many bytes (-1: any). OSError."""
         ...
 
     def look_up(self, host: str) -> Iterable[str]:
@@ -196,12 +196,14 @@ class TransportStream:
         await trio.lowlevel.checkpoint()
 
 
-async def open_stream(host: str, port: int) -> Stream:
-    """A TCP connection. OSError."""
+async def open_stream(host: str, port: int, receive_buffer: int = -1) -> Stream:
+    """A TCP connection. `receive_buffer`: in bytes; -1 leaves it to the system. OSError."""
     with _looking_up():
         stream = await trio.open_tcp_stream(host, port)
     sock = socket.socket(fileno=stream.socket.detach())
     try:
+        if receive_buffer > 0:
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
         return TransportStream(SocketTransport(sock))
     except OSError:
         sock.close()  # reset since it was connected
@@ -272,8 +274,8 @@ class SocketNetwork:
                 if error.errno != errno.EADDRINUSE or not attempts:
                     raise
 
-    async def open_stream(self, host: str, port: int) -> Stream:
-        return await open_stream(host, port)
+    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> Stream:
+        return await open_stream(host, port, receive_buffer)
 
     def look_up(self, host: str) -> Iterable[str]:
         with _looking_up():

@@ -406,6 +406,7 @@ class Host:
         self.process: Process | None = None
         self.listeners: dict[int, HostListener] = {}
         self.sockets: dict[Socket, None] = {}
+        self.receive_buffers: dict[tuple[str, int], int] = {}  # asked for, by the peer's address
         self._next_port = 40_000
 
     # Network
@@ -432,8 +433,10 @@ class Host:
         await socket.connect()
         return socket
 
-    async def open_stream(self, host: str, port: int) -> TransportStream:
+    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> TransportStream:
         """As `connect`, for a client."""
+        if receive_buffer > 0:
+            self.receive_buffers[host, port] = receive_buffer
         return TransportStream(await self.connect(host, port))
 
     def _free_port(self) -> int:

@@ -209,7 +209,7 @@ class MemoryNetwork:
     def forget(self, address: tuple[str, int]) -> None:
         self._listeners.pop(address, None)
 
-    async def open_stream(self, host: str, port: int) -> MemoryStream:
+    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> MemoryStream:
         return await self.connect(host, port)
 
     async def connect(self, host: str, port: int, from_host: str = "client") -> MemoryStream:

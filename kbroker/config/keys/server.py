@@ -243,7 +243,13 @@ class ServerKeys(Keyed):
         None,
         doc="What sends consumers to a replica near them; not set, they read from the leader.",
     )
-    replica_socket_receive_buffer_bytes = Key("replica.socket.receive.buffer.bytes", INT, 65_536)
+    replica_socket_receive_buffer_bytes = Key(
+        "replica.socket.receive.buffer.bytes",
+        INT,
+        65_536,
+        doc="The SO_RCVBUF of a follower's connections, in bytes; the system chooses unless "
+        "this key is set.",
+    )
     replica_socket_timeout_ms = Key(
         "replica.socket.timeout.ms",
         INT,

@@ -19,6 +19,7 @@ from .replicated import (
     another,
     assert_same,
     create,
+    create_on,
     in_sync,
     led,
     partition,
@@ -197,3 +198,18 @@ def test_the_number_of_fetchers_can_change_while_they_fetch() -> None:
         assert_same(cluster, b"a")
 
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
+
+
+def test_a_follower_asks_for_a_receive_buffer_only_if_one_is_configured() -> None:
+    def with_buffer(node_id: int) -> dict[str, str]:
+        own = {"replica.socket.receive.buffer.bytes": "4096"} if node_id == 2 else {}
+        return {**settings(node_id), **own}
+
+    async def story(cluster: SimCluster) -> None:
+        await cluster.ready()
+        await create_on(cluster, [1, 2, 3])
+        await produce_in_the_end(cluster, 1, b"a")
+        asked = [cluster.network.host(node.name).receive_buffers for node in cluster.nodes]
+        assert asked == [{}, {("node1", PORT): 4096}, {}]
+
+    simulate(story, nodes=NODES, settings=with_buffer)

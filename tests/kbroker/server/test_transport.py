@@ -15,7 +15,13 @@ import pytest
 import trio
 
 from kbroker.server.binding import BoundListeners, ListenerSettings
-from kbroker.server.transport import PORT_ATTEMPTS, SocketNetwork, SocketTransport, open_stream
+from kbroker.server.transport import (
+    PORT_ATTEMPTS,
+    SocketNetwork,
+    SocketTransport,
+    TransportStream,
+    open_stream,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -208,6 +214,21 @@ async def test_buffers_are_as_large_as_is_asked_or_as_the_system_has_them(name: 
     least = await taken_bytes(SocketNetwork(**{name: SMALL}), by_client=by_client)
     assert 0 < least < 16_384
     assert 4 * least < theirs
+
+
+async def test_a_connection_to_another_node_has_the_receive_buffer_that_is_asked() -> None:
+    network = SocketNetwork()
+    (listener,) = network.bind(HERE, 0)
+    sizes = []
+    with closing(listener):
+        listener.start(2)
+        for asked in (SMALL, -1):
+            stream = await network.open_stream(*listener.address, asked)
+            assert isinstance(stream, TransportStream)
+            with socket.socket(fileno=socket.dup(stream._transport.fileno())) as same:
+                sizes.append(same.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF))
+            await stream.aclose()
+    assert 4 * sizes[0] < sizes[1]
 
 
 async def test_a_connection_that_is_reset_at_once_leaves_no_socket(
