@@ -426,9 +426,10 @@ async def commit_alone(scene: Scene, group: str, where: Where) -> None:
                     await client.refresh([where[0]])
                     await commit_offsets(client, group, {where: offset})
                     model.committed(group, {where: offset})
+                    if offset % 3:
+                        await scene.pause(2 * AGAIN_S)  # another coordinator may load it meanwhile
                     found = await committed_offsets(client, group)
                     if found.get(where) != offset:
                         raise Violation(f"{group}: {found.get(where)} is committed, not {offset}")
-                    await scene.pause(AGAIN_S)
         except ClientError:
             await scene.pause(AGAIN_S)

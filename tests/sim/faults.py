@@ -106,22 +106,22 @@ async def befall(
 ) -> None:
     """Let it happen, and end. `may_lose`: `Losses.allow`."""
     await trio.sleep(fault.at_s)
-    if fault.kind in ("power", "kill") and not may_lose(fault.node, fault.kind):
-        return
     rng = cluster.world.rng(repr(fault))
     node, network = cluster.node(fault.node), cluster.network
     there = [fault.node]
     clients: list[int | str] = ["client"]
     others: list[int | str] = [each.id for each in cluster.nodes if each is not node]
     here = rng.choice((clients, others or clients, clients + others))  # whom a cut concerns
+    if fault.kind == "power" and rng.random() < 0.5:  # with much that waits for the disk
+        node.disk.sync_s = SLOW_SYNC_S
+        await trio.sleep(rng.uniform(0, 2))
+        node.disk.sync_s = SYNC_S
+    if fault.kind in ("power", "kill") and not may_lose(fault.node, fault.kind):
+        return
     match fault.kind:
         case "kill":
             node.kill()
         case "power":
-            if rng.random() < 0.5:  # with much that waits for the disk
-                node.disk.sync_s = SLOW_SYNC_S
-                await trio.sleep(rng.uniform(0, 2))
-                node.disk.sync_s = SYNC_S
             node.lose_power(rng)
         case "stop":
             node.stop()

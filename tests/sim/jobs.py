@@ -88,7 +88,7 @@ class Jobs:
         self._process = process
         self._rng = world.rng(f"jobs of {process.name} at {world.now_s}")
         self._limiter: trio.CapacityLimiter | None = None
-        self._jobs: dict[Job, None] = {}
+        self._jobs: dict[Job, trio.CapacityLimiter] = {}
         self._held: list[tuple[Job, trio.CapacityLimiter]] = []  # due while the process is stopped
         self._is_killed = False
 
@@ -106,9 +106,10 @@ class Jobs:
         job = Job(partial(function, *args))
         await limiter.acquire_on_behalf_of(job)
         if self._is_killed:
+            limiter.release_on_behalf_of(job)
             raise PowerLoss
         job.task = trio.lowlevel.current_task()
-        self._jobs[job] = None
+        self._jobs[job] = limiter
         self._go_on_in(self._rng.uniform(0, START_S_MAX), job, limiter)
 
         def abort(_: object) -> trio.lowlevel.Abort:
@@ -129,8 +130,9 @@ class Jobs:
         """The process is gone: those who waited for a job."""
         self._is_killed = True
         jobs, self._jobs = self._jobs, {}
-        for job in jobs:
+        for job, limiter in jobs.items():
             job.end()
+            limiter.release_on_behalf_of(job)  # a task that cannot be cancelled may wait for it
         return [job.task for job in jobs if job.task is not None]
 
     def _go_on_in(self, seconds: float, job: Job, limiter: trio.CapacityLimiter) -> None:

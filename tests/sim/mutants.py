@@ -4,7 +4,8 @@
 
 prints a table: after how many seeds each was found, and what was seen. What is broken in Raft is
 found by the storms of `tests/controller/raft`, which have nothing else, and what is broken in the
-cleaner by the tests of cleanings, seeds first.
+cleaner by the tests of cleanings, seeds first. Some mutants take a chain of faults that few storms
+have. They name the directed scenario that has it, which is run if the storms find nothing.
 """
 
 from __future__ import annotations
@@ -32,14 +33,17 @@ COPIED = ("pyproject.toml", "kbroker", "wire", "storage", "controller", "tests")
 
 FOUND = re.compile(r"found after (\d+) seeds: (.*)")
 CLEANINGS = "tests/storage/test_cleaning.py"
-FAILED = re.compile(rf"FAILED {CLEANINGS}::(\S+)(?:.*\n)*.*?1 failed(?:, (\d+) passed)?")
+SCENARIOS = "tests/kbroker/node"
+FAILED = re.compile(r"FAILED \S+?::(\S+)(?:.*\n)*.*?1 failed(?:, (\d+) passed)?")
 RAFT_SEEDS = 1000  # which take no time
 SHOWN = 100  # characters of what was seen
+
+Found = tuple[int | str, str] | None  # after how many seeds, and what was seen
 
 
 class Mutant(NamedTuple):
     """`old` stands once in the file, and becomes `new`; storms over so many nodes find it, or those
-    of the quorum, where `nodes` is None.
+    of the quorum, where `nodes` is None. `scenario`: a directed test that finds it too.
     """
 
     name: str
@@ -47,6 +51,7 @@ class Mutant(NamedTuple):
     old: str
     new: str
     nodes: int | None = 1
+    scenario: str | None = None
 
 
 MUTANTS = [
@@ -140,6 +145,7 @@ MUTANTS = [
         "        and replica.broker_epoch in (ANY_EPOCH, broker.epoch)\n",
         "",
         nodes=3,
+        scenario="test_a_late_request_brings_no_emptied_replica_into_the_isr",
     ),
     Mutant(
         "the high watermark moves with fewer in sync than min.insync.replicas",
@@ -147,6 +153,7 @@ MUTANTS = [
         "            if self._lacks_replicas(self.followers):\n                return\n",
         "",
         nodes=3,
+        scenario="test_below_min_isr_nothing_is_promised_and_nothing_lost",
     ),
     Mutant(
         "a follower does not learn of producers",
@@ -188,6 +195,14 @@ MUTANTS = [
         nodes=5,
     ),
     Mutant(
+        "a restarted broker leads before it is registered",
+        "kbroker/node/publisher.py",
+        "if state.leader == self._node_id and not self._is_registered():",
+        "if False:",
+        nodes=3,
+        scenario="test_a_restarted_coordinator_writes_nothing_in_the_epoch_of_its_last_life",
+    ),
+    Mutant(
         "one partition of a transaction gets no marker",
         "kbroker/coordinators/marker_sender.py",
         "            if found is None:\n",
@@ -216,6 +231,14 @@ MUTANTS = [
         "kbroker/coordinators/transaction/rules.py",
         "return following._replace(producer_epoch=epoch + 1, last_epoch=NO_PRODUCER_EPOCH)",
         "return following._replace(producer_epoch=max(epoch, 0), last_epoch=NO_PRODUCER_EPOCH)",
+    ),
+    Mutant(
+        "a transaction that times out is aborted without a new epoch",
+        "kbroker/coordinators/transaction/shard.py",
+        "        following = rules.fenced(current, version, new_producer_id, now.wall_ms)\n",
+        "        following = rules.fenced(current, version, new_producer_id, now.wall_ms)\n"
+        "        if self.is_overdue(transactional_id, now):\n"
+        "            following = current._replace(state=State.PREPARE_ABORT, client_version=0)\n",
     ),
     Mutant(
         "a change of the metadata is answered before its record is committed",
@@ -280,7 +303,7 @@ def broken(mutant: Mutant) -> Iterator[str]:
         yield directory
 
 
-def storms(mutant: Mutant, seeds: int) -> tuple[int, str] | None:
+def storms(mutant: Mutant, seeds: int) -> Found:
     """After how many seeds it is found, and what is seen then."""
     with broken(mutant) as directory:
         command = [sys.executable, "-m", "tests.sim.storm", f"--seeds={seeds}", "--first"]
@@ -289,14 +312,21 @@ def storms(mutant: Mutant, seeds: int) -> tuple[int, str] | None:
     found = FOUND.search(said.stdout)
     if found is None and said.returncode:
         raise RuntimeError(f"{mutant.name}: {said.stderr[-2000:]}")
-    return None if found is None else (int(found[1]), found[2])
+    if found is not None:
+        return int(found[1]), found[2]
+    failed = mutant.scenario and _first_failure(mutant, SCENARIOS, "-k", mutant.scenario)
+    return (f"not in {seeds}", failed[1]) if failed else None
 
 
-def cleanings(mutant: Mutant, seeds: int) -> tuple[int, str] | None:
+def cleanings(mutant: Mutant, seeds: int) -> Found:
+    return _first_failure(mutant, CLEANINGS, KBROKER_CLEANING_SEEDS=str(seeds))
+
+
+def _first_failure(mutant: Mutant, *tests: str, **variables: str) -> Found:
     """After how many tests it is found, and which one fails."""
     with broken(mutant) as directory:
-        command = [sys.executable, "-m", "pytest", "-x", "-q", "-p", "no:cacheprovider", CLEANINGS]
-        environment = {**os.environ, "KBROKER_CLEANING_SEEDS": str(seeds), "PYTHONPATH": directory}
+        command = [sys.executable, "-m", "pytest", "-x", "-q", "-p", "no:cacheprovider", *tests]
+        environment = {**os.environ, **variables, "PYTHONPATH": directory}
         said = subprocess.run(
             command, cwd=directory, env=environment, capture_output=True, text=True
         )
@@ -306,7 +336,7 @@ def cleanings(mutant: Mutant, seeds: int) -> tuple[int, str] | None:
     return None if found is None else (int(found[2] or 0) + 1, found[1])
 
 
-def all_mutants(seeds: int) -> Iterator[tuple[str, str, Callable[[], tuple[int, str] | None]]]:
+def all_mutants(seeds: int) -> Iterator[tuple[str, str, Callable[[], Found]]]:
     """What is broken, where, and what looks for it."""
     for mutant in MUTANTS:
         where = {1: "one node", None: "a quorum"}.get(mutant.nodes, f"{mutant.nodes} nodes")

@@ -70,6 +70,14 @@ KEPT = {
         ),
         nodes=3,
     ),
+    "a restarted coordinator aborted a transaction in the epoch of its last life": (
+        RecordStorm.of(23, nodes=3)
+    ),
+    "a reassignment waited for replicas that the next one had taken back": (
+        RecordStorm.of(60, nodes=5)
+    ),
+    "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),
+    "a killed node waited for a thread that the simulator had ended": RecordStorm.of(5368, nodes=5),
 }
 
 
