@@ -87,6 +87,7 @@ class Clients:
         self.writer = Writer(
             *(client, addresses, TOPIC, NODES), rate=RATE, java_classes=java_classes
         )
+        self._first = 0
         self.committers: dict[int, Committer] = {}
         for number in count():
             group = f"group{number}"
@@ -101,8 +102,13 @@ class Clients:
         for committer in self.committers.values():
             committer.close()
 
+    def begin_turn(self) -> None:
+        """To walk over the acknowledgements of all turns would disturb what is measured."""
+        self._first = len(self.writer.acked)
+
     def acknowledged(self, partition: int) -> list[float]:
-        return [ack.at_s for ack in self.writer.acked if ack.partition == partition]
+        """When, since the turn began."""
+        return [ack.at_s for ack in self.writer.acked[self._first :] if ack.partition == partition]
 
     def go_on(self, since_s: float) -> None:
         """Until there are new acknowledgements everywhere."""
@@ -158,6 +164,7 @@ def run(
     clients = Clients(cluster, client, java_classes)
     try:
         for turn in range(times):
+            clients.begin_turn()
             asking.in_sync(cluster)
             asking.elect_preferred(cluster)
             clients.go_on(time.monotonic())
