@@ -29,7 +29,7 @@ from kbroker.server.binding import BoundListeners
 from kbroker.server.transport import SocketNetwork
 from kbroker.storage.errors import CorruptBatch, StorageError
 from kbroker.storage.os_disk import OsDisk
-from kbroker.wire.errors import RequestError
+from kbroker.wire.errors import ErrorCode, RequestError
 
 from .addresses import bind, controller_listener_settings, listeners
 from .assembly import Parts, assemble
@@ -105,6 +105,8 @@ class Broker:
                     raise StartupError(_sentence(each)) from each
                 if isinstance(each, UnsupportedLevel):
                     raise StartupError(f"{each}.") from each
+                if isinstance(each, RequestError) and each.code is ErrorCode.KAFKA_STORAGE_ERROR:
+                    raise StartupError(f"the controller cannot write: {each}.") from each
             raise
         return self
 

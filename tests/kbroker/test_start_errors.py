@@ -510,3 +510,19 @@ async def test_a_disk_without_room_for_a_new_directory_is_one_sentence() -> None
     machine.disk.capacity = None
     async with machine.broker():
         pass
+
+
+async def test_a_disk_that_fills_up_at_any_point_of_a_start_is_one_sentence() -> None:
+    settings = {"initial.broker.registration.timeout.ms": "1"}
+    said = []
+    for room in range(0, 800, 50):
+        machine = Machine()
+        async with machine.broker():
+            pass
+        machine.disk.capacity = machine.disk.used() + room
+        try:
+            async with machine.broker(settings=settings):
+                machine.disk.capacity = None
+        except StartupError as error:
+            said.append(str(error))
+    assert any("No space left on device" in sentence for sentence in said)

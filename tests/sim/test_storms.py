@@ -76,6 +76,7 @@ KEPT = {
     "a reassignment waited for replicas that the next one had taken back": (
         RecordStorm.of(60, nodes=5)
     ),
+    "a start on a disk that was nearly full ended with a traceback": RecordStorm.of(80730),
     "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),
     "a killed node waited for a thread that the simulator had ended": RecordStorm.of(5368, nodes=5),
 }
