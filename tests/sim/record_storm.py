@@ -37,6 +37,8 @@ from .topic_clients import change_topics, look_at_topics, move_replicas, renew_t
 from .transactions import Transactor
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from .cluster import SimCluster
     from .model import Model, Where
 
@@ -129,7 +131,7 @@ class RecordStorm(Storm):
                 for name in ("t0", "t1")
             ]
         if self.has("compaction"):
-            await _create(scene, STATE, 1, table.CONFIG)
+            await _create(scene, STATE, 1, table.REPLICATED if scene.has_others else table.CONFIG)
             others.append(table.Table(scene, STATE, cluster.world.rng(STATE)))
         async with trio.open_nursery() as watchers:
             watchers.start_soon(replicas.watch)
@@ -142,6 +144,8 @@ class RecordStorm(Storm):
                 await _silence(cluster)
             watchers.cancel_scope.cancel()
         await look_at_topics(scene)
+        # What was sent over a slow link may still be on its way.
+        await _until_none(lambda: replicas.missing or replicas.behind)
         replicas.look()
         replicas.check_equal()
         _compare(cluster)
@@ -173,15 +177,18 @@ async def _act(
         await trio.sleep(AFTERMATH_S)
         finish.set()
         clients.cancel_scope.deadline = trio.current_time() + CALM_S
-        with trio.move_on_after(WHOLE_S):
-            while True:
-                if not replicas.missing:
-                    break
-                await trio.sleep(AGAIN_S)
-        if replicas.missing:
-            raise Violation(f"{WHOLE_S:g} s after the last fault, {replicas.missing}")
+        await _until_none(lambda: replicas.missing)
     if clients.cancel_scope.cancelled_caught:
         raise Violation(f"clients are not done {CALM_S:g} s after the last fault")
+
+
+async def _until_none(missing: Callable[[], str]) -> None:
+    """Violation with what is still missing after `WHOLE_S`."""
+    deadline_s = trio.current_time() + WHOLE_S
+    while what := missing():
+        if trio.current_time() > deadline_s:
+            raise Violation(f"{WHOLE_S:g} s after the last fault, {what}")
+        await trio.sleep(AGAIN_S)
 
 
 def _start_clients(

@@ -183,6 +183,18 @@ class Replicas:
                     return f"{topic.name}-{index} is {state}"
         return ""
 
+    @property
+    def behind(self) -> str:
+        """A partition whose replicas end at different offsets; "": there is none."""
+        ends: dict[Key, int] = {}
+        for node in self._cluster.nodes:
+            for partition in node.partitions:
+                end = partition.log_end_offset
+                other = ends.setdefault((partition.topic_id, partition.index), end)
+                if end != other:
+                    return f"{partition} ends at {end} on {node.name}, and elsewhere at {other}"
+        return ""
+
     def check_equal(self) -> None:
         """From end to end, once nothing is written any more."""
         logs: dict[Key, list[tuple[str, bytes]]] = {}

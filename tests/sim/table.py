@@ -27,6 +27,8 @@ CONFIG: Final = {
     "min.cleanable.dirty.ratio": "0.01",
     "delete.retention.ms": "1000",
 }
+# As in Apache Kafka, a replica that is away for longer than tombstones stay keeps the deleted keys.
+REPLICATED: Final = {**CONFIG, "delete.retention.ms": "86400000"}
 KEYS: Final = 6
 PAUSE_S: Final = 0.1
 

@@ -77,6 +77,9 @@ KEPT = {
         RecordStorm.of(60, nodes=5)
     ),
     "a start on a disk that was nearly full ended with a traceback": RecordStorm.of(80730),
+    "a replica was away for longer than the storm kept tombstones": RecordStorm.of(1201, nodes=3),
+    "the same after a power loss": RecordStorm.of(1216, nodes=3),
+    "replicas were compared while records were still on a slow link": RecordStorm.of(1409, nodes=3),
     "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),
     "a killed node waited for a thread that the simulator had ended": RecordStorm.of(5368, nodes=5),
 }
