@@ -202,7 +202,9 @@ def _ended_in_epoch(
     if current.state is State.EMPTY:
         raise RequestError(ErrorCode.INVALID_TXN_STATE)
     if current.state is not State.ONGOING:
-        return _repeated(current, is_commit=is_commit)
+        # The end of the next transaction is the same request, and a coordinator that was deposed
+        # has not seen that one begin. So the state is written again, which it could not commit.
+        return _repeated(current, is_commit=is_commit)._replace(updated_ms=now_ms)
     return current._replace(
         previous_producer_id=current.producer_id,
         next_producer_id=NO_PRODUCER_ID,

@@ -522,6 +522,24 @@ def test_nobody_is_fenced_by_what_is_never_committed(
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
+def test_a_deposed_coordinator_does_not_take_a_commit_for_the_last_one_repeated() -> None:
+    """Before transaction.version 2, the commits of two transactions are the same request."""
+
+    async def story(cluster: SimCluster) -> None:
+        producer = await begin(cluster, 11)
+        old = await end(cluster, producer, 11, is_commit=True)
+        await trio.sleep(1)
+        cluster.network.cut([old], [*others(old), CONTROLLER])
+        await trio.sleep(15)
+        async with calling(cluster, await coordinator(cluster, *others(old))) as producer.caller:
+            assert await add(producer) is ErrorCode.NONE
+        async with calling(cluster, old) as producer.caller:
+            code = await producer.end(is_commit=True, version=EXPLICIT)
+        assert code.retriable, code
+
+    simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
+
+
 def test_no_marker_is_written_before_the_decision_is_committed() -> None:
     """Else the next coordinator, which does not know of it, might decide otherwise."""
 
