@@ -252,6 +252,12 @@ class Cluster:
                 ) from error
             raise
 
+    def leader_epoch(self, topic: str, index: int) -> int:
+        """As last known; -1 without a leader."""
+        if not self.has_leader(topic, index):
+            return -1
+        return self.topics[topic].partitions[index].leader_epoch
+
     def has_leader(self, topic: str, index: int) -> bool:
         """As last known."""
         found = self.topics.get(topic)

@@ -279,6 +279,8 @@ class Reader:
             topics.setdefault(topic, FetchTopic(topic=topic)).partitions.append(
                 FetchPartition(
                     partition=index,
+                    # Without it a former leader would answer from whatever it has (KIP-320).
+                    current_leader_epoch=self._cluster.leader_epoch(topic, index),
                     fetch_offset=self.positions[topic, index],
                     partition_max_bytes=FETCH_BYTES_MAX,
                 )

@@ -18,9 +18,18 @@ from kbroker.client.topics import delete_records
 from kbroker.client.transactional_producer import TransactionalProducer
 from kbroker.client.transactions import hanging_transactions, list_transactions, open_transactions
 from kbroker.storage.compression import Codec
-from tests.kbroker.node.replicated import TOPIC, create_on, led, others, produce, reassign
+from tests.kbroker.node.replicated import (
+    CONTROLLER,
+    TOPIC,
+    apart,
+    create_on,
+    led,
+    others,
+    produce,
+    reassign,
+)
 from tests.kbroker.node.several import NODES, few_logs, settings
-from tests.sim.cluster import HERE, simulate
+from tests.sim.cluster import DATA, HERE, simulate
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -251,3 +260,23 @@ def test_a_broker_that_is_cut_off_from_the_others_does_not_hide_what_they_know()
             assert (await client.topic("new")).partitions[0].leader == 2
 
     run(story)
+
+
+def test_a_reader_skips_nothing_because_the_former_leader_has_lost_its_log() -> None:
+    """That broker follows now, and would say that the reader's offset is out of range."""
+
+    async def story(cluster: SimCluster) -> None:
+        await cluster.ready()
+        await create_on(cluster, [2, 3])
+        await produce(cluster, 2, b"a", b"b")
+        async with cluster.client(1) as client:
+            await client.refresh([TOPIC])
+            await lose(cluster, 2)
+            cluster.node(2).disk.remove_tree(f"{DATA}/{TOPIC}-0")
+            cluster.network.cut([2], [3])
+            cluster.node(2).start()
+            await cluster.ready(2)
+            reader = Reader(client, {(TOPIC, 0): 1}, reset_to=END)
+            assert [each.value for batch in await reader.read(1) for each in batch] == [b"b"]
+
+    simulate(story, nodes=CONTROLLER, settings=apart, limit_s=LIMIT_S)
