@@ -6,7 +6,7 @@ Each goes on through every fault until it is told to finish, and then finishes w
 from __future__ import annotations
 
 from contextlib import aclosing, asynccontextmanager
-from itertools import count
+from itertools import count, permutations
 from typing import TYPE_CHECKING
 
 import trio
@@ -16,6 +16,7 @@ from kbroker.client.group_member import joined
 from kbroker.client.group_offsets import commit_offsets
 from kbroker.client.groups import committed_offsets
 from kbroker.client.records import BEGINNING, Isolation, Reader
+from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.storage import formats
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
@@ -92,6 +93,26 @@ class Scene:
     def has_others(self) -> bool:
         """Whether a partition has more than one replica."""
         return len(self.cluster.nodes) > 1
+
+    def epoch_of(self, where: Where) -> int:
+        """Of the latest leader that clients have heard of."""
+        return self._epochs[where]
+
+    @property
+    def has_deposed_coordinator(self) -> bool:
+        """Whether a node believes that it coordinates groups that another one has taken over. It
+        tells their offsets as it last knew them, as in Apache Kafka.
+        """
+        replicas = [
+            each
+            for node in self.cluster.nodes
+            for each in node.partitions
+            if each.topic == CONSUMER_OFFSETS
+        ]
+        return any(
+            one.is_leader and one.index == other.index and one.leader_epoch < other.leader_epoch
+            for one, other in permutations(replicas, 2)
+        )
 
     def client(self) -> AbstractAsyncContextManager[Cluster]:
         """The client of kbroker's commands. ClientError."""
@@ -275,7 +296,7 @@ async def read(scene: Scene, where: Where, rng: Random, *, to_end: bool = False)
         isolation = rng.choice(tuple(Isolation))
         try:
             async with scene.leader(where) as leader:
-                told = 0
+                told, epoch = 0, scene.epoch_of(where)
                 while to_end or not scene.finish.is_set():
                     with trio.fail_after(ANSWER_S):
                         if to_end or rng.random() < 0.2:
@@ -288,7 +309,14 @@ async def read(scene: Scene, where: Where, rng: Random, *, to_end: bool = False)
                         # A new leader may learn late what is committed; alone it knows.
                         least = told if scene.has_others else model.end_of(where)
                         offset, told = await _fetch(
-                            model, leader, where, offset, rng, least=least, isolation=isolation
+                            model,
+                            leader,
+                            where,
+                            offset,
+                            rng,
+                            least=least,
+                            isolation=isolation,
+                            epoch=epoch,
                         )
         except MAY_PASS:
             await scene.pause(AGAIN_S)
@@ -342,10 +370,12 @@ async def _fetch(
     *,
     least: int = 0,
     isolation: Isolation = Isolation.READ_UNCOMMITTED,
+    epoch: int = -1,
 ) -> tuple[int, int]:
     """Where the reader goes on, and the high watermark, which may not lie below `least`."""
     partition = FetchPartition(
         partition=where[1],
+        current_leader_epoch=epoch,
         fetch_offset=offset,
         partition_max_bytes=rng.choice((100, 1 << 20, 1 << 20, 1 << 20)),
     )
@@ -426,10 +456,11 @@ async def commit_alone(scene: Scene, group: str, where: Where) -> None:
                     await client.refresh([where[0]])
                     await commit_offsets(client, group, {where: offset})
                     model.committed(group, {where: offset})
+                    may_be_old = scene.has_deposed_coordinator
                     if offset % 3:
                         await scene.pause(2 * AGAIN_S)  # another coordinator may load it meanwhile
                     found = await committed_offsets(client, group)
-                    if found.get(where) != offset:
+                    if found.get(where) != offset and not may_be_old:
                         raise Violation(f"{group}: {found.get(where)} is committed, not {offset}")
         except ClientError:
             await scene.pause(AGAIN_S)

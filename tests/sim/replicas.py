@@ -58,6 +58,7 @@ class Replicas:
     def __init__(self, cluster: SimCluster) -> None:
         self._cluster = cluster
         self._leaders: dict[tuple[Key, int], str] = {}  # by partition and epoch
+        self._epochs: dict[Key, int] = {}  # the latest, though all who knew it may have died
         self._ends: dict[Key, int] = {}  # of what is committed
         self._batches: dict[Key, dict[int, bytes]] = {}  # committed, by first offset
         self._places: dict[tuple[int, Key], _Place] = {}
@@ -78,7 +79,8 @@ class Replicas:
                     found.setdefault(key, []).append((node, partition))
         image = self._image
         for key, replicas in found.items():
-            latest = max(partition.leader_epoch for _, partition in replicas)
+            epochs = [partition.leader_epoch for _, partition in replicas]
+            latest = self._epochs[key] = max(self._epochs.get(key, 0), *epochs)
             for node, partition in replicas:
                 if not _is_compacted(partition):
                     self._compare(node, partition, key)

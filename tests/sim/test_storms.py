@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from kbroker.partitions.partition import Partition
+
 from .faults import Fault
 from .model import Model, Violation
 from .quorum_storm import QuorumStorm
@@ -80,6 +82,11 @@ KEPT = {
     "a replica was away for longer than the storm kept tombstones": RecordStorm.of(1201, nodes=3),
     "the same after a power loss": RecordStorm.of(1216, nodes=3),
     "replicas were compared while records were still on a slow link": RecordStorm.of(1409, nodes=3),
+    "a deposed coordinator told old offsets, as it may": RecordStorm.of(1867, nodes=3),
+    "a deposed leader was judged as the latest, whose node was dead": RecordStorm.of(2076, nodes=3),
+    "the same behind a cut": RecordStorm.of(6106, nodes=3),
+    "a deposed coordinator acknowledged a commit": RecordStorm.of(6036, nodes=3),
+    "a reader without a leader epoch was out of range at a follower": RecordStorm.of(6099, nodes=3),
     "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),
     "a killed node waited for a thread that the simulator had ended": RecordStorm.of(5368, nodes=5),
 }
@@ -112,6 +119,25 @@ def test_storms_that_nobody_has_seen(storm_of: Callable[[int], Storm]) -> None:
         assert found is None, f"{found}\n{shrunk(storm)}"
         if time.monotonic() >= ends_s:
             return
+
+
+@pytest.mark.parametrize(
+    ("error", "what"),
+    [(AssertionError("once"), "node1 has crashed"), (KeyError("once"), "a node has logged")],
+)
+def test_a_storm_notices_errors_that_clients_get_over(
+    error: Exception, what: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    errors, append = [error], Partition.append_local
+
+    def fail_once(*arguments: Any, **options: Any) -> int:
+        if errors:
+            raise errors.pop()
+        return append(*arguments, **options)
+
+    monkeypatch.setattr(Partition, "append_local", fail_once)
+    storm = RecordStorm(1, (Fault(2.0, "reset", 0.0),), clients=("lone commits",))
+    assert what in str(failure(storm))
 
 
 def test_a_storm_is_shrunk_to_what_it_fails_with() -> None:

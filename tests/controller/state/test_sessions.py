@@ -92,3 +92,15 @@ def test_a_new_life_may_begin_once_the_last_is_neither_connected_nor_listens() -
     cluster.send(registration(2, incarnation=9))
     cluster.heartbeat(2)
     assert not cluster.image.brokers[2].fenced
+
+
+def test_a_broker_that_is_heard_of_again_has_not_vacated_its_addresses() -> None:
+    cluster = two_brokers()
+    epoch = cluster.image.brokers[2].epoch
+    cluster.sessions.vacate(2, epoch)  # it did not listen yet
+    cluster.heartbeat(2)
+    cluster.sessions.vacate(2, epoch - 1)
+    lose_both(cluster)
+    with pytest.raises(RequestError) as refusal:
+        cluster.send(registration(2, incarnation=9))
+    assert refusal.value.code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
