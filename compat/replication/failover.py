@@ -156,9 +156,18 @@ def end_one(cluster: list[Node], clients: Clients, way: str, victim: Node) -> di
 
 
 def run(
-    cluster: list[Node], client: str, java_classes: Path, times: int, rng: random.Random
+    cluster: list[Node],
+    client: str,
+    java_classes: Path,
+    times: int,
+    rng: random.Random,
+    *,
+    is_worst: bool,
 ) -> tuple[Mapping[str, list[float]], list[str]]:
-    """The pauses, and what the producer could not deliver."""
+    """The pauses, and what the producer could not deliver.
+
+    `is_worst`: each turn kills the active controller.
+    """
     taken: dict[str, list[float]] = defaultdict(list)
     asking.create(cluster, TOPIC, NODES)
     clients = Clients(cluster, client, java_classes)
@@ -170,8 +179,8 @@ def run(
             clients.go_on(time.monotonic())
             active = active_controller(cluster[0])
             others = [node for node in cluster if node.id != active]
-            victim = rng.choice(others) if turn % 2 else cluster[active - 1]
-            way = "stopped" if turn % 4 > 1 else "killed"
+            victim = rng.choice(others) if turn % 2 and not is_worst else cluster[active - 1]
+            way = "stopped" if turn % 4 > 1 and not is_worst else "killed"
             for what, pause_s in end_one(cluster, clients, way, victim).items():
                 taken[what].append(pause_s)
             victim.start()
@@ -186,6 +195,7 @@ def main() -> int:
     )
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
     parser.add_argument("--times", type=int, default=4, help="default: %(default)s")
+    parser.add_argument("--worst", action="store_true", help="always kill the active controller")
     parser.add_argument("--of", choices=("kbroker", "apache"), default="kbroker")
     parser.add_argument("--client", choices=CLIENTS, default="java", help="default: %(default)s")
     parser.add_argument("--keep", type=Path, help="an empty folder for the nodes, which stays")
@@ -198,7 +208,12 @@ def main() -> int:
         folder = arguments.keep or Path(temporary)
         with asking.running(folder, ours=ours) as cluster:
             taken, errors = run(
-                cluster, arguments.client, classes, arguments.times, random.Random(1)
+                cluster,
+                arguments.client,
+                classes,
+                arguments.times,
+                random.Random(1),
+                is_worst=arguments.worst,
             )
     print(f"{'':38}times   p50     p99   longest, in seconds")
     for what, pauses in sorted(taken.items()):

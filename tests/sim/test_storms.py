@@ -78,6 +78,7 @@ KEPT = {
     "a reassignment waited for replicas that the next one had taken back": (
         RecordStorm.of(60, nodes=5)
     ),
+    "the same with other replicas": RecordStorm.of(5021, nodes=5),
     "a start on a disk that was nearly full ended with a traceback": RecordStorm.of(80730),
     "a replica was away for longer than the storm kept tombstones": RecordStorm.of(1201, nodes=3),
     "the same after a power loss": RecordStorm.of(1216, nodes=3),
