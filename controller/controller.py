@@ -236,7 +236,7 @@ class Controller:
         if self._transport is not None and not broker.fenced:
             addresses = [Endpoint(each.host, each.port) for each in broker.endpoints.values()]
             self._transport.look(
-                addresses, partial(self._is_vacated, broker.broker_id, broker.epoch)
+                addresses, partial(self._on_vacated, broker.broker_id, broker.epoch)
             )
 
     def _look_for_predecessor(self, broker_id: int) -> None:
@@ -245,7 +245,7 @@ class Controller:
         if broker is not None and not self._contacts.has_heartbeats(broker_id):
             self._look_for(broker)
 
-    def _is_vacated(self, broker_id: int, broker_epoch: int) -> None:
+    def _on_vacated(self, broker_id: int, broker_epoch: int) -> None:
         if self._active is not None:
             self._active.sessions.vacate(broker_id, broker_epoch)
         if broker_id != self._settings.node_id:

@@ -89,7 +89,7 @@ class Jobs:
         self._rng = world.rng(f"jobs of {process.name} at {world.now_s}")
         self._limiter: trio.CapacityLimiter | None = None
         self._jobs: dict[Job, trio.CapacityLimiter] = {}
-        self._held: list[tuple[Job, trio.CapacityLimiter]] = []  # due while the process is stopped
+        self._held: list[Job] = []  # due while the process is stopped
         self._is_killed = False
 
     async def run_sync(
@@ -110,7 +110,7 @@ class Jobs:
             raise PowerLoss
         job.task = trio.lowlevel.current_task()
         self._jobs[job] = limiter
-        self._go_on_in(self._rng.uniform(0, START_S_MAX), job, limiter)
+        self._go_on_in(self._rng.uniform(0, START_S_MAX), job)
 
         def abort(_: object) -> trio.lowlevel.Abort:
             if not abandon_on_cancel:
@@ -123,8 +123,8 @@ class Jobs:
     def resume(self) -> None:
         """The process is continued."""
         held, self._held = self._held, []
-        for job, limiter in held:
-            self._go_on_in(0, job, limiter)
+        for job in held:
+            self._go_on_in(0, job)
 
     def kill(self) -> list[trio.lowlevel.Task]:
         """The process is gone: those who waited for a job."""
@@ -135,22 +135,22 @@ class Jobs:
             limiter.release_on_behalf_of(job)  # a task that cannot be cancelled may wait for it
         return [job.task for job in jobs if job.task is not None]
 
-    def _go_on_in(self, seconds: float, job: Job, limiter: trio.CapacityLimiter) -> None:
-        self._world.after(seconds, partial(self._go_on, job, limiter))
+    def _go_on_in(self, seconds: float, job: Job) -> None:
+        self._world.after(seconds, partial(self._go_on, job))
 
-    def _go_on(self, job: Job, limiter: trio.CapacityLimiter) -> None:
+    def _go_on(self, job: Job) -> None:
         if job not in self._jobs:
             return
         if self._process.is_paused:
-            self._held.append((job, limiter))
+            self._held.append(job)
             return
         job.go_on()
         if job.result is not None:
-            del self._jobs[job]
+            limiter = self._jobs.pop(job)
             self._world.note(f"{self._process.name} job done")
             self._process.call(partial(self._finish, job, limiter))
         else:
-            self._go_on_in(job.pause_s, job, limiter)
+            self._go_on_in(job.pause_s, job)
 
     @staticmethod
     def _finish(job: Job, limiter: trio.CapacityLimiter) -> None:

@@ -202,8 +202,8 @@ def _ended_in_epoch(
     if current.state is State.EMPTY:
         raise RequestError(ErrorCode.INVALID_TXN_STATE)
     if current.state is not State.ONGOING:
-        # The end of the next transaction is the same request, and a coordinator that was deposed
-        # has not seen that one begin. So the state is written again, which it could not commit.
+        # This may be the end of a later transaction, which a deposed coordinator has never seen.
+        # The state is written again, so that only the real coordinator can answer with success.
         return _repeated(current, is_commit=is_commit)._replace(updated_ms=now_ms)
     return current._replace(
         previous_producer_id=current.producer_id,
