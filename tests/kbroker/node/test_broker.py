@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import random
 from typing import TYPE_CHECKING
@@ -340,6 +341,9 @@ async def test_a_start_that_fails_leaves_the_directory_as_it_was(name: str) -> N
         async with machine.broker():
             pass
     assert machine.disk.list_dir(DATA) == before
+    # The failed start has an index mapped until it is collected. The simulated disk cannot resize
+    # a mapped file.
+    await trio.to_thread.run_sync(gc.collect)
     machine.disk.write_file_atomic(f"{DATA}/{name}", content)
     async with machine.broker():
         pass
