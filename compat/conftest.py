@@ -86,8 +86,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     apache.choose(config.getoption("kafka"))
-    config.addinivalue_line("markers", "ci: runs for every change")
-    config.addinivalue_line("markers", "full: takes minutes; runs on demand")
+    config.addinivalue_line("markers", "ci: added to every test that is not marked full")
     config.addinivalue_line("markers", "item(*numbers): what of compat/items.py a test judges")
     config.addinivalue_line("markers", "client(name): which of the stock clients judges")
     config.addinivalue_line("markers", "java: needs Java and Maven")
@@ -135,11 +134,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         why = _not_judged(item) if bootstrap else None
         if why:
             item.add_marker(pytest.mark.skip(reason=why))
-        marks = {mark.name for mark in item.iter_markers()} & {"ci", "full"}
         if folder not in item.path.parents:
             continue
-        if len(marks) != 1:
-            raise pytest.UsageError(f"{item.nodeid} must be marked either ci or full")
+        if not item.get_closest_marker("full"):
+            item.add_marker(pytest.mark.ci)
         item.add_marker(pytest.mark.filterwarnings(*FOREIGN_WARNINGS))
 
 

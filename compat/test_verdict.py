@@ -11,8 +11,6 @@ import pytest
 from compat.items import ITEMS
 from compat.verdict import FAILED, NOT_JUDGED, PASSED, WHY_MAX, Verdict
 
-pytestmark = pytest.mark.ci
-
 
 @pytest.fixture
 def verdict() -> Verdict:

@@ -9,8 +9,9 @@ import sys
 from importlib import import_module
 from typing import TYPE_CHECKING, Protocol, cast
 
-from kbroker.commands.shared.arguments import Parser, UserError
+from kbroker.commands.shared.arguments import Parser
 from kbroker.commands.shared.standard_streams import OutputError, take_over
+from kbroker.local.inputs import UserError
 
 if TYPE_CHECKING:
     import argparse

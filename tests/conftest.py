@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import signal
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -54,6 +55,18 @@ turns = Turns()
 
 def pytest_configure() -> None:
     turns.watch()  # before tests are collected: pytest-trio takes trio.run then
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Leave out the tests of this folder that are marked `full`, unless `-m` selects tests."""
+    if config.option.markexpr:
+        return
+    folder = Path(__file__).parent
+    long = {
+        item for item in items if item.get_closest_marker("full") and folder in item.path.parents
+    }
+    config.hook.pytest_deselected(items=list(long))
+    items[:] = [item for item in items if item not in long]
 
 
 def pytest_collection_finish() -> None:

@@ -17,7 +17,13 @@ if TYPE_CHECKING:
 ROOT = Path(__file__).resolve().parent.parent
 FOLDERS = ("kbroker", "wire", "storage", "controller")
 # Nothing of these is simulated: they run once, for a person or for a test.
-NOT_SIMULATED = ("kbroker/commands/", "kbroker/testing/", "kbroker/docs.py", "wire/generate.py")
+NOT_SIMULATED = (
+    "kbroker/commands/",
+    "kbroker/local/",
+    "kbroker/testing/",
+    "kbroker/docs.py",
+    "wire/generate.py",
+)
 # Modules that bring what differs from run to run, or wait outside of Trio's and storage's calls.
 BANNED = {"asyncio", "concurrent", "datetime", "multiprocessing", "queue", "random", "secrets"}
 BANNED |= {"select", "selectors", "signal", "socket", "subprocess", "tempfile", "threading"}
@@ -27,12 +33,12 @@ BANNED_CALLS = {"os.urandom", "os.getpid", "os.getrandom", "id"}
 SEAMS = {
     "kbroker/clock.py": {"time"},
     "kbroker/config/listeners.py": {"socket"},  # this machine's name
-    "kbroker/coordinators/deadlines.py": {"id"},  # what is kept by it has its own order
+    "kbroker/coordinators/runtime/deadlines.py": {"id"},  # what is kept by it has its own order
     "kbroker/handlers/join_group.py": {"socket"},  # how an address is written, as below
     "kbroker/node/broker.py": {"random", "os.getpid"},  # the latter for kbroker.pid.file
     "kbroker/server/overrides.py": {"socket"},
     "kbroker/server/readiness.py": {"select"},  # for transports with a descriptor
-    "kbroker/server/transport.py": {"socket"},
+    "kbroker/network/transport.py": {"socket"},
     "storage/leader_epochs.py": {"threading"},
     "storage/offset_checkpoints.py": {"threading"},
 }

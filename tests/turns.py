@@ -70,7 +70,7 @@ MAY_WAIT = frozenset(
         # After an election, where a follower's metadata log gives way to its leader's.
         *("kbroker/metadata_log/log.py:MetadataLog.truncate_to", START_OVER),
         # Trio looks up numbers at once, which waits for nothing, and names in a thread.
-        "kbroker/server/transport.py:SocketNetwork.open_stream",
+        "kbroker/network/transport.py:SocketNetwork.open_stream",
     )
 )
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from compat.brokers import Broker
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(31)]
+pytestmark = [pytest.mark.item(31)]
 
 
 def addresses(host: str, port: int) -> set[str]:

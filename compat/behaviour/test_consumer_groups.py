@@ -63,7 +63,6 @@ if TYPE_CHECKING:
     NewMember = Callable[..., Member]
 
 pytestmark = [
-    pytest.mark.ci,
     pytest.mark.item(24),
     pytest.mark.needs(ConsumerGroupHeartbeatRequest, ConsumerGroupDescribeRequest),
 ]

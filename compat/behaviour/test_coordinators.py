@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from compat.raw import RawClient
 
 pytestmark = [
-    pytest.mark.ci,
     pytest.mark.item(21),
     pytest.mark.usefixtures("transactions"),
 ]

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from compat.raw import RawClient
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(15)]
+pytestmark = [pytest.mark.item(15)]
 
 COUNTS = (1, 5, 2, 100, 1, 1, 30)
 

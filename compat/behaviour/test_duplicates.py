@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from compat.raw import RawClient
     from kbroker.wire.messages.produce import PartitionProduceResponse
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(5)]
+pytestmark = [pytest.mark.item(5)]
 
 
 def new_producer(raw: RawClient, version: int = 4) -> int:

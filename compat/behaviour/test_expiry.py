@@ -58,7 +58,6 @@ def await_that(condition: Callable[[], bool], timeout_s: float = 120) -> None:
         time.sleep(0.1)
 
 
-@pytest.mark.ci
 def test_old_segments_go_by_time(hasty: RawClient) -> None:
     topic_id = make_topic(hasty, "old", retention_ms=str(HOUR_MS), segment_bytes=str(1 << 20))
     now = now_ms()
@@ -77,7 +76,6 @@ def test_old_segments_go_by_time(hasty: RawClient) -> None:
     assert (answer.base_offset, answer.log_start_offset) == (3, 2)
 
 
-@pytest.mark.ci
 def test_segments_go_by_size_and_never_the_active_one(hasty: RawClient) -> None:
     make_topic(hasty, "big", retention_bytes="1500000", segment_bytes=str(1 << 20))
     for _ in range(4):
@@ -87,7 +85,6 @@ def test_segments_go_by_size_and_never_the_active_one(hasty: RawClient) -> None:
     assert list_offset(hasty, "big", EARLIEST).offset == 2
 
 
-@pytest.mark.ci
 def test_everything_goes_where_everything_is_old(hasty: RawClient) -> None:
     """The active segment too: it is rolled first, and the log goes on at the same offset."""
     make_topic(hasty, "all", retention_ms="1000")

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
     from compat.brokers import Broker
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(9)]
+pytestmark = [pytest.mark.item(9)]
 
 LONG_MS = 100_000
 SOON_S = 50.0  # on the busiest machine, and still far from LONG_MS

@@ -81,7 +81,6 @@ def begin_to_join(raw: RawClient, group: str) -> tuple[str, int]:
     return member_id, raw.send(request, JOIN_VERSION)
 
 
-@pytest.mark.ci
 @pytest.mark.parametrize("go", [stay, end, close])
 def test_who_left_behind_a_join_that_waits_is_out_once_that_is_answered(
     raw: RawClient, group: str, connect: Callable[[], RawClient], go: Callable[[RawClient], None]

@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from compat.brokers import Broker
     from compat.conftest import NewBroker
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(22)]
+pytestmark = [pytest.mark.item(22)]
 
 
 @pytest.mark.item(23)

@@ -18,7 +18,7 @@ from .asking import assert_error, assert_none
 if TYPE_CHECKING:
     from compat.raw import RawClient
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(1)]
+pytestmark = [pytest.mark.item(1)]
 
 API_VERSIONS = 18
 NAMED = ApiVersionsRequest(client_software_name="compat", client_software_version="1.0")

@@ -39,7 +39,7 @@ from .asking import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(31)]
+pytestmark = [pytest.mark.item(31)]
 
 
 @pytest.fixture

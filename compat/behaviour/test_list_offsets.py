@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from compat.raw import RawClient
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(13)]
+pytestmark = [pytest.mark.item(13)]
 
 MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING = -3, -4, -5, -6
 

@@ -45,7 +45,6 @@ def two(
         made.broker.wipe()
 
 
-@pytest.mark.ci
 def test_a_partition_moves_and_nothing_else_changes(two: TwoDirectories) -> None:
     with RawClient(two.broker.host, two.broker.port) as raw:
         make_topic(raw, "moves", 2)

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from .conftest import NewProducer
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(18)]
+pytestmark = [pytest.mark.item(18)]
 
 
 @pytest.fixture

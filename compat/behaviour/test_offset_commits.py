@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 
     from compat.raw import RawClient
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(16)]
+pytestmark = [pytest.mark.item(16)]
 
 
 @pytest.fixture

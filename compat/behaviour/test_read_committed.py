@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
     from .conftest import NewProducer
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(17)]
+pytestmark = [pytest.mark.item(17)]
 
 MAX_TIMESTAMP = -3
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-import pytest
-
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.metadata import (
@@ -20,8 +18,6 @@ from .groups import coordinate, join, join_request
 
 if TYPE_CHECKING:
     from compat.conftest import NewBroker
-
-pytestmark = pytest.mark.ci
 
 
 def test_defaults_of_topics_and_the_node_id(new_broker: NewBroker) -> None:

@@ -101,7 +101,6 @@ def new_member(
         one.leave()  # whichever are still in the group
 
 
-@pytest.mark.ci
 def test_an_assignment_is_sent_only_when_it_changes(
     raw: RawClient, new_member: NewMember, topic: str, topic_id: bytes, unique: Callable[[str], str]
 ) -> None:
@@ -120,7 +119,6 @@ def test_an_assignment_is_sent_only_when_it_changes(
     assert member.ask(member.epoch).assignment is None
 
 
-@pytest.mark.ci
 def test_members_have_epochs_and_may_share_a_partition(new_member: NewMember) -> None:
     one, two = new_member(), new_member()
     assert one.assigned == two.assigned
@@ -134,7 +132,6 @@ def test_members_have_epochs_and_may_share_a_partition(new_member: NewMember) ->
     assert assigned_by(again) == one.assigned
 
 
-@pytest.mark.ci
 def test_the_group_is_described_and_listed(
     raw: RawClient, group: str, new_member: NewMember, topic: str
 ) -> None:
@@ -160,7 +157,6 @@ def test_the_group_is_described_and_listed(
     assert described(group).group_state == "Empty"
 
 
-@pytest.mark.ci
 def test_records_are_accepted_released_and_rejected(
     raw: RawClient, group: str, new_member: NewMember, topic: str
 ) -> None:
@@ -177,7 +173,6 @@ def test_records_are_accepted_released_and_rejected(
     assert member.take(1) == [Delivery(4, b"e", 1)]
 
 
-@pytest.mark.ci
 def test_what_one_holds_no_other_gets_until_the_session_ends(
     raw: RawClient, new_member: NewMember, topic: str
 ) -> None:
@@ -193,7 +188,6 @@ def test_what_one_holds_no_other_gets_until_the_session_ends(
     assert_none(two.acknowledge({0: ACCEPT, 1: ACCEPT}))
 
 
-@pytest.mark.ci
 def test_sessions_have_epochs(new_member: NewMember) -> None:
     member = new_member()
     early = member.fetch_response(5)
@@ -204,7 +198,6 @@ def test_sessions_have_epochs(new_member: NewMember) -> None:
     member.fetch()
 
 
-@pytest.mark.ci
 @pytest.mark.parametrize(
     "config",
     [{"share.delivery.count.limit": "2", "share.auto.offset.reset": "earliest"}],
@@ -248,7 +241,6 @@ def test_a_lock_ends_and_the_record_is_delivered_again(
     assert_none(two.acknowledge({0: ACCEPT}))
 
 
-@pytest.mark.ci
 @pytest.mark.parametrize("config", [{}], ids=["as-it-is"])
 def test_a_group_begins_at_the_end_by_default(
     raw: RawClient, new_member: NewMember, topic: str
@@ -269,7 +261,6 @@ def test_a_group_begins_at_the_end_by_default(
 ISOLATED = {"share.isolation.level": "read_committed", "share.auto.offset.reset": "earliest"}
 
 
-@pytest.mark.ci
 @pytest.mark.needs(AddPartitionsToTxnRequest, EndTxnRequest)
 @pytest.mark.parametrize(
     ("config", "seen"),
@@ -309,7 +300,6 @@ def test_isolation_says_whether_aborted_records_come(
     assert got == seen
 
 
-@pytest.mark.ci
 @pytest.mark.java
 @pytest.mark.client("java")
 def test_java_s_share_consumer_takes_what_was_released(

@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from .conftest import NewProducer
     from .transactions import TransactionalProducer
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(20)]
+pytestmark = [pytest.mark.item(20)]
 
 MAX_TIMEOUT = "transaction.max.timeout.ms"
 BROKER = 4  # a type of resource

@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 
     from compat.raw import RawClient
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(28)]
+pytestmark = [pytest.mark.item(28)]
 
 ALL_TOPIC_OPERATIONS = 0xDF8  # read, write, create, delete, alter, describe, configs
 

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from .conftest import NewProducer
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(19)]
+pytestmark = [pytest.mark.item(19)]
 
 UNSTABLE = (ErrorCode.UNSTABLE_OFFSET_COMMIT, -1)
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from compat.brokers import Broker
 
-pytestmark = [pytest.mark.ci, pytest.mark.item(3)]
+pytestmark = [pytest.mark.item(3)]
 
 # The least that a request has to say to be understood; none changes anything.
 ASKED: Mapping[int, Mapping[str, object]] = {

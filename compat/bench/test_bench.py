@@ -21,13 +21,11 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-@pytest.mark.ci
 def test_every_group_has_a_scenario() -> None:
     measured = frozenset[str]().union(*(scenario.groups for scenario in SCENARIOS))
     assert measured == set(GROUPS)
 
 
-@pytest.mark.ci
 def test_what_is_met() -> None:
     samples = {
         "apache": {"start": [4.0], "rss.idle": [300.0], "cold.rate": [10.0]},
@@ -43,7 +41,6 @@ def test_what_is_met() -> None:
     ]
 
 
-@pytest.mark.ci
 def test_percentiles() -> None:
     times = [float(n) for n in range(1000, 0, -1)]
     assert percentile(times, 50) == 501
@@ -51,7 +48,6 @@ def test_percentiles() -> None:
     assert dict(distribution(times))[99] == 991
 
 
-@pytest.mark.ci
 def test_a_group_rebalances(tmp_path: Path) -> None:
     broker = Kbroker(tmp_path)
     broker.start()
@@ -62,7 +58,6 @@ def test_a_group_rebalances(tmp_path: Path) -> None:
     assert set(found.values) == {"group-100.join", "group-100.leave"}
 
 
-@pytest.mark.ci
 def test_small_requests_of_every_kind_are_answered(tmp_path: Path) -> None:
     broker = Kbroker(tmp_path)
     broker.start()

@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 
     Run = Callable[..., str]
 
-pytestmark = pytest.mark.ci
 
 WAIT_S = 60
 

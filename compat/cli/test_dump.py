@@ -18,7 +18,6 @@ if TYPE_CHECKING:
 
     from compat.brokers import BrokerProcess
 
-pytestmark = pytest.mark.ci
 
 NOWHERE = "127.0.0.1:1"  # dumping asks no broker
 RECORDS = 15_000

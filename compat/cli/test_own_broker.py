@@ -19,7 +19,6 @@ if TYPE_CHECKING:
 
     from compat.brokers import BrokerProcess
 
-pytestmark = pytest.mark.ci
 
 WAIT_S = 60
 

@@ -30,7 +30,7 @@ TRIES = 10  # for each kill: on a fast machine it may have finished first
 @pytest.mark.parametrize(
     "kills_default",
     [
-        pytest.param(KILLS_CI, marks=pytest.mark.ci),
+        pytest.param(KILLS_CI),
         pytest.param(KILLS_FULL, marks=pytest.mark.full),
     ],
 )
@@ -74,7 +74,6 @@ def test_killed_at_random_it_loses_nothing_and_writes_nothing_twice(
     assert (sorted(lost)[:10], sorted(doubled)[:10]) == ([], [])
 
 
-@pytest.mark.ci
 def test_a_group_goes_and_comes_back(
     ours: Callable[..., str],
     ours_json: Callable[..., Any],

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
     Run = Callable[..., str]
 
-pytestmark = [pytest.mark.ci, pytest.mark.usefixtures("transactions")]
+pytestmark = [pytest.mark.usefixtures("transactions")]
 
 TIMEOUT_S = 60.0
 VERIFICATION = "transaction.partition.verification.enable"

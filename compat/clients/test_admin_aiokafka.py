@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from compat.brokers import Broker
     from compat.clients.records import StockClient
 
-pytestmark = [pytest.mark.ci, pytest.mark.client("aiokafka")]
+pytestmark = [pytest.mark.client("aiokafka")]
 
 
 def run(broker: Broker, work: Callable[[Any], Awaitable[None]]) -> None:

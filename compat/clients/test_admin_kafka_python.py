@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from compat.brokers import Broker
     from compat.clients.records import StockClient
 
-pytestmark = [pytest.mark.ci, pytest.mark.client("kafka-python")]
+pytestmark = [pytest.mark.client("kafka-python")]
 
 
 @pytest.fixture

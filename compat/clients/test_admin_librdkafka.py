@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from compat.brokers import Broker
     from compat.clients.records import StockClient
 
-pytestmark = [pytest.mark.ci, pytest.mark.client("librdkafka")]
+pytestmark = [pytest.mark.client("librdkafka")]
 TIMEOUT_S = 30
 
 

@@ -15,8 +15,6 @@ if TYPE_CHECKING:
     from compat.clients.records import StockClient
     from compat.conftest import NewBroker
 
-pytestmark = pytest.mark.ci
-
 
 def assert_committed(position: Position, found: Position | None) -> None:
     """`found` is what some client saw of what another committed."""

@@ -108,7 +108,6 @@ def test_members_come_and_go(
     assert_all_consumed_and_committed(*place, [first, second, third], rounds=3)
 
 
-@pytest.mark.ci
 @pytest.mark.java
 def test_clients_of_all_kinds_share_a_group(
     broker: Broker,
@@ -137,8 +136,8 @@ def test_clients_of_all_kinds_share_a_group(
     [
         pytest.param("kafka-python", marks=pytest.mark.full),
         pytest.param("aiokafka", marks=pytest.mark.full),
-        pytest.param("librdkafka", marks=pytest.mark.ci),
-        pytest.param("java", marks=pytest.mark.ci),
+        pytest.param("librdkafka"),
+        pytest.param("java"),
     ],
 )
 def test_a_static_member_that_restarts_in_time_disturbs_nobody(
@@ -171,7 +170,6 @@ def test_a_static_member_that_restarts_in_time_disturbs_nobody(
     assert not rebalances
 
 
-@pytest.mark.ci
 @pytest.mark.parametrize("client", ["java", "librdkafka"])
 def test_a_second_holder_of_an_instance_id_fences_the_first(
     broker: Broker,
@@ -194,8 +192,8 @@ def test_a_second_holder_of_an_instance_id_fences_the_first(
     [
         pytest.param("kafka-python", marks=pytest.mark.full),
         pytest.param("aiokafka", marks=pytest.mark.full),
-        pytest.param("librdkafka", marks=pytest.mark.ci),
-        pytest.param("java", marks=pytest.mark.ci),
+        pytest.param("librdkafka"),
+        pytest.param("java"),
     ],
 )
 def test_a_group_goes_on_after_a_restart_of_the_broker(

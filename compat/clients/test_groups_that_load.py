@@ -38,8 +38,6 @@ if TYPE_CHECKING:
         def __call__(self, bootstrap: str, topic: str, count: int) -> list[int]: ...
 
 
-pytestmark = pytest.mark.ci
-
 GROUP = "loads"
 COMMITS = 600_000
 RECORDS = 20

@@ -95,10 +95,10 @@ SENDERS = {
 @pytest.mark.parametrize(
     "sender",
     [
-        pytest.param("librdkafka", marks=pytest.mark.ci),
+        pytest.param("librdkafka"),
         pytest.param("kafka-python", marks=pytest.mark.full),
         pytest.param("aiokafka", marks=pytest.mark.full),
-        pytest.param("java", marks=pytest.mark.ci),
+        pytest.param("java"),
     ],
 )
 def test_restarts_leave_no_gap_and_no_duplicate(
@@ -137,7 +137,6 @@ def test_restarts_leave_no_gap_and_no_duplicate(
     assert clients["librdkafka"].offset_range(broker.bootstrap, topic, 0) == (0, count)
 
 
-@pytest.mark.ci
 def test_every_client_can_be_idempotent(
     broker: Any, client: StockClient, new_topic: Callable[..., str]
 ) -> None:

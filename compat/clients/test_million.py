@@ -76,7 +76,7 @@ def count(bootstrap: str, topic: str) -> int:
 @pytest.mark.parametrize(
     ("writer", "codec"),
     [
-        pytest.param("librdkafka", "none", marks=pytest.mark.ci),
+        pytest.param("librdkafka", "none"),
         pytest.param("librdkafka", "lz4", marks=pytest.mark.full),
         pytest.param("java", "none", marks=pytest.mark.full),
         pytest.param("java", "lz4", marks=pytest.mark.full),

@@ -75,7 +75,6 @@ def _pass_on(source: socket.socket, target: socket.socket) -> None:
         target.shutdown(socket.SHUT_WR)
 
 
-@pytest.mark.ci
 @pytest.mark.java
 @pytest.mark.skipif(
     (chosen().api_versions(API_VERSIONS) or (0, 0))[1] < SAYS_WHOM_IT_MEANS,

@@ -14,8 +14,6 @@ if TYPE_CHECKING:
     from compat.brokers import Broker
     from compat.clients.records import StockClient
 
-pytestmark = pytest.mark.ci
-
 
 @pytest.fixture(scope="module")
 def stamped(

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from compat.clients.records import StockClient
 
 pytestmark = [
-    pytest.mark.ci,
     pytest.mark.item(17, 19),
     pytest.mark.usefixtures("transactions"),
 ]

@@ -31,7 +31,7 @@ from tests.storage.streams import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-pytestmark = [pytest.mark.ci, pytest.mark.java]
+pytestmark = [pytest.mark.java]
 
 SEED = int(os.environ.get("KBROKER_CODEC_SEED", "0"))
 STREAMS = 1500

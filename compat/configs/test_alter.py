@@ -29,7 +29,6 @@ if TYPE_CHECKING:
 
     from kbroker.releases.release import ConfiguredResource
 
-pytestmark = pytest.mark.ci
 
 RELEASE = apache.chosen()
 TOPIC = "configured"

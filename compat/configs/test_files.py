@@ -18,7 +18,6 @@ if TYPE_CHECKING:
 
     from compat.configs.kafka_configs import KafkaConfigs
 
-pytestmark = pytest.mark.ci
 
 ALPHABET = ["a", "b", "=", ":", " ", "\t", "\f", "#", "!", "\\", "\n", "\r", "\r\n", "\\\r\n"]
 ALPHABET += ["\\u00e9", "\\n", "\xe9", "\x0b", "\x85", "\xa0", "\x1c", "u"]

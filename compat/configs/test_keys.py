@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from kbroker.config.values import Value
     from kbroker.releases.release import ConfiguredResource
 
-pytestmark = pytest.mark.ci
 
 RELEASE = apache.chosen()
 OURS: Mapping[ConfiguredResource, Mapping[str, Key[Value]]] = {

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-import pytest
-
 from compat import apache
 from compat.configs.candidates import BASE, candidates
 from kbroker.config.broker import BrokerConfig
@@ -17,7 +15,6 @@ if TYPE_CHECKING:
 
     from compat.configs.kafka_configs import KafkaConfigs
 
-pytestmark = pytest.mark.ci
 
 RELEASE = apache.chosen()
 

@@ -47,7 +47,7 @@ MODES = {
 @pytest.mark.parametrize(
     "kills_default",
     [
-        pytest.param(KILLS_CI, marks=pytest.mark.ci),
+        pytest.param(KILLS_CI),
         pytest.param(KILLS_FULL, marks=pytest.mark.full),
     ],
 )

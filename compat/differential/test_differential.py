@@ -70,7 +70,6 @@ def replayed(tmp_path_factory: pytest.TempPathFactory) -> Run:
         return compare_with_recording(recording, kbroker, all_scenarios(), at_once=AT_ONCE)
 
 
-@pytest.mark.ci
 def test_kbroker_answers_as_apache_kafka_was_recorded(replayed: Run) -> None:
     """Needs no Java."""
     report = replayed.report
@@ -79,7 +78,6 @@ def test_kbroker_answers_as_apache_kafka_was_recorded(replayed: Run) -> None:
     assert report.steps > 10_000
 
 
-@pytest.mark.ci
 @pytest.mark.parametrize(("old", "new"), list(itertools.pairwise(NAMES)))
 def test_two_releases_differ_where_their_data_says_so(old: str, new: str) -> None:
     """Needs no Java and no broker."""
@@ -90,7 +88,6 @@ def test_two_releases_differ_where_their_data_says_so(old: str, new: str) -> Non
     assert {cause_of(each, *releases) for each in found} == causes(*releases)
 
 
-@pytest.mark.ci
 def test_every_api_is_asked_something_valid_something_invalid_and_a_boundary(replayed: Run) -> None:
     rows = [
         (api.key, v)
@@ -104,7 +101,6 @@ def test_every_api_is_asked_something_valid_something_invalid_and_a_boundary(rep
     assert set(new) <= set(lacks(replayed.right, [(68, 0)]))
 
 
-@pytest.mark.ci
 def test_each_list_of_each_request_is_asked_with_something_twice(replayed: Run) -> None:
     asked = {entry.step for entry in replayed.right["twice.there"].transcript}
     steps = [
@@ -141,7 +137,6 @@ def lists(struct: type[Struct], version: int, path: str = "") -> Iterator[str]:
             yield from lists(field.element, version, f"{path}{field.name}.")
 
 
-@pytest.mark.ci
 def test_kbroker_answers_as_apache_kafka_does(live: Run) -> None:
     report = live.report
     assert not report.differences, as_text(report)
@@ -154,7 +149,6 @@ def only_silent(report: Report) -> bool:
     return all(map(is_known_silence, report.differences))
 
 
-@pytest.mark.ci
 def test_apache_kafka_answers_as_it_was_recorded(live: Run) -> None:
     """In the run beside kbroker: what kbroker does not serve is `full`'s to compare."""
     report = compare_played(read(recorded(chosen())), "Apache Kafka", live.left).report

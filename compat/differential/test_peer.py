@@ -17,7 +17,6 @@ from .peer import API_VERSIONS_V0, CLOSED, Peer
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-pytestmark = pytest.mark.ci
 
 ANSWER = struct.pack(">ii", 4, 1)
 CONNECTION = "main"

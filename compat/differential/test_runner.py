@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     from .peer import Peer
     from .run import Report
 
-pytestmark = pytest.mark.ci
 
 DIFFERENCES = Path(__file__).parents[2] / "docs" / "differences.md"
 NAMES = ("topics.configs", "group_offsets.committed", "offsets.listed")

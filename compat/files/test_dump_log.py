@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 
     from compat.brokers import BrokerProcess
 
-pytestmark = pytest.mark.ci
 
 SEGMENT_BYTES = 1 << 20  # the least that a topic may have
 OFFSETS_PARTITIONS = 50

@@ -24,7 +24,7 @@ RELEASES = ("3.4", "3.5", "3.6", "3.7", "3.8", "3.9", "4.0", "4.1", "4.2", *NAME
 @pytest.mark.parametrize(
     "release",
     [
-        pytest.param("3.3", marks=pytest.mark.ci),
+        pytest.param("3.3"),
         *(
             pytest.param(release, marks=pytest.mark.full)
             for release in RELEASES

@@ -171,7 +171,6 @@ def test_both_serve_the_same(
         assert len(kept) == 1
 
 
-@pytest.mark.ci
 def test_dump_says_what_kafkas_classes_read(maker: Maker, folders: dict[str, Path]) -> None:
     for base_offset in BASES:
         file = folders["without"] / "data" / "all-0" / f"{base_offset:020d}.log"

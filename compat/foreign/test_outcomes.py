@@ -11,7 +11,6 @@ from compat.foreign.outcomes import differences, expectations
 if TYPE_CHECKING:
     from pathlib import Path
 
-pytestmark = pytest.mark.ci
 
 LISTED = """\
 # a suite

@@ -14,7 +14,6 @@ if TYPE_CHECKING:
 FEWER = {"backlog": ["100000"]}  # records
 
 
-@pytest.mark.ci
 @pytest.mark.own_broker
 @pytest.mark.parametrize("script", scripts(), ids=lambda script: script.stem)
 def test_a_page_shows_what_its_script_prints(script: Path) -> None:

@@ -17,7 +17,6 @@ if TYPE_CHECKING:
 
     from compat.conftest import NewBroker
 
-pytestmark = pytest.mark.ci
 
 PATIENCE_S = 60.0
 SILENCE_S = 1.0  # after which a visitor is one who has to wait

@@ -22,7 +22,7 @@ TIMES = ("produce", "fetch", "produced", "consumed")
 @pytest.mark.parametrize(
     ("connections", "seconds"),
     [
-        pytest.param(500, 1.0, marks=pytest.mark.ci),
+        pytest.param(500, 1.0),
         pytest.param(5000, 20.0, marks=pytest.mark.full),
     ],
 )
@@ -35,7 +35,6 @@ def test_a_crowd_that_behaves_badly(
     assert broker.stop() == 0, broker.log_tail()
 
 
-@pytest.mark.ci
 def test_full_speed_for_a_moment(new_broker: NewBroker) -> None:
     """Too short for anything but memory to be flat: retention has only begun."""
     broker = new_broker(soak.SETTINGS)

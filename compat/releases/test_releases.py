@@ -9,8 +9,6 @@ from compat.releases.facts import facts_of
 from compat.releases.module import module_name, module_text
 from kbroker.releases.release import RELEASES, Release
 
-pytestmark = pytest.mark.ci
-
 
 @pytest.mark.parametrize("release", RELEASES.values(), ids=str)
 def test_the_facts_are_what_the_release_says(release: Release) -> None:

@@ -21,7 +21,6 @@ TOPIC = "mixed"
 PARTITIONS = 3
 
 
-@pytest.mark.ci
 def test_leaders_of_either_kind_are_killed_under_load(tmp_path: Path, java_classes: Path) -> None:
     with asking.running(tmp_path, ours=frozenset({1, 3})) as cluster:
         asking.create(cluster, TOPIC, PARTITIONS)

@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-@pytest.mark.ci
 def test_nothing_is_lost_in_a_storm(tmp_path: Path, java_classes: Path) -> None:
     """Without cuts, which need a network of one's own."""
     with asking.running(tmp_path, ours=frozenset({1, 2, 3})) as cluster:

@@ -30,8 +30,6 @@ PAIR = "pair"  # on two nodes
 PARTITIONS = 3
 RECORDS = 300  # in each partition
 
-pytestmark = pytest.mark.ci
-
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Node]]:

@@ -18,7 +18,7 @@ from .errors import ClientError, Disconnected, Refused, Unsupported, check
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping
 
-    from kbroker.server.transport import Stream
+    from kbroker.network.transport import Stream
     from kbroker.wire.message import Message
 
 ResponseT = TypeVar("ResponseT", bound="Message")

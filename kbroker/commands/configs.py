@@ -12,7 +12,6 @@ from kbroker.client.configs import (
     list_config_resources,
     resource_text,
 )
-from kbroker.commands.shared.arguments import UserError, add_action, add_actions, parse_settings
 from kbroker.commands.shared.output import (
     FAINT,
     GOOD,
@@ -23,7 +22,10 @@ from kbroker.commands.shared.output import (
     print_table,
 )
 from kbroker.commands.shared.remote import add_bootstrap, with_cluster
+from kbroker.local.inputs import UserError
 from kbroker.wire.codes import CLUSTER_DEFAULT, ConfigOperation, ConfigSource, ResourceType
+
+from .shared.arguments import add_action, add_actions, parse_settings
 
 if TYPE_CHECKING:
     import argparse

@@ -11,12 +11,14 @@ import trio
 from kbroker.client.errors import BrokerError, ClientError, is_retriable
 from kbroker.client.group_member import PARTITIONS_EVERY_S, joined
 from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
-from kbroker.commands.shared.arguments import UserError, at_least, seconds
 from kbroker.commands.shared.progress import Meter, meter
 from kbroker.commands.shared.record_output import RecordOutput, add_format
 from kbroker.commands.shared.remote import add_bootstrap, with_cluster
 from kbroker.commands.shared.times import TIME_FORMS, parse_time_ms
+from kbroker.local.inputs import UserError
 from kbroker.wire.errors import ErrorCode
+
+from .shared.arguments import at_least, seconds
 
 if TYPE_CHECKING:
     import argparse

@@ -11,12 +11,12 @@ import random
 import time
 from typing import TYPE_CHECKING
 
-from kbroker.commands.shared.arguments import UserError
 from kbroker.commands.shared.configuration import add_configuration, configured_keys
 from kbroker.commands.shared.levels import named_level, parse_levels
-from kbroker.commands.shared.local import add_settings, broker_settings, start_logging
 from kbroker.controller.features import KRAFT_VERSION, METADATA_VERSION, levels_of
 from kbroker.controller.raft.voters import VoterSet
+from kbroker.local.inputs import UserError
+from kbroker.local.settings import broker_settings
 from kbroker.metadata_log.format import InitialVoters
 from kbroker.node.errors import StartupError
 from kbroker.node.formatting import format_node
@@ -25,6 +25,8 @@ from kbroker.node.quorum import initial_controllers, standalone
 from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
 from kbroker.wire.uuids import random_uuid
+
+from .shared.local import add_settings, start_logging
 
 if TYPE_CHECKING:
     import argparse

@@ -9,13 +9,6 @@ from typing import TYPE_CHECKING
 from kbroker.client.cluster_state import check_serves, fenced_brokers
 from kbroker.client.errors import ClientError
 from kbroker.client.log_dirs import describe_log_dirs, move_replicas
-from kbroker.commands.shared.arguments import (
-    UserError,
-    add_action,
-    add_actions,
-    at_least,
-    parse_partitions,
-)
 from kbroker.commands.shared.output import (
     BAD,
     FAINT,
@@ -29,7 +22,10 @@ from kbroker.commands.shared.output import (
     size_text,
 )
 from kbroker.commands.shared.remote import add_bootstrap, partitions_of, with_cluster
+from kbroker.local.inputs import UserError
 from kbroker.wire.errors import ErrorCode
+
+from .shared.arguments import add_action, add_actions, at_least, parse_partitions
 
 if TYPE_CHECKING:
     import argparse

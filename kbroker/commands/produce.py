@@ -12,13 +12,15 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.client.producer import ALL_REPLICAS, Producer
-from kbroker.commands.shared.arguments import UserError, at_least, parse_settings
 from kbroker.commands.shared.output import count_text
 from kbroker.commands.shared.progress import meter
 from kbroker.commands.shared.record_json import GivenRecord, parse_record_line
 from kbroker.commands.shared.remote import add_bootstrap, with_cluster
 from kbroker.commands.shared.times import TIME_FORMS, now_ms, parse_time_ms
+from kbroker.local.inputs import UserError
 from kbroker.storage.compression import Codec
+
+from .shared.arguments import at_least, parse_settings
 
 if TYPE_CHECKING:
     import argparse

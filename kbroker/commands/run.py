@@ -15,21 +15,14 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.commands.shared.arguments import (
-    UserError,
-    address_text,
-    at_least,
-    parse_settings,
-    parse_topic,
-)
-from kbroker.commands.shared.local import (
-    add_broker_options,
-    broker_settings,
-    listener,
-    start_logging,
-)
+from kbroker.commands.serve import serve_file
+from kbroker.local.inputs import UserError, address_text, parse_topic
+from kbroker.local.settings import DEFAULTS, broker_settings, listener
 from kbroker.node.broker import Broker
 from kbroker.node.errors import BrokerStopped
+
+from .shared.arguments import at_least, parse_settings
+from .shared.local import add_broker_options, start_logging
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -41,13 +34,6 @@ NOT_FOUND_STATUS = 127
 NOT_EXECUTABLE_STATUS = 126
 INTERRUPTED_STATUS = 130  # before there was a command
 PASSED_ON = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT)
-# What a run of tests wants, also in `kbroker.testing`.
-DEFAULTS = {
-    # No wait for group members that will not come.
-    "group.initial.rebalance.delay.ms": "0",
-    # A test may have set its clock ahead; a record from there is no mistake.
-    "log.message.timestamp.after.max.ms": str(2**63 - 1),
-}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -85,8 +71,8 @@ def run(arguments: argparse.Namespace) -> int:
 def _run_with_cluster(
     arguments: argparse.Namespace, settings: dict[str, str], command: list[str]
 ) -> int:
-    from kbroker.commands.local_cluster.layout import FreePorts
-    from kbroker.commands.local_cluster.running import run_cluster
+    from kbroker.local.cluster.layout import FreePorts
+    from kbroker.local.cluster.running import run_cluster
 
     if arguments.release is not None:
         settings["kbroker.release"] = arguments.release
@@ -95,6 +81,7 @@ def _run_with_cluster(
             free.ports,
             settings,
             lambda _, bootstrap, signals: _run_command(command, bootstrap, signals),
+            serve=serve_file,
             signals=PASSED_ON,
             topics=[parse_topic(text) for text in arguments.topic],
         )

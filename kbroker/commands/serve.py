@@ -7,6 +7,7 @@ properties file, KAFKA_* in the environment, --set, an option of its own.
 
 from __future__ import annotations
 
+import argparse
 import gc
 import logging
 import os
@@ -16,22 +17,19 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.commands.shared.arguments import UserError, address_text, parse_address, parse_settings
 from kbroker.commands.shared.configuration import add_configuration, configured_keys
-from kbroker.commands.shared.local import (
-    add_broker_options,
-    broker_settings,
-    listener,
-    start_logging,
-)
 from kbroker.commands.shared.standard_streams import OutputError
 from kbroker.config.environment import CLUSTER_ID
 from kbroker.descriptors import raise_limit
+from kbroker.local.inputs import UserError, address_text, parse_address
+from kbroker.local.settings import broker_settings, listener
 from kbroker.node.broker import Broker, leaves
 from kbroker.node.errors import BrokerStopped
 
+from .shared.arguments import parse_settings
+from .shared.local import add_broker_options, start_logging
+
 if TYPE_CHECKING:
-    import argparse
     from collections.abc import AsyncIterator, Sequence
 
     from kbroker.node.settings import BrokerSettings
@@ -82,6 +80,13 @@ def run(arguments: argparse.Namespace) -> int:
         gc.enable()
         sys.setswitchinterval(switch_s)
     return 0
+
+
+def serve_file(config: str) -> int:
+    """Run `kbroker serve --config FILE` in this process and return its exit status."""
+    parser = argparse.ArgumentParser()
+    add_arguments(parser)
+    return run(parser.parse_args(["--config", config]))
 
 
 async def _keep(broker: Broker) -> None:

@@ -9,10 +9,12 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.client.spread import Plan, Progress, spread
 from kbroker.client.spread_target import batch_bytes_max, create_target, go_back
-from kbroker.commands.shared.arguments import PARTITION_MAX, UserError, whole_number
 from kbroker.commands.shared.output import count_text, is_terminal, json_line
 from kbroker.commands.shared.progress import meter
 from kbroker.commands.shared.remote import add_bootstrap, with_cluster
+from kbroker.local.inputs import UserError, whole_number
+
+from .shared.arguments import PARTITION_MAX
 
 if TYPE_CHECKING:
     import argparse

@@ -24,15 +24,6 @@ from kbroker.client.replicas import (
     replica_count,
 )
 from kbroker.client.topics import add_partitions, create_topic, delete_records, delete_topic
-from kbroker.commands.shared.arguments import (
-    UserError,
-    add_action,
-    add_actions,
-    at_least,
-    parse_partitions,
-    parse_settings,
-    parse_topic,
-)
 from kbroker.commands.shared.output import (
     BAD,
     FAINT,
@@ -50,9 +41,12 @@ from kbroker.commands.shared.remote import (
     with_cluster,
 )
 from kbroker.commands.shared.times import TIME_FORMS, parse_time_ms
+from kbroker.local.inputs import UserError, parse_topic
 from kbroker.wire.codes import ConfigSource, ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.uuids import uuid_text
+
+from .shared.arguments import add_action, add_actions, at_least, parse_partitions, parse_settings
 
 if TYPE_CHECKING:
     import argparse
@@ -61,8 +55,10 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster, Partition, Topic, TopicPartition
     from kbroker.client.configs import Config
     from kbroker.client.records import FoundOffset
-    from kbroker.commands.shared.arguments import Actions, PartitionsArgument, TopicArgument
     from kbroker.commands.shared.output import Json
+    from kbroker.local.inputs import TopicArgument
+
+    from .shared.arguments import Actions, PartitionsArgument
 
 MIN_ISR = "min.insync.replicas"
 SPECIAL_TIMES = {

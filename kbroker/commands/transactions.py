@@ -12,13 +12,6 @@ from kbroker.client.transactions import (
     list_transactions,
     open_transactions,
 )
-from kbroker.commands.shared.arguments import (
-    UserError,
-    add_action,
-    add_actions,
-    at_least,
-    parse_partitions,
-)
 from kbroker.commands.shared.output import (
     FAINT,
     WARNING,
@@ -37,6 +30,9 @@ from kbroker.commands.shared.remote import (
 )
 from kbroker.commands.shared.times import now_ms, parse_duration_ms, time_text
 from kbroker.controller.topic_names import TRANSACTION_STATE
+from kbroker.local.inputs import UserError
+
+from .shared.arguments import add_action, add_actions, at_least, parse_partitions
 
 if TYPE_CHECKING:
     import argparse

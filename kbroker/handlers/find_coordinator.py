@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.coordinators.finder import FIND_TIMEOUT_S
+from kbroker.coordinators.runtime.finder import FIND_TIMEOUT_S
 from kbroker.errors import refusal
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import (
@@ -21,8 +21,8 @@ from kbroker.wire.messages.find_coordinator import (
 )
 
 if TYPE_CHECKING:
-    from kbroker.coordinators.group_coordinator import GroupCoordinator
-    from kbroker.coordinators.transaction_coordinator import TransactionCoordinator
+    from kbroker.coordinators.group.coordinator import GroupCoordinator
+    from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
     from kbroker.requests.services import RequestContext
 
 GROUP: Final = 0

@@ -21,7 +21,7 @@ from kbroker.controller.topic_names import (
     TRANSACTION_STATE,
     invalid_topic_name,
 )
-from kbroker.coordinators.internal_topics import internal_topic
+from kbroker.coordinators.runtime.internal_topics import internal_topic
 from kbroker.errors import refusal
 from kbroker.handlers import create_topics
 from kbroker.requests.authorized_operations import CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS

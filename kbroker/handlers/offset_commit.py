@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.coordinators.group_errors import commit_error
+from kbroker.coordinators.group.errors import commit_error
 from kbroker.errors import refusal
 from kbroker.requests.committed_topics import merge, take_out_unknown
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse

@@ -10,10 +10,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
-from kbroker.coordinators.group_errors import commit_error
-from kbroker.coordinators.result import Writer
+from kbroker.coordinators.group.errors import commit_error
+from kbroker.coordinators.runtime.result import Writer
+from kbroker.coordinators.transaction.gate import Entry
 from kbroker.coordinators.transaction.rules import ProducerAndEpoch
-from kbroker.coordinators.transaction_gate import Entry
 from kbroker.errors import refusal
 from kbroker.requests.committed_topics import merge, take_out_unknown
 from kbroker.requests.transactional import ADDING_COMMIT_VERSION

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from kbroker.coordinators.marker import Marker
+from kbroker.coordinators.runtime.marker import Marker
 from kbroker.wire.messages.write_txn_markers import (
     WritableTxnMarkerPartitionResult,
     WritableTxnMarkerResult,
@@ -20,7 +20,7 @@ from kbroker.wire.messages.write_txn_markers import (
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
-    from kbroker.coordinators.marker_writer import Written
+    from kbroker.coordinators.transaction.marker_writer import Written
     from kbroker.requests.services import RequestContext
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.messages.write_txn_markers import WritableTxnMarker

@@ -16,11 +16,11 @@ from kbroker.config import DynamicConfigs
 from kbroker.config.listeners import inter_broker_listener
 from kbroker.controller.features import levels_of
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
-from kbroker.coordinators.group_coordinator import GroupCoordinator
-from kbroker.coordinators.internal_topics import internal_topic
-from kbroker.coordinators.marker_writer import MarkerWriter
-from kbroker.coordinators.transaction_coordinator import TransactionCoordinator
-from kbroker.coordinators.transaction_gate import TransactionGate
+from kbroker.coordinators.group.coordinator import GroupCoordinator
+from kbroker.coordinators.runtime.internal_topics import internal_topic
+from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
+from kbroker.coordinators.transaction.gate import TransactionGate
+from kbroker.coordinators.transaction.marker_writer import MarkerWriter
 from kbroker.handlers import api_versions
 from kbroker.log_dirs.assignments import Assignments
 from kbroker.log_dirs.cleaner import LogCleaner
@@ -56,8 +56,8 @@ if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
     from kbroker.controller.controller import Controller
     from kbroker.log_dirs.store import LogStore
+    from kbroker.network.transport import Network
     from kbroker.server.binding import BoundListeners
-    from kbroker.server.transport import Network
     from kbroker.storage.disk import Disk
 
     from .opening import Node

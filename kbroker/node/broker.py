@@ -25,8 +25,8 @@ from kbroker.config import ConfigError
 from kbroker.config.names import check_names, notice
 from kbroker.config.roles import BROKER
 from kbroker.controller.features import UnsupportedLevel
+from kbroker.network.transport import SocketNetwork
 from kbroker.server.binding import BoundListeners
-from kbroker.server.transport import SocketNetwork
 from kbroker.storage.errors import CorruptBatch, StorageError
 from kbroker.storage.os_disk import OsDisk
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -48,8 +48,8 @@ if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
     from kbroker.controller.model import EndpointImage
+    from kbroker.network.transport import Network
     from kbroker.server.dispatch import Intercept
-    from kbroker.server.transport import Network
     from kbroker.storage.disk import Disk
     from kbroker.wire.api_keys import ApiKey
 

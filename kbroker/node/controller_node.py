@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
     from kbroker.controller.channel import ControllerChannel
     from kbroker.controller.controller import Controller
+    from kbroker.network.transport import Network
     from kbroker.server.binding import BoundListeners
-    from kbroker.server.transport import Network
     from kbroker.wire.message import Message, Request
 
     from .opening import Node

@@ -17,9 +17,9 @@ if TYPE_CHECKING:
 
     from kbroker.config import BrokerConfig
     from kbroker.controller.channel import ForwardingChannel
+    from kbroker.network.transport import Network
     from kbroker.server.binding import BoundListeners
     from kbroker.server.server import Server
-    from kbroker.server.transport import Network
 
     from .controller_channel import QuorumChannel
     from .controller_node import ControllerRegistrar

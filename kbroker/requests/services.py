@@ -20,10 +20,10 @@ if TYPE_CHECKING:
     from kbroker.config import BrokerConfig, DynamicConfigs
     from kbroker.controller.channel import ForwardingChannel
     from kbroker.controller.image import MetadataImage
-    from kbroker.coordinators.group_coordinator import GroupCoordinator
-    from kbroker.coordinators.marker_writer import MarkerWriter
-    from kbroker.coordinators.transaction_coordinator import TransactionCoordinator
-    from kbroker.coordinators.transaction_gate import TransactionGate
+    from kbroker.coordinators.group.coordinator import GroupCoordinator
+    from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
+    from kbroker.coordinators.transaction.gate import TransactionGate
+    from kbroker.coordinators.transaction.marker_writer import MarkerWriter
     from kbroker.log_dirs.moves import Moves
     from kbroker.log_dirs.store import LogStore
     from kbroker.partitions.fetch_sessions import FetchSessionCache

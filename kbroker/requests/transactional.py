@@ -6,8 +6,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from kbroker.coordinators.transaction.gate import Entry
 from kbroker.coordinators.transaction.rules import ProducerAndEpoch
-from kbroker.coordinators.transaction_gate import Entry
 from kbroker.errors import refusal
 from kbroker.storage.batch import HEADER, MAGIC, BatchHeader
 from kbroker.storage.verification import HAS_BEGUN

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .transport import Listener, Network
+    from kbroker.network.transport import Listener, Network
 
 
 @dataclass(frozen=True, slots=True)

@@ -29,13 +29,13 @@ from .line import InTurn, Line
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine
 
+    from kbroker.network.transport import Transport
     from kbroker.requests.services import ConnectionInfo
     from kbroker.storage.disk import File
 
     from .buffers import BufferPool, RequestMemory
     from .dispatch import Answer, Dispatcher
     from .readiness import Readiness
-    from .transport import Transport
     from .workers import Worker, Workers
 
     _Last = Answer | Deferred | Pending | CloseConnection | InTurn

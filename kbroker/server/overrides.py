@@ -14,8 +14,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.config.connections import host_limits
-
-from .transport import plain_address
+from kbroker.network.transport import plain_address
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Protocol
 import trio
 
 if TYPE_CHECKING:
-    from .transport import Transport
+    from kbroker.network.transport import Transport
 
 # How long connections are served in a row before other tasks have their turn.
 TURN_S = 0.002

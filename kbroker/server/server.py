@@ -20,10 +20,11 @@ from .workers import Workers
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from kbroker.network.transport import Listener, Transport
+
     from .binding import BoundListeners, ListenerSettings
     from .dispatch import Dispatcher
     from .limits import ConnectionLimits
-    from .transport import Listener, Transport
 
 log = logging.getLogger("kbroker.server")
 

@@ -28,7 +28,7 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
-from kbroker.commands.shared.arguments import UserError
+from kbroker.local.inputs import UserError
 from kbroker.node.broker import Broker
 from kbroker.node.errors import BrokerStopped
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
-from kbroker.commands.local_cluster.layout import HOST, FreePorts, cluster_keys, node_keys, refusal
+from kbroker.local.cluster.layout import HOST, FreePorts, cluster_keys, node_keys, refusal
 
 from .kafka import BrokerFailed, Kafka, NodePlace, cannot_start
 from .process import BrokerProcess, KeptDirectory

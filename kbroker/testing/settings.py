@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.commands.run import DEFAULTS
-from kbroker.commands.shared.local import broker_settings, listener
+from kbroker.local.settings import DEFAULTS, broker_settings, listener
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

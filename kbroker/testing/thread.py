@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.commands.shared.arguments import UserError
+from kbroker.local.inputs import UserError
 from kbroker.node.broker import Broker
 from kbroker.wire.uuids import random_uuid, uuid_text
 

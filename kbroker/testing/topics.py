@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.commands.local_cluster.topics import create_topics
-from kbroker.commands.shared.arguments import UserError, parse_topic
+from kbroker.local.cluster.topics import create_topics
+from kbroker.local.inputs import UserError, parse_topic
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

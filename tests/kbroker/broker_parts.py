@@ -11,10 +11,10 @@ import trio
 
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.controller.image import MetadataImage
-from kbroker.coordinators.group_coordinator import GroupCoordinator
-from kbroker.coordinators.marker_writer import MarkerWriter
-from kbroker.coordinators.transaction_coordinator import TransactionCoordinator
-from kbroker.coordinators.transaction_gate import TransactionGate
+from kbroker.coordinators.group.coordinator import GroupCoordinator
+from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
+from kbroker.coordinators.transaction.gate import TransactionGate
+from kbroker.coordinators.transaction.marker_writer import MarkerWriter
 from kbroker.log_dirs.assignments import Assignments
 from kbroker.log_dirs.moves import Moves
 from kbroker.log_dirs.store import LogStore

@@ -18,8 +18,8 @@ from kbroker.apis import APIS
 from kbroker.config.describe import describe_topic
 from kbroker.coordinators.group.classic.rebalance_rules import RebalanceRules
 from kbroker.coordinators.group.shard import GroupShard
-from kbroker.coordinators.partition import CoordinatedPartition
-from kbroker.coordinators.runtime import CoordinatorRuntime
+from kbroker.coordinators.runtime.driver import CoordinatorRuntime
+from kbroker.coordinators.runtime.partition import CoordinatedPartition
 from kbroker.node.settings import TopicSpec
 from kbroker.storage.batch import CRC_AT, HEADER, LENGTH_AT, LOG_OVERHEAD, batch_crc
 from kbroker.wire.codes import ResourceType

@@ -228,22 +228,23 @@ EQUIVALENT: dict[str, str] = {
         " -> @dataclass(frozen=False, slots=True)"
     ): "Nothing sets its fields.",
     (
-        "kbroker/coordinators/deadlines.py::: NEVER: Final = 1 << 62 -> NEVER: Final = 1 << 63"
+        "kbroker/coordinators/runtime/deadlines.py::: "
+        "NEVER: Final = 1 << 62 -> NEVER: Final = 1 << 63"
     ): "One number that no time reaches is as good as another.",
     (
-        "kbroker/coordinators/finder.py::: "
+        "kbroker/coordinators/runtime/finder.py::: "
         "FIND_TIMEOUT_S: Final = 10.0 # a client asks again"
         " -> FIND_TIMEOUT_S: Final = 11.0 # a client asks again"
     ): "How long a search takes at the most is tuning.",
     (
-        "kbroker/coordinators/group_coordinator.py::GroupCoordinator.join_group: "
+        "kbroker/coordinators/group/coordinator.py::GroupCoordinator.join_group: "
         'member_uuid = "" if request.member_id else '
         "_uuid_text(self._rng.getrandbits(128))"
         ' -> member_uuid = "" if request.member_id else '
         "_uuid_text(self._rng.getrandbits( 127))"
     ): "An id of 127 random bits is as good.",
     (
-        "kbroker/coordinators/runtime.py::CoordinatorRuntime._fire: "
+        "kbroker/coordinators/runtime/driver.py::CoordinatorRuntime._fire: "
         "if partition is None or partition.shard is not deadline.owner:"
         " -> if partition is None and partition.shard is not deadline.owner:"
     ): "The deadlines of a shard that is given up are cancelled with it.",
@@ -262,7 +263,7 @@ EQUIVALENT: dict[str, str] = {
         "self.pending_syncs.discard(member_id) -> pass"
     ): "Whoever goes makes the group rebalance, which awaits all anew.",
     (
-        "kbroker/coordinators/finder.py::CoordinatorFinder.partition_for: "
+        "kbroker/coordinators/runtime/finder.py::CoordinatorFinder.partition_for: "
         "if len(self._partitions) >= PARTITIONS_CACHED_MAX: -> if "
         "len(self._partitions) > PARTITIONS_CACHED_MAX:"
     ): "How many are kept is tuning.",
@@ -274,10 +275,11 @@ EQUIVALENT: dict[str, str] = {
         "is None:"
     ): "No member is without an id, so the next check refuses it with the same error.",
     (
-        "kbroker/coordinators/loader.py::Loader._run: await turn.next() -> pass"
+        "kbroker/coordinators/runtime/loader.py::Loader._run: await turn.next() -> pass"
     ): "Each load has let others have their turn after each step.",
     (
-        "kbroker/coordinators/deadlines.py::Deadlines.__init__: self._stale = 0 -> self._stale = -1"
+        "kbroker/coordinators/runtime/deadlines.py::"
+        "Deadlines.__init__: self._stale = 0 -> self._stale = -1"
     ): "How many may pile up is tuning.",
     (
         "kbroker/coordinators/group/deadlines.py::: "

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping
 
     from kbroker.clock import Clock
-    from kbroker.server.transport import Stream
+    from kbroker.network.transport import Stream
     from kbroker.wire.message import Message
 
     from .network import MemoryStream

@@ -95,7 +95,7 @@ MUTANTS = [
     ),
     Mutant(
         "a commit is answered before its record is committed",
-        "kbroker/coordinators/runtime.py",
+        "kbroker/coordinators/runtime/driver.py",
         "await partition.replica.wait_committed(last_written)",
         "await trio.lowlevel.checkpoint()",
     ),
@@ -204,7 +204,7 @@ MUTANTS = [
     ),
     Mutant(
         "one partition of a transaction gets no marker",
-        "kbroker/coordinators/marker_sender.py",
+        "kbroker/coordinators/transaction/marker_sender.py",
         "            if found is None:\n",
         "            if found is None or key[1] % 2:\n",
     ),

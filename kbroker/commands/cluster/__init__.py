@@ -9,13 +9,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.client import cluster_state
 from kbroker.client.cluster_state import ElectionType
-from kbroker.commands.shared.arguments import (
-    UserError,
-    add_action,
-    add_actions,
-    at_least,
-    parse_partitions,
-)
+from kbroker.commands.shared.arguments import add_action, add_actions, at_least, parse_partitions
 from kbroker.commands.shared.output import (
     FAINT,
     GOOD,
@@ -28,6 +22,7 @@ from kbroker.commands.shared.output import (
     print_table,
 )
 from kbroker.commands.shared.remote import add_bootstrap, partitions_of, with_cluster
+from kbroker.local.inputs import UserError
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 

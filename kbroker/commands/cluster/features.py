@@ -5,16 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.client import cluster_state
-from kbroker.commands.shared.arguments import (
-    UserError,
-    add_action,
-    add_actions,
-)
+from kbroker.commands.shared.arguments import add_action, add_actions
 from kbroker.commands.shared.levels import named_level, parse_levels
 from kbroker.commands.shared.output import FAINT, GOOD, Column, add_json, print_json, print_table
 from kbroker.commands.shared.remote import add_bootstrap, with_cluster
 from kbroker.controller.features import METADATA_VERSION
 from kbroker.controller.releases import release_levels
+from kbroker.local.inputs import UserError
 from kbroker.releases.release import NEWEST
 from kbroker.wire.codes import UpgradeType
 

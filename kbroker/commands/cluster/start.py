@@ -13,17 +13,19 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.commands.local_cluster.layout import FreePorts, Ports
-from kbroker.commands.shared.arguments import PORT_MAX, UserError, at_least, parse_topic
+from kbroker.commands.serve import serve_file
+from kbroker.commands.shared.arguments import at_least
 from kbroker.commands.shared.configuration import configured_keys
 from kbroker.commands.shared.local import add_broker_options
 from kbroker.commands.shared.standard_streams import OutputError
+from kbroker.local.cluster.layout import FreePorts, Ports
+from kbroker.local.inputs import PORT_MAX, UserError, parse_topic
 
 if TYPE_CHECKING:
     import argparse
     from collections.abc import AsyncIterator, Iterator, Sequence
 
-    from kbroker.commands.local_cluster.processes import NodeProcess
+    from kbroker.local.cluster.processes import NodeProcess
 
 NODES_DEFAULT: Final = 3
 PORT_DEFAULT: Final = 9092
@@ -62,7 +64,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     # Imported here: it brings the broker, which the other sub-commands do without.
-    from kbroker.commands.local_cluster.running import run_cluster
+    from kbroker.local.cluster.running import run_cluster
 
     topics = [parse_topic(text) for text in arguments.topic]
     racks = [] if arguments.rack is None else arguments.rack.split(",")
@@ -79,6 +81,7 @@ def run(arguments: argparse.Namespace) -> int:
             ports,
             settings,
             _serve,
+            serve=serve_file,
             signals=stopping,
             directory=arguments.data,
             racks=racks,
@@ -100,7 +103,7 @@ def _ports(first: int, nodes: int) -> Iterator[Sequence[Ports]]:
 
 
 async def _serve(nodes: Sequence[NodeProcess], bootstrap: str, signals: AsyncIterator[int]) -> int:
-    from kbroker.commands.local_cluster.view import tell_changes
+    from kbroker.local.cluster.view import tell_changes
 
     ready = f"ready: {bootstrap}"
     try:

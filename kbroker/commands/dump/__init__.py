@@ -10,7 +10,7 @@ import re
 from itertools import groupby, islice
 from typing import TYPE_CHECKING
 
-from kbroker.commands.shared.arguments import UserError, at_least
+from kbroker.commands.shared.arguments import at_least
 from kbroker.commands.shared.output import (
     BAD,
     FAINT,
@@ -25,6 +25,7 @@ from kbroker.commands.shared.output import (
 )
 from kbroker.commands.shared.progress import meter
 from kbroker.commands.shared.times import time_text
+from kbroker.local.inputs import UserError
 from kbroker.storage import checkpoints, names
 from kbroker.storage.aside import ASIDE
 from kbroker.storage.batch import MAGIC

@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING
 from kbroker.client.errors import ClientError
 from kbroker.client.group_offsets import delete_group, delete_offsets
 from kbroker.client.groups import committed_offsets, find_group, list_groups
-from kbroker.commands.shared.arguments import UserError, add_action, add_actions, parse_partitions
+from kbroker.commands.shared.arguments import add_action, add_actions, parse_partitions
 from kbroker.commands.shared.output import Column, add_json, print_json, print_table
 from kbroker.commands.shared.remote import add_bootstrap, say_what_is_missing, with_cluster
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
+from kbroker.local.inputs import UserError
 
 from . import describe, reset_offsets
 from .describe import state_style

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.client.groups import DESCRIBED_TYPES, describe_group
-from kbroker.commands.shared.arguments import UserError
 from kbroker.commands.shared.output import FAINT, GOOD, WARNING, Column, count_text, print_json
 from kbroker.commands.shared.remote import chosen_groups, say_what_is_missing, with_cluster
 from kbroker.commands.shared.watching import (
@@ -19,6 +18,7 @@ from kbroker.commands.shared.watching import (
     watch,
 )
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
+from kbroker.local.inputs import UserError
 
 if TYPE_CHECKING:
     import argparse

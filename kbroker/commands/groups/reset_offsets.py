@@ -29,15 +29,14 @@ from kbroker.client.records import BEGINNING, END
 from kbroker.commands.shared.arguments import (
     PARTITION_MAX,
     PartitionsArgument,
-    UserError,
     at_least,
     parse_partitions,
-    whole_number,
 )
 from kbroker.commands.shared.output import GOOD, WARNING, Column, print_json, print_table
 from kbroker.commands.shared.remote import partitions_of, say_what_is_missing, with_cluster
 from kbroker.commands.shared.times import TIME_FORMS, now_ms, parse_duration_ms, parse_time_ms
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
+from kbroker.local.inputs import UserError, whole_number
 
 if TYPE_CHECKING:
     import argparse

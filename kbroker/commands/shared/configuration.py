@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING
 from kbroker.config import ConfigError
 from kbroker.config.environment import read_environment
 from kbroker.config.properties import load_properties
+from kbroker.local.inputs import UserError
 
-from .arguments import UserError, parse_settings
+from .arguments import parse_settings
 
 if TYPE_CHECKING:
     import argparse

@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.controller.features import METADATA_VERSION
 from kbroker.controller.releases import metadata_level
+from kbroker.local.inputs import UserError, whole_number
 
-from .arguments import UserError, parse_settings, whole_number
+from .arguments import parse_settings
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

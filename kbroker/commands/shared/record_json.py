@@ -14,9 +14,10 @@ import json
 from base64 import b64decode, b64encode
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.local.inputs import UserError
 from kbroker.storage.batch import TimestampType
 
-from .arguments import PARTITION_MAX, UserError
+from .arguments import PARTITION_MAX
 from .output import json_line
 
 if TYPE_CHECKING:

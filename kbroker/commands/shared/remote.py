@@ -11,8 +11,8 @@ import trio
 from kbroker.client.cluster import connect, lost_partition
 from kbroker.client.errors import ClientError
 from kbroker.client.groups import find_groups, list_groups
+from kbroker.local.inputs import UserError, parse_address
 
-from .arguments import UserError, parse_address
 from .standard_streams import OutputError
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ import re
 import time
 from datetime import UTC, datetime
 
-from .arguments import UserError
+from kbroker.local.inputs import UserError
 
 TIME_FORMS = (
     "an ISO 8601 time (local if it has no zone), milliseconds since 1970, 10m for ten "

@@ -6,7 +6,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
-from .arguments import UserError, seconds
+from kbroker.local.inputs import UserError
+
+from .arguments import seconds
 from .output import (
     Column,
     is_terminal,

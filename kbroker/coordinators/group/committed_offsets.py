@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.coordinators.replaced import LATEST, Replaced
-from kbroker.coordinators.result import REST_AT_ONCE_MAX, Result
+from kbroker.coordinators.runtime.replaced import LATEST, Replaced
+from kbroker.coordinators.runtime.result import REST_AT_ONCE_MAX, Result
 from kbroker.wire.errors import ErrorCode, refusal
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.offset_commit import (
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
     from kbroker.config import BrokerConfig
-    from kbroker.coordinators.result import Now
+    from kbroker.coordinators.runtime.result import Now
     from kbroker.wire.messages.offset_commit import OffsetCommitRequest
     from kbroker.wire.messages.offset_fetch import OffsetFetchRequestTopics
 

@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from kbroker.coordinators.replay import UnreadableValue, count_skipped
+from kbroker.coordinators.runtime.replay import UnreadableValue, count_skipped
 from kbroker.storage import batch as record_batch
 from kbroker.storage.batch import NO_PRODUCER_ID, ControlType
 from kbroker.wire.errors import ProtocolError

@@ -5,9 +5,9 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Any
 
-from kbroker.coordinators.deadlines import Deadline
-from kbroker.coordinators.replaced import LATEST, Replaced
-from kbroker.coordinators.result import REST_AT_ONCE_MAX, Result
+from kbroker.coordinators.runtime.deadlines import Deadline
+from kbroker.coordinators.runtime.replaced import LATEST, Replaced
+from kbroker.coordinators.runtime.result import REST_AT_ONCE_MAX, Result
 from kbroker.wire.errors import ErrorCode, refusal
 from kbroker.wire.messages.delete_groups import DeletableGroupResult
 from kbroker.wire.messages.describe_groups import DescribedGroup, DescribedGroupMember
@@ -34,8 +34,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
     from kbroker.config import BrokerConfig
-    from kbroker.coordinators.deadlines import Deadlines
-    from kbroker.coordinators.result import Now, Parked, Writer
+    from kbroker.coordinators.runtime.deadlines import Deadlines
+    from kbroker.coordinators.runtime.result import Now, Parked, Writer
     from kbroker.wire.messages.heartbeat import HeartbeatRequest
     from kbroker.wire.messages.join_group import JoinGroupRequest
     from kbroker.wire.messages.leave_group import (

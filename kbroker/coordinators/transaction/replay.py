@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from kbroker.coordinators.replay import UnreadableValue, count_skipped
+from kbroker.coordinators.runtime.replay import UnreadableValue, count_skipped
 from kbroker.wire.errors import ProtocolError
 
 from . import records as transaction_records

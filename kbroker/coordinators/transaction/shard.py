@@ -7,9 +7,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
-from kbroker.coordinators.deadlines import Deadline
-from kbroker.coordinators.replaced import Replaced
-from kbroker.coordinators.result import Result
+from kbroker.coordinators.runtime.deadlines import Deadline
+from kbroker.coordinators.runtime.replaced import Replaced
+from kbroker.coordinators.runtime.result import Result
 from kbroker.wire.errors import ErrorCode
 
 from . import rules
@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
     from kbroker.config import BrokerConfig
-    from kbroker.coordinators.deadlines import Deadlines
-    from kbroker.coordinators.result import Now, Parked
+    from kbroker.coordinators.runtime.deadlines import Deadlines
+    from kbroker.coordinators.runtime.result import Now, Parked
 
     from .records import Record
     from .rules import ProducerAndEpoch

@@ -8,16 +8,9 @@ import pytest
 
 from kbroker.cli import COMMANDS, main
 from kbroker.commands import serve
-from kbroker.commands.shared.arguments import (
-    PartitionsArgument,
-    TopicArgument,
-    UserError,
-    address_text,
-    parse_address,
-    parse_partitions,
-    parse_topic,
-)
+from kbroker.commands.shared.arguments import PartitionsArgument, parse_partitions
 from kbroker.commands.shared.times import parse_duration_ms, parse_time_ms, time_text
+from kbroker.local.inputs import TopicArgument, UserError, address_text, parse_address, parse_topic
 
 DIGITS = "9" * 5000  # more than int() takes
 

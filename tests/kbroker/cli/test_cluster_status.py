@@ -18,8 +18,8 @@ from kbroker.commands import groups, log_dirs, transactions
 from kbroker.commands import topics as topics_command
 from kbroker.commands.cluster.replication import SHOWN_MAX
 from kbroker.commands.cluster.status import look
-from kbroker.commands.shared.arguments import UserError
 from kbroker.commands.shared.output import table_lines
+from kbroker.local.inputs import UserError
 from kbroker.wire.codes import UpgradeType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_partition_reassignments import (

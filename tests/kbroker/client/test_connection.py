@@ -18,7 +18,7 @@ from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from .peer import Peer, api_versions, framed
 
 if TYPE_CHECKING:
-    from kbroker.server.transport import Stream
+    from kbroker.network.transport import Stream
 
 
 async def open_to(peer: Peer) -> Connection:

@@ -12,9 +12,9 @@ import trio
 from kbroker.config import BrokerConfig
 from kbroker.controller.image import MetadataImage
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
-from kbroker.coordinators.deadlines import Deadlines
 from kbroker.coordinators.group.classic.group import GroupState
 from kbroker.coordinators.group.classic.join_rules import Client
+from kbroker.coordinators.group.coordinator import GroupCoordinator
 from kbroker.coordinators.group.deadlines import (
     CleanupDue,
     GroupEvent,
@@ -24,9 +24,9 @@ from kbroker.coordinators.group.deadlines import (
 )
 from kbroker.coordinators.group.records import GroupStored, Record, decode, encode
 from kbroker.coordinators.group.shard import GroupShard
-from kbroker.coordinators.group_coordinator import GroupCoordinator
-from kbroker.coordinators.internal_topics import internal_topic
-from kbroker.coordinators.result import Now, Parked, Result
+from kbroker.coordinators.runtime.deadlines import Deadlines
+from kbroker.coordinators.runtime.internal_topics import internal_topic
+from kbroker.coordinators.runtime.result import Now, Parked, Result
 from kbroker.storage import batch as record_batch
 from kbroker.storage.disk import FileRange
 from kbroker.wire.errors import ErrorCode, RequestError

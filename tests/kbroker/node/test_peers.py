@@ -21,7 +21,7 @@ from tests.sim.network import MemoryNetwork
 
 if TYPE_CHECKING:
     from kbroker.client.connection import Connect
-    from kbroker.server.transport import Stream
+    from kbroker.network.transport import Stream
 
 HERE, THERE = Endpoint("node2", 9092), Endpoint("node2", 9094)
 ASK = Ask(7, Endpoint("nowhere", 9093), EndQuorumEpoch(1, 1, (ReplicaKey(2),)))

@@ -24,7 +24,7 @@ from tests.kbroker.client.peer import api_versions, framed
 from tests.kbroker.cluster_image import topic_id
 
 if TYPE_CHECKING:
-    from kbroker.server.transport import Stream
+    from kbroker.network.transport import Stream
     from kbroker.wire.message import Message
 
 VERSIONS: Final[dict[int, tuple[int, int]]] = {ApiKey.FETCH: (4, 18), ApiKey.LIST_OFFSETS: (1, 11)}

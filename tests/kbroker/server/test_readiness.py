@@ -11,13 +11,13 @@ import pytest
 import trio
 import trio.testing
 
+from kbroker.network.transport import SocketNetwork
 from kbroker.server.readiness import TURN_S, Readiness
-from kbroker.server.transport import SocketNetwork
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable
 
-    from kbroker.server.transport import Transport
+    from kbroker.network.transport import Transport
 
 
 class Reader:

@@ -98,8 +98,8 @@ def test_the_plugin_itself_imports_nothing_of_the_broker() -> None:
     out = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
     loaded = {name for name in out.stdout.split() if name.startswith("kbroker")}
     light = {"channel", "kafka", "launcher", "nodes", "process"}
-    layout = "kbroker.commands.local_cluster.layout"  # the ports and keys of a cluster's nodes
-    packages = {"kbroker", "kbroker.testing", "kbroker.commands", "kbroker.commands.local_cluster"}
+    layout = "kbroker.local.cluster.layout"  # the ports and keys of a cluster's nodes
+    packages = {"kbroker", "kbroker.testing", "kbroker.local", "kbroker.local.cluster"}
     assert loaded == {"kbroker.pytest_plugin", layout} | packages | {
         f"kbroker.testing.{name}" for name in light
     }

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.coordinators.deadlines import Deadline
 from kbroker.coordinators.group.deadlines import JoinDue, SessionDue, SyncDue
+from kbroker.coordinators.runtime.deadlines import Deadline
 
 from .group import ClassicGroup, GroupState
 from .member import Member
 
 if TYPE_CHECKING:
-    from kbroker.coordinators.deadlines import DeadlineOwner
     from kbroker.coordinators.group.deadlines import GroupEvent
     from kbroker.coordinators.group.records import GroupStored
+    from kbroker.coordinators.runtime.deadlines import DeadlineOwner
 
 
 class GroupFactory:

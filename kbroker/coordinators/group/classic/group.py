@@ -20,9 +20,9 @@ from .subscription import CONSUMER_PROTOCOL, subscription_topics
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.coordinators.deadlines import Deadline
     from kbroker.coordinators.group.deadlines import GroupEvent
-    from kbroker.coordinators.result import Parked
+    from kbroker.coordinators.runtime.deadlines import Deadline
+    from kbroker.coordinators.runtime.result import Parked
     from kbroker.wire.messages.join_group import JoinGroupResponse
     from kbroker.wire.messages.offset_commit import OffsetCommitRequest
 

@@ -10,7 +10,7 @@ import logging
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from kbroker.coordinators.result import Result
+from kbroker.coordinators.runtime.result import Result
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.sync_group import SyncGroupResponse
@@ -27,9 +27,9 @@ from .result import GroupCreated, StaticMemberStored
 
 if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
-    from kbroker.coordinators.deadlines import Deadlines
     from kbroker.coordinators.group.deadlines import GroupEvent
-    from kbroker.coordinators.result import Now, Parked
+    from kbroker.coordinators.runtime.deadlines import Deadlines
+    from kbroker.coordinators.runtime.result import Now, Parked
     from kbroker.wire.messages.join_group import JoinGroupRequest
 
     from .factory import GroupFactory

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from kbroker.coordinators.deadlines import Deadline
     from kbroker.coordinators.group.deadlines import GroupEvent
-    from kbroker.coordinators.result import Parked
+    from kbroker.coordinators.runtime.deadlines import Deadline
+    from kbroker.coordinators.runtime.result import Parked
     from kbroker.wire.messages.join_group import JoinGroupResponse
     from kbroker.wire.messages.sync_group import SyncGroupResponse
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Any
 
-from kbroker.coordinators.result import Result
+from kbroker.coordinators.runtime.result import Result
 from kbroker.wire.errors import ErrorCode, refusal
 from kbroker.wire.messages.leave_group import LeaveGroupResponse, MemberResponse
 from kbroker.wire.messages.sync_group import SyncGroupResponse
@@ -16,7 +16,7 @@ from .rebalance_rules import group_record, sync_response
 from .result import AssignmentStored
 
 if TYPE_CHECKING:
-    from kbroker.coordinators.result import Now, Parked
+    from kbroker.coordinators.runtime.result import Now, Parked
     from kbroker.wire.messages.heartbeat import HeartbeatRequest
     from kbroker.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
     from kbroker.wire.messages.sync_group import SyncGroupRequest

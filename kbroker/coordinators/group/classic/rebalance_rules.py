@@ -21,9 +21,9 @@ from .group import GroupState
 
 if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
-    from kbroker.coordinators.deadlines import Deadlines
     from kbroker.coordinators.group.deadlines import GroupEvent
-    from kbroker.coordinators.result import Now
+    from kbroker.coordinators.runtime.deadlines import Deadlines
+    from kbroker.coordinators.runtime.result import Now
 
     from .group import ClassicGroup
     from .member import Member

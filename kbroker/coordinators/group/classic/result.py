@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeAlias
 
 from kbroker.coordinators.group.records import Record
-from kbroker.coordinators.result import ResponseT, Result
+from kbroker.coordinators.runtime.result import ResponseT, Result
 
 if TYPE_CHECKING:
-    from kbroker.coordinators.result import Parked
+    from kbroker.coordinators.runtime.result import Parked
     from kbroker.wire.messages.join_group import JoinGroupResponse
 
     from .group import ClassicGroup

@@ -14,8 +14,8 @@ from kbroker.coordinators.group.records import (
     OffsetStored,
     Record,
 )
-from kbroker.coordinators.replaced import LATEST
-from kbroker.coordinators.result import Now, Result
+from kbroker.coordinators.runtime.replaced import LATEST
+from kbroker.coordinators.runtime.result import Now, Result
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequest,

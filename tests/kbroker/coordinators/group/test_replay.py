@@ -19,7 +19,7 @@ from kbroker.coordinators.group.records import (
     encode,
 )
 from kbroker.coordinators.group.replay import GroupReplay
-from kbroker.coordinators.replay import UnreadableValue
+from kbroker.coordinators.runtime.replay import UnreadableValue
 from kbroker.storage.batch import BatchHeader, ControlType, control_key, key_values, payload
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.lone_records import lone_records

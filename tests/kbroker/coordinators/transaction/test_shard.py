@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from kbroker.config import BrokerConfig
-from kbroker.coordinators.deadlines import Deadlines
-from kbroker.coordinators.result import Now, Parked
+from kbroker.coordinators.runtime.deadlines import Deadlines
+from kbroker.coordinators.runtime.result import Now, Parked
 from kbroker.coordinators.transaction.records import TransactionStored, decode, encode
 from kbroker.coordinators.transaction.rules import NeedsProducerId, ProducerAndEpoch
 from kbroker.coordinators.transaction.shard import (

@@ -36,7 +36,7 @@ from tests.kbroker.coordinators.rig import (
 
 if TYPE_CHECKING:
     from kbroker.coordinators.group.shard import GroupShard
-    from kbroker.coordinators.result import Parked
+    from kbroker.coordinators.runtime.result import Parked
     from kbroker.wire.messages.join_group import JoinGroupResponse
     from kbroker.wire.messages.sync_group import SyncGroupResponse
 

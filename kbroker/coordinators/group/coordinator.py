@@ -13,6 +13,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
+from kbroker.coordinators.runtime.coordinator import Coordinator
+from kbroker.coordinators.runtime.driver import Waiter
+from kbroker.coordinators.runtime.partition import NOTHING_WRITTEN
+from kbroker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.errors import refusal
 from kbroker.java_order import hash_map_order, string_hash, topic_partition_hash
 from kbroker.storage.compression import Codec
@@ -26,11 +30,8 @@ from kbroker.wire.messages.list_groups import ListedGroup, ListGroupsResponse
 from kbroker.wire.messages.offset_delete import OffsetDeleteResponse
 from kbroker.wire.messages.sync_group import SyncGroupResponse
 
-from .coordinator import Coordinator
-from .group import records as group_records
-from .group.replay import GroupReplay
-from .group.shard import GroupShard
-from .group_errors import (
+from . import records as group_records
+from .errors import (
     commit_error,
     deletion_errors,
     fetch_error,
@@ -38,9 +39,8 @@ from .group_errors import (
     leave_error,
     offset_delete_error,
 )
-from .partition import NOTHING_WRITTEN
-from .runtime import Waiter
-from .shard import CoordinatedTopic
+from .replay import GroupReplay
+from .shard import GroupShard
 
 if TYPE_CHECKING:
     import random
@@ -49,6 +49,10 @@ if TYPE_CHECKING:
     from kbroker.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
+    from kbroker.coordinators.runtime.deadlines import Deadlines
+    from kbroker.coordinators.runtime.marker import Marker
+    from kbroker.coordinators.runtime.partition import CoordinatedPartition
+    from kbroker.coordinators.runtime.result import Now, Writer
     from kbroker.wire.messages.delete_groups import DeletableGroupResult
     from kbroker.wire.messages.heartbeat import HeartbeatRequest
     from kbroker.wire.messages.join_group import JoinGroupRequest
@@ -61,13 +65,9 @@ if TYPE_CHECKING:
     )
     from kbroker.wire.messages.sync_group import SyncGroupRequest
 
-    from .deadlines import Deadlines
-    from .group.classic.join_rules import Client
-    from .group.classic.result import GroupResult
-    from .group.deadlines import GroupEvent
-    from .marker import Marker
-    from .partition import CoordinatedPartition
-    from .result import Now, Writer
+    from .classic.join_rules import Client
+    from .classic.result import GroupResult
+    from .deadlines import GroupEvent
 
     GroupPartition = CoordinatedPartition[GroupShard]
 

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 from kbroker.client.cluster import connect
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.topics import create_topic
-from kbroker.commands.shared.arguments import UserError
+from kbroker.local.inputs import UserError
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.commands.shared.arguments import TopicArgument
+    from kbroker.local.inputs import TopicArgument
 
 
 async def create_topics(

@@ -13,6 +13,9 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 import trio
 
 from kbroker.controller.topic_names import TRANSACTION_STATE
+from kbroker.coordinators.runtime.coordinator import Coordinator
+from kbroker.coordinators.runtime.result import Parked
+from kbroker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.errors import refusal
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -21,20 +24,12 @@ from kbroker.wire.messages.describe_transactions import TransactionState as Desc
 from kbroker.wire.messages.list_transactions import ListTransactionsResponse
 from kbroker.wire.messages.list_transactions import TransactionState as ListedTransaction
 
-from .coordinator import Coordinator
+from . import records as transaction_records
 from .marker_sender import Ending, MarkerSender
-from .result import Parked
-from .shard import CoordinatedTopic
-from .transaction import records as transaction_records
-from .transaction.replay import TransactionReplay
-from .transaction.rules import NeedsProducerId
-from .transaction.shard import MarkersDue, TimedOut, TransactionShard
-from .transaction.state import (
-    NO_PRODUCER_ID,
-    STATES_BY_TEXT,
-    State,
-    by_topic,
-)
+from .replay import TransactionReplay
+from .rules import NeedsProducerId
+from .shard import MarkersDue, TimedOut, TransactionShard
+from .state import NO_PRODUCER_ID, STATES_BY_TEXT, State, by_topic
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
@@ -42,18 +37,18 @@ if TYPE_CHECKING:
     from kbroker.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
+    from kbroker.coordinators.runtime.deadlines import Deadlines
+    from kbroker.coordinators.runtime.partition import CoordinatedPartition
+    from kbroker.coordinators.runtime.peers import Peers
+    from kbroker.coordinators.runtime.result import Now
     from kbroker.partitions.producer_ids import ProducerIdPool
     from kbroker.wire.messages.list_transactions import ListTransactionsRequest
 
-    from .deadlines import Deadlines
     from .marker_writer import MarkerWriter
-    from .partition import CoordinatedPartition
-    from .peers import Peers
-    from .result import Now
-    from .transaction.records import Record
-    from .transaction.rules import ProducerAndEpoch
-    from .transaction.shard import Task, TransactionEvent, TransactionResult
-    from .transaction.state import TopicPartition, Transaction
+    from .records import Record
+    from .rules import ProducerAndEpoch
+    from .shard import Task, TransactionEvent, TransactionResult
+    from .state import TopicPartition, Transaction
 
     TransactionPartition = CoordinatedPartition[TransactionShard]
     Verified = dict[TopicPartition, ErrorCode]

@@ -10,16 +10,15 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
 import trio
 
-from kbroker.coordinators.deadlines import Deadline, Deadlines
-from kbroker.coordinators.result import Now, Parked, Result
-from kbroker.coordinators.runtime import CoordinatorRuntime
-from kbroker.coordinators.shard import CoordinatedTopic
+from kbroker.coordinators.runtime.deadlines import Deadline, Deadlines
+from kbroker.coordinators.runtime.driver import CoordinatorRuntime
+from kbroker.coordinators.runtime.result import Now, Parked, Result
+from kbroker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.storage.compression import Codec
 from kbroker.storage.errors import RecordTooLarge
 from kbroker.wire.errors import ErrorCode
+from tests.kbroker.coordinators.rig import LOG_PATH, MemoryPartition
 from tests.kbroker.scene import TrioClock
-
-from .rig import LOG_PATH, MemoryPartition
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

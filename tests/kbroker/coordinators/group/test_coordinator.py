@@ -19,8 +19,7 @@ from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup, OffsetFetchResponseGroup
 from kbroker.wire.messages.sync_group import SyncGroupResponse
 from kbroker.wire.records.partition_change_record import PartitionChangeRecord
-
-from .rig import (
+from tests.kbroker.coordinators.rig import (
     GROUP,
     TOPIC_ID,
     CoordinatorRig,
@@ -36,7 +35,7 @@ from .rig import (
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Coroutine
 
-    from kbroker.coordinators.group_coordinator import GroupCoordinator
+    from kbroker.coordinators.group.coordinator import GroupCoordinator
     from kbroker.wire.messages.delete_groups import DeletableGroupResult
 
 T = TypeVar("T")
@@ -854,7 +853,7 @@ async def test_a_member_whose_client_hangs_up_does_not_disturb_the_others(
 
 
 def test_member_ids_end_in_a_uuid() -> None:
-    from kbroker.coordinators.group_coordinator import _uuid_text
+    from kbroker.coordinators.group.coordinator import _uuid_text
 
     assert _uuid_text(0) == "00000000-0000-4000-8000-000000000000"
     assert _uuid_text((1 << 128) - 1) == "ffffffff-ffff-4fff-bfff-ffffffffffff"

@@ -19,7 +19,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponseTopics,
 )
 
-from .group.committed_offsets import INVALID_OFFSET
+from .committed_offsets import INVALID_OFFSET
 
 if TYPE_CHECKING:
     from kbroker.wire.errors import ErrorCode

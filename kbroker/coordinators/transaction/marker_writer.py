@@ -15,11 +15,10 @@ if TYPE_CHECKING:
 
     from kbroker.clock import Clock
     from kbroker.config import BrokerConfig
+    from kbroker.coordinators.group.coordinator import GroupCoordinator
+    from kbroker.coordinators.runtime.marker import Marker
     from kbroker.partitions.partition import Partition
     from kbroker.partitions.table import PartitionTable
-
-    from .group_coordinator import GroupCoordinator
-    from .marker import Marker
 
     TopicPartition = tuple[str, int]
 

@@ -10,9 +10,9 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from kbroker.commands.shared.arguments import UserError
 from kbroker.config import ConfigError
 from kbroker.config.properties import load_properties, properties_text
+from kbroker.local.inputs import UserError
 from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
 

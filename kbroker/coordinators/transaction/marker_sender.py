@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.controller.model import NO_LEADER
+from kbroker.coordinators.runtime.marker import Marker
 from kbroker.partitions.turns import TimedTurn
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.write_txn_markers import (
@@ -21,21 +22,20 @@ from kbroker.wire.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
 )
 
-from .marker import Marker
-from .transaction.state import by_topic
+from .state import by_topic
 
 if TYPE_CHECKING:
     import logging
     from collections.abc import Callable, Iterable
 
     from kbroker.controller.image import MetadataImage
+    from kbroker.coordinators.runtime.partition import CoordinatedPartition
+    from kbroker.coordinators.runtime.peers import Peers
     from kbroker.wire.messages.write_txn_markers import WriteTxnMarkersResponse
 
     from .marker_writer import MarkerWriter, Written
-    from .partition import CoordinatedPartition
-    from .peers import Peers
-    from .transaction.shard import TransactionShard
-    from .transaction.state import TopicPartition, Transaction
+    from .shard import TransactionShard
+    from .state import TopicPartition, Transaction
 
 AT_ONCE_MAX: Final = 50  # markers; more are written in turns
 TURN_S: Final = 0.001

@@ -21,17 +21,17 @@ from kbroker.wire.messages.add_partitions_to_txn import (
     AddPartitionsToTxnTransaction,
 )
 
-from .transaction.state import BUMPS_EPOCH_SINCE, by_topic
+from .state import BUMPS_EPOCH_SINCE, by_topic
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine, Mapping, Sequence
 
     from kbroker.config import BrokerConfig
+    from kbroker.coordinators.runtime.peers import Peers
 
-    from .peers import Peers
-    from .transaction.rules import ProducerAndEpoch
-    from .transaction.state import TopicPartition
-    from .transaction_coordinator import TransactionCoordinator
+    from .coordinator import TransactionCoordinator
+    from .rules import ProducerAndEpoch
+    from .state import TopicPartition
 
     Codes = Mapping[TopicPartition, ErrorCode]
 

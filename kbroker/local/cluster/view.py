@@ -12,7 +12,7 @@ import trio
 
 from kbroker.client.connection import Connection
 from kbroker.client.errors import ClientError
-from kbroker.server.transport import open_stream
+from kbroker.network.transport import open_stream
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 

@@ -6,7 +6,6 @@ start. From then on a node depends on nobody: it can be killed, stopped and star
 
 from __future__ import annotations
 
-import argparse
 import gc
 import os
 import signal
@@ -15,14 +14,13 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.commands import serve
-from kbroker.commands.shared.arguments import UserError
 from kbroker.config.environment import CLUSTER_ID, read_environment
+from kbroker.local.inputs import UserError
 
 from .identity import end_with, show_command
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from .files import NodeFiles
 
@@ -149,16 +147,13 @@ def launch(nodes: Sequence[NodeFiles], cluster_id: str) -> list[NodeProcess] | N
     return launched
 
 
-def become(node: NodeFiles) -> int:
+def become(node: NodeFiles, serve: Callable[[str], int]) -> int:
     """Runs the node in this process until it is stopped; the exit status."""
-    words = ["--config", node.config]
-    show_command(["kbroker", "serve", *words])
+    show_command(["kbroker", "serve", "--config", node.config])
     # Where the environment counts, the file has it.
     for variable in read_environment(os.environ).variables.values():
         del os.environ[variable]
-    parser = argparse.ArgumentParser()
-    serve.add_arguments(parser)
-    return serve.run(parser.parse_args(words))
+    return serve(node.config)
 
 
 def _part_from(launcher: int, output: int, log: int) -> None:

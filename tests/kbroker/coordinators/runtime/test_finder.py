@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kbroker.coordinators.finder import partition_for
+from kbroker.coordinators.runtime.finder import partition_for
 
 
 def test_the_partition_of_a_group_is_kafkas() -> None:

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.commands.shared.arguments import UserError, address_text
-from kbroker.commands.shared.remote import first_of
+from kbroker.local.inputs import UserError, address_text
+from kbroker.node.broker import leaves
 from kbroker.wire.uuids import random_uuid, uuid_text
 
 from .files import NodeFiles, cluster_id_of, write_nodes
@@ -24,7 +24,7 @@ from .watch import Watch
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 
-    from kbroker.commands.shared.arguments import TopicArgument
+    from kbroker.local.inputs import TopicArgument
 
     from .layout import Ports
     from .processes import NodeProcess
@@ -39,6 +39,7 @@ def run_cluster(
     settings: Mapping[str, str],
     task: Task,
     *,
+    serve: Callable[[str], int],
     signals: Sequence[signal.Signals],
     directory: str | None = None,
     racks: Sequence[str] = (),
@@ -60,12 +61,12 @@ def run_cluster(
             shutil.rmtree(path, ignore_errors=True)
         raise
     if isinstance(launched, NodeFiles):
-        return become(launched)
+        return become(launched, serve)
     try:
         last = signal.SIGKILL if directory is None else signal.SIGTERM
         return trio.run(_run, launched, task, signals, topics, last)
     except BaseExceptionGroup as group:
-        raise first_of(group) from None
+        raise next(leaves(group)) from None
     finally:
         if directory is None:
             shutil.rmtree(path, ignore_errors=True)

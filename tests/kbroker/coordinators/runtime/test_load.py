@@ -16,8 +16,8 @@ from trio.testing import wait_all_tasks_blocked
 
 from kbroker.coordinators.group.classic.join_rules import Client
 from kbroker.coordinators.group.records import CommittedOffset, OffsetStored, encode
-from kbroker.coordinators.load import LARGE_BATCH_BYTES, STEP_RECORDS, TURN_S
-from kbroker.coordinators.loader import RETRY_S, SMALL_LOAD_BYTES
+from kbroker.coordinators.runtime.load import LARGE_BATCH_BYTES, STEP_RECORDS, TURN_S
+from kbroker.coordinators.runtime.loader import RETRY_S, SMALL_LOAD_BYTES
 from kbroker.storage import formats
 from kbroker.storage.batch import BatchHeader, ControlType, control_key
 from kbroker.storage.builder import NewRecord, build_batch
@@ -50,9 +50,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponseTopics,
 )
 from kbroker.wire.messages.sync_group import SyncGroupResponse
-from tests.sim.clock import TickingClock
-
-from .rig import (
+from tests.kbroker.coordinators.rig import (
     GROUP,
     LOG_PATH,
     TOPIC_ID,
@@ -65,13 +63,14 @@ from .rig import (
     join_request,
     sync_request,
 )
+from tests.sim.clock import TickingClock
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
+    from kbroker.coordinators.group.coordinator import GroupCoordinator
     from kbroker.coordinators.group.shard import GroupShard
-    from kbroker.coordinators.group_coordinator import GroupCoordinator
-    from kbroker.coordinators.runtime import CoordinatorRuntime
+    from kbroker.coordinators.runtime.driver import CoordinatorRuntime
     from kbroker.storage.batch import KeyValue
 
 LOADING = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS

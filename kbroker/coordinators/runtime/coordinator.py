@@ -11,8 +11,8 @@ import trio
 
 from kbroker.wire.errors import ErrorCode
 
+from .driver import CoordinatorRuntime
 from .finder import CoordinatorFinder
-from .runtime import CoordinatorRuntime
 from .shard import ShardT
 
 if TYPE_CHECKING:

@@ -1,0 +1,77 @@
+"""Parses the topics and addresses that users give to commands and to `kbroker.testing`."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+PORT_MAX = 65535
+PARTITION_COUNT_MAX = 2**31 - 1  # what the protocol can say
+
+
+class UserError(Exception):
+    """What the user can put right: one sentence, shown without a traceback; status 1."""
+
+
+def whole_number(text: str, maximum: int) -> int | None:
+    """What the digits say; None where there are others, or where it is more."""
+    if not (text.isascii() and text.isdigit()):
+        return None
+    digits = text.lstrip("0") or "0"
+    # Python reads no number of thousands of digits.
+    number = int(digits) if len(digits) <= len(str(maximum)) else maximum + 1
+    return number if number <= maximum else None
+
+
+class TopicArgument(NamedTuple):
+    """NAME[:PARTITIONS[:KEY=VALUE,...]]; partitions None: the broker's num.partitions."""
+
+    name: str
+    partitions: int | None
+    configs: dict[str, str]
+
+
+def parse_topic(text: str, where: str = "--topic") -> TopicArgument:
+    where = f"{where} {text}".lstrip()
+    name, _, rest = text.partition(":")
+    count, _, settings = rest.partition(":")
+    if not name:
+        raise UserError(f"{where}: the topic name is missing. Expected NAME:PARTITIONS.")
+    partitions = None
+    if count:
+        partitions = whole_number(count, PARTITION_COUNT_MAX)
+        if not partitions:
+            raise UserError(f"{where}: {count!r} is not a valid number of partitions.")
+    return TopicArgument(name, partitions, parse_configs(settings, where))
+
+
+def parse_configs(text: str, where: str) -> dict[str, str]:
+    """KEY=VALUE,...; what has no `=` continues the value before it, as in cleanup.policy=a,b."""
+    configs: dict[str, str] = {}
+    last = None
+    for part in text.split(",") if text else []:
+        key, equals, value = part.partition("=")
+        if equals and key:
+            configs[key] = value
+            last = key
+        elif last is not None and not equals:
+            configs[last] += "," + part
+        else:
+            raise UserError(f"{where}: {part!r} is not of the form KEY=VALUE.")
+    return configs
+
+
+def parse_address(text: str, option: str) -> tuple[str, int]:
+    """HOST:PORT, [IPV6]:PORT, or :PORT for every interface."""
+    host, colon, port = text.rpartition(":")
+    if host.startswith("[") and host.endswith("]"):
+        host = host[1:-1]
+    elif ":" in host:
+        raise UserError(f"{option} {text}: an IPv6 address must be in brackets, as in [::1]:9092.")
+    number = whole_number(port, PORT_MAX) if colon else None
+    if number is None:
+        raise UserError(f"{option} {text}: expected HOST:PORT.")
+    return host, number
+
+
+def address_text(host: str, port: int) -> str:
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -1,0 +1,46 @@
+"""Builds the settings of a local broker from the keys and topics that a user gave."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING
+
+from kbroker.config import BrokerConfig, ConfigError
+from kbroker.config.providers import resolve
+from kbroker.node.settings import BrokerSettings, TopicSpec
+
+from .inputs import UserError, address_text, parse_topic
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping
+
+# What a run of tests wants, also in `kbroker.testing`.
+DEFAULTS = {
+    # No wait for group members that will not come.
+    "group.initial.rebalance.delay.ms": "0",
+    # A test may have set its clock ahead; a record from there is no mistake.
+    "log.message.timestamp.after.max.ms": str(2**63 - 1),
+}
+
+
+def listener(host: str, port: int) -> str:
+    """An address as an entry of `listeners`."""
+    return f"PLAINTEXT://{address_text(host, port)}"
+
+
+def broker_settings(
+    settings: Mapping[str, str],
+    data_dir: str | None,
+    topics: Iterable[str],
+    *,
+    cluster_id: str | None = None,
+    release: str | None = None,
+) -> BrokerSettings:
+    """`release`: that of --as. UserError for a setting that cannot be."""
+    own = {} if release is None else {"kbroker.release": release}
+    try:
+        config = BrokerConfig({**resolve(settings, os.environ), **own})
+    except ConfigError as error:
+        raise UserError(str(error)) from error
+    specs = tuple(TopicSpec(*parse_topic(text)) for text in topics)
+    return BrokerSettings(config=config, data_dir=data_dir, cluster_id=cluster_id, topics=specs)

@@ -1,0 +1,1 @@
+"""Transports and streams, shared by the server and the client."""
