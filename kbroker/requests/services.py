@@ -10,6 +10,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Protocol
 
+from kbroker.security.principal import ANONYMOUS, Principal
+
 if TYPE_CHECKING:
     import random
     from collections.abc import Awaitable, Callable, Mapping
@@ -120,6 +122,7 @@ class ConnectionInfo:
     client_software_version: str = ""
     peer_port: int = 0
     on_close: Callable[[], object] | None = None  # what to do, once, when its client is gone
+    principal: Principal = ANONYMOUS  # set by the TLS handshake or the SASL login
 
     def lost(self) -> None:
         """The client is gone, though a request of it may still be under way."""
