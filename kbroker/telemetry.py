@@ -26,11 +26,11 @@ from kbroker.wire.uuids import METADATA_TOPIC_ID, random_uuid, uuid_text
 
 if TYPE_CHECKING:
     import random
-    import re
     from collections.abc import Callable, Mapping
 
     from kbroker.controller.delta import ImageDelta
     from kbroker.controller.image import MetadataImage
+    from kbroker.patterns import Pattern
     from kbroker.requests.services import ConnectionInfo
 
 log = logging.getLogger("kbroker.telemetry")
@@ -54,7 +54,7 @@ class Subscription:
 
     metrics: tuple[str, ...]
     interval_ms: int
-    patterns: Mapping[str, re.Pattern[str]]
+    patterns: Mapping[str, Pattern]
 
     @classmethod
     def of(cls, values: Mapping[str, str]) -> Subscription:
@@ -64,7 +64,7 @@ class Subscription:
 
     def matches(self, attributes: Mapping[str, str]) -> bool:
         return all(
-            name in attributes and pattern.fullmatch(attributes[name])
+            name in attributes and pattern.matches(attributes[name])
             for name, pattern in self.patterns.items()
         )
 

@@ -21,8 +21,9 @@ DOUBLE_MAX = sys.float_info.max
 
 _JAVA_BLANKS = "".join(map(chr, range(33)))  # what String.trim() removes
 _PATTERN_BLANKS = " \t\n\x0b\f\r"  # \s of a Java pattern
-_DOUBLE = r"[+-]?(?:NaN|Infinity|(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?[fFdD]?)"
-_HEX_DOUBLE = r"([+-]?0[xX](?:[0-9a-fA-F]+\.?[0-9a-fA-F]*|\.[0-9a-fA-F]+)[pP][+-]?[0-9]+)[fFdD]?"
+# The values come from requests: without `++`, a long run of digits takes quadratic time.
+_DOUBLE = r"[+-]?(?:NaN|Infinity|(?:[0-9]++\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?[fFdD]?)"
+_HEX_DOUBLE = r"([+-]?0[xX](?:[0-9a-fA-F]++\.?[0-9a-fA-F]*|\.[0-9a-fA-F]+)[pP][+-]?[0-9]+)[fFdD]?"
 _DOUBLE_PLAIN_MIN = 1e-3  # Double.toString switches to an exponent outside of this range
 _DOUBLE_PLAIN_END = 1e7
 

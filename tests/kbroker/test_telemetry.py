@@ -191,6 +191,10 @@ async def test_subscriptions_that_match_are_taken_together(rig: Rig) -> None:
         ("client_software_name=java,client_software_version=3.*", False),
         (r"client_software_name=\p{Lower}{4}", True),
         (r"client_software_name=\P{Lower}{4}", False),
+        (r"client_software_name=\p{Upper}+", False),
+        (r"client_software_name=\p{IsLatin}+", True),
+        (r"client_id=[\p{Alpha}-]++\p{Digit}", True),
+        (r"client_id=(?<name>\u0063lient)\Q-1\E", True),
         ("client_source_address=10\\.0\\.0\\.1,client_source_port=50000", True),
     ],
 )

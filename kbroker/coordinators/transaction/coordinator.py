@@ -17,6 +17,7 @@ from kbroker.coordinators.runtime.coordinator import Coordinator
 from kbroker.coordinators.runtime.result import Parked
 from kbroker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.errors import refusal
+from kbroker.patterns import Pattern, PatternError
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_transactions import TopicData
@@ -402,23 +403,17 @@ def _filter(request: ListTransactionsRequest, now_ms: int) -> Callable[[str, Tra
                 request.duration_filter < 0
                 or now_ms - transaction.started_ms > request.duration_filter
             )
-            and (pattern is None or pattern.fullmatch(transactional_id) is not None)
+            and (pattern is None or pattern.matches(transactional_id))
         )
 
     return is_wanted
 
 
-def _pattern(text: str | None) -> Any:
-    """Compiled by RE2, as in Kafka: a pattern cannot take more than linear time."""
-    if not text:
-        return None
-    import re2
-
-    options = re2.Options()
-    options.log_errors = False
+def _pattern(text: str | None) -> Pattern | None:
+    """Compile the filter, if there is one. Raises RequestError if it is invalid."""
     try:
-        return re2.compile(text, options)
-    except re2.error as error:
+        return Pattern(text) if text else None
+    except PatternError as error:
         raise RequestError(
             ErrorCode.INVALID_REGULAR_EXPRESSION,
             f"Transaction ID pattern `{text}` is not a valid regular expression: {error}.",

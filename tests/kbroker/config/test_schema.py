@@ -250,10 +250,16 @@ def test_a_new_topic_shows_what_the_broker_has_by_then() -> None:
             )
 
 
-@pytest.mark.parametrize("pattern", ["(?<n>a)", r"\p{Alpha}+", "(?<!c)b", "a++"])
+@pytest.mark.parametrize("pattern", ["(?<n>a)", r"\p{Alpha}+", "a++"])
 def test_a_pattern_of_java_is_taken(pattern: str) -> None:
     values = {"match": f"client_id={pattern}"}
     assert ConfigSchema(BrokerConfig()).check(METRICS, "m", values) is None
+
+
+@pytest.mark.parametrize("pattern", ["(?<!c)b", "(?!c).", r"(a)\1"])
+def test_a_pattern_that_needs_backtracking_is_refused_with_the_reason(pattern: str) -> None:
+    problem = ConfigSchema(BrokerConfig()).check(METRICS, "m", {"match": f"client_id={pattern}"})
+    assert "RE2 has no lookaround" in problem.message
 
 
 FROM_4_4 = [

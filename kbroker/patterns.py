@@ -1,0 +1,39 @@
+"""Regular expressions that come from requests, compiled by RE2.
+
+Python's `re` backtracks, so one pattern could freeze the broker. RE2 matches in time linear in the
+text, and refuses a pattern that needs more than 8 MiB.
+"""
+
+from __future__ import annotations
+
+
+class PatternError(ValueError):
+    """RE2 cannot compile the expression. `reason` is the message without the offending part."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message)
+        self.reason = message.partition(": ")[0]
+
+
+class Pattern:
+    """A compiled expression in RE2's syntax, which Apache Kafka's RE2/J shares."""
+
+    __slots__ = ("_compiled",)
+
+    def __init__(self, expression: str) -> None:
+        """Compile the expression. Raises PatternError if it is invalid or too large."""
+        import re2  # most brokers never see a pattern
+
+        options = re2.Options()
+        options.log_errors = False
+        options.never_capture = True
+        try:
+            self._compiled = re2.compile(expression, options)
+        except re2.error as error:
+            (message,) = error.args
+            text = message.decode(errors="replace") if isinstance(message, bytes) else message
+            raise PatternError(text) from error
+
+    def matches(self, text: str) -> bool:
+        """Return True if the whole text matches."""
+        return self._compiled.fullmatch(text) is not None
