@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 
     from kbroker.wire.message import Message, Request
 
+    from .channel import Caller
     from .contacts import Contacts
     from .decisions import Decision
     from .driver import Driver
@@ -112,9 +113,11 @@ class ActiveController:
         if self.image.controllers.get(me.controller_id) != me:
             self.write([controller_record(me)])
 
-    def serve(self, decision: Decision, request: Request[ResponseT]) -> ResponseT:
+    def serve(
+        self, decision: Decision, request: Request[ResponseT], caller: Caller | None
+    ) -> ResponseT:
         """Decide on a request, and append what was decided. RequestError."""
-        context = self._context(self._driver.now_ms())
+        context = self._context(self._driver.now_ms(), caller)
         result: Result[ResponseT] = decision.decide(context, request)
         if decision.note is not None:
             decision.note(context, request, result)
@@ -126,7 +129,7 @@ class ActiveController:
             self.write(result.records)
         return result.response
 
-    def _context(self, now_ms: int) -> DecisionContext:
+    def _context(self, now_ms: int, caller: Caller | None = None) -> DecisionContext:
         return DecisionContext(
             image=self.image,
             sessions=self.sessions,
@@ -136,6 +139,7 @@ class ActiveController:
             now_ms=now_ms,
             next_offset=self._driver.end_offset,
             kraft_version=self._driver.node.kraft_version,
+            caller=caller,
         )
 
     def write(self, records: Sequence[Message]) -> None:

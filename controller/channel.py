@@ -2,14 +2,28 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 if TYPE_CHECKING:
+    from kbroker.security.principal import Principal
     from kbroker.wire.message import Message, Request
 
     from .controller import Controller
 
     ResponseT = TypeVar("ResponseT", bound=Message)
+
+
+@dataclass(frozen=True, slots=True)
+class Caller:
+    """The client on whose behalf a broker sends a request to the controller."""
+
+    principal: Principal
+    host: str
+    client_id: str
+    # The version of the client's request, which may have fields that no other version has. None if
+    # the broker built the request while it served another one; then the newest version is used.
+    version: int | None
 
 
 class ControllerChannel(Protocol):
@@ -27,13 +41,8 @@ class ControllerChannel(Protocol):
 class ForwardingChannel(ControllerChannel, Protocol):
     """Also sends what clients have asked this broker for."""
 
-    async def forward(
-        self, request: Request[ResponseT], client_host: str, version: int | None
-    ) -> ResponseT:
-        """As `send`. `client_host` is the address of the client, and `version` that of its request,
-        which may have fields that no other version has. None: the client has sent another request,
-        which needs this one, and the newest version will do.
-        """
+    async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
+        """Send a request with the identity of a client. Returns and raises as `send` does."""
         ...
 
 
@@ -47,7 +56,6 @@ class InProcessChannel:
         await self._controller.until_active()
         return await self._controller.handle(request)
 
-    async def forward(
-        self, request: Request[ResponseT], client_host: str, version: int | None
-    ) -> ResponseT:
-        return await self.send(request)
+    async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
+        await self._controller.until_active()
+        return await self._controller.handle(request, caller)

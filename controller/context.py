@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from random import Random
 
+    from .channel import Caller
     from .image import MetadataImage
     from .raft.node import RaftNode
     from .settings import ControllerSettings
@@ -27,6 +28,7 @@ class DecisionContext:
     now_ms: int  # of the clock that the sessions have
     next_offset: int  # where the first record of the decision goes
     kraft_version: int  # the level of the quorum, which no record of the image says
+    caller: Caller | None = None  # None if this node asks for itself
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

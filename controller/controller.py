@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.broker_registration import BrokerRegistrationRequest
 
     from .applier import Listener
-    from .channel import ForwardingChannel
+    from .channel import Caller, ForwardingChannel
     from .contacts import Lookout
     from .image import MetadataImage
     from .model import BrokerImage, ControllerImage
@@ -284,7 +284,7 @@ class Controller:
         """Return when this node is the active controller and has applied its first records."""
         await self._ready.wait()
 
-    async def handle(self, request: Request[ResponseT]) -> ResponseT:
+    async def handle(self, request: Request[ResponseT], caller: Caller | None = None) -> ResponseT:
         """Serve a request of the table of decisions. RequestError NOT_CONTROLLER; KeyError."""
         row = DECISIONS[type(request)]
         if isinstance(row, Question):
@@ -296,7 +296,7 @@ class Controller:
         if active is None or active.epoch != self.epoch or not self._driver.can_append:
             raise RequestError(ErrorCode.NOT_CONTROLLER)
         try:
-            response = active.serve(row, request)
+            response = active.serve(row, request, caller)
         except RequestError as error:
             if error.code is ErrorCode.DUPLICATE_BROKER_REGISTRATION:
                 self._look_for_predecessor(cast("BrokerRegistrationRequest", request).broker_id)

@@ -9,7 +9,8 @@ import ipaddress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.security.serialization import decode_principal
+from kbroker.wire.errors import ErrorCode, ProtocolError, RequestError
 from kbroker.wire.messages.envelope import EnvelopeRequest, EnvelopeResponse
 
 if TYPE_CHECKING:
@@ -21,7 +22,11 @@ async def handle(request: EnvelopeRequest, ctx: ControllerContext) -> EnvelopeRe
         host = str(ipaddress.ip_address(request.client_host_address))
     except ValueError:
         return EnvelopeResponse(error_code=ErrorCode.INVALID_REQUEST)
-    client = replace(ctx.connection, peer_host=host, on_close=None)
+    try:
+        principal = decode_principal(request.request_principal or b"")
+    except ProtocolError:
+        return EnvelopeResponse(error_code=ErrorCode.PRINCIPAL_DESERIALIZATION_FAILURE)
+    client = replace(ctx.connection, principal=principal, peer_host=host, on_close=None)
     try:
         answer = await ctx.services.answer_enveloped(memoryview(request.request_data), client)
     except RequestError as error:

@@ -1,8 +1,9 @@
 """How a broker reaches the active controller, whichever node that is.
 
 Requests that clients may send to any broker travel in an Envelope (KIP-590). It says whose they
-are, and its response says if that controller is not the active one. Requests that only nodes send
-are sent as they are. Source: NodeToControllerChannelManager, ForwardingManager.
+are, and its response says if that controller is not the active one. A node's own requests are
+sent as they are, with the rights of its connection.
+Source: NodeToControllerChannelManager, ForwardingManager.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from kbroker.client.connection import Connection
 from kbroker.client.errors import ClientError, Disconnected
 from kbroker.controller.decisions import DECISIONS, Decision
 from kbroker.controller.topic_names import CLUSTER_METADATA
+from kbroker.security.serialization import encode_principal
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -36,6 +38,7 @@ from kbroker.wire.messages.envelope import EnvelopeRequest, EnvelopeResponse
 
 if TYPE_CHECKING:
     from kbroker.client.connection import Connect
+    from kbroker.controller.channel import Caller
     from kbroker.controller.controller import Controller
     from kbroker.controller.raft.voters import Endpoint
     from kbroker.wire.message import Message, Request
@@ -43,11 +46,6 @@ if TYPE_CHECKING:
     ResponseT = TypeVar("ResponseT", bound=Message)
 
 RETRY_S: Final = 0.05
-# DefaultPrincipalData v0 with the version before it: User:ANONYMOUS, which is who everybody is
-# without authentication.
-ANONYMOUS: Final = b"\0\0" + b"\x05User" + b"\x0aANONYMOUS" + b"\0" + b"\0"
-# For what a broker asks as its own client, such as a topic that it needs.
-HERE: Final = "127.0.0.1"
 # What no client sends. Each response has one error code.
 OF_NODES: Final = frozenset(
     (
@@ -88,21 +86,17 @@ class QuorumChannel:
 
     async def send(self, request: Request[ResponseT]) -> ResponseT:
         """RequestError REQUEST_TIMED_OUT if no controller takes it."""
-        return await self._send(request, HERE, None)
+        return await self._send(request, None)
 
-    async def forward(
-        self, request: Request[ResponseT], client_host: str, version: int | None
-    ) -> ResponseT:
+    async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
         """Raises as `send`."""
-        return await self._send(request, client_host, version)
+        return await self._send(request, caller)
 
-    async def _send(
-        self, request: Request[ResponseT], client_host: str, version: int | None
-    ) -> ResponseT:
+    async def _send(self, request: Request[ResponseT], caller: Caller | None) -> ResponseT:
         with trio.move_on_after(self._timeout_s):
             while True:
                 try:
-                    return await self._try(request, client_host, version)
+                    return await self._try(request, caller)
                 except RequestError as error:
                     if error.code is not ErrorCode.NOT_CONTROLLER:
                         raise
@@ -117,13 +111,11 @@ class QuorumChannel:
             while pool:
                 await pool.pop().close()
 
-    async def _try(
-        self, request: Request[ResponseT], client_host: str, version: int | None
-    ) -> ResponseT:
+    async def _try(self, request: Request[ResponseT], caller: Caller | None) -> ResponseT:
         """Disconnected, or RequestError NOT_CONTROLLER, where it is to be tried again."""
         controller = self._controller
         if controller.is_active:
-            return await controller.handle(request)
+            return await controller.handle(request, caller)
         leader = controller.leader_endpoint
         if leader is None:
             raise RequestError(ErrorCode.NOT_CONTROLLER)
@@ -138,7 +130,7 @@ class QuorumChannel:
                 try:
                     if connection is None or not connection.is_open:
                         connection = await self._connected(leader)
-                    response = await _ask(connection, request, client_host, version)
+                    response = await _ask(connection, request, caller)
                 finally:
                     del self._asking[scope]
             if scope.cancelled_caught:
@@ -188,28 +180,34 @@ class QuorumChannel:
         )
         with suppress(ClientError), trio.move_on_after(CATCH_UP_S):
             answer = await connection.ask(asked, DescribeQuorumResponse)
+            if not answer.topics:  # this broker may not describe the cluster
+                return
             committed_end = answer.topics[0].partitions[0].high_watermark
             while self._controller.applied_offset < committed_end - 1:
                 await self._moved.wait()
 
 
 async def _ask(
-    connection: Connection, request: Request[ResponseT], client_host: str, version: int | None
+    connection: Connection, request: Request[ResponseT], caller: Caller | None
 ) -> ResponseT:
-    """`version`: of a client's request. RequestError NOT_CONTROLLER; else as Connection.ask."""
+    """Send a request to a controller, in an Envelope if it is a client's.
+
+    Raises RequestError NOT_CONTROLLER if that controller is not active, and what `ask` raises.
+    """
     assert request.API_KEY is not None
     response_class: Any = API_TABLE[request.API_KEY].response
-    if type(request) in OF_NODES:
+    if caller is None:
         response: Any = await connection.ask(request, response_class)
-        _check_active(getattr(response, "error_code", ErrorCode.NONE))
+        for part in (response, *_first_results(response)):
+            _check_active(getattr(part, "error_code", ErrorCode.NONE))
         return response  # type: ignore[no-any-return]
     latest = connection.version(request.API_KEY)
-    version = latest if version is None else min(version, latest)
+    version = latest if caller.version is None else min(caller.version, latest)
     enveloped = EnvelopeRequest(
-        request_data=frame.request_header(request.API_KEY, version, 0, "")
+        request_data=frame.request_header(request.API_KEY, version, 0, caller.client_id)
         + codec.encode(request, version),
-        request_principal=ANONYMOUS,
-        client_host_address=ipaddress.ip_address(client_host).packed,
+        request_principal=encode_principal(caller.principal),
+        client_host_address=ipaddress.ip_address(caller.host).packed,
     )
     answer = await connection.ask(enveloped, EnvelopeResponse)
     _check_active(answer.error_code)
@@ -218,6 +216,12 @@ async def _ask(
     view = memoryview(answer.response_data)
     _, position = frame.parse_response_header(request.API_KEY, version, view)
     return codec.decode(response_class, version, view, position)  # type: ignore[no-any-return]
+
+
+def _first_results(response: Message) -> list[object]:
+    """Return the first entry of each array. Some responses have error codes only in those."""
+    values = [getattr(response, field[0]) for field in response.FIELDS]
+    return [value[0] for value in values if isinstance(value, list) and value]
 
 
 def _check_active(code: int) -> None:

@@ -20,7 +20,7 @@ from kbroker.wire.errors import RequestError
 
 if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
-    from kbroker.controller.channel import ControllerChannel
+    from kbroker.controller.channel import Caller, ControllerChannel
     from kbroker.controller.controller import Controller
     from kbroker.network.transport import Network
     from kbroker.server.binding import BoundListeners
@@ -45,10 +45,8 @@ class _Here:
     async def send(self, request: Request[ResponseT]) -> ResponseT:
         return await self._controller.handle(request)
 
-    async def forward(
-        self, request: Request[ResponseT], client_host: str, version: int | None
-    ) -> ResponseT:
-        return await self._controller.handle(request)
+    async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
+        return await self._controller.handle(request, caller)
 
 
 def controller_server(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from kbroker.controller.channel import Caller
 from kbroker.errors import refusal
 from kbroker.requests.services import ControllerServices
 from kbroker.wire.errors import ErrorCode
@@ -22,7 +23,7 @@ def forward(request: Request[ResponseT], ctx: NodeContext) -> Coroutine[Any, Any
 
     `controller/decisions.py` names the function that decides.
     """
-    return ctx.services.controller.forward(request, ctx.connection.peer_host, ctx.api_version)
+    return ctx.services.controller.forward(request, _caller(ctx, ctx.api_version))
 
 
 async def forward_or_refuse(
@@ -36,14 +37,14 @@ async def forward_or_refuse(
     """`forward` for a handler that asks the controller for some of the parts of its own request.
 
     If that fails, the response is what `refuse` makes, so that only these parts fail. `what` names
-    for the log what has failed. `version`: as for ForwardingChannel.
+    for the log what has failed. `version`: as in Caller.
 
     A controller that is not active refuses the whole request with RequestError NOT_CONTROLLER. A
     broker that has sent it in an envelope looks for the active one only then.
     """
     try:
         channel = ctx.services.controller
-        return await channel.forward(request, ctx.connection.peer_host, version)
+        return await channel.forward(request, _caller(ctx, version))
     except Exception as error:
         refused = refusal(error, what)
         if refused.code is ErrorCode.NOT_CONTROLLER and isinstance(
@@ -51,3 +52,8 @@ async def forward_or_refuse(
         ):
             raise
         return refuse(request, request.MAX_VERSION, refused.code, refused.message)
+
+
+def _caller(ctx: NodeContext, version: int | None) -> Caller:
+    connection = ctx.connection
+    return Caller(connection.principal, connection.peer_host, ctx.client_id or "", version)

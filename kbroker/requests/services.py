@@ -165,6 +165,9 @@ class NodeContext(Protocol):
     @property
     def api_version(self) -> int: ...
 
+    @property
+    def client_id(self) -> str | None: ...
+
 
 class ControllerContext(NodeContext, Protocol):
     """A request that came to a controller's listener."""

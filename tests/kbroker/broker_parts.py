@@ -87,7 +87,7 @@ class NobodyThere:
     async def send(self, request: Request[Any]) -> Any:
         raise AssertionError(f"nobody answers {request}")
 
-    async def forward(self, request: Request[Any], client_host: str, version: int | None) -> Any:
+    async def forward(self, request: Request[Any], caller: object) -> Any:
         return await self.send(request)
 
 

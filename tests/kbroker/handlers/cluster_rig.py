@@ -34,7 +34,7 @@ class ClusterRig(ClusterImage):
         assert self.controller is not None
         return self.controller(request)
 
-    async def forward(self, request: Request[Any], client_host: str, version: int | None) -> Any:
+    async def forward(self, request: Request[Any], caller: object) -> Any:
         return await self.send(request)
 
     def context(self, version: int) -> RequestContext:

@@ -8,8 +8,10 @@ from typing import TYPE_CHECKING, cast
 import pytest
 import trio
 
+from kbroker.controller.channel import Caller
 from kbroker.controller.raft.voters import Endpoint
 from kbroker.node.controller_channel import QuorumChannel
+from kbroker.security.principal import ANONYMOUS
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
@@ -100,7 +102,11 @@ class Leader:
 async def create(channel: QuorumChannel) -> int:
     """The error code."""
     request = CreateTopicsRequest(topics=[CreatableTopic(name="t", num_partitions=1)])
-    return (await channel.forward(request, "10.0.0.1", VERSION)).topics[0].error_code
+    return (
+        (await channel.forward(request, Caller(ANONYMOUS, "10.0.0.1", "test", VERSION)))
+        .topics[0]
+        .error_code
+    )
 
 
 def channel_of(follower: Follower, leader: Leader) -> QuorumChannel:

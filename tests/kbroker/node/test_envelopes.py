@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.client.connection import Connection
-from kbroker.node.controller_channel import ANONYMOUS
+from kbroker.security.principal import ANONYMOUS
+from kbroker.security.serialization import encode_principal
 from kbroker.wire import codec, frame
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
@@ -37,7 +38,7 @@ async def send_enveloped(cluster: SimCluster, node: Node, request: Message) -> E
     enveloped = EnvelopeRequest(
         request_data=frame.request_header(request.API_KEY, version, 0, "")
         + codec.encode(request, version),
-        request_principal=ANONYMOUS,
+        request_principal=encode_principal(ANONYMOUS),
         client_host_address=bytes(4),
     )
     answer = await connection.ask(enveloped, EnvelopeResponse)
