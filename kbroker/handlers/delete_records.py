@@ -23,11 +23,12 @@ from kbroker.wire.messages.delete_records import (
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
+    from kbroker.partitions.commit_queue import Wait
     from kbroker.partitions.partition import Partition
     from kbroker.requests.services import RequestContext
     from kbroker.wire.messages.delete_records import DeleteRecordsRequest
 
-    Waiting = list[tuple[Partition, int, DeleteRecordsPartitionResult]]
+    Waiting = list[tuple[Wait, DeleteRecordsPartitionResult]]
 
 UNKNOWN_LOW_WATERMARK: Final = -1
 
@@ -82,11 +83,10 @@ def _answer(
     """Added to `waiting` if there are replicas that still have the records."""
     answer = DeleteRecordsPartitionResult(partition_index=index)
     try:
-        partition = _partition(topic, index, ctx)
-        offset = partition.delete_records(offset)
-        answer.low_watermark = partition.low_watermark
-        if answer.low_watermark < offset:
-            waiting.append((partition, offset, answer))
+        wait = _partition(topic, index, ctx).delete_records(offset)
+        answer.low_watermark = wait.watermark
+        if not wait.has_succeeded:
+            waiting.append((wait, answer))
     except Exception as error:
         _fail(answer, refusal(error, f"DeleteRecords of {topic}-{index}").code)
     return answer
@@ -105,24 +105,16 @@ def _partition(topic: str, index: int, ctx: RequestContext) -> Partition:
 async def _wait(
     response: DeleteRecordsResponse, waiting: Waiting, timeout_ms: int
 ) -> DeleteRecordsResponse:
-    """Fill in how far all replicas have come, and REQUEST_TIMED_OUT where that is not far enough.
-
-    They are waited for one after the other.
-    """
-    with trio.move_on_after(max(0, timeout_ms) / 1000):
-        while waiting:
-            partition, offset, answer = waiting[-1]
-            try:
-                await partition.wait_deleted(offset)
-                answer.low_watermark = partition.low_watermark
-            except Exception as error:
-                _fail(answer, refusal(error, f"DeleteRecords of {partition}").code)
-            waiting.pop()
-    for partition, offset, answer in waiting:
-        if partition.low_watermark >= offset:
-            answer.low_watermark = partition.low_watermark
+    """Wait for the replicas, and fill in each partition's low watermark or error."""
+    deadline_s = trio.current_time() + max(0, timeout_ms) / 1000
+    for wait, answer in waiting:
+        code = await wait.result(deadline_s)
+        if code is ErrorCode.NONE:
+            answer.low_watermark = wait.watermark
+        elif code is ErrorCode.REQUEST_TIMED_OUT:
+            answer.error_code = code
         else:
-            answer.error_code = ErrorCode.REQUEST_TIMED_OUT
+            _fail(answer, code)
     return response
 
 

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.controller.topic_names import INTERNAL_TOPICS
 from kbroker.errors import code_of, refusal
+from kbroker.partitions.partition import ACKS_ALL, ACKS_LEADER, ACKS_NONE
 from kbroker.requests.later import Later
 from kbroker.requests.leaders import Leader, current_leader
 from kbroker.requests.parts import NAME, TOPIC_ID, each_once
@@ -59,12 +60,11 @@ from kbroker.wire.messages.produce import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Iterable
 
-    from kbroker.partitions.commit_queue import Place
+    from kbroker.partitions.commit_queue import Wait
     from kbroker.partitions.partition import Partition
     from kbroker.requests.services import RequestContext
     from kbroker.wire.messages.produce import PartitionProduceData, TopicProduceData
 
-ACKS_ALL, ACKS_LEADER, ACKS_NONE = -1, 1, 0
 ADMIN_CLIENT_ID = (
     "__admin_client"  # Kafka's AdminUtils.ADMIN_CLIENT_ID may write to internal topics
 )
@@ -77,7 +77,7 @@ _BATCH_LENGTH = Struct(">8xi")
 _BATCH_HEAD = Struct(">8xi4xb")  # length, magic
 _ATTRIBUTES = Struct(">h")
 
-Waiting = list[tuple["Partition", "Place", PartitionProduceResponse]]
+Waiting = list[tuple["Partition", "Wait", PartitionProduceResponse]]
 
 
 Answer = ProduceResponse | Later[ProduceResponse] | None
@@ -136,19 +136,15 @@ def _append(request: ProduceRequest, ctx: RequestContext, admitted: Admitted | N
                     raise RequestError(partitions.why_missing(_name(topic, ctx), index))
                 records = _checked(wanted.records, partition, request, ctx, admitted)
                 verification = None if admitted is None else admitted.verifications.get(partition)
-                info = partition.append(records, now_ms, Origin.CLIENT, verification)
+                info, wait = partition.append(records, now_ms, Origin.CLIENT, verification, acks)
                 answer = PartitionProduceResponse(
                     index=index,
                     base_offset=info.first_offset,
                     log_append_time_ms=info.append_time_ms,
                     log_start_offset=info.log_start_offset,
                 )
-                if acks == ACKS_ALL:
-                    if not partition.is_committed(info.last_offset):
-                        waiting.append((partition, partition.wait_for(info.last_offset), answer))
-                elif partition.flushing:
-                    place = partition.wait_for_sync(info.last_offset)
-                    waiting.append((partition, place, answer))
+                if wait is not None:
+                    waiting.append((partition, wait, answer))
             except RequestError as error:
                 failed = True
                 is_told = error.code == ErrorCode.CORRUPT_MESSAGE or isinstance(error, NotAdmitted)
@@ -275,11 +271,8 @@ class _Committing(Later[ProduceResponse]):
 
     def begin(self, tell: Callable[[], None]) -> None:
         self._tell = tell
-        for _, place, _ in self._waiting:
-            if place.outcome is None:
-                place.on_end = self._note_end
-            else:
-                self._note_end()
+        for _, wait, _ in self._waiting:
+            wait.subscribe(self._note_end)
 
     def _note_end(self) -> None:
         self._missing -= 1
@@ -287,17 +280,18 @@ class _Committing(Later[ProduceResponse]):
             self._tell()
 
     def leave(self) -> None:
-        for _, place, _ in self._waiting:
-            place.leave()
+        for _, wait, _ in self._waiting:
+            wait.unsubscribe()
 
     def response(self) -> ProduceResponse:
-        self.leave()
-        for partition, place, answer in self._waiting:
-            if place.outcome is None:
+        for partition, wait, answer in self._waiting:
+            outcome = wait.outcome
+            if outcome is None:
+                wait.unsubscribe()
                 _fail(answer, ErrorCode.REQUEST_TIMED_OUT)
-            elif place.outcome:
-                _fail(answer, place.outcome)
-                if place.outcome is ErrorCode.NOT_LEADER_OR_FOLLOWER:
+            elif outcome:
+                _fail(answer, outcome)
+                if outcome is ErrorCode.NOT_LEADER_OR_FOLLOWER:
                     leader = Leader(partition.leader_id, partition.leader_epoch)
                     _hint_leader(leader, answer, self._response, self._ctx)
         return self._response

@@ -1,103 +1,133 @@
-"""Who waits for an offset of a partition to be committed, in the order of the offsets; or, in a
-queue of their own, who waits for it to be deleted.
+"""Waits for the writes of a partition leader, tied to the leadership in which they were made.
+
+An offset identifies a record only while its writer stays the leader. Afterwards the log may be
+truncated, and the high watermark may pass another record at the same offset. So a write returns a
+`Wait`, which knows the queue of its own leadership and never looks at the partition again.
 """
 
 from __future__ import annotations
 
 import heapq
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+_DONE: Final = ErrorCode.NONE
 
-class Place:
-    """Of one who waits. Taken when the records are appended, so that it learns of all that happens
-    to them since, however late its owner comes to ask.
-    """
 
-    __slots__ = ("_number", "_queue", "is_left", "last_offset", "on_end", "outcome")
+class Wait:
+    """The outcome of one write. It is safe to keep across any await, and to drop unused."""
 
-    def __init__(self, queue: CommitQueue, last_offset: int, number: int) -> None:
+    __slots__ = ("_queue", "last_offset", "on_end")
+
+    def __init__(self, queue: CommitQueue, last_offset: int) -> None:
         self._queue = queue
         self.last_offset = last_offset
-        self._number = number
-        # NONE where the offset is committed, else why nobody can say any more whether it will be.
-        self.outcome: ErrorCode | None = None
-        self.is_left = False
-        self.on_end: Callable[[], None] | None = None  # called when there is an outcome
+        self.on_end: Callable[[], None] | None = None
 
-    def __lt__(self, other: Place) -> bool:
-        return (self.last_offset, self._number) < (other.last_offset, other._number)
+    @property
+    def watermark(self) -> int:
+        """The highest watermark that the leadership of this write has reached."""
+        return self._queue.watermark
 
-    def end(self, outcome: ErrorCode) -> None:
-        self.outcome = outcome
+    @property
+    def has_succeeded(self) -> bool:
+        return self.last_offset < self._queue.watermark
+
+    @property
+    def outcome(self) -> ErrorCode | None:
+        """None while pending. Then, for good: NONE, or the error that ended the leadership."""
+        queue = self._queue
+        return _DONE if self.last_offset < queue.watermark else queue.error
+
+    async def result(self, deadline_s: float) -> ErrorCode:
+        """Wait for the outcome, or return REQUEST_TIMED_OUT at `deadline_s` of Trio's clock.
+
+        Any number of tasks may wait at once. A known outcome is returned even after the deadline.
+        """
+        if self.outcome is None:
+            ended = trio.Event()
+            own = Wait(self._queue, self.last_offset)
+            own.subscribe(ended.set)
+            try:
+                with trio.move_on_at(deadline_s):
+                    await ended.wait()
+            finally:
+                own.unsubscribe()
+        outcome = self.outcome
+        return ErrorCode.REQUEST_TIMED_OUT if outcome is None else outcome
+
+    def subscribe(self, on_end: Callable[[], None]) -> None:
+        """Call `on_end` when there is an outcome, perhaps at once. A wait takes one subscriber."""
+        queue = self._queue
+        if self.last_offset < queue.watermark or queue.error is not None:
+            on_end()
+        else:
+            self.on_end = on_end
+            queue.add(self)
+
+    def unsubscribe(self) -> None:
+        """Drop the subscriber, whose request has timed out or whose client is gone."""
         if self.on_end is not None:
-            self.on_end()
-
-    def leave(self) -> None:
-        """Whoever took it waits no longer: out of time, or the client is gone."""
-        if self.outcome is None and not self.is_left:
-            self.is_left = True
             self.on_end = None
-            self._queue.note_left()
+            self._queue.note_abandoned()
 
 
 class CommitQueue:
-    """One partition's."""
+    """A watermark during one uninterrupted leadership, and the subscribers that wait for it.
 
-    __slots__ = ("_left", "_number", "_places")
+    A partition has one for its high watermark, and at times others for its flushed offset and its
+    low watermark.
+    """
 
-    def __init__(self) -> None:
-        self._places: list[Place] = []
-        self._left = 0  # of them, at most
+    __slots__ = ("_abandoned", "_heap", "_number", "error", "watermark")
+
+    def __init__(self, watermark: int) -> None:
+        self.watermark = watermark
+        self.error: ErrorCode | None = None  # set once the leadership has ended
+        self._heap: list[tuple[int, int, Wait]] = []
+        self._abandoned = 0  # an upper bound of the entries without a subscriber
         self._number = 0
 
     def __len__(self) -> int:
-        return len(self._places)
+        return len(self._heap)
 
-    def join(self, last_offset: int) -> Place:
-        """`leave` it in the end."""
+    def add(self, wait: Wait) -> None:
         self._number += 1
-        place = Place(self, last_offset, self._number)
-        heapq.heappush(self._places, place)
-        return place
+        heapq.heappush(self._heap, (wait.last_offset, self._number, wait))
 
-    async def wait(self, last_offset: int) -> None:
-        """Until `release` has gone past the offset. RequestError if `fail` comes before."""
-        place = self.join(last_offset)
-        is_over = trio.Event()
-        place.on_end = is_over.set
-        try:
-            await is_over.wait()
-        finally:
-            place.leave()
-        if place.outcome:
-            raise RequestError(place.outcome)
+    def release(self, watermark: int) -> None:
+        """Complete the waits below `watermark`, unless the queue is closed."""
+        if self.error is None and watermark > self.watermark:
+            self.watermark = watermark
+            while self._heap and self._heap[0][0] < watermark:
+                _notify(heapq.heappop(self._heap)[2])
 
-    def release(self, high_watermark: int) -> None:
-        """Everything below it is committed."""
-        places = self._places
-        while places and places[0].last_offset < high_watermark:
-            heapq.heappop(places).end(ErrorCode.NONE)
+    def close(self, error: ErrorCode) -> None:
+        """Freeze the watermark, and fail all waits that it has not passed with `error`."""
+        if self.error is None:
+            self.error = error
+            while self._heap:
+                _notify(heapq.heappop(self._heap)[2])
 
-    def fail(self, code: ErrorCode) -> None:
-        """Nobody can say any more whether it will be."""
-        places, self._places = self._places, []
-        self._left = 0
-        for place in places:
-            place.end(code)
+    def note_abandoned(self) -> None:
+        """Remove abandoned entries once they are the majority.
 
-    def note_left(self) -> None:
-        """While the high watermark stands still clients may come and ask again without end. Those
-        who have left are swept out once they are the larger part.
+        This bounds the queue while the watermark stands still and clients keep retrying.
         """
-        self._left += 1
-        if self._left * 2 > len(self._places):
-            self._left = 0
-            self._places = [each for each in self._places if not each.is_left]
-            heapq.heapify(self._places)
+        self._abandoned += 1
+        if self._abandoned * 2 > len(self._heap):
+            self._abandoned = 0
+            self._heap = [entry for entry in self._heap if entry[2].on_end is not None]
+            heapq.heapify(self._heap)
+
+
+def _notify(wait: Wait) -> None:
+    on_end, wait.on_end = wait.on_end, None
+    if on_end is not None:
+        on_end()

@@ -4,14 +4,14 @@ A leader's high watermark follows its own log end, or the flushed part of the lo
 `flush.messages` is set, and the slowest follower that counts (`followers.py`). It stands still
 while the ISR is smaller than `min.insync.replicas`. A follower's high watermark is what its leader
 says. It moves up only in `_advance`.
+
+Each write returns its own wait (`commit_queue.py`). There is no way to wait for a bare offset.
 """
 
 from __future__ import annotations
 
 import logging
 from typing import TYPE_CHECKING
-
-import trio
 
 from kbroker.storage.assigned_batches import append_assigned
 from kbroker.storage.batch import INT64_MAX
@@ -20,8 +20,9 @@ from kbroker.storage.origin import Origin
 from kbroker.storage.truncation import increment_log_start_offset
 from kbroker.wire.errors import ErrorCode, RequestError
 
-from .commit_queue import CommitQueue
+from .commit_queue import CommitQueue, Wait
 from .followers import Followers
+from .pending_flush import PendingFlush
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -35,11 +36,11 @@ if TYPE_CHECKING:
     from kbroker.storage.log_reader import FetchSlice
     from kbroker.storage.verification import Verification
 
-    from .commit_queue import Place
     from .followers import IsrChange
     from .surroundings import IsrKeeper, PartitionStore, Waiter
 
 ISOLATION_READ_COMMITTED = 1
+ACKS_ALL, ACKS_LEADER, ACKS_NONE = -1, 1, 0
 
 logger = logging.getLogger("kbroker.partition")
 NO_LEADER_EPOCH = -1
@@ -54,13 +55,10 @@ class Partition:
         "_commits",
         "_deletions",
         "_end_waiters",
-        "_flushed",
-        "_flushed_end",
         "_isr",
         "_isr_keeper",
         "_request_flush",
         "_store",
-        "_syncs",
         "_unsaved_high_watermarks",
         "_waiters",
         "epoch_start",
@@ -109,13 +107,11 @@ class Partition:
         self._store = store
         self._unsaved_high_watermarks = store.unsaved_high_watermarks
         self._isr_keeper = isr_keeper
-        self.flushing = False
-        self._flushed_end = 0  # while `flushing`: what counts as written
-        self._flushed: trio.Event | None = None  # of a fetcher that waits
+        self.flushing: PendingFlush | None = None
         self._waiters: dict[Waiter, None] = {}  # for the high watermark
         self._end_waiters: dict[Waiter, None] = {}  # for the log end: followers
-        self._commits = CommitQueue()
-        self._syncs: CommitQueue | None = None  # while somebody waits for the disk alone
+        self._commits = CommitQueue(self.high_watermark)  # open only while this broker leads
+        self._commits.close(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         self._deletions: CommitQueue | None = None  # while somebody waits for the low watermark
         self.leader_id = self.leader_epoch = -1
         self.epoch_start = 0  # where the log ended when this broker began to lead in its epoch
@@ -136,9 +132,12 @@ class Partition:
         self.replicas = state.replicas
         self._isr = state.isr
         leads = self.is_leader
-        if epochs_on and led and not (leads and epochs_on == 1):
+        keeps_leading = led and leads and epochs_on in (0, 1)
+        if not keeps_leading:
             # Somebody else may lead, or may have led meanwhile, and have other records.
             self._fail_waiting(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+            if leads and not self.offline:
+                self._commits = CommitQueue(self.high_watermark)
         if led and not leads and self.node_id in state.isr:
             # It counts as one that has all that is committed, and may lead again at any time.
             self.log.lacks_from = None
@@ -148,7 +147,7 @@ class Partition:
             self.log.assign_epoch(self.leader_epoch)
         if not leads or len(state.replicas) == 1:
             self.followers = None
-        elif self.followers is None or not led or epochs_on > 1:
+        elif self.followers is None or not keeps_leading:
             # What others had while somebody else may have led says nothing of what they have now.
             self.followers = Followers(
                 self.node_id, self._isr_keeper, state, self.epoch_start, self._isr_keeper.now_ms()
@@ -224,9 +223,14 @@ class Partition:
         now_ms: int,
         origin: Origin,
         verification: Verification | None = None,
+        acks: int = ACKS_ALL,
         transaction_version: int = -1,
-    ) -> AppendInfo:
-        """Append as the leader. Errors of storage, which say why nothing was written."""
+    ) -> tuple[AppendInfo, Wait | None]:
+        """Append a batch as the leader.
+
+        Returns its offsets and the wait for what `acks` demands, or None if that holds already.
+        Raises StorageError if nothing was written.
+        """
         log = self.log
         try:
             info = log.append(
@@ -240,43 +244,53 @@ class Partition:
         except DiskError as error:
             self._note_failure(error)
             raise
-        if info.duplicate:
-            return info
-        flush_messages = log.config.flush_messages
-        if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
-            self._begin_flush(info.first_offset)
-        elif self.followers is not None:
-            self._settle()
-        elif not self.flushing:
-            self._advance(log.log_end_offset)
-        if info.rolled:
-            self._request_flush(self)  # the finished segment, in the background
-        if self._end_waiters:
-            _tell(self._end_waiters, log.last_append_bytes)
-        return info
+        if not info.duplicate:
+            flush_messages = log.config.flush_messages
+            if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
+                self._begin_flush(info.first_offset)
+            elif self.followers is not None:
+                self._settle()
+            elif self.flushing is None:
+                self._advance(log.log_end_offset)
+            if info.rolled:
+                self._request_flush(self)  # the finished segment, in the background
+            if self._end_waiters:
+                _tell(self._end_waiters, log.last_append_bytes)
+        if acks == ACKS_ALL:
+            if info.last_offset >= self.high_watermark:
+                return info, Wait(self._commits, info.last_offset)
+        elif self.flushing is not None:
+            return info, self.flushing.add_write(info.last_offset)
+        return info, None
 
     def _begin_flush(self, written_end: int) -> None:
-        """What is above `written_end` does not count as written before it is flushed."""
-        if not self.flushing:
-            self.flushing = True
-            self._flushed_end = written_end
+        """Hold back the records from `written_end` on until they are flushed."""
+        if self.flushing is None:
+            self.flushing = PendingFlush(written_end)
         self._request_flush(self)
+
+    def log_end_wait(self) -> Wait:
+        """Return the wait for the commit of all that the log holds now."""
+        return Wait(self._commits, self.log.log_end_offset - 1)
 
     def append_local(
         self,
         batch: bytearray | memoryview,
         now_ms: int,
         verification: Verification | None = None,
-    ) -> int:
-        """A coordinator's own batch; its last offset."""
-        self.check_leader(-1)
-        info = self.append(memoryview(batch), now_ms, Origin.COORDINATOR, verification)
-        return info.last_offset
+    ) -> Wait:
+        """Append a coordinator's batch and return the wait for its commit.
 
-    def append_marker(self, marker: bytearray, now_ms: int, transaction_version: int) -> int:
-        """The end of a transaction here; its offset. Errors as of `append_local`."""
+        Raises RequestError or StorageError if nothing was written.
+        """
         self.check_leader(-1)
-        info = self.append(
+        info, wait = self.append(memoryview(batch), now_ms, Origin.COORDINATOR, verification)
+        return wait or Wait(self._commits, info.last_offset)
+
+    def append_marker(self, marker: bytearray, now_ms: int, transaction_version: int) -> Wait:
+        """Append a transaction marker. Returns and raises like `append_local`."""
+        self.check_leader(-1)
+        info, wait = self.append(
             memoryview(marker), now_ms, Origin.COORDINATOR, transaction_version=transaction_version
         )
         # Reads do this too, but perhaps nobody reads, and transactions would gather.
@@ -284,7 +298,7 @@ class Partition:
         if self.followers is None:
             # Who reads only what is committed may have more to read now than this batch.
             _tell(self._waiters, UNCOUNTED_BYTES)
-        return info.last_offset
+        return wait or Wait(self._commits, info.last_offset)
 
     def begin_verification(
         self, producer_id: int, epoch: int, sequence: int, *, bumps_epoch: bool, now_ms: int
@@ -295,11 +309,11 @@ class Partition:
             producer_id, epoch, sequence, bumps_epoch=bumps_epoch, now_ms=now_ms
         )
 
-    def delete_records(self, offset: int) -> int:
-        """Records below `offset` (-1: the high watermark) are no longer readable here (KIP-107).
+    def delete_records(self, offset: int) -> Wait:
+        """Delete the records below `offset`, or below the high watermark for -1 (KIP-107).
 
-        Returns the offset, which `low_watermark` reaches once it holds for all replicas.
-        RequestError, StorageError.
+        Returns the wait for the low watermark to reach that offset. Raises RequestError or
+        StorageError if nothing was deleted.
         """
         self.check_leader(-1)
         log = self.log
@@ -317,7 +331,11 @@ class Partition:
         if has_moved:
             _tell(self._waiters, 0)
             _tell(self._end_waiters, None)  # whoever deletes waits for them to follow
-        return offset
+        if self._deletions is None:
+            self._deletions = CommitQueue(self.low_watermark)
+        wait = Wait(self._deletions, offset - 1)
+        self._note_low_watermark()
+        return wait
 
     @property
     def low_watermark(self) -> int:
@@ -325,76 +343,37 @@ class Partition:
         start = self.log.log_start_offset
         return start if self.followers is None else self.followers.lowest_start(start)
 
-    async def wait_deleted(self, offset: int) -> None:
-        """Returns once the low watermark has reached `offset`; RequestError when it cannot."""
-        if self.low_watermark >= offset:
-            return
-        self.check_leader(-1)
-        if self._deletions is None:
-            self._deletions = CommitQueue()
-        await self._deletions.wait(offset - 1)
-
     def _note_low_watermark(self) -> None:
         """It may have moved."""
         if self._deletions is not None:
             self._deletions.release(self.low_watermark)
-            if not self._deletions:
+            if self._deletions.watermark >= self.log.log_start_offset:
                 self._deletions = None
 
     def flushed(self, end_offset: int) -> None:
-        """What lies below end_offset is on disk, unless the log was cut since the flush began."""
-        if not self.flushing:
+        """Count the records below `end_offset` as on disk, unless they were truncated since."""
+        flushing, log = self.flushing, self.log
+        if flushing is None:
             return
-        self._flushed_end = max(min(end_offset, self.log.recovery_point), self._flushed_end)
-        self.flushing = self.log.unflushed_records >= self.log.config.flush_messages
-        if self.flushing:
+        if log.unflushed_records >= log.config.flush_messages:
             self._request_flush(self)
-        elif self._flushed is not None:
-            self._flushed.set()
-        if self._syncs is not None:
-            self._syncs.release(self._flushed_end if self.flushing else self.log.log_end_offset)
-            if not self._syncs:
-                self._syncs = None
+            flushing.advance(min(end_offset, log.recovery_point))
+        else:
+            self.flushing = None
+            flushing.advance(log.log_end_offset)
+            flushing.ended.set()
         if self.is_leader:
             self._settle()
             self.wake(UNCOUNTED_BYTES)  # of however many appends
 
     async def wait_flushed(self) -> None:
-        """Until this replica has its log as safely as `flush.messages` wants."""
-        while self.flushing and not self.offline and not self.removed:
-            if self._flushed is None or self._flushed.is_set():
-                self._flushed = trio.Event()
-            await self._flushed.wait()
-
-    def is_committed(self, last_offset: int) -> bool:
-        return last_offset < self.high_watermark
-
-    def wait_for(self, last_offset: int) -> Place:
-        """Told once last_offset lies below the high watermark, or no longer can: take it as soon as
-        the records are appended, and leave it in the end.
-        """
-        return self._commits.join(last_offset)
-
-    def wait_for_sync(self, last_offset: int) -> Place:
-        """The same while `flushing`, of one who waits for this replica's disk and for no other
-        replica.
-        """
-        if self._syncs is None:
-            self._syncs = CommitQueue()
-        return self._syncs.join(last_offset)
-
-    async def wait_committed(self, last_offset: int) -> None:
-        """Returns once last_offset lies below the high watermark; RequestError when it no longer
-        can.
-        """
-        if last_offset < self.high_watermark:
-            return
-        self.check_leader(-1)
-        await self._commits.wait(last_offset)
+        """Wait until the log is flushed as far as `flush.messages` demands."""
+        while self.flushing is not None and not self.offline and not self.removed:
+            await self.flushing.ended.wait()
 
     def _settle(self) -> None:
         """Of a leader: move the high watermark as far as it may go."""
-        end = self._flushed_end if self.flushing else self.log.log_end_offset
+        end = self.log.log_end_offset if self.flushing is None else self.flushing.written_end
         if self.followers is not None:
             if self._lacks_replicas(self.followers):
                 return
@@ -509,7 +488,8 @@ class Partition:
 
     def truncated(self) -> None:
         """The log has lost records at its end that the leader does not have."""
-        self._flushed_end = min(self._flushed_end, self.log.log_end_offset)
+        if self.flushing is not None:
+            self.flushing.truncate(self.log.log_end_offset)
         self.high_watermark = max(
             min(self.high_watermark, self.log.log_end_offset), self.log.log_start_offset
         )
@@ -632,17 +612,18 @@ class Partition:
         self._release(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
     def _fail_waiting(self, why: ErrorCode) -> None:
-        """Those who wait for replicas wait in vain."""
-        self._commits.fail(why)
-        if self._syncs is not None:
-            self._syncs.fail(why)
+        """Fail every pending write of the leadership that has just ended."""
+        self._commits.close(why)
+        if self.flushing is not None:
+            self.flushing.fail_writes(why)
         if self._deletions is not None:
-            self._deletions.fail(why)
+            self._deletions.close(why)
+            self._deletions = None
 
     def _release(self, why: ErrorCode) -> None:
         self._fail_waiting(why)
-        if self._flushed is not None:
-            self._flushed.set()
+        if self.flushing is not None:
+            self.flushing.ended.set()
         self.wake(None)
 
 

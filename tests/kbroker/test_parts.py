@@ -69,6 +69,7 @@ if TYPE_CHECKING:
 
     from kbroker.config import TopicConfig
     from kbroker.config.describe import DescribedConfig
+    from kbroker.partitions.commit_queue import Wait
     from kbroker.wire.message import Message, Struct
     from tests.sim.clock import BusyThreads
 
@@ -336,7 +337,7 @@ async def test_a_wait_that_fails_costs_the_groups_that_wait(
         async def fail_for_one(
             runtime: CoordinatorRuntime[GroupShard],
             partition: CoordinatedPartition[GroupShard],
-            last_written: int,
+            last_written: Wait,
             deadline_s: float | None = None,
         ) -> ErrorCode:
             await trio.lowlevel.checkpoint()

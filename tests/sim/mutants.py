@@ -58,13 +58,13 @@ MUTANTS = [
     Mutant(
         "a produce with acks=all is acknowledged before its record is on disk",
         "kbroker/handlers/produce.py",
-        "if not partition.is_committed(info.last_offset):",
-        "if acks > 9:",
+        "if wait is not None:",
+        "if wait is not None and acks != ACKS_ALL:",
     ),
     Mutant(
         "the high watermark is above what is flushed",
         "kbroker/partitions/partition.py",
-        "elif not self.flushing:\n            self._advance(log.log_end_offset)",
+        "elif self.flushing is None:\n                self._advance(log.log_end_offset)",
         "self._advance(log.log_end_offset)",
     ),
     Mutant(
@@ -96,8 +96,8 @@ MUTANTS = [
     Mutant(
         "a commit is answered before its record is committed",
         "kbroker/coordinators/runtime/driver.py",
-        "await partition.replica.wait_committed(last_written)",
-        "await trio.lowlevel.checkpoint()",
+        "await last_written.result(deadline_s)",
+        "ErrorCode.NONE",
     ),
     Mutant(
         "a flush does not sync the finished segments",

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.coordinators.runtime.coordinator import Coordinator
 from kbroker.coordinators.runtime.driver import Waiter
-from kbroker.coordinators.runtime.partition import NOTHING_WRITTEN
 from kbroker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.errors import refusal
 from kbroker.java_order import hash_map_order, string_hash, topic_partition_hash
@@ -53,6 +52,7 @@ if TYPE_CHECKING:
     from kbroker.coordinators.runtime.marker import Marker
     from kbroker.coordinators.runtime.partition import CoordinatedPartition
     from kbroker.coordinators.runtime.result import Now, Writer
+    from kbroker.partitions.commit_queue import Wait
     from kbroker.wire.messages.delete_groups import DeletableGroupResult
     from kbroker.wire.messages.heartbeat import HeartbeatRequest
     from kbroker.wire.messages.join_group import JoinGroupRequest
@@ -220,32 +220,31 @@ class GroupCoordinator(Coordinator[GroupShard]):
         if isinstance(partition, ErrorCode):
             return failed(partition)
         shard, replica = partition.shard, partition.replica
-        if require_stable or not replica.is_committed(partition.last_loaded):
+        if require_stable or not partition.last_loaded.has_succeeded:
             response = shard.fetch_offsets(request, require_stable=require_stable)
             return self._when_committed(partition, response, failed)
         return shard.fetch_offsets(
             request, require_stable=False, committed_end=replica.high_watermark
         )
 
-    def end_transaction(self, index: int, marker: Marker) -> int:
-        """Write the marker into a partition of __consumer_offsets, from where on the offsets of the
-        transaction count, or are gone; its offset.
+    def end_transaction(self, index: int, marker: Marker) -> Wait:
+        """Append a marker to __consumer_offsets, and apply or drop the transaction's offsets.
 
-        RequestError, StorageError.
+        Returns the wait for its commit. Raises RequestError or StorageError if nothing was written.
         """
         partition = self._runtime.partition(index)
         if isinstance(partition, ErrorCode):
             raise RequestError(partition)
         replica = partition.replica
-        offset = marker.append_to(replica, self._clock.wall_ms())
-        partition.last_written = offset
+        wait = marker.append_to(replica, self._clock.wall_ms())
+        partition.last_written = wait
         partition.shard.end_transaction(
             marker.producer_id,
             is_commit=marker.is_commit,
-            offset=offset,
+            offset=wait.last_offset,
             committed_end=replica.high_watermark,
         )
-        return offset
+        return wait
 
     def delete_offsets(
         self, request: OffsetDeleteRequest
@@ -349,7 +348,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
         deadline_s = self._runtime.commit_deadline_s()
         for deletions, partition, last_written in decided:
             error = ErrorCode.NONE
-            if partition is not None:
+            if partition is not None and last_written is not None:
                 try:
                     error = await self._runtime.wait_committed(partition, last_written, deadline_s)
                 except Exception as failure:
@@ -391,7 +390,7 @@ class _Deletions(NamedTuple):
 
     results: list[DeletableGroupResult]
     partition: GroupPartition | None = None
-    last_written: int = NOTHING_WRITTEN
+    last_written: Wait | None = None
 
 
 def _describe(partition: GroupPartition, group_id: str, api_version: int) -> DescribedGroup:

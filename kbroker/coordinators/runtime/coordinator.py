@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
     from kbroker.clock import Clock
     from kbroker.controller.image import MetadataImage
+    from kbroker.partitions.commit_queue import Wait
 
     from .partition import CoordinatedPartition, LeaderReplica
     from .shard import CoordinatedTopic
@@ -125,7 +126,7 @@ class Coordinator(Generic[ShardT]):
     async def _wait_and_answer(
         self,
         partition: CoordinatedPartition[ShardT],
-        last_written: int,
+        last_written: Wait,
         deadline_s: float,
         response: T,
         failed: Callable[[ErrorCode], T],

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from kbroker.clock import Clock
+    from kbroker.partitions.commit_queue import Wait
 
     from .partition import LeaderReplica
     from .shard import CoordinatedTopic
@@ -258,25 +259,22 @@ class CoordinatorRuntime(Generic[ShardT]):
     async def wait_committed(
         self,
         partition: CoordinatedPartition[ShardT],
-        last_written: int,
+        last_written: Wait,
         deadline_s: float | None = None,
     ) -> ErrorCode:
-        """Wait until all up to the partition's `last_written` of some moment is committed. NONE, or
-        why that cannot be said. `deadline_s`: of a request that waits for several partitions.
+        """Wait until a write to the partition is committed. Return NONE or the client's error.
+
+        A request that waits for several partitions passes the same `deadline_s` for all of them.
         """
         if not partition.is_coordinated:
-            # Another broker may have written something else there since.
             return ErrorCode.NOT_COORDINATOR
-        with trio.move_on_at(self.commit_deadline_s() if deadline_s is None else deadline_s):
-            try:
-                await partition.replica.wait_committed(last_written)
-            except RequestError as error:
-                return _coordinator_error(error)
-            return ErrorCode.NONE
-        return ErrorCode.COORDINATOR_NOT_AVAILABLE
+        if deadline_s is None:
+            deadline_s = self.commit_deadline_s()
+        code = await last_written.result(deadline_s)
+        return _COORDINATOR_ERRORS.get(code, code)
 
     async def _follow_up(
-        self, partition: CoordinatedPartition[ShardT], last_written: int, on_commit: Any
+        self, partition: CoordinatedPartition[ShardT], last_written: Wait, on_commit: Any
     ) -> None:
         error = await self.wait_committed(partition, last_written)
         if self._partitions.get(partition.index) is not partition:
@@ -297,7 +295,7 @@ class CoordinatorRuntime(Generic[ShardT]):
             encoded = [NewRecord(wall_ms, *topic.encode(record)) for record in result.records]
             if writer is None:
                 batch = bytearray(build_batch(encoded, codec=topic.codec))
-                last_offset = partition.replica.append_local(batch, wall_ms)
+                wait = partition.replica.append_local(batch, wall_ms)
             else:
                 batch = bytearray(
                     build_batch(
@@ -308,7 +306,7 @@ class CoordinatorRuntime(Generic[ShardT]):
                         is_transactional=True,
                     )
                 )
-                last_offset = partition.replica.append_local(batch, wall_ms, writer.verification)
+                wait = partition.replica.append_local(batch, wall_ms, writer.verification)
         except (RequestError, StorageError, EncodeError) as error:
             # The partition has logged a DiskError already.
             if not isinstance(error, DiskError) and self._complaints.is_news(
@@ -316,9 +314,9 @@ class CoordinatorRuntime(Generic[ShardT]):
             ):
                 topic.log.warning("%s: records cannot be written: %s", partition, error)
             return _coordinator_error(error)
-        partition.last_written = last_offset
+        partition.last_written = wait
         partition.shard.replay_written(
-            result, last_offset - len(result.records) + 1, partition.replica.high_watermark
+            result, wait.last_offset - len(result.records) + 1, partition.replica.high_watermark
         )
         return ErrorCode.NONE
 

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from kbroker.storage.builder import build_marker
 
 if TYPE_CHECKING:
+    from kbroker.partitions.commit_queue import Wait
+
     from .partition import LeaderReplica
 
 
@@ -19,8 +21,11 @@ class Marker(NamedTuple):
     coordinator_epoch: int  # the leader epoch of the coordinator's partition
     transaction_version: int  # by which the producer goes (KIP-890)
 
-    def append_to(self, replica: LeaderReplica, now_ms: int) -> int:
-        """Its offset there. RequestError, StorageError."""
+    def append_to(self, replica: LeaderReplica, now_ms: int) -> Wait:
+        """Append the marker and return the wait for its commit.
+
+        Raises RequestError or StorageError if nothing was written.
+        """
         batch = build_marker(
             self.producer_id,
             self.producer_epoch,

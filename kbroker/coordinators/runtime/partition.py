@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, Generic, Protocol
+from typing import TYPE_CHECKING, Any, Generic, Protocol
 
 import trio
 
@@ -13,13 +13,12 @@ from .shard import ShardT
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.partitions.commit_queue import Wait
     from kbroker.storage.disk import FileRange
     from kbroker.storage.errors import StorageError
     from kbroker.storage.verification import Verification
 
     from .result import Now, Result
-
-NOTHING_WRITTEN: Final = -1
 
 
 class LeaderReplica(Protocol):
@@ -56,27 +55,24 @@ class LeaderReplica(Protocol):
         batch: bytearray | memoryview,
         now_ms: int,
         verification: Verification | None = None,
-    ) -> int:
-        """Append one batch; its last offset. `verification` if it is transactional.
+    ) -> Wait:
+        """Append one batch and return the wait for its commit.
 
-        RequestError or StorageError: nothing was written.
+        A transactional batch needs `verification`. Raises RequestError or StorageError if nothing
+        was written.
         """
         ...
 
-    def append_marker(self, marker: bytearray, now_ms: int, transaction_version: int) -> int:
-        """Append the end of a transaction; its offset. Errors as of `append_local`."""
+    def append_marker(self, marker: bytearray, now_ms: int, transaction_version: int) -> Wait:
+        """Append a transaction marker. Returns and raises like `append_local`."""
         ...
 
     def check_min_isr(self) -> None:
         """RequestError while too few replicas are in sync to commit anything."""
         ...
 
-    def is_committed(self, last_offset: int) -> bool:
-        """Whether last_offset lies below the high watermark."""
-        ...
-
-    async def wait_committed(self, last_offset: int) -> None:
-        """Wait until it does. RequestError when it no longer can."""
+    def log_end_wait(self) -> Wait:
+        """Return the wait for the commit of all that the log holds now."""
         ...
 
 
@@ -109,7 +105,7 @@ class CoordinatedPartition(Generic[ShardT]):
         self.shard = shard
         # Why it does not serve: it is being loaded, that has failed, or this broker has resigned.
         self.error = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-        self.last_written = self.last_loaded = NOTHING_WRITTEN  # offsets of records
+        self.last_written = self.last_loaded = replica.log_end_wait()
         self.load_bytes = 0
         self.loading = trio.CancelScope()
         self.load_over = trio.Event()
@@ -136,9 +132,9 @@ class CoordinatedPartition(Generic[ShardT]):
     @property
     def uncommitted_count(self) -> int:
         """How many of its records are not committed; below 0 if it has none."""
-        return self.last_written + 1 - self.replica.high_watermark
+        return self.last_written.last_offset + 1 - self.replica.high_watermark
 
     @property
     def is_all_committed(self) -> bool:
         """Whether all that its shard knows is committed, so that clients may be told of it."""
-        return self.last_written == NOTHING_WRITTEN or self.replica.is_committed(self.last_written)
+        return self.last_written.has_succeeded

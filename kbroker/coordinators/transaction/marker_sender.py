@@ -197,6 +197,8 @@ class MarkerSender:
         turn = TimedTurn(TURN_S)
         for key in partitions:
             await turn.next()
+            if not ending.is_current:
+                return  # the next coordinator writes the rest
             self._write(ending, [key])
         self._settle(ending)
 

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
     from kbroker.coordinators.group.coordinator import GroupCoordinator
     from kbroker.coordinators.runtime.marker import Marker
+    from kbroker.partitions.commit_queue import Wait
     from kbroker.partitions.partition import Partition
     from kbroker.partitions.table import PartitionTable
 
@@ -39,19 +40,12 @@ class Written:
 
     def __init__(self, gives_up_at: float) -> None:
         self.codes: dict[TopicPartition, ErrorCode] = {}
-        self.waiting: dict[TopicPartition, tuple[Partition, int]] = {}  # until it is committed
+        self.waiting: dict[TopicPartition, Wait] = {}  # until it is committed
         self._gives_up_at = gives_up_at  # of Trio's clock
 
     async def wait(self) -> dict[TopicPartition, ErrorCode]:
-        """What became of those in `waiting`. From then on `codes` has all."""
-        codes = dict.fromkeys(self.waiting, ErrorCode.REQUEST_TIMED_OUT)
-        for key, (partition, offset) in self.waiting.items():
-            with trio.move_on_at(self._gives_up_at):
-                try:
-                    await partition.wait_committed(offset)
-                    codes[key] = ErrorCode.NONE
-                except RequestError as error:
-                    codes[key] = error.code
+        """Wait for the markers in `waiting`, add their error codes to `codes`, and return them."""
+        codes = {key: await wait.result(self._gives_up_at) for key, wait in self.waiting.items()}
         self.waiting.clear()
         self.codes.update(codes)
         return codes
@@ -81,16 +75,15 @@ class MarkerWriter:
             key = (topic, index)
             try:
                 partition = self._leader(topic, index)
-                offset = self._append(marker, partition)
-                is_committed = partition.is_committed(offset)
+                wait = self._append(marker, partition)
             except Exception as error:
                 code = refusal(error, f"the end of a transaction in {topic}-{index}").code
                 written.codes[key] = code
                 continue
-            if is_committed:
+            if wait.has_succeeded:
                 written.codes[key] = ErrorCode.NONE
             else:
-                written.waiting[key] = (partition, offset)
+                written.waiting[key] = wait
         return written
 
     def _leader(self, topic: str, index: int) -> Partition:
@@ -98,8 +91,8 @@ class MarkerWriter:
             raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         return self._partitions.leader(topic, index)
 
-    def _append(self, marker: Marker, partition: Partition) -> int:
-        """Its offset."""
+    def _append(self, marker: Marker, partition: Partition) -> Wait:
+        """Append the marker and return the wait for its commit."""
         if -1 in (marker.producer_id, marker.producer_epoch):  # which no producer has
             raise RequestError(ErrorCode.INVALID_REQUEST)
         # In __consumer_offsets too, unlike Kafka: the answer would wait for replicas, and with it

@@ -27,6 +27,7 @@ from kbroker.coordinators.group.shard import GroupShard
 from kbroker.coordinators.runtime.deadlines import Deadlines
 from kbroker.coordinators.runtime.internal_topics import internal_topic
 from kbroker.coordinators.runtime.result import Now, Parked, Result
+from kbroker.partitions.commit_queue import CommitQueue, Wait
 from kbroker.storage import batch as record_batch
 from kbroker.storage.disk import FileRange
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -389,13 +390,11 @@ class MemoryPartition:
         self.reads = 0
         self.log_start_offset = 0
         self.log_end_offset = 0
-        self.high_watermark = 0
+        self.commits = CommitQueue(0)
         self.auto_commit = True
         self.append_error: Exception | None = None
-        self.lost: Exception | None = None
-        self._progress = trio.Event()
 
-    def append_marker(self, marker: bytearray, now_ms: int, transaction_version: int) -> int:
+    def append_marker(self, marker: bytearray, now_ms: int, transaction_version: int) -> Wait:
         return self.append_local(marker, now_ms)
 
     def append_local(
@@ -403,7 +402,7 @@ class MemoryPartition:
         batch: bytearray | memoryview,
         now_ms: int,
         verification: Verification | None = None,
-    ) -> int:
+    ) -> Wait:
         if self.append_error is not None:
             raise self.append_error
         record_batch.set_base_offset(memoryview(batch), self.log_end_offset)
@@ -413,7 +412,7 @@ class MemoryPartition:
         self.log_end_offset = header.next_offset
         if self.auto_commit:
             self.commit()
-        return header.last_offset
+        return self.log_end_wait()
 
     @property
     def log_size(self) -> int:
@@ -435,22 +434,15 @@ class MemoryPartition:
     def check_min_isr(self) -> None:
         """It has no other replicas."""
 
-    def is_committed(self, last_offset: int) -> bool:
-        return last_offset < self.high_watermark
+    @property
+    def high_watermark(self) -> int:
+        return self.commits.watermark
 
-    async def wait_committed(self, last_offset: int) -> None:
-        while not self.is_committed(last_offset):
-            await self._progress.wait()
-            if self.lost is not None:
-                raise self.lost
+    def log_end_wait(self) -> Wait:
+        return Wait(self.commits, self.log_end_offset - 1)
 
     def commit(self) -> None:
-        self.high_watermark = self.log_end_offset
-        self.wake()
-
-    def wake(self) -> None:
-        self._progress.set()
-        self._progress = trio.Event()
+        self.commits.release(self.log_end_offset)
 
     def records(self) -> list[record_batch.Record]:
         return [r for batch in self.stored for r in record_batch.records(memoryview(batch))]

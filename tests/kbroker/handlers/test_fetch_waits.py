@@ -136,13 +136,13 @@ async def test_a_long_poll_counts_all_that_a_flush_makes_readable(
     async def flush_later() -> None:
         await trio.sleep(1)
         fill(partition, 1, 1, 1)
-        assert not partition.is_committed(1)
+        assert partition.high_watermark <= 1
         await trio.sleep(1)
         flush(partition.log)
         partition.flushed(partition.log_end_offset)
         await trio.sleep(1)
         fill(partition, 1)
-        assert partition.is_committed(4)
+        assert partition.high_watermark > 4
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(flush_later)

@@ -116,7 +116,7 @@ async def test_an_append_takes_the_descriptor_that_another_log_gives_back(
     rig.partition.log.segments.active.release()
     rig.disk.fail_next(operation, errno.EMFILE, "/t-0/")  # the second creates its time index
     for offset in range(2):
-        assert rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT).last_offset == offset
+        assert rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT)[0].last_offset == offset
     assert not other.log.segments.active.is_open
 
 
@@ -156,7 +156,7 @@ async def test_the_first_append_after_a_clean_stop_takes_one_too() -> None:
         log.segments.active.release()
         log.loaded_producers = None
         rig.disk.fail_next("open", errno.EMFILE, "/t-0/")
-        assert rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT).last_offset == offset
+        assert rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT)[0].last_offset == offset
 
 
 async def test_an_append_without_any_descriptor_fails_and_may_be_tried_again() -> None:
@@ -167,7 +167,7 @@ async def test_an_append_without_any_descriptor_fails_and_may_be_tried_again() -
     rig.disk.fail_next("open", errno.EMFILE, "/t-0/")
     with pytest.raises(OutOfDescriptors):
         rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT)
-    assert rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT).last_offset == 1
+    assert rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT)[0].last_offset == 1
 
 
 async def test_records_are_deleted_once_there_is_a_descriptor_for_it() -> None:
@@ -182,5 +182,5 @@ async def test_records_are_deleted_once_there_is_a_descriptor_for_it() -> None:
     with pytest.raises(OutOfDescriptors):
         rig.partition.delete_records(1)
     assert (rig.partition.offline, log.log_start_offset) == (False, 0)
-    assert rig.partition.delete_records(1) == 1
+    assert rig.partition.delete_records(1).watermark == 1
     assert log.log_start_offset == 1

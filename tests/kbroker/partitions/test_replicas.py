@@ -50,7 +50,7 @@ from tests.kbroker.broker_parts import NOW_MS, connection, new_services
 from tests.sim.disk import SimDisk
 
 if TYPE_CHECKING:
-    from kbroker.partitions.commit_queue import Place
+    from kbroker.partitions.commit_queue import Wait
     from kbroker.partitions.followers import IsrChange
 
 MIN_ISR = 2
@@ -168,7 +168,7 @@ class Replicas(RuleBasedStateMachine):
         self.incarnation = 100
         self.late: list[Asked] = []
         self.sent = 0
-        self.waiting: list[tuple[Place, int, bytes]] = []
+        self.waiting: list[tuple[Wait, int, bytes]] = []
         self.acknowledged: dict[int, bytes] = {}
         self.read: dict[int, bytes] = {}
         self.marks: dict[tuple[int, int, int], int] = {}
@@ -199,8 +199,8 @@ class Replicas(RuleBasedStateMachine):
             if self.sent % 2:
                 node.partition.append(batch, NOW_MS, Origin.CLIENT)  # with acks=1
             return
-        offset = node.partition.append(batch, NOW_MS, Origin.CLIENT).last_offset
-        self.waiting.append((node.partition.wait_for(offset), offset, value))
+        info, wait = node.partition.append(batch, NOW_MS, Origin.CLIENT)
+        self.waiting.append((wait or node.partition.log_end_wait(), info.last_offset, value))
 
     # Replication
 
@@ -406,10 +406,10 @@ class Replicas(RuleBasedStateMachine):
     @invariant()
     def what_is_acknowledged_can_be_read(self) -> None:
         waiting, self.waiting = self.waiting, []
-        for place, offset, value in waiting:
-            if place.outcome is None:
-                self.waiting.append((place, offset, value))
-            elif place.outcome is ErrorCode.NONE:
+        for wait, offset, value in waiting:
+            if wait.outcome is None:
+                self.waiting.append((wait, offset, value))
+            elif wait.outcome is ErrorCode.NONE:
                 self.seen_in_all["acknowledged"] += 1
                 assert self.acknowledged.setdefault(offset, value) == value
                 assert self.read.get(offset, value) == value

@@ -633,7 +633,7 @@ async def test_several_partitions_that_take_too_long_are_waited_for_together(
     coordinator = await rig.restart(nursery)
     for partition in rig.partitions.values():
         partition.auto_commit = False
-        partition.high_watermark = 0
+        partition.commits.watermark = 0
     began = trio.current_time()
     codes: list[int] = []
     expected = ErrorCode.COORDINATOR_NOT_AVAILABLE
@@ -761,8 +761,7 @@ async def test_a_lost_partition_ends_the_wait_for_a_commit(
     async with trio.open_nursery() as nursery:
         nursery.start_soon(commit_later)
         await trio.testing.wait_all_tasks_blocked()
-        partition.lost = RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        partition.wake()
+        partition.commits.close(ErrorCode.NOT_LEADER_OR_FOLLOWER)
     assert errors == [ErrorCode.NOT_COORDINATOR]
 
 

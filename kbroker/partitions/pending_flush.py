@@ -1,0 +1,44 @@
+"""What waits for the disk while a log has more unflushed records than `flush.messages` allows."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import trio
+
+from .commit_queue import CommitQueue, Wait
+
+if TYPE_CHECKING:
+    from kbroker.wire.errors import ErrorCode
+
+
+class PendingFlush:
+    """Lasts from the append that reaches the limit until the log is below the limit again."""
+
+    __slots__ = ("_writes", "ended", "written_end")
+
+    def __init__(self, written_end: int) -> None:
+        self.written_end = written_end  # records from here on do not count as written yet
+        self.ended = trio.Event()  # also set if the partition goes offline or is removed
+        self._writes: CommitQueue | None = None  # of acks=1, in the current leadership
+
+    def add_write(self, last_offset: int) -> Wait:
+        """Return the wait of a batch that was just appended and needs no other replica."""
+        if self._writes is None:
+            self._writes = CommitQueue(self.written_end)
+        return Wait(self._writes, last_offset)
+
+    def advance(self, end_offset: int) -> None:
+        """Count the records below `end_offset` as written."""
+        self.written_end = max(self.written_end, end_offset)
+        if self._writes is not None:
+            self._writes.release(self.written_end)
+
+    def truncate(self, end_offset: int) -> None:
+        self.written_end = min(self.written_end, end_offset)
+
+    def fail_writes(self, error: ErrorCode) -> None:
+        """Fail the writes of a leadership that has ended. The flush itself goes on."""
+        if self._writes is not None:
+            self._writes.close(error)
+            self._writes = None
