@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 import errno
+import fcntl
 import mmap
 import os
 import stat
-import struct
 from typing import TYPE_CHECKING
 
 from .disk import LOCK_FILE_NAME, TEMPORARY_SUFFIX, disk_error
 from .errors import LogDirLocked
+from .file_locks import lock_for_descriptor
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from _typeshed import ReadableBuffer
 
-# Everything but the data itself may lag behind: the size of a grown file is synced by fdatasync
-# too.
-_sync = getattr(os, "fdatasync", os.fsync)
-
+# From file systems without F_FULLFSYNC, such as network shares.
+_UNSUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
 _RWF_NOWAIT = getattr(os, "RWF_NOWAIT", 0)
 _PROBE_BYTES = 128 * 1024  # what the kernel reads ahead, so what is there or not as a whole
 _BUFFERS_MAX = 64  # of one call; the system has a limit, 1024 on Linux
@@ -90,7 +91,8 @@ class OsFile:
 
     def fsync(self) -> None:
         try:
-            _sync(self._fd)
+            # fdatasync is enough: it also syncs the size of a file that has grown.
+            _sync(self._fd, getattr(os, "fdatasync", os.fsync))
         except OSError as error:
             raise disk_error(self.path, error) from error
 
@@ -283,33 +285,26 @@ class OsDisk:
         try:
             fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
             try:
-                os.fsync(fd)
+                _sync(fd, os.fsync)
             finally:
                 os.close(fd)
         except OSError as error:
             raise disk_error(path, error) from error
 
     def lock(self, path: str) -> OsDirectoryLock:
-        import fcntl
-
         lock_path = f"{path}/{LOCK_FILE_NAME}"
         try:
             fd = os.open(lock_path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
         except OSError as error:
             raise disk_error(lock_path, error) from error
         try:
-            # Java's FileChannel.lock is a POSIX record lock. Only an open file description lock
-            # keeps both Apache Kafka and a second broker of this very process out.
-            if hasattr(fcntl, "F_OFD_SETLK"):
-                whole_file = struct.pack("hhqqi0q", fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
-                fcntl.fcntl(fd, fcntl.F_OFD_SETLK, whole_file)
-            else:
-                fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            is_ours = lock_for_descriptor(fd)
         except OSError as error:
             os.close(fd)
-            if error.errno in (errno.EAGAIN, errno.EACCES, errno.EWOULDBLOCK):
-                raise LogDirLocked(path) from error
             raise disk_error(lock_path, error) from error
+        if not is_ours:
+            os.close(fd)
+            raise LogDirLocked(path)
         return OsDirectoryLock(fd)
 
     def space(self, path: str) -> tuple[int, int]:
@@ -324,6 +319,19 @@ class OsDisk:
             return os.stat(path)
         except OSError as error:
             raise disk_error(path, error) from error
+
+
+def _sync(fd: int, plain_sync: Callable[[int], None]) -> None:
+    """Make a file durable. On macOS, fsync alone leaves the data in the drive's cache."""
+    if hasattr(fcntl, "F_FULLFSYNC"):
+        try:
+            fcntl.fcntl(fd, fcntl.F_FULLFSYNC)
+        except OSError as error:
+            if error.errno not in _UNSUPPORTED:
+                raise
+        else:
+            return
+    plain_sync(fd)
 
 
 def _why_not_made(path: str, error: OSError) -> str:

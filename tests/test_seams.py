@@ -37,7 +37,7 @@ SEAMS = {
     "kbroker/handlers/join_group.py": {"socket"},  # how an address is written, as below
     "kbroker/node/broker.py": {"random", "os.getpid"},  # the latter for kbroker.pid.file
     "kbroker/server/overrides.py": {"socket"},
-    "kbroker/server/readiness.py": {"select"},  # for transports with a descriptor
+    "kbroker/server/readiness.py": {"select", "selectors"},  # for transports with a descriptor
     "kbroker/network/transport.py": {"socket"},
     "storage/leader_epochs.py": {"threading"},
     "storage/offset_checkpoints.py": {"threading"},

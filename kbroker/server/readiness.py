@@ -1,13 +1,15 @@
 """Tells connections when there is something to read.
 
-On Linux all sockets are registered once, in one epoll set for which one task waits. So an idle
-connection costs a descriptor and an object, and no request costs a call or a task to wait for the
-next. Elsewhere, and for a transport without a descriptor, each has a task that waits.
+All sockets are registered once, in one epoll set (Linux) or kqueue (macOS) for which one task
+waits. So an idle connection costs a descriptor and an object, and no request costs a call or a task
+to wait for the next. Without either, and for a transport without a descriptor, each connection has
+a task that waits.
 """
 
 from __future__ import annotations
 
 import select
+import selectors
 from typing import TYPE_CHECKING, Protocol
 
 import trio
@@ -27,6 +29,46 @@ class Reader(Protocol):
         ...
 
 
+class _Poller(Protocol):
+    """The part of select.epoll that is used. The poller itself is readable when a member is."""
+
+    def fileno(self) -> int: ...
+
+    def register(self, fd: int, events: int, /) -> None: ...
+
+    def unregister(self, fd: int, /) -> None: ...
+
+    def poll(self, timeout_s: float, /) -> list[tuple[int, int]]: ...
+
+
+class _Kqueue:
+    """A kqueue with the interface of epoll, which is used without a selector for speed."""
+
+    def __init__(self, selector: selectors.DefaultSelector) -> None:
+        self._selector = selector
+
+    def fileno(self) -> int:
+        return self._selector.fileno()
+
+    def register(self, fd: int, events: int, /) -> None:
+        self._selector.register(fd, events)
+
+    def unregister(self, fd: int, /) -> None:
+        self._selector.unregister(fd)
+
+    def poll(self, timeout_s: float, /) -> list[tuple[int, int]]:
+        return [(key.fd, events) for key, events in self._selector.select(timeout_s)]
+
+
+def _open_poller() -> tuple[_Poller | None, int]:
+    """Return the system's poller, if it has one, and the event that means readable to it."""
+    if hasattr(select, "epoll"):
+        return select.epoll(), select.EPOLLIN
+    if hasattr(selectors, "KqueueSelector"):
+        return _Kqueue(selectors.KqueueSelector()), selectors.EVENT_READ
+    return None, 0
+
+
 class Readiness:
     """Of one server, whose tasks are in `nursery`."""
 
@@ -34,19 +76,19 @@ class Readiness:
         self._nursery = nursery
         self._readers: dict[int, Reader] = {}  # by descriptor
         self._tasks: dict[Transport, trio.CancelScope] = {}
-        self._epoll = select.epoll() if hasattr(select, "epoll") else None
-        if self._epoll is not None:
-            nursery.start_soon(self._watch_all, self._epoll)
+        self._poller, self._readable = _open_poller()
+        if self._poller is not None:
+            nursery.start_soon(self._watch_all, self._poller)
 
     def add(self, transport: Transport, reader: Reader) -> None:
         """Tell `reader` of what is there and of what comes, until `remove`."""
         number = transport.fileno()
-        if self._epoll is None or number < 0:
+        if self._poller is None or number < 0:
             scope = self._tasks[transport] = trio.CancelScope()
             self._nursery.start_soon(self._watch, transport, reader, scope)
         else:
             self._readers[number] = reader
-            self._epoll.register(number, select.EPOLLIN)
+            self._poller.register(number, self._readable)
 
     def remove(self, transport: Transport) -> None:
         """Tell nothing of it any more. Must be called before the transport is closed."""
@@ -54,19 +96,19 @@ class Readiness:
         if scope is not None:
             scope.cancel()
         else:
-            assert self._epoll is not None
+            assert self._poller is not None
             number = transport.fileno()
             del self._readers[number]
-            self._epoll.unregister(number)
+            self._poller.unregister(number)
 
-    async def _watch_all(self, epoll: select.epoll) -> None:
+    async def _watch_all(self, poller: _Poller) -> None:
         readers = self._readers
-        number = epoll.fileno()
+        number = poller.fileno()
         now_s = trio.current_time
         while True:
             await trio.lowlevel.wait_readable(number)
             turn_end_s = now_s() + TURN_S
-            for each, _ in epoll.poll(0):
+            for each, _ in poller.poll(0):
                 time_s = now_s()
                 if time_s > turn_end_s:
                     await trio.lowlevel.checkpoint()
@@ -77,7 +119,8 @@ class Readiness:
 
     async def _watch(self, transport: Transport, reader: Reader, scope: trio.CancelScope) -> None:
         with scope:
-            while True:
+            # A removed transport may be closed, and would raise before the cancellation is seen.
+            while not scope.cancel_called:
                 await transport.wait_readable()
                 if scope.cancel_called:  # after what it waited for had come
                     return

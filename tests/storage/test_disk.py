@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import errno
+import fcntl
 import os
 import sys
 from functools import partial
@@ -91,10 +92,35 @@ def test_a_small_file_is_synced_before_it_has_its_name_and_the_name_after(
         return lambda fd: done.append((name, os.fstat(fd).st_ino))
 
     monkeypatch.setattr(os, "fsync", watched("fsync"))
-    monkeypatch.setattr("kbroker.storage.os_disk._sync", watched("sync"))
+    monkeypatch.setattr(os, "fdatasync", watched("sync"), raising=False)
+    monkeypatch.delattr(fcntl, "F_FULLFSYNC", raising=False)
     path = tmp_path / "f"
     OsDisk().write_file_atomic(str(path), b"x")
     assert done == [("sync", path.stat().st_ino), ("fsync", tmp_path.stat().st_ino)]
+
+
+@pytest.mark.parametrize(
+    ("failure", "calls"),
+    [(0, ["full"] * 2), (errno.ENOTSUP, ["full", "fsync"] * 2), (errno.EIO, ["full", "failed"])],
+)
+def test_macos_flushes_the_cache_of_the_drive_if_it_can(tmp_path, monkeypatch, failure, calls):
+    done = []
+
+    def full_sync(fd, command):
+        assert command == fcntl.F_FULLFSYNC
+        done.append("full")
+        if failure:
+            raise OSError(failure, os.strerror(failure))
+
+    monkeypatch.setattr(fcntl, "F_FULLFSYNC", 51, raising=False)
+    monkeypatch.setattr(fcntl, "fcntl", full_sync)
+    monkeypatch.delattr(os, "fdatasync", raising=False)
+    monkeypatch.setattr(os, "fsync", lambda fd: done.append("fsync"))
+    try:
+        OsDisk().write_file_atomic(str(tmp_path / "f"), b"x")
+    except DiskError:
+        done.append("failed")
+    assert done == calls
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="there is no limit to lower")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import select
+import selectors
 from contextlib import ExitStack, closing
 from socket import create_connection, socket
 from typing import TYPE_CHECKING
@@ -60,12 +61,17 @@ class Links:
         self._stack.close()
 
 
-@pytest.fixture(params=["one task for all", "a task each"])
+@pytest.fixture(params=["epoll", "kqueue", "a task each"])
 async def links(
     request: pytest.FixtureRequest, nursery: trio.Nursery, monkeypatch: pytest.MonkeyPatch
 ) -> AsyncIterator[Links]:
     if request.param == "a task each":
         monkeypatch.delattr(select, "epoll", raising=False)
+        monkeypatch.delattr(selectors, "KqueueSelector", raising=False)
+    elif request.param == "kqueue":
+        monkeypatch.delattr(select, "epoll", raising=False)
+        # On Linux the selector of epoll stands in: it has the same interface.
+        monkeypatch.setattr(selectors, "KqueueSelector", selectors.DefaultSelector, raising=False)
     elif not hasattr(select, "epoll"):
         pytest.skip("there is no epoll here")
     with closing(Links(nursery)) as made:
@@ -84,6 +90,21 @@ async def test_a_reader_is_told_of_what_comes_and_of_the_end(links: Links) -> No
     client.close()
     await trio.testing.wait_all_tasks_blocked(0.01)
     assert reader.read_bytes[2:] == [b""]
+
+
+async def test_connections_that_are_closed_do_not_disturb_the_others(links: Links) -> None:
+    leaving, closed_in_read = await links.link(lambda: closed_in_read.transport.close())
+    _, closed_at_once = await links.link()
+    staying, reader = await links.link()
+    for each in (closed_in_read, closed_at_once, reader):
+        links.readiness.add(each.transport, each)
+    links.readiness.remove(closed_at_once.transport)
+    closed_at_once.transport.close()
+    leaving.close()
+    await trio.testing.wait_all_tasks_blocked(0.01)
+    staying.send(b"still here")
+    await trio.testing.wait_all_tasks_blocked(0.01)
+    assert (closed_in_read.read_bytes, reader.read_bytes) == ([b""], [b"still here"])
 
 
 async def test_whoever_is_removed_is_told_nothing_until_it_is_added_again(links: Links) -> None:
