@@ -19,6 +19,9 @@ if TYPE_CHECKING:
     from .checkpoints import MetaProperties, Partition
     from .disk import Disk
 
+# Written by `kbroker serve` before it opens the directory. Apache Kafka ignores them.
+PID_FILE_NAME: Final = "kbroker.pid"
+LOG_FILE_NAME: Final = "kbroker.log"
 # Left by file systems, by systems that show directories, and by whoever keeps an empty directory
 # in a repository or an image.
 _NOBODYS: Final = re.compile(
@@ -28,7 +31,9 @@ _NOBODYS: Final = re.compile(
     r"|\.(git|docker)?keep|\.gitignore|\.placeholder"
 )
 # Ours, of a start that did not come as far as meta.properties.
-_OF_A_FORMAT: Final = frozenset((LOCK_FILE_NAME, "bootstrap.checkpoint"))
+_OF_A_FORMAT: Final = frozenset(
+    (LOCK_FILE_NAME, PID_FILE_NAME, LOG_FILE_NAME, "bootstrap.checkpoint")
+)
 _METADATA_LOG: Final = "__cluster_metadata-0"
 _BOOTSTRAP_SNAPSHOT: Final = re.compile(r"0{20}-0{10}\.checkpoint(\.tmp)?")
 # Directories of Kafka's own beside the partitions'.

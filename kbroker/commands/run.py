@@ -16,12 +16,15 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.commands.serve import serve_file
+from kbroker.local.cluster.layout import HOST, dialled_host
 from kbroker.local.inputs import UserError, address_text, parse_topic
 from kbroker.local.settings import DEFAULTS, broker_settings, listener
 from kbroker.node.broker import Broker
 from kbroker.node.errors import BrokerStopped
 
 from .shared.arguments import at_least, parse_settings
+from .shared.configuration import add_configuration, file_keys
+from .shared.listening import add_listening, chosen_address, cluster_ports, move_listener
 from .shared.local import add_broker_options, start_logging
 
 if TYPE_CHECKING:
@@ -30,6 +33,7 @@ if TYPE_CHECKING:
     from kbroker.node.settings import BrokerSettings
 
 BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
+FREE_PORT = 0
 NOT_FOUND_STATUS = 127
 NOT_EXECUTABLE_STATUS = 126
 INTERRUPTED_STATUS = 130  # before there was a command
@@ -44,6 +48,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="N",
         help="start a cluster of N nodes, each a process of its own (default: one broker)",
     )
+    add_listening(parser, FREE_PORT)
+    add_configuration(parser)
     add_broker_options(parser)
     parser.add_argument(
         "command", nargs=argparse.REMAINDER, help="the command to run, with its arguments"
@@ -56,11 +62,14 @@ def run(arguments: argparse.Namespace) -> int:
         command = command[1:]
     if not command:
         raise UserError("No command was given. Example: kbroker run -- pytest.")
-    keys = {**DEFAULTS, **parse_settings(arguments.set, "--set")}
+    keys = {**DEFAULTS, **file_keys(arguments), **parse_settings(arguments.set, "--set")}
     if arguments.nodes is not None:
         return _run_with_cluster(arguments, keys, command)
     start_logging(logging.WARNING)
-    keys.setdefault("listeners", listener("127.0.0.1", 0))
+    address = chosen_address(arguments)
+    if address is not None:
+        keys = move_listener(keys, *address)
+    keys.setdefault("listeners", listener(HOST, FREE_PORT))
     settings = broker_settings(keys, None, arguments.topic, release=arguments.release)
     try:
         return trio.run(_run, settings, command)
@@ -71,14 +80,13 @@ def run(arguments: argparse.Namespace) -> int:
 def _run_with_cluster(
     arguments: argparse.Namespace, settings: dict[str, str], command: list[str]
 ) -> int:
-    from kbroker.local.cluster.layout import FreePorts
     from kbroker.local.cluster.running import run_cluster
 
     if arguments.release is not None:
         settings["kbroker.release"] = arguments.release
-    with FreePorts(arguments.nodes) as free:
+    with cluster_ports(arguments, FREE_PORT) as ports:
         status = run_cluster(
-            free.ports,
+            ports,
             settings,
             lambda _, bootstrap, signals: _run_command(command, bootstrap, signals),
             serve=serve_file,
@@ -91,7 +99,8 @@ def _run_with_cluster(
 async def _run(settings: BrokerSettings, command: list[str]) -> int:
     with trio.open_signal_receiver(*PASSED_ON) as signals:
         async with Broker(settings) as broker:
-            return await _run_command(command, address_text(*broker.addresses[0]), signals)
+            host, port = broker.addresses[0]
+            return await _run_command(command, address_text(dialled_host(host), port), signals)
 
 
 async def _run_command(command: list[str], bootstrap: str, signals: AsyncIterator[int]) -> int:

@@ -25,9 +25,14 @@ from kbroker.local.inputs import UserError, address_text, parse_address
 from kbroker.local.settings import broker_settings, listener
 from kbroker.node.broker import Broker, leaves
 from kbroker.node.errors import BrokerStopped
+from kbroker.node.log_paths import log_paths
+from kbroker.storage.directory_contents import check_contents
+from kbroker.storage.errors import StorageError
+from kbroker.storage.os_disk import OsDisk
 
 from .shared.arguments import parse_settings
 from .shared.local import add_broker_options, start_logging
+from .shared.service import add_detach, run_service
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Sequence
@@ -56,6 +61,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--data", metavar="DIR", help="store the data here (default: a temporary directory)"
     )
+    add_detach(parser)
     add_broker_options(parser)
 
 
@@ -63,6 +69,26 @@ def run(arguments: argparse.Namespace) -> int:
     start_logging(logging.INFO)
     raise_limit()
     settings = _settings(arguments)
+    return run_service(arguments, _main_directory(settings), lambda: _run_broker(settings))
+
+
+def _main_directory(settings: BrokerSettings) -> str | None:
+    """Return the directory of the metadata log, or None if the data is temporary.
+
+    Raises UserError if it is not a log directory, so that no file of ours is left in it.
+    """
+    try:
+        paths = log_paths(settings.config, settings.data_dir)
+        if paths is not None and os.path.isdir(paths.metadata):
+            check_contents(OsDisk(), paths.metadata)
+    except BrokerStopped as error:
+        raise UserError(str(error)) from error
+    except StorageError as error:
+        raise UserError(f"{error}.") from error
+    return None if paths is None else paths.metadata
+
+
+def _run_broker(settings: BrokerSettings) -> int:
     switch_s = sys.getswitchinterval()
     sys.setswitchinterval(SWITCH_S)
     # What a start makes stays. To look through it for garbage as it grows took a fifth of a start

@@ -8,28 +8,27 @@ from __future__ import annotations
 
 import signal
 import sys
-from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
 import trio
 
 from kbroker.commands.serve import serve_file
 from kbroker.commands.shared.arguments import at_least
-from kbroker.commands.shared.configuration import configured_keys
+from kbroker.commands.shared.configuration import add_configuration, configured_keys
+from kbroker.commands.shared.listening import add_listening, cluster_ports
 from kbroker.commands.shared.local import add_broker_options
+from kbroker.commands.shared.service import add_detach, run_service
 from kbroker.commands.shared.standard_streams import OutputError
-from kbroker.local.cluster.layout import FreePorts, Ports
-from kbroker.local.inputs import PORT_MAX, UserError, parse_topic
+from kbroker.local.inputs import UserError, parse_topic
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import AsyncIterator, Iterator, Sequence
+    from collections.abc import AsyncIterator, Sequence
 
     from kbroker.local.cluster.processes import NodeProcess
 
 NODES_DEFAULT: Final = 3
 PORT_DEFAULT: Final = 9092
-STEP: Final = 10  # from the ports of one node to those of the next
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -45,21 +44,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="DIR",
         help="keep the files of node 1 in DIR/node1, and so on (default: a temporary directory)",
     )
-    parser.add_argument(
-        "--port",
-        type=at_least(0),
-        metavar="P",
-        default=PORT_DEFAULT,
-        help=f"node i listens for clients on P + {STEP}*(i-1), and for other nodes on the "
-        f"port after that; 0 picks free ports (default: {PORT_DEFAULT})",
-    )
+    add_listening(parser, PORT_DEFAULT)
     parser.add_argument(
         "--rack",
         metavar="R1,R2,...",
         help="the racks of the nodes; if there are fewer racks than nodes, they are used in turn",
     )
+    add_configuration(parser)
+    add_detach(parser)
     add_broker_options(parser)
-    parser.set_defaults(config=None)
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -76,30 +69,22 @@ def run(arguments: argparse.Namespace) -> int:
     stopping = [signal.SIGTERM, signal.SIGINT]
     if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # as nohup has it
         stopping.append(signal.SIGHUP)
-    with _ports(arguments.port, arguments.nodes) as ports:
-        status = run_cluster(
-            ports,
-            settings,
-            _serve,
-            serve=serve_file,
-            signals=stopping,
-            directory=arguments.data,
-            racks=racks,
-            topics=topics,
-        )
-    return status or 0
 
+    def service() -> int:
+        with cluster_ports(arguments, PORT_DEFAULT) as ports:
+            status = run_cluster(
+                ports,
+                settings,
+                _serve,
+                serve=serve_file,
+                signals=stopping,
+                directory=arguments.data,
+                racks=racks,
+                topics=topics,
+            )
+        return status or 0
 
-@contextmanager
-def _ports(first: int, nodes: int) -> Iterator[Sequence[Ports]]:
-    if first == 0:
-        with FreePorts(nodes) as free:
-            yield free.ports
-        return
-    ports = [Ports(each, each + 1) for each in range(first, first + nodes * STEP, STEP)]
-    if ports[-1].controllers > PORT_MAX:
-        raise UserError(f"--port {first}: the last node would need port {ports[-1].controllers}.")
-    yield ports
+    return run_service(arguments, arguments.data, service)
 
 
 async def _serve(nodes: Sequence[NodeProcess], bootstrap: str, signals: AsyncIterator[int]) -> int:

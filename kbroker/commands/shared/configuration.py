@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from kbroker.config import ConfigError
 from kbroker.config.environment import read_environment
 from kbroker.config.properties import load_properties
+from kbroker.local.cluster.layout import is_of_one_node
 from kbroker.local.inputs import UserError
 
 from .arguments import parse_settings
@@ -23,10 +24,32 @@ def add_configuration(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--config", metavar="FILE", help="read this server.properties file")
 
 
-def configured_keys(arguments: argparse.Namespace) -> tuple[dict[str, str], Environment]:
-    """The keys, the last that sets one counting, and what the environment says. UserError."""
+def file_keys(arguments: argparse.Namespace) -> dict[str, str]:
+    """Return the keys of --config. Raises UserError if the file cannot be read.
+
+    With --nodes, the file's ids, listeners and directories are left out with a warning: nearly
+    every server.properties has them, and no two nodes can share them.
+    """
     try:
         keys = {} if arguments.config is None else load_properties(arguments.config)
+    except ConfigError as error:
+        raise UserError(str(error)) from error
+    if getattr(arguments, "nodes", None) is None:
+        return keys
+    own = [name for name in keys if is_of_one_node(name)]
+    if own:
+        logging.getLogger("kbroker").warning(
+            "ignoring keys of %s for which each node has a value of its own: %s",
+            arguments.config,
+            ", ".join(own),
+        )
+    return {name: value for name, value in keys.items() if name not in own}
+
+
+def configured_keys(arguments: argparse.Namespace) -> tuple[dict[str, str], Environment]:
+    """Merge the keys of the file, the environment and --set, in that order. Raises UserError."""
+    keys = file_keys(arguments)
+    try:
         environment = read_environment(os.environ)
     except ConfigError as error:
         raise UserError(str(error)) from error

@@ -18,6 +18,7 @@ from .standard_streams import OutputError
 if TYPE_CHECKING:
     import argparse
     from collections.abc import Awaitable, Callable, Sequence
+    from contextlib import AbstractAsyncContextManager
 
     from kbroker.client.cluster import Cluster, Topic, TopicPartition
     from kbroker.client.groups import GroupListing
@@ -38,17 +39,27 @@ def add_bootstrap(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def with_cluster(arguments: argparse.Namespace, task: Callable[[Cluster], Awaitable[T]]) -> T:
-    """Runs `task` with the cluster behind --bootstrap. UserError for what goes wrong."""
+def open_cluster(arguments: argparse.Namespace) -> AbstractAsyncContextManager[Cluster]:
+    """Connect to the cluster behind --bootstrap. Raises UserError for an invalid address."""
     text = arguments.bootstrap or os.environ.get(BOOTSTRAP_VARIABLE) or BOOTSTRAP_DEFAULT
     addresses = [parse_address(each.strip(), "--bootstrap") for each in text.split(",")]
+    return connect(addresses)
+
+
+def with_cluster(arguments: argparse.Namespace, task: Callable[[Cluster], Awaitable[T]]) -> T:
+    """Run `task` with the cluster behind --bootstrap. Raises UserError if it fails."""
 
     async def run() -> T:
-        async with connect(addresses) as cluster:
+        async with open_cluster(arguments) as cluster:
             return await task(cluster)
 
+    return run_client(run)
+
+
+def run_client(task: Callable[[], Awaitable[T]]) -> T:
+    """Run `task` under Trio. Raises UserError in place of a ClientError."""
     try:
-        return trio.run(run)
+        return trio.run(task)
     except ClientError as error:
         raise UserError(str(error)) from error
     except BaseExceptionGroup as group:

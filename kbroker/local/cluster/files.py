@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 VOTERS: Final = "controller.quorum.voters"
 _HEADER: Final = """\
 # Written by each `kbroker cluster start`, whose option --set changes it for all nodes.
-# To start only this node: kbroker serve --config {path}
+# To start only this node: kbroker serve --config PATH_OF_THIS_FILE
 """
 
 
@@ -63,6 +63,7 @@ def write_nodes(
     the nodes runs.
     """
     directory = os.path.abspath(directory)
+    _check_path(directory)
     nodes = [
         NodeFiles(node_id, f"{directory}/node{node_id}", each)
         for node_id, each in enumerate(ports, 1)
@@ -75,16 +76,27 @@ def write_nodes(
             raise UserError(sentence)
         if racks:
             keys["broker.rack"] = racks[(node.id - 1) % len(racks)]
-        text = _HEADER.format(path=node.config) + properties_text(
-            {**cluster_keys(len(ports)), **settings, **keys}
-        )
+        text = _HEADER + properties_text({**cluster_keys(len(ports)), **settings, **keys})
         try:
-            os.makedirs(node.directory, exist_ok=True)
-            with open(node.config, "w", encoding="ascii") as file:
-                file.write(text)
-        except OSError as error:
-            raise UserError(f"Cannot write {node.config}: {error.strerror}.") from error
+            OsDisk().make_dir(node.directory)
+            OsDisk().write_file_atomic(node.config, text.encode("ascii"))
+        except StorageError as error:
+            raise UserError(
+                f"Cannot write the configuration of node {node.id}: {error}."
+            ) from error
     return nodes
+
+
+def _check_path(directory: str) -> None:
+    """Raise UserError if log.dirs cannot hold the path: the nodes would write somewhere else."""
+    if "," in directory:
+        raise UserError(f"The path of a cluster cannot contain a comma: {directory}.")
+    try:
+        directory.encode()
+    except UnicodeEncodeError:
+        raise UserError(
+            f"The path of a cluster must be valid text in this locale: {directory!a}."
+        ) from None
 
 
 def _check_free(node: NodeFiles) -> None:
@@ -105,6 +117,7 @@ def cluster_id_of(directory: str, nodes: int) -> str | None:
         return None
     except OSError as error:
         raise UserError(f"Cannot read {directory}: {error.strerror}.") from error
+    unsized = None
     for name in sorted(names):
         meta = f"{directory}/{name}/data/meta.properties"
         if re.fullmatch(r"node\d+", name) is None or not os.path.exists(meta):
@@ -114,6 +127,9 @@ def cluster_id_of(directory: str, nodes: int) -> str | None:
             cluster_id = load_properties(meta).get("cluster.id")
         except ConfigError as error:
             raise UserError(str(error)) from error
+        if not voters:
+            unsized = cluster_id  # release 0.1.0 could leave an empty server.properties
+            continue
         count = len(voters.split(","))
         if count != nodes:
             raise UserError(
@@ -121,4 +137,4 @@ def cluster_id_of(directory: str, nodes: int) -> str | None:
                 f"yet. Use --nodes {count}, or another directory."
             )
         return cluster_id
-    return None
+    return unsized

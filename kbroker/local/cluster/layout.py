@@ -10,6 +10,8 @@ import _socket
 import sys
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
+from kbroker.local.inputs import address_text
+
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
@@ -26,10 +28,21 @@ _OF_ONE_NODE: Final = (
 
 
 class Ports(NamedTuple):
-    """Of one node."""
+    """The ports of one node. It listens for clients on `host`, and for controllers on HOST."""
 
     clients: int
     controllers: int
+    host: str = HOST
+
+    @property
+    def client_address(self) -> tuple[str, int]:
+        """The address at which a client on this machine reaches the node."""
+        return dialled_host(self.host), self.clients
+
+
+def dialled_host(host: str) -> str:
+    """Return the host by which this machine reaches a listener, which may be on every interface."""
+    return HOST if host in ("", "0.0.0.0", "::") else host
 
 
 def node_keys(node_id: int, ports: Sequence[Ports], data: str) -> dict[str, str]:
@@ -37,15 +50,21 @@ def node_keys(node_id: int, ports: Sequence[Ports], data: str) -> dict[str, str]
     1, in the order of `ports`.
     """
     own = ports[node_id - 1]
+    clients = address_text(own.host, own.clients)
     voters = (f"{i}@{HOST}:{each.controllers}" for i, each in enumerate(ports, 1))
     return {
         "process.roles": ROLES,
         "node.id": str(node_id),
-        "listeners": f"PLAINTEXT://{HOST}:{own.clients},{LISTENER}://{HOST}:{own.controllers}",
+        "listeners": f"PLAINTEXT://{clients},{LISTENER}://{HOST}:{own.controllers}",
         "controller.listener.names": LISTENER,
         "controller.quorum.voters": ",".join(voters),
         "log.dirs": data,
     }
+
+
+def is_of_one_node(key: str) -> bool:
+    """Return whether the layout of a cluster decides this key for each node."""
+    return key in _OF_ONE_NODE or key in node_keys(1, [Ports(0, 0)], "")
 
 
 def refusal(settings: Mapping[str, str], keys: Iterable[str]) -> str | None:

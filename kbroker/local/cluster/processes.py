@@ -15,7 +15,9 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.config.environment import CLUSTER_ID, read_environment
+from kbroker.local.forks import ProcessLog, describe_ending, leave_terminal
 from kbroker.local.inputs import UserError
+from kbroker.local.pid_file import owner_of
 
 from .identity import end_with, show_command
 
@@ -24,7 +26,6 @@ if TYPE_CHECKING:
 
     from .files import NodeFiles
 
-LOG_END_BYTES: Final = 10_000
 POLL_S: Final = 0.2
 # Until somebody handles them: a launcher that ended here would leave its nodes alone.
 HELD_BACK: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
@@ -33,13 +34,12 @@ HELD_BACK: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 class NodeProcess:
     """One node as the process that launched it sees it."""
 
-    def __init__(self, files: NodeFiles, pid: int, output: int) -> None:
+    def __init__(self, files: NodeFiles, pid: int, output: int, log: ProcessLog) -> None:
         """`output`: the node's standard output, which ends when the process does."""
         self.files = files
         self.pid: int | None = pid  # None while the node is gone
-        self._gone = pid  # the last that was there
         self._output = output
-        self._log_begin = _size(files.log)
+        self._log = log
 
     @property
     def id(self) -> int:
@@ -57,14 +57,13 @@ class NodeProcess:
         os.close(self._output)
         _, status = await trio.to_thread.run_sync(os.waitpid, self.pid, 0)
         self.pid = None
-        return _ending(os.waitstatus_to_exitcode(status))
+        return describe_ending(status)
 
     async def wait_return(self) -> None:
         """Until somebody has started the node again."""
         while True:
             self.pid = self._running()
             if self.pid is not None:
-                self._gone = self.pid
                 return
             await trio.sleep(POLL_S)
 
@@ -88,28 +87,17 @@ class NodeProcess:
 
     @property
     def last_line(self) -> str:
-        """Of its log, since it was launched; empty if there is none."""
-        try:
-            with open(self.files.log, "rb") as file:
-                file.seek(max(self._log_begin, _size(self.files.log) - LOG_END_BYTES))
-                lines = file.read().decode(errors="replace").split("\n")
-        except OSError:
-            return ""
-        # Without the frame that Python draws around what several tasks raise.
-        plain = (line.strip(" |+-") for line in reversed(lines))
-        return next(filter(None, plain), "")
+        """The last line that the node has logged since it was launched, or an empty string."""
+        return self._log.last_line()
 
     def _running(self) -> int | None:
-        """What the node's file says, unless that process has ended."""
+        """Return the id in the node's pid file, if that process still runs the node."""
         try:
             with open(self.files.pid, encoding="ascii") as file:
                 pid = int(file.read())
-            if pid == self._gone and self.pid is None:
-                return None
-            os.kill(pid, 0)
-        except (OSError, ValueError):
+            return pid if pid == owner_of(self.files.data) else None
+        except (OSError, ValueError, UserError):
             return None
-        return pid
 
     async def _read(self) -> bytes:
         await trio.lowlevel.wait_readable(self._output)
@@ -127,7 +115,7 @@ def launch(nodes: Sequence[NodeFiles], cluster_id: str) -> list[NodeProcess] | N
     launched: list[NodeProcess] = []
     try:
         for node in nodes:
-            log = os.open(node.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
+            log = ProcessLog(node.log)
             reader, writer = os.pipe()
             pid = os.fork()
             if not pid:
@@ -138,8 +126,8 @@ def launch(nodes: Sequence[NodeFiles], cluster_id: str) -> list[NodeProcess] | N
                 os.environ[CLUSTER_ID] = cluster_id
                 return node
             os.close(writer)
-            os.close(log)
-            launched.append(NodeProcess(node, pid, reader))
+            os.close(log.fd)
+            launched.append(NodeProcess(node, pid, reader, log))
     except OSError as error:
         for each in launched:
             each.end(signal.SIGKILL)
@@ -156,27 +144,10 @@ def become(node: NodeFiles, serve: Callable[[str], int]) -> int:
     return serve(node.config)
 
 
-def _part_from(launcher: int, output: int, log: int) -> None:
+def _part_from(launcher: int, output: int, log: ProcessLog) -> None:
     """In the fork: keep nothing of the launcher's, above all not its terminal, where Ctrl-C is for
     the launcher alone.
     """
-    os.setsid()
-    nothing = os.open(os.devnull, os.O_RDONLY)
-    for standard, mine in enumerate((nothing, output, log)):
-        os.dup2(mine, standard)
-        os.close(mine)
+    leave_terminal(output, log)
     end_with(launcher)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, HELD_BACK)
-
-
-def _size(path: str) -> int:
-    try:
-        return os.stat(path).st_size
-    except FileNotFoundError:
-        return 0
-
-
-def _ending(status: int) -> str:
-    if status < 0:
-        return f"was ended by {signal.Signals(-status).name}"
-    return "has stopped" if status == 0 else f"has ended with status {status}"

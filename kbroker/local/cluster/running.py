@@ -5,18 +5,17 @@ from __future__ import annotations
 import random
 import shutil
 import signal
-import tempfile
 from itertools import starmap
 from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.local.inputs import UserError, address_text
+from kbroker.local.inputs import address_text
+from kbroker.local.temporary import make_temporary_directory
 from kbroker.node.broker import leaves
 from kbroker.wire.uuids import random_uuid, uuid_text
 
 from .files import NodeFiles, cluster_id_of, write_nodes
-from .layout import HOST
 from .processes import HELD_BACK, become, launch
 from .topics import create_topics
 from .watch import Watch
@@ -50,7 +49,7 @@ def run_cluster(
     Returns in each node's process too, with the node's exit status. Without a directory the data
     is temporary, and the nodes are killed at the end: they have nothing to put in order.
     """
-    path = directory if directory is not None else _temporary()
+    path = directory if directory is not None else make_temporary_directory()
     try:
         cluster_id = cluster_id_of(path, len(ports)) or uuid_text(
             random_uuid(random.SystemRandom())
@@ -72,13 +71,6 @@ def run_cluster(
             shutil.rmtree(path, ignore_errors=True)
 
 
-def _temporary() -> str:
-    try:
-        return tempfile.mkdtemp(prefix="kbroker-")
-    except OSError as error:
-        raise UserError(f"Cannot make a temporary directory: {error.strerror}.") from error
-
-
 async def _run(
     nodes: Sequence[NodeProcess],
     task: Task,
@@ -87,7 +79,7 @@ async def _run(
     last: signal.Signals,
 ) -> int | None:
     watch = Watch(nodes)
-    addresses = [(HOST, node.files.ports.clients) for node in nodes]
+    addresses = [node.files.ports.client_address for node in nodes]
     bootstrap = ",".join(starmap(address_text, addresses))
     with trio.open_signal_receiver(*numbers) as signals:
         signal.pthread_sigmask(signal.SIG_UNBLOCK, HELD_BACK)

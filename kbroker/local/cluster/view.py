@@ -45,7 +45,7 @@ def say(sentence: str) -> None:
 async def is_served_by(node: NodeProcess) -> bool:
     """Whether clients are."""
     try:
-        await (await _connect(node.files.ports.clients)).close()
+        await (await _connect(node.files.ports.client_address)).close()
     except ClientError:
         return False
     return True
@@ -88,7 +88,7 @@ def _changes(before: State, now: State, nodes: int) -> Iterator[str]:
 class _View:
     def __init__(self, nodes: Sequence[NodeProcess]) -> None:
         self._nodes = list(nodes)  # those that answer come first
-        self._connections: dict[int, Connection] = {}  # by port
+        self._connections: dict[tuple[str, int], Connection] = {}
         self._seen = State()
 
     async def look(self) -> State:
@@ -106,35 +106,39 @@ class _View:
         """None if the controller is gone and this node does not know it yet."""
         ports = node.files.ports
         try:
-            controller = (await self._describe(ports.controllers, CONTROLLERS)).controller_id
+            controller = (
+                await self._describe((HOST, ports.controllers), CONTROLLERS)
+            ).controller_id
             if not any(each.id == controller and each.pid is not None for each in self._nodes):
                 return None
-            brokers = (await self._describe(ports.clients, BROKERS)).brokers
+            brokers = (await self._describe(ports.client_address, BROKERS)).brokers
             fenced = frozenset(each.broker_id for each in brokers if each.is_fenced)
             # Not asked for all the time: there may be thousands of partitions.
             is_whole = not fenced and not self._seen.leaderless
-            leaderless = 0 if is_whole else await self._count_leaderless(ports.clients)
+            leaderless = 0 if is_whole else await self._count_leaderless(ports.client_address)
         except ClientError:
             return None
         return State(controller, fenced, leaderless)
 
-    async def _describe(self, port: int, endpoint_type: int) -> DescribeClusterResponse:
+    async def _describe(
+        self, address: tuple[str, int], endpoint_type: int
+    ) -> DescribeClusterResponse:
         request = DescribeClusterRequest(
             endpoint_type=endpoint_type, include_fenced_brokers=endpoint_type == BROKERS
         )
-        return await (await self._connection(port)).ask(request, DescribeClusterResponse)
+        return await (await self._connection(address)).ask(request, DescribeClusterResponse)
 
-    async def _count_leaderless(self, port: int) -> int:
+    async def _count_leaderless(self, address: tuple[str, int]) -> int:
         every_topic = MetadataRequest(topics=None, allow_auto_topic_creation=False)
-        response = await (await self._connection(port)).ask(every_topic, MetadataResponse)
+        response = await (await self._connection(address)).ask(every_topic, MetadataResponse)
         return sum(each.leader_id < 0 for topic in response.topics for each in topic.partitions)
 
-    async def _connection(self, port: int) -> Connection:
-        connection = self._connections.get(port)
+    async def _connection(self, address: tuple[str, int]) -> Connection:
+        connection = self._connections.get(address)
         if connection is None or not connection.is_open:
-            connection = self._connections[port] = await _connect(port)
+            connection = self._connections[address] = await _connect(address)
         return connection
 
 
-async def _connect(port: int) -> Connection:
-    return await Connection.open(HOST, port, open_stream, timeout_s=PATIENCE_S)
+async def _connect(address: tuple[str, int]) -> Connection:
+    return await Connection.open(*address, open_stream, timeout_s=PATIENCE_S)

@@ -135,7 +135,7 @@ def test_a_cluster_starts_again_where_it_was_with_other_settings(folder: Path) -
     # Another one in its place would take its files away.
     other = run("cluster", "start", "--nodes=2", "--port=0", f"--data={folder}")
     assert other.returncode == 1
-    assert other.stderr.endswith("node1/data is in use by another process.\n")
+    assert other.stderr.endswith(f"{folder} is in use by another process.\n")
     assert cluster.end()[0] == 0
     assert first["cluster_id"] == second["cluster_id"]
     assert topics == {"orders": 1, "new": 5}

@@ -81,11 +81,13 @@ WORDS = {
     "cluster unregister": "99",
     "cluster unregister-controller": "99",
     "dump": "{file}",
+    "stop": "--data {log_dir}/orders-0",
+    "wait ready": "",
     "format": "--data {log_dir}-{n}",
     "run": "-- sh {seven}",
 }
 COMMON = [leaf for leaf in WORDS if leaf != "run"]
-SILENT = {"produce"}
+SILENT = {"produce", "wait ready"}
 REFUSED = {
     *("cluster unregister", "cluster unregister-controller"),
     *("transactions describe", "transactions abort"),

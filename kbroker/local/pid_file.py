@@ -1,0 +1,81 @@
+"""DIR/kbroker.pid, by which `kbroker stop` finds the broker or cluster that runs in a directory.
+
+The process keeps the file locked, and others ask the system who holds the lock. The number in the
+file is only for people: after a crash it may belong to an unrelated process.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, Final
+
+from kbroker.storage.directory_contents import PID_FILE_NAME
+from kbroker.storage.errors import LogDirLocked
+from kbroker.storage.file_locks import lock_for_process, locking_process
+
+from .inputs import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+_ATTEMPTS_MAX: Final = 3
+
+
+@contextmanager
+def hold_pid_file(directory: str) -> Iterator[None]:
+    """Mark this process as the owner of a directory. Raises UserError if it has an owner.
+
+    The process must not open the file again, since closing it would release the lock.
+    """
+    path = f"{directory}/{PID_FILE_NAME}"
+    pid = os.getpid()
+    try:
+        fd = _open_locked(path)
+    except OSError as error:
+        raise UserError(f"{path}: {error.strerror}.") from error
+    if fd is None:
+        raise UserError(f"{LogDirLocked(directory)}.")
+    try:
+        os.ftruncate(fd, 0)
+        os.write(fd, f"{pid}\n".encode())
+    except OSError as error:
+        # The lock is enough, and a broker must start on a full disk to delete records from it.
+        logging.getLogger("kbroker").warning("cannot write %s: %s", path, error.strerror)
+    try:
+        yield
+    finally:
+        if os.getpid() == pid:  # the forked nodes of a cluster pass through here too
+            with suppress(OSError):  # without the lock, a file that stays means nothing
+                os.unlink(path)
+        os.close(fd)
+
+
+def owner_of(directory: str) -> int | None:
+    """Return the id of the process that runs in a directory, or None if there is none.
+
+    Raises UserError if the file cannot be read, or the process cannot be named from here.
+    """
+    path = f"{directory}/{PID_FILE_NAME}"
+    try:
+        with open(path, "rb") as file:
+            pid = locking_process(file.fileno())
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    except OSError as error:
+        raise UserError(f"Cannot read {path}: {error.strerror}.") from error
+    if pid is not None and pid <= 0:
+        raise UserError(f"{directory} is in use by a process of another container or machine.")
+    return pid
+
+
+def _open_locked(path: str) -> int | None:
+    """Return a descriptor of the locked file, or None if another process holds the lock."""
+    for _ in range(_ATTEMPTS_MAX):
+        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o644)
+        # The previous owner may have removed the file since it was opened.
+        if lock_for_process(fd) and os.fstat(fd).st_nlink:
+            return fd
+        os.close(fd)
+    return None

@@ -1,0 +1,15 @@
+"""Temporary directories for commands that were given no --data."""
+
+from __future__ import annotations
+
+import tempfile
+
+from .inputs import UserError
+
+
+def make_temporary_directory() -> str:
+    """Create a private directory, which the caller removes. Raises UserError."""
+    try:
+        return tempfile.mkdtemp(prefix="kbroker-")
+    except OSError as error:
+        raise UserError(f"Cannot make a temporary directory: {error.strerror}.") from error

@@ -1,0 +1,202 @@
+"""What a CI job uses: --detach, `stop`, `wait ready`, and `run` on a fixed port."""
+
+import os
+import select
+import signal
+import socket
+import subprocess
+import sys
+
+import pytest
+
+from kbroker.cli import main
+from kbroker.commands.shared.listening import move_listener
+from kbroker.config.properties import load_properties
+from kbroker.local.cluster.files import cluster_id_of, write_nodes
+from kbroker.local.cluster.layout import FreePorts, Ports
+from kbroker.local.inputs import UserError
+from kbroker.local.pid_file import owner_of
+
+KBROKER = [sys.executable, "-m", "kbroker"]
+PORTS = [Ports(1, 2), Ports(3, 4)]
+DEAF_OWNER = """
+import signal, sys
+from kbroker.local.pid_file import hold_pid_file
+signal.signal(signal.SIGTERM, signal.SIG_IGN)
+with hold_pid_file(sys.argv[1]):
+    print(flush=True)
+    sys.stdin.read()
+"""
+
+
+def run(*words, **options):
+    return subprocess.run(
+        [*KBROKER, *words], capture_output=True, text=True, timeout=120, **options
+    )
+
+
+def bootstrap_of(started):
+    assert started.returncode == 0, started.stderr
+    return "--bootstrap=" + started.stdout.removeprefix("ready: ").strip()
+
+
+@pytest.fixture
+def data(tmp_path):
+    yield tmp_path / "José 東京"
+    for each in list(tmp_path.rglob("kbroker.pid")):
+        main(["stop", f"--data={each.parent}"])
+
+
+@pytest.fixture
+def port():
+    with FreePorts(1) as free:
+        yield free.ports[0].clients
+
+
+def test_a_detached_broker_serves_at_once_and_until_it_is_stopped(shell, data):
+    reader, writer = os.pipe()
+    words = ("serve", "--detach", "--listen=127.0.0.1:0", f"--data={data}")
+    bootstrap = bootstrap_of(run(*words, pass_fds=[writer]))
+    shell.run("topics", "create", "a", bootstrap)
+    os.close(writer)
+    assert select.select([reader], [], [], 0)[0], "the broker keeps a pipe of its caller open"
+    os.close(reader)
+    pid = int((data / "kbroker.pid").read_text())
+    second = run(*words)
+    assert second.returncode == 1
+    assert f"in use by process {pid}." in second.stderr
+
+    os.kill(pid, signal.SIGSTOP)
+    assert shell.run("stop", f"--data={data}") == "Stopped.\n"
+    assert (data / ".kafka_cleanshutdown").exists()
+    assert not (data / "kbroker.pid").exists()
+    assert "received SIGTERM" in (data / "kbroker.log").read_text()
+
+
+def test_a_detached_start_that_fails_says_why_and_leaves_nothing(tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        address = f"127.0.0.1:{taken.getsockname()[1]}"
+        done = run(
+            "serve", "--detach", f"--listen={address}", env=os.environ | {"TMPDIR": tmp_path}
+        )
+    assert (done.returncode, done.stdout) == (1, "")
+    assert done.stderr == f"kbroker: cannot listen on {address}: Address already in use.\n"
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_a_detached_start_writes_nothing_into_a_foreign_directory(tmp_path):
+    (tmp_path / "thesis").touch()
+    done = run("serve", "--detach", "--listen=127.0.0.1:0", f"--data={tmp_path}")
+    assert "cannot be a log directory" in done.stderr
+    assert os.listdir(tmp_path) == ["thesis"]
+
+
+def test_a_detached_cluster_is_stopped_node_by_node_or_whole(shell, data):
+    bootstrap = bootstrap_of(run("cluster", "start", "--detach", "--port=0", f"--data={data}"))
+    shell.run("wait", "ready", "--brokers=3", bootstrap)
+    assert shell.run("stop", f"--data={data}/node3/data") == "Stopped.\n"
+    assert owner_of(str(data)) is not None
+    assert shell.run("stop", f"--data={data}") == "Stopped.\n"
+    assert list(data.rglob("*pid")) == []
+
+
+def test_without_a_data_directory_the_start_says_how_to_stop(shell, data, tmp_path):
+    done = run("serve", "--detach", "--listen=127.0.0.1:0", env=os.environ | {"TMPDIR": tmp_path})
+    assert shell.run(*done.stderr.removeprefix("To stop it: kbroker").split()) == "Stopped.\n"
+    assert list(tmp_path.glob("*/meta.properties")) == []
+
+
+def test_stop_never_signals_a_process_that_only_has_the_pid(shell, tmp_path):
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as bystander:
+        (tmp_path / "kbroker.pid").write_text(f"{bystander.pid}\n")
+        assert shell.run("stop", f"--data={tmp_path}").startswith("Neither a broker nor")
+    assert bystander.returncode == 0
+
+
+def test_stop_fails_at_its_timeout_and_does_not_kill(shell, tmp_path):
+    command = [sys.executable, "-c", DEAF_OWNER, tmp_path]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as owner:
+        owner.stdout.readline()
+        said = shell.run("stop", f"--data={tmp_path}", "--timeout=0.05", status=1)
+    assert f"Process {owner.pid} was asked to stop" in said
+    assert owner.returncode == 0
+
+
+def test_stop_refuses_a_directory_that_does_not_exist(shell, tmp_path):
+    assert "There is no directory" in shell.run("stop", f"--data={tmp_path}/typo", status=1)
+
+
+def test_wait_and_stop_work_for_a_node_that_the_shell_put_in_the_background(shell, data, port):
+    command = [*KBROKER, "serve", f"--listen=127.0.0.1:{port}", f"--data={data}/node1/data"]
+    broker = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    shell.run("wait", "ready", "--timeout=120", f"--bootstrap=127.0.0.1:{port}")
+    shell.run("topics", "create", "a", f"--bootstrap=127.0.0.1:{port}")
+    shell.run("stop", f"--data={data}")
+    assert broker.wait(120) == 0
+
+
+def test_wait_ready_says_what_is_missing(terminal, port):
+    words = ("wait", "ready", "--timeout=0.1")
+    assert f"127.0.0.1:{port}" in terminal.run(*words, f"--bootstrap=127.0.0.1:{port}", status=1)
+    assert "Not ready after 0.1 s." in terminal.run(*words, "--brokers=2", status=1)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        bootstrap = f"--bootstrap=127.0.0.1:{silent.getsockname()[1]}"
+        assert "did not respond" in terminal.run(*words, bootstrap, status=1)
+
+
+@pytest.mark.parametrize(
+    ("options", "address"),
+    [("--port={}", "127.0.0.1:{}"), ("--nodes=1 --listen=localhost:0", "localhost:")],
+)
+def test_run_takes_an_address_and_a_file(shell, tmp_path, port, options, address):
+    config = tmp_path / "server.properties"
+    config.write_text("num.partitions=4\nlisteners=PLAINTEXT://127.0.0.1:0\n")
+    words = ["run", *options.format(port).split(), f"--config={config}", "--topic=t", "--"]
+    command = [*KBROKER, *words, "sh", "-c", "echo $KAFKA_BOOTSTRAP_SERVERS; cat"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        bootstrap = process.stdout.readline().decode().strip()
+        assert bootstrap.startswith(address.format(port))
+        assert shell.run_json("topics", "list", f"--bootstrap={bootstrap}")[0]["partitions"] == 4
+    assert process.returncode == 0
+
+
+def test_a_port_moves_only_the_first_listener_for_clients():
+    keys = {
+        "controller.listener.names": "C",
+        "listeners": "C://:1, a://:2,B://:3",
+        "advertised.listeners": "a://kafka:2,B://other:3",
+    }
+    assert move_listener(keys, "::1", 7) == keys | {
+        "listeners": "A://[::1]:7,C://:1,B://:3",
+        "advertised.listeners": "a://kafka:7,B://other:3",
+    }
+
+
+@pytest.mark.parametrize("name", ["José", "a b\\c", "two\nlines=1", "{path}😀"])
+def test_a_cluster_can_have_any_text_in_its_path(tmp_path, name):
+    node, _ = write_nodes(str(tmp_path / name), PORTS, {}, [])
+    keys = load_properties(node.config)
+    assert keys["log.dirs"] == f"{tmp_path}/{name}/node1/data"
+    assert "lines" not in keys
+
+
+@pytest.mark.parametrize("name", ["a,b", "Jos\udce9"])
+def test_a_path_that_log_dirs_cannot_hold_is_refused(tmp_path, name):
+    with pytest.raises(UserError, match="The path of a cluster"):
+        write_nodes(str(tmp_path / name), PORTS, {}, [])
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_a_configuration_that_cannot_be_replaced_stays_whole(tmp_path):
+    node, _ = write_nodes(str(tmp_path), PORTS, {"num.partitions": "2"}, [])
+    os.mkdir(node.config + ".tmp")
+    with pytest.raises(UserError, match="Cannot write the configuration of node 1"):
+        write_nodes(str(tmp_path), PORTS, {"num.partitions": "3"}, [])
+    assert load_properties(node.config)["num.partitions"] == "2"
+
+
+def test_a_cluster_with_an_emptied_configuration_keeps_its_id(tmp_path):
+    (tmp_path / "node1/data").mkdir(parents=True)
+    (tmp_path / "node1/data/meta.properties").write_text("cluster.id=mine\n")
+    (tmp_path / "node1/server.properties").touch()
+    assert cluster_id_of(str(tmp_path), 3) == "mine"
