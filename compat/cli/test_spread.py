@@ -5,9 +5,11 @@ from __future__ import annotations
 import subprocess
 import sys
 from collections import Counter
+from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
 import pytest
+from confluent_kafka import Consumer
 
 from compat.chance import seeded
 from compat.clients.committed import read_committed
@@ -75,6 +77,7 @@ def test_killed_at_random_it_loses_nothing_and_writes_nothing_twice(
 
 
 def test_a_group_goes_and_comes_back(
+    broker: Broker,
     ours: Callable[..., str],
     ours_json: Callable[..., Any],
     new_topic: Callable[..., str],
@@ -82,11 +85,14 @@ def test_a_group_goes_and_comes_back(
 ) -> None:
     source, target, group = new_topic(2), unique("wide"), unique("group")
     ours("produce", source, stdin="".join(f"{number}\n" for number in range(100)))
-    ours("spread", source, target, "--partitions", "5x", "--group", group, "--commit")
+    options = ("--partitions", "5x", "--group", group, "--commit", "--from-beginning")
+    ours("spread", source, target, *options)
     (described,) = ours_json("groups", "describe", group)
-    assert [each["lag"] for each in described["partitions"]] == [0, 0]
-    read = ours("consume", target, "--group", group, "--from-beginning", "--max", "100")
-    assert sorted(map(int, read.split())) == list(range(100))
+    assert [each["lag"] for each in described["partitions"] if each["topic"] == source] == [0, 0]
+    # By default a consumer starts at the end of a partition in which its group has no offset.
+    with closing(Consumer({"bootstrap.servers": broker.bootstrap, "group.id": group})) as consumer:
+        consumer.subscribe([target])
+        assert sorted(int(each.value()) for each in consumer.consume(100, 60)) == list(range(100))
     ours("spread", source, target, "--group", group, "--back", "--delete")
     assert target not in ours("topics", "list")
     ours("produce", source, stdin="new\n")

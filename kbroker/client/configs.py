@@ -72,13 +72,20 @@ class Change(NamedTuple):
 
 
 async def describe_configs(
-    cluster: Cluster, resources: Sequence[Resource], *, documentation: bool = False
+    cluster: Cluster,
+    resources: Sequence[Resource],
+    *,
+    documentation: bool = False,
+    node_id: int | None = None,
 ) -> dict[Resource, list[Config]]:
-    """Every key of each resource, by name. ClientError where there is no such resource."""
+    """Return every key of each resource, sorted by name. `node_id` chooses the broker to ask.
+
+    Raises ClientError if a resource does not exist.
+    """
     by_node: dict[int | None, list[Resource]] = {}
     for resource in resources:
         await _check_exists(cluster, resource)
-        by_node.setdefault(_node(resource), []).append(resource)
+        by_node.setdefault(_node(resource) if node_id is None else node_id, []).append(resource)
     found: dict[Resource, list[Config]] = {}
     for node, asked in by_node.items():
         request = DescribeConfigsRequest(

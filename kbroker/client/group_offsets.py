@@ -40,13 +40,14 @@ async def commit_offsets(
     *,
     member_id: str = NO_MEMBER,
     generation: int = NO_GENERATION,
+    metadata: str = "",
 ) -> None:
     """BrokerError for the first partition that is refused."""
     topics: dict[str, OffsetCommitRequestTopic] = {}
     for (topic, index), offset in offsets.items():
         topics.setdefault(topic, OffsetCommitRequestTopic(name=topic)).partitions.append(
             OffsetCommitRequestPartition(
-                partition_index=index, committed_offset=offset, committed_metadata=""
+                partition_index=index, committed_offset=offset, committed_metadata=metadata
             )
         )
     response = await cluster.ask(

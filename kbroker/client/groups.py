@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from kbroker.wire import codec
 from kbroker.wire.errors import ProtocolError
@@ -239,12 +239,27 @@ def _decoded(message_class: type[MessageT], content: bytes) -> MessageT | None:
         return None  # a protocol that only calls itself "consumer"
 
 
+class Commit(NamedTuple):
+    """A committed offset and its metadata."""
+
+    offset: int
+    metadata: str
+
+
 async def committed_offsets(
     cluster: Cluster, group_id: str, *, is_stable: bool = False
 ) -> dict[TopicPartition, int]:
-    """Everything the group has committed. `is_stable`: waits for what a transaction has pending."""
+    """Return all offsets of the group. `is_stable` waits for those pending in a transaction."""
+    commits = await fetch_commits(cluster, group_id, is_stable=is_stable)
+    return {where: commit.offset for where, commit in commits.items()}
 
-    async def fetch() -> dict[TopicPartition, int]:
+
+async def fetch_commits(
+    cluster: Cluster, group_id: str, *, is_stable: bool = False
+) -> dict[TopicPartition, Commit]:
+    """Return the offsets of `committed_offsets` with their metadata."""
+
+    async def fetch() -> dict[TopicPartition, Commit]:
         response = await cluster.ask(
             await cluster.coordinator(group_id),
             OffsetFetchRequest(
@@ -253,14 +268,16 @@ async def committed_offsets(
             ),
             OffsetFetchResponse,
         )
-        offsets: dict[TopicPartition, int] = {}
+        offsets: dict[TopicPartition, Commit] = {}
         for group in response.groups:
             check(group.error_code, f"Cannot fetch the offsets of group {group_id!r}")
             for topic in group.topics:
                 for partition in topic.partitions:
                     check(partition.error_code, f"Cannot fetch the offsets of group {group_id!r}")
                     if partition.committed_offset >= 0:
-                        offsets[topic.name, partition.partition_index] = partition.committed_offset
+                        offsets[topic.name, partition.partition_index] = Commit(
+                            partition.committed_offset, partition.metadata or ""
+                        )
         return offsets
 
     return await cluster.retry(fetch)

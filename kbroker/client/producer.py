@@ -68,6 +68,16 @@ class CopiedBatch:
         return bytes(batch)
 
 
+class _NewBatch(BatchBuilder):
+    """A batch that keeps the codec of its first record, which may only fit when compressed."""
+
+    __slots__ = ("codec",)
+
+    def __init__(self, codec: Codec) -> None:
+        super().__init__()
+        self.codec = codec
+
+
 class Producer:
     """Use `start` first. `send` collects; `flush` writes, and returns once all is acknowledged."""
 
@@ -98,7 +108,7 @@ class Producer:
         self._producer_id = NO_PRODUCER
         self._producer_epoch = NO_PRODUCER
         self._sequences: dict[int, int] = {}
-        self._batches: dict[int, deque[BatchBuilder | CopiedBatch]] = {}
+        self._batches: dict[int, deque[_NewBatch | CopiedBatch]] = {}
         self._refusal: BrokerError | None = None  # the first
         self._keyless_partition = 0
         self.buffered_bytes = 0
@@ -142,11 +152,11 @@ class Producer:
             )
         batches = self._batches.setdefault(partition, deque())
         last = batches[-1] if batches else None
-        if not isinstance(last, BatchBuilder):
-            last = BatchBuilder()
+        if not isinstance(last, _NewBatch):
+            last = _NewBatch(self.codec)
             batches.append(last)
         elif last.size_with(timestamp_ms, key, value, headers) > self._batch_bytes:
-            last = BatchBuilder()
+            last = _NewBatch(self.codec)
             batches.append(last)
             self._keyless_partition = self._any_partition()
         before = last.size_bytes
@@ -158,10 +168,10 @@ class Producer:
         batches = self._batches.setdefault(partition, deque())
         last = batches[-1] if batches else None
         if (
-            not isinstance(last, BatchBuilder)
+            not isinstance(last, _NewBatch)
             or last.size_bytes + RECORD_BEGINNING + len(content) > self._batch_bytes
         ):
-            last = BatchBuilder()
+            last = _NewBatch(self.codec)
             batches.append(last)
         last.append_copied(timestamp_ms, content)
         self.buffered_bytes += len(content)
@@ -269,7 +279,7 @@ class Producer:
                 is_transactional=is_transactional,
             )
         return batch.build(
-            codec=self.codec,
+            codec=batch.codec,
             producer_id=self._producer_id,
             producer_epoch=self._producer_epoch,
             base_sequence=sequence,
@@ -286,7 +296,7 @@ class Producer:
 
 
 def _grouped(
-    partitions: list[int], batches: dict[int, deque[BatchBuilder | CopiedBatch]]
+    partitions: list[int], batches: dict[int, deque[_NewBatch | CopiedBatch]]
 ) -> list[list[int]]:
     """Requests of at most REQUEST_BYTES_MAX, or of one larger batch."""
     groups: list[list[int]] = []

@@ -1,8 +1,7 @@
 """Spreads the backlog of a topic over another topic that has more partitions.
 
-Each transaction has the records and the positions behind them in the source. Whoever begins again
-goes on at these positions, so that no record is lost or written twice. They are the offsets of a
-group of their own. Its name has the ids of both topics: a topic that was made anew begins anew.
+Each transaction holds records and the source positions that follow them. A resumed run continues at
+these positions, so no record is lost or written twice.
 """
 
 from __future__ import annotations
@@ -16,17 +15,18 @@ import trio
 
 from kbroker.storage.batch import MAGIC, TimestampType, payload, time_base
 from kbroker.storage.compression import Codec
-from kbroker.storage.record import keyed
+from kbroker.storage.record import RECORD_BYTES_MAX, keyed
 from kbroker.storage.varint import VARLONG_BYTES_MAX, read_varint
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.uuids import uuid_text
 
 from .errors import BrokerError, ClientError
 from .group_offsets import commit_offsets
-from .groups import WITHOUT_MEMBERS, committed_offsets, find_groups
+from .groups import committed_offsets
 from .partitioner import partition_for_key
 from .producer import BATCH_BYTES, CopiedBatch
 from .records import BEGINNING, END, Isolation, Reader, offsets_for, told_of
+from .spread_plan import agreed_options, check_moved_group, check_without_members, positions_group
+from .spread_target import adjust_target, commit_start_offsets
 from .transactional_producer import TransactionalProducer
 
 if TYPE_CHECKING:
@@ -35,6 +35,7 @@ if TYPE_CHECKING:
 
     from .cluster import Cluster, TopicPartition
     from .records import FetchedBatch
+    from .spread_plan import Plan
 
 TRANSACTION_S: Final = 1.0
 READ_WAIT_S: Final = 0.5
@@ -45,22 +46,6 @@ KEYS_REMEMBERED: Final = 100_000
 STALLED_S: Final = 60.0
 
 _FENCED = (ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_PRODUCER_EPOCH)
-
-
-class Plan(NamedTuple):
-    """`group_id`: whose backlog it is; None for all that the source has. `moves_group`: its offsets
-    go along with what is spread. `by_key`: records of one key keep their order.
-    """
-
-    source: str
-    target: str
-    group_id: str | None = None
-    by_key: bool = False
-    moves_group: bool = False
-
-    @property
-    def moved_group_id(self) -> str | None:
-        return self.group_id if self.moves_group else None
 
 
 class Progress(NamedTuple):
@@ -77,17 +62,25 @@ async def spread(
     plan: Plan,
     rng: random.Random,
     *,
-    batch_bytes_max: int,
     report: Callable[[Progress], None],
+    warn: Callable[[str], None],
 ) -> Progress:
-    """Spread what the source has by now and what was not spread before.
+    """Spread the records that the source has now and that were not spread before.
 
-    `batch_bytes_max`: max.message.bytes of the target. ClientError, with nothing half done: called
-    again, it goes on.
+    Raises ClientError with nothing half done, so another call continues the work.
     """
-    if plan.moved_group_id is not None:
-        await check_without_members(cluster, plan.moved_group_id)
+    await check_moved_group(cluster, plan)
     positions_id = await positions_group(cluster, plan)
+    metadata = (await agreed_options(cluster, plan, positions_id)).metadata
+    counts = await _counts(cluster, plan.target)
+    if any(counts) and not await committed_offsets(cluster, positions_id):
+        raise ClientError(
+            f"Topic {plan.target!r} has records that were not spread from this source. Choose a "
+            "topic that is empty or does not exist."
+        )
+    batch_bytes_max = await adjust_target(cluster, plan.target, warn)
+    if plan.group_id is not None:
+        await commit_start_offsets(cluster, plan.target, plan.group_id, warn)
     producer = TransactionalProducer(
         cluster,
         plan.target,
@@ -97,11 +90,12 @@ async def spread(
         batch_bytes=min(BATCH_BYTES, batch_bytes_max),
     )
     await producer.start()  # ends the last transaction of an earlier run, before anybody reads it
-    counts = await _counts(cluster, plan.target)
-    starts = await _starts(cluster, plan, positions_id, is_empty=not any(counts))
+    starts = await _starts(cluster, plan, positions_id, metadata)
     ends = await offsets_for(cluster, dict.fromkeys(starts, END), Isolation.READ_COMMITTED)
     shares = _Shares(counts)
-    work = _Spreading(cluster, plan, positions_id, producer, shares, starts, ends, batch_bytes_max)
+    work = _Spreading(
+        cluster, plan, positions_id, metadata, producer, shares, starts, ends, batch_bytes_max
+    )
     try:
         return await work.run(report)
     except BaseException as error:
@@ -112,38 +106,14 @@ async def spread(
         raise
 
 
-async def positions_group(cluster: Cluster, plan: Plan) -> str:
-    """The group that has the positions in the source up to which it was spread."""
-    source, target = await cluster.topic(plan.source), await cluster.topic(plan.target)
-    ids = f"{uuid_text(source.topic_id)}.{uuid_text(target.topic_id)}"
-    return f"kbroker-spread.{plan.source}.{plan.target}.{ids}"
-
-
-async def check_without_members(cluster: Cluster, group_id: str) -> None:
-    """ClientError where it has members, which go by offsets of their own."""
-    for listing in (await find_groups(cluster, [group_id])).values():
-        if listing.state not in WITHOUT_MEMBERS:
-            raise ClientError(
-                f"Group {group_id!r} has members, so its offsets cannot be moved. Stop its "
-                "consumers, and run the command again: it goes on where it was."
-            )
-
-
 async def _starts(
-    cluster: Cluster, plan: Plan, positions_id: str, *, is_empty: bool
+    cluster: Cluster, plan: Plan, positions_id: str, metadata: str
 ) -> dict[TopicPartition, int]:
-    """Where each partition of the source goes on. `is_empty`: the target, which must be so unless
-    it was spread to before. ClientError.
-    """
+    """Return the offset at which each partition of the source continues."""
     source = cluster.topics[plan.source]
     partitions = [(plan.source, each.index) for each in source.partitions]
     first = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
     spread_before = await committed_offsets(cluster, positions_id, is_stable=True)
-    if not spread_before and not is_empty:
-        raise ClientError(
-            f"Topic {plan.target!r} has records that were not spread from this source. Choose a "
-            "topic that is empty or does not exist."
-        )
     starts = dict(first)
     known = [spread_before]
     if plan.group_id is not None:
@@ -153,7 +123,9 @@ async def _starts(
             starts[where] = max(starts[where], offsets.get(where, 0))
     if not spread_before:
         # Says whose target it is before there is a record in it.
-        await cluster.retry(lambda: commit_offsets(cluster, positions_id, starts))
+        await cluster.retry(
+            lambda: commit_offsets(cluster, positions_id, starts, metadata=metadata)
+        )
     return starts
 
 
@@ -198,6 +170,7 @@ class _Spreading:
         cluster: Cluster,
         plan: Plan,
         positions_id: str,
+        metadata: str,
         producer: TransactionalProducer,
         shares: _Shares,
         starts: Mapping[TopicPartition, int],
@@ -207,6 +180,7 @@ class _Spreading:
         self._cluster = cluster
         self._plan = plan
         self._positions_id = positions_id
+        self._metadata = metadata
         self._producer = producer
         self._shares = shares
         self._starts = starts
@@ -225,8 +199,8 @@ class _Spreading:
 
     async def run(self, report: Callable[[Progress], None]) -> Progress:
         # A group gets offsets in partitions without a backlog too: else its consumers would go by
-        # auto.offset.reset there.
-        moved = dict(self._starts) if self._plan.moves_group else {}
+        # auto.offset.reset there. Committing every position also keeps them from expiring.
+        moved = dict(self._starts)
         moved_at = trio.current_time()
         commit_at = moved_at + TRANSACTION_S
         while self._reader.positions:
@@ -271,7 +245,7 @@ class _Spreading:
     async def _commit(self, positions: Mapping[TopicPartition, int]) -> None:
         if not positions:
             return
-        await self._producer.send_offsets(self._positions_id, positions)
+        await self._producer.send_offsets(self._positions_id, positions, self._metadata)
         moved_group_id = self._plan.moved_group_id
         if moved_group_id is not None:
             await check_without_members(self._cluster, moved_group_id)
@@ -303,7 +277,7 @@ class _Spreading:
         first_delta = batch.position - header.base_offset
         base_timestamp, append_time = time_base(header)
         with told_of(batch.where):
-            data = payload(batch.content, header)
+            data = payload(batch.content, header, RECORD_BYTES_MAX)
             for start, end, offset_delta, timestamp_delta, key, _ in keyed(
                 data, header.record_count
             ):

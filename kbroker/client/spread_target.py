@@ -6,33 +6,44 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
-from kbroker.wire.codes import ConfigSource, ResourceType
+from kbroker.storage.record import RECORD_BYTES_MAX
+from kbroker.wire.codes import ConfigOperation, ConfigSource, ResourceType
 
-from .configs import Resource, describe_configs
+from .configs import Change, Resource, alter_configs, describe_configs
 from .errors import ClientError
 from .group_offsets import commit_offsets, delete_group
 from .groups import committed_offsets, describe_group, find_group
 from .records import BEGINNING, END, Isolation, Reader, offsets_for
-from .spread import check_without_members, positions_group
+from .spread_plan import check_without_members, has_members, positions_group, stored_options
 from .topics import create_topic, delete_topic
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from .cluster import Cluster, TopicPartition
-    from .spread import Plan
+    from .configs import Config
+    from .spread_plan import Plan
 
 MAX_MESSAGE_BYTES: Final = "max.message.bytes"
-# What the source accepts, the target has to accept too.
-COPIED_KEYS: Final = (
-    MAX_MESSAGE_BYTES,
-    "message.timestamp.after.max.ms",
-    "message.timestamp.before.max.ms",
-    "message.timestamp.difference.max.ms",
-    "min.insync.replicas",
-)
-# Records keep their timestamps: by these they may be old, and no time of retention fits them.
-KEPT_FOREVER: Final = {"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
+MIN_ISR: Final = "min.insync.replicas"
+_ANY_TIME_MS: Final = str(2**63 - 1)
+# With these values a topic refuses, changes and deletes no record. The source's own limits would
+# not do: its records have aged since it accepted them, and the limits may have been lowered.
+LOSSLESS: Final = {
+    "cleanup.policy": "delete",
+    "compression.type": "producer",
+    "max.decompressed.message.bytes": str(RECORD_BYTES_MAX),
+    MAX_MESSAGE_BYTES: str(2**30),
+    "message.timestamp.after.max.ms": _ANY_TIME_MS,
+    "message.timestamp.before.max.ms": _ANY_TIME_MS,
+    "message.timestamp.difference.max.ms": _ANY_TIME_MS,
+    "message.timestamp.type": "CreateTime",
+    "retention.bytes": "-1",
+    "retention.ms": "-1",
+    "segment.bytes": str(2**30),
+}
+CONFIG_POLL_S: Final = 0.1
+CONFIG_PATIENCE_S: Final = 30.0
 DRAIN_POLL_S: Final = 1.0
 
 
@@ -44,28 +55,77 @@ class Drain(NamedTuple):
 
 
 async def create_target(cluster: Cluster, source: str, target: str, partitions: int) -> None:
-    """As the source, with so many partitions. ClientError."""
-    resource = Resource(ResourceType.TOPIC, source)
-    described = (await describe_configs(cluster, [resource]))[resource]
-    configs = {
-        each.name: each.value
-        for each in described
-        if each.name in COPIED_KEYS
-        and each.source is ConfigSource.DYNAMIC_TOPIC_CONFIG
-        and each.value is not None
-    }
-    found = await cluster.topic(source)
-    replicas = len(found.partitions[0].replicas)
-    await create_topic(cluster, target, partitions, replicas, {**configs, **KEPT_FOREVER})
+    """Create a lossless target, replicated like the source. Raises ClientError if refused."""
+    described = await _configs(cluster, source)
+    # Releases of Kafka differ in the keys that they know.
+    configs = {name: value for name, value in LOSSLESS.items() if name in described}
+    min_isr = described.get(MIN_ISR)
+    if min_isr and min_isr.value and min_isr.source is ConfigSource.DYNAMIC_TOPIC_CONFIG:
+        configs[MIN_ISR] = min_isr.value
+    replicas = len((await cluster.topic(source)).partitions[0].replicas)
+    await create_topic(cluster, target, partitions, replicas, configs)
 
 
-async def batch_bytes_max(cluster: Cluster, topic: str) -> int:
-    """What the topic lets a batch take. ClientError."""
+async def adjust_target(cluster: Cluster, target: str, warn: Callable[[str], None]) -> int:
+    """Make an existing target lossless, and return its max.message.bytes.
+
+    Raises ClientError if the change is refused, or does not reach the leaders in time.
+    """
+    described = await _configs(cluster, target)
+    if changes := _needed_changes(described):
+        resource = Resource(ResourceType.TOPIC, target)
+        await alter_configs(cluster, resource, changes, validate_only=False)
+        listed = ", ".join(f"{change.name}={change.value}" for change in changes)
+        warn(f"Set {listed} on {target!r}, so that it keeps every record unchanged.")
+        deadline = trio.current_time() + CONFIG_PATIENCE_S
+        for leader in sorted({each.leader for each in (await cluster.topic(target)).partitions}):
+            while _needed_changes(described := await _configs(cluster, target, leader)):
+                if trio.current_time() >= deadline:
+                    raise ClientError(f"Broker {leader} has not applied the change of {target!r}.")
+                await trio.sleep(CONFIG_POLL_S)
+    limit = described.get(MAX_MESSAGE_BYTES)
+    if limit is None or limit.value is None:
+        raise ClientError(f"The broker does not say what {MAX_MESSAGE_BYTES} of {target!r} is.")
+    return int(limit.value)
+
+
+async def _configs(cluster: Cluster, topic: str, node_id: int | None = None) -> dict[str, Config]:
     resource = Resource(ResourceType.TOPIC, topic)
-    for each in (await describe_configs(cluster, [resource]))[resource]:
-        if each.name == MAX_MESSAGE_BYTES and each.value is not None:
-            return int(each.value)
-    raise ClientError(f"The broker does not say what {MAX_MESSAGE_BYTES} of {topic!r} is.")
+    described = await describe_configs(cluster, [resource], node_id=node_id)
+    return {each.name: each for each in described[resource]}
+
+
+def _needed_changes(described: Mapping[str, Config]) -> list[Change]:
+    return [
+        Change(ConfigOperation.SET, name, LOSSLESS[name])
+        for name, config in described.items()
+        if name in LOSSLESS
+        and config.value != LOSSLESS[name]
+        # A size limit chosen for the target stays: batches are split to fit it.
+        and (name, config.source) != (MAX_MESSAGE_BYTES, ConfigSource.DYNAMIC_TOPIC_CONFIG)
+    ]
+
+
+async def commit_start_offsets(
+    cluster: Cluster, target: str, group_id: str, warn: Callable[[str], None]
+) -> None:
+    """Commit the start of each partition of the target in which the group has no offset.
+
+    Without them, a consumer with default settings would start at the end and skip the backlog.
+    """
+    partitions = [(target, each.index) for each in cluster.topics[target].partitions]
+    committed = await committed_offsets(cluster, group_id)
+    missing = [where for where in partitions if where not in committed]
+    if not missing:
+        return
+    if await has_members(cluster, group_id):
+        warn(
+            f"Group {group_id!r} has members, so its offsets in {target!r} cannot be set. Its "
+            "consumers need auto.offset.reset=earliest there, or they will skip the backlog."
+        )
+        return
+    starts = await offsets_for(cluster, dict.fromkeys(missing, BEGINNING))
+    await cluster.retry(lambda: commit_offsets(cluster, group_id, starts))
 
 
 async def go_back(
@@ -85,6 +145,12 @@ async def go_back(
     positions = await committed_offsets(cluster, positions_id, is_stable=True)
     if not positions:
         raise ClientError(f"Nothing was spread from {plan.source!r} over {plan.target!r}.")
+    stored = await stored_options(cluster, positions_id)
+    if stored is not None and stored.group_id not in (None, group_id):
+        raise ClientError(
+            f"Topic {plan.target!r} holds the backlog of group {stored.group_id!r}, not of "
+            f"{group_id!r}."
+        )
     while True:
         drain = await _drain(cluster, plan.target, group_id)
         report(drain.lag)
@@ -135,7 +201,7 @@ async def _has_records(
         if next(await reader.read_batches(0), None) is not None:
             return True
         if reader.positions == before:
-            return False
+            return True  # a fetch that brought nothing does not prove that nothing is left
         for where in [where for where, at in reader.positions.items() if at >= ends[where]]:
             del reader.positions[where]
     return False

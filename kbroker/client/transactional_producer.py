@@ -39,6 +39,8 @@ if TYPE_CHECKING:
     from .cluster import Cluster, TopicPartition
 
 TRANSACTION_TIMEOUT_MS: Final = 60_000  # the default of Java's producer
+# Shorter ones are tried in turn if the broker's transaction.max.timeout.ms refuses it.
+TRANSACTION_TIMEOUTS_MS: Final = (TRANSACTION_TIMEOUT_MS, 30_000, 10_000, 5000, 2000)
 # A transaction can begin when the markers of the one before are written: soon, or when a leader
 # that has died has a successor.
 ENDING_PATIENCE_S: Final = 60.0
@@ -73,7 +75,9 @@ class TransactionalProducer(Producer):
         self._added: set[int] = set()  # partitions that are in the transaction
         self._has_begun = False
 
-    async def send_offsets(self, group_id: str, offsets: Mapping[TopicPartition, int]) -> None:
+    async def send_offsets(
+        self, group_id: str, offsets: Mapping[TopicPartition, int], metadata: str = ""
+    ) -> None:
         """Let the group have these offsets once the transaction is committed. ClientError."""
 
         async def add(coordinator: int) -> int:
@@ -90,7 +94,9 @@ class TransactionalProducer(Producer):
             topics: dict[str, TxnOffsetCommitRequestTopic] = {}
             for (topic, index), offset in offsets.items():
                 topics.setdefault(topic, TxnOffsetCommitRequestTopic(name=topic)).partitions.append(
-                    TxnOffsetCommitRequestPartition(partition_index=index, committed_offset=offset)
+                    TxnOffsetCommitRequestPartition(
+                        partition_index=index, committed_offset=offset, committed_metadata=metadata
+                    )
                 )
             request = TxnOffsetCommitRequest(
                 transactional_id=self._id,
@@ -139,10 +145,13 @@ class TransactionalProducer(Producer):
 
     async def _init_producer_id(self) -> None:
         async def init(coordinator: int) -> int:
-            request = InitProducerIdRequest(
-                transactional_id=self._id, transaction_timeout_ms=TRANSACTION_TIMEOUT_MS
-            )
-            response = await self._cluster.ask(coordinator, request, InitProducerIdResponse)
+            for timeout_ms in TRANSACTION_TIMEOUTS_MS:
+                request = InitProducerIdRequest(
+                    transactional_id=self._id, transaction_timeout_ms=timeout_ms
+                )
+                response = await self._cluster.ask(coordinator, request, InitProducerIdResponse)
+                if response.error_code != ErrorCode.INVALID_TRANSACTION_TIMEOUT:
+                    break
             self._producer_id = response.producer_id
             self._producer_epoch = response.producer_epoch
             return response.error_code

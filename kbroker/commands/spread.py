@@ -7,8 +7,9 @@ import sys
 import time
 from typing import TYPE_CHECKING, Final
 
-from kbroker.client.spread import Plan, Progress, spread
-from kbroker.client.spread_target import batch_bytes_max, create_target, go_back
+from kbroker.client.spread import Progress, spread
+from kbroker.client.spread_plan import Plan, check_moved_group
+from kbroker.client.spread_target import create_target, go_back
 from kbroker.commands.shared.output import count_text, is_terminal, json_line
 from kbroker.commands.shared.progress import meter
 from kbroker.commands.shared.remote import add_bootstrap, with_cluster
@@ -54,6 +55,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="move the offsets of GROUP behind what was spread; GROUP must have no consumers",
     )
     parser.add_argument(
+        "--from-beginning",
+        action="store_true",
+        help="with --commit: accept a GROUP that has no offsets in SOURCE, and spread all records",
+    )
+    parser.add_argument(
         "--back",
         action="store_true",
         help="only wait until GROUP has processed TARGET, and let it go on in SOURCE",
@@ -75,13 +81,20 @@ def run(arguments: argparse.Namespace) -> int:
     for option in ("commit", "back"):
         if getattr(arguments, option) and arguments.group is None:
             raise UserError(f"--{option} needs --group.")
+    if arguments.from_beginning and not arguments.commit:
+        raise UserError("--from-beginning is only for --commit.")
     if arguments.delete and not arguments.back:
         raise UserError("--delete is only for --back.")
     if arguments.back and (arguments.partitions or arguments.by_key or arguments.commit):
         raise UserError("--back cannot be combined with --partitions, --by-key or --commit.")
     as_json = arguments.json or not is_terminal()
     plan = Plan(
-        arguments.source, arguments.target, arguments.group, arguments.by_key, arguments.commit
+        arguments.source,
+        arguments.target,
+        arguments.group,
+        arguments.by_key,
+        arguments.commit,
+        arguments.from_beginning,
     )
     if arguments.back:
         with_cluster(arguments, lambda cluster: _go_back(cluster, plan, arguments, as_json=as_json))
@@ -93,7 +106,6 @@ def run(arguments: argparse.Namespace) -> int:
 
 async def _spread(cluster: Cluster, plan: Plan, partitions: str | None, *, as_json: bool) -> None:
     count = await _make_target(cluster, plan, partitions)
-    bytes_max = await batch_bytes_max(cluster, plan.target)
     began_at = time.monotonic()
     lines = _Lines(is_shown=as_json)
     with meter("spread", None, other_is_terminal=as_json) as progress:
@@ -103,18 +115,20 @@ async def _spread(cluster: Cluster, plan: Plan, partitions: str | None, *, as_js
             progress.update(now.done, now.records, now.size_bytes)
             lines.update(_shape(now, time.monotonic() - began_at))
 
-        found = await spread(
-            cluster, plan, random.Random(), batch_bytes_max=bytes_max, report=report
-        )
+        found = await spread(cluster, plan, random.Random(), report=report, warn=_warn)
     elapsed_s = time.monotonic() - began_at
     if as_json:
         print(json_line({**_shape(found, elapsed_s), "is_finished": True}), flush=True)
         return
     print(
-        f"Spread {count_text(found.records, 'record')} of {plan.source} over {count} partitions of "
-        f"{plan.target} in {elapsed_s:.1f} s."
+        f"Spread {count_text(found.records, 'record')} of {plan.source} over "
+        f"{count_text(count, 'partition')} of {plan.target} in {elapsed_s:.1f} s."
     )
     print("Its consumers need isolation.level=read_committed, or they may see records twice.")
+
+
+def _warn(message: str) -> None:
+    print(message, file=sys.stderr)
 
 
 async def _make_target(cluster: Cluster, plan: Plan, partitions: str | None) -> int:
@@ -127,10 +141,13 @@ async def _make_target(cluster: Cluster, plan: Plan, partitions: str | None) -> 
                 f"There is no topic {plan.target!r}. --partitions 10x creates it with ten times "
                 f"the partitions of {plan.source!r}."
             )
+        await check_moved_group(cluster, plan)  # so that a mistake leaves no topic behind
         await create_target(cluster, plan.source, plan.target, wanted)
     count = len((await cluster.topic(plan.target)).partitions)
     if wanted not in (None, count):
-        raise UserError(f"Topic {plan.target!r} has {count} partitions, not {wanted}.")
+        raise UserError(
+            f"Topic {plan.target!r} has {count_text(count, 'partition')}, not {wanted}."
+        )
     return count
 
 

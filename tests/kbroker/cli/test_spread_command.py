@@ -68,3 +68,27 @@ def test_there_and_back(terminal: Terminal) -> None:
 )
 def test_mistakes(terminal: Terminal, words: str, sentence: str) -> None:
     assert terminal.run("spread", *words.split(), status=1) == f"kbroker: {sentence}\n"
+
+
+def test_a_group_without_offsets_is_refused_unless_it_is_meant(terminal):
+    terminal.run("topics", "create", "fresh:1")
+    terminal.run("produce", "fresh", typed="a\nb\n")
+    words = ("spread", "fresh", "fresh-wide", "--partitions=2", "--group=new", "--commit")
+    assert "Group 'new' has no offsets in 'fresh'" in terminal.run(*words, status=1)
+    assert "fresh-wide" not in terminal.run("topics", "list")
+    terminal.run(*words, "--from-beginning")
+    read = terminal.run("consume", "fresh-wide", "--group=new", "--max=2", "--timeout=30")
+    assert sorted(read.split()) == ["a", "b"]
+
+
+def test_a_resumed_run_must_have_the_options_of_the_first(terminal):
+    terminal.run("topics", "create", "resumed:1")
+    terminal.run("produce", "resumed", "--key=k", typed="a\n")
+    words = ("spread", "resumed", "resumed-wide")
+    terminal.run(*words, "--partitions=2", "--group=owner", "--by-key")
+    assert "began with --by-key" in terminal.run(*words, status=1)
+    terminal.run(*words, "--by-key")
+    assert "with --group owner" in terminal.run(*words, "--by-key", "--group=other", status=1)
+    assert "group 'owner'" in terminal.run(*words, "--back", "--delete", "--group=other", status=1)
+    terminal.run("topics", "alter", "resumed-wide", "--partitions=3")
+    assert "partitions were added" in terminal.run(*words, "--by-key", status=1)

@@ -20,9 +20,9 @@ from kbroker.client.groups import committed_offsets
 from kbroker.client.partitioner import partition_for_key
 from kbroker.client.producer import Producer
 from kbroker.client.records import BEGINNING, END, ConsumedRecord, Isolation, Reader, offsets_for
-from kbroker.client.spread import Plan, Progress
-from kbroker.client.spread_target import batch_bytes_max, create_target, go_back
-from kbroker.client.topics import delete_topic
+from kbroker.client.spread_plan import Plan
+from kbroker.client.spread_target import create_target, go_back
+from kbroker.client.topics import create_topic, delete_topic
 from kbroker.client.transactional_producer import TransactionalProducer
 from kbroker.node.settings import TopicSpec
 from kbroker.storage.builder import NewRecord, build_batch
@@ -81,14 +81,17 @@ def contents(read: list[ConsumedRecord]) -> Counter[tuple[object, ...]]:
     return Counter((r.timestamp_ms, r.key, r.value, r.headers) for r in read)
 
 
-async def run(cluster: Cluster, plan: Plan, *, partitions: int = 30) -> Progress:
+def start_of(topic, partitions=30):
+    return {(topic, index): 0 for index in range(partitions)}
+
+
+async def run(
+    cluster: Cluster, plan: Plan, *, partitions: int = 30, warn=pytest.fail
+) -> spread.Progress:
     await cluster.refresh([plan.target])
     if plan.target not in cluster.topics:
         await create_target(cluster, plan.source, plan.target, partitions)
-    bytes_max = await batch_bytes_max(cluster, plan.target)
-    return await spread.spread(
-        cluster, plan, random.Random(1), batch_bytes_max=bytes_max, report=lambda _: None
-    )
+    return await spread.spread(cluster, plan, random.Random(1), warn=warn, report=lambda _: None)
 
 
 @pytest.mark.parametrize("by_key", [False, True])
@@ -149,17 +152,19 @@ async def test_only_what_a_group_has_not_processed_and_its_offsets_go_along() ->
 
         found = await run(cluster, Plan("orders", "wide", group_id="billing"))
         assert found.records == ends["orders", 1] - 7 + ends["orders", 2]
-        assert await committed_offsets(cluster, "billing") == committed
+        assert await committed_offsets(cluster, "billing") == committed | start_of("wide")
 
         plan = Plan("orders", "wider", group_id="billing", moves_group=True)
         assert (await run(cluster, plan)).records == found.records
-        assert await committed_offsets(cluster, "billing") == ends
+        assert await committed_offsets(cluster, "billing") == ends | start_of("wide") | start_of(
+            "wider"
+        )
 
 
 async def test_a_group_with_consumers_is_left_alone() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(100))
-        plan = Plan("orders", "wide", group_id="billing", moves_group=True)
+        plan = Plan("orders", "wide", "billing", moves_group=True, from_beginning=True)
         async with joined(cluster, "billing", "orders", BEGINNING) as member:
             await member.join()
             with pytest.raises(ClientError, match=r"^Group 'billing' has members"):
@@ -169,7 +174,7 @@ async def test_a_group_with_consumers_is_left_alone() -> None:
 
 async def test_a_target_that_is_read_is_not_deleted() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
-        plan = Plan("orders", "wide", group_id="billing", moves_group=True)
+        plan = Plan("orders", "wide", "billing", moves_group=True, from_beginning=True)
         await run(cluster, plan)
         async with joined(cluster, "billing", "wide", BEGINNING) as member:
             await member.join()
@@ -265,6 +270,85 @@ async def test_a_record_that_the_target_does_not_take() -> None:
         assert (await run(cluster, Plan("orders", "wide"))).records == 101
 
 
+@pytest.mark.parametrize("exists", [False, True])
+@pytest.mark.parametrize("by_key", [False, True])
+async def test_records_arrive_unchanged_under_any_settings(by_key, exists):
+    async with cluster_of(SOURCE, settings={"transaction.max.timeout.ms": "20000"}) as (cluster, _):
+        await fill(cluster, range(20))
+        for codec in (Codec.GZIP, Codec.NONE):
+            await write_one(cluster, codec, 2_000_000 if codec else 5000)
+        strict = {
+            "log.message.timestamp.before.max.ms": "1000",
+            "log.message.timestamp.type": "LogAppendTime" if by_key else "CreateTime",
+            "log.cleanup.policy": "compact",
+            "log.segment.bytes": "1048576",
+            "compression.type": "uncompressed",
+            "message.max.bytes": "4000",
+        }
+        changes = [Change(ConfigOperation.SET, *each) for each in strict.items()]
+        await alter_configs(
+            cluster, Resource(ResourceType.BROKER, ""), changes, validate_only=False
+        )
+        if exists:
+            await create_topic(cluster, "wide", 2, 1, {})
+        warnings = []
+        await run(
+            cluster, Plan("orders", "wide", by_key=by_key), partitions=2, warn=warnings.append
+        )
+        assert contents(await read_all(cluster, "wide")) == contents(
+            await read_all(cluster, "orders")
+        )
+        assert ["retention.ms=-1" in each for each in warnings] == [True] * exists
+
+
+async def write_one(cluster, codec, size_bytes):
+    producer = Producer(cluster, "orders", random.Random(1), codec=codec)
+    await producer.start()
+    producer.send(1000, b"key", bytes(size_bytes))
+    await producer.flush()
+
+
+@pytest.mark.parametrize("size", [2_000_000, pytest.param(120_000_000, marks=pytest.mark.full)])
+async def test_a_large_record_stays_compressed_before_an_uncompressed_one(size):
+    limited = TopicSpec("wide", 2, {"max.message.bytes": "1000000"})
+    async with cluster_of(SOURCE, limited) as (cluster, _):
+        await write_one(cluster, Codec.GZIP, size)
+        await write_one(cluster, Codec.NONE, 10)
+        assert (await run(cluster, Plan("orders", "wide", by_key=True), warn=print)).records == 2
+
+
+async def test_a_resumed_run_keeps_the_progress_of_consumers_in_the_target():
+    async with cluster_of(SOURCE) as (cluster, _):
+        await fill(cluster, range(20))
+        await run(cluster, Plan("orders", "wide", "billing"), partitions=2)
+        await commit_offsets(cluster, "billing", {("wide", 0): 3})
+        await run(cluster, Plan("orders", "wide", "billing"))
+        assert await committed_offsets(cluster, "billing") == {("wide", 0): 3, ("wide", 1): 0}
+
+
+async def test_an_active_group_that_is_not_moved_is_warned_about():
+    async with cluster_of(SOURCE) as (cluster, _):
+        warnings = []
+        async with joined(cluster, "billing", "orders", BEGINNING) as member:
+            await member.join()
+            await run(
+                cluster, Plan("orders", "wide", "billing"), partitions=2, warn=warnings.append
+            )
+        assert "auto.offset.reset=earliest" in warnings[0]
+
+
+async def test_positions_without_stored_options_are_resumed():
+    """Version 0.1 stored none."""
+    async with cluster_of(SOURCE) as (cluster, _):
+        await fill(cluster, range(20))
+        plan = Plan("orders", "wide", by_key=True)
+        await run(cluster, plan, partitions=2)
+        group = await spread.positions_group(cluster, plan)
+        await commit_offsets(cluster, group, await committed_offsets(cluster, group))
+        await fill(cluster, range(5))
+        assert (await run(cluster, plan)).records == 5
+
+
 # --- a process that is killed
 
 
@@ -320,7 +404,9 @@ async def test_killed_at_any_message_it_goes_on(
     monkeypatch.setattr(records, "FETCH_BYTES_MAX", 3000)
     machine = Machine()
     rng = random.Random(by_key)
-    plan = Plan("orders", "wide", group_id="billing", by_key=by_key, moves_group=True)
+    plan = Plan(
+        "orders", "wide", group_id="billing", by_key=by_key, moves_group=True, from_beginning=True
+    )
     kills = 0
     keys = {"listeners": f"PLAINTEXT://{ADDRESS[0]}:{ADDRESS[1]}"}
     async with machine.broker(SOURCE, settings=keys):
@@ -329,7 +415,7 @@ async def test_killed_at_any_message_it_goes_on(
             await create_target(cluster, "orders", "wide", 12)
         while True:
             try:
-                async with process(machine, rng.randint(5, 60)) as cluster:
+                async with process(machine, rng.randint(5, 62)) as cluster:
                     await run(cluster, plan)
                 break
             except* Killed:
@@ -339,7 +425,7 @@ async def test_killed_at_any_message_it_goes_on(
             written = await read_all(cluster, "orders")
             assert contents(await read_all(cluster, "wide")) == contents(written)
             end = Counter(("orders", record.partition) for record in written)
-            assert await committed_offsets(cluster, "billing") == end
+            assert await committed_offsets(cluster, "billing") == dict(end) | start_of("wide", 12)
             # Some transactions were taken back: else the kills were not where they matter.
             everything = await read_all(cluster, "wide", Isolation.READ_UNCOMMITTED)
             assert len(everything) > 3000
