@@ -69,6 +69,13 @@ class Wires:
         for pair in self._pairs(some, others, False):
             self._slow[pair] = delay_s
 
+    def reconnect(self, some: Iterable[int | str], others: Iterable[int | str]) -> None:
+        """End the cuts between these hosts, and leave all other faults in place."""
+        for source, target in self._pairs(some, others, False):
+            self.world.note(f"reconnect {source} {target}")
+            self._cuts.discard((source, target))
+        self.send_held()
+
     def heal(self) -> None:
         """Every way is open again, as fast as ever, and carries what it is given."""
         self.world.note("heal")

@@ -44,6 +44,7 @@ Found = tuple[int | str, str] | None  # after how many seeds, and what was seen
 class Mutant(NamedTuple):
     """`old` stands once in the file, and becomes `new`; storms over so many nodes find it, or those
     of the quorum, where `nodes` is None. `scenario`: a directed test that finds it too.
+    `is_aimed`: it takes the storms of `aimed_storm.py`.
     """
 
     name: str
@@ -52,9 +53,24 @@ class Mutant(NamedTuple):
     new: str
     nodes: int | None = 1
     scenario: str | None = None
+    is_aimed: bool = False
 
 
 MUTANTS = [
+    Mutant(
+        "the offset of a marker is compared with the high watermark of a later epoch",
+        "kbroker/coordinators/transaction/marker_writer.py",
+        "                written.waiting[key] = wait\n",
+        "                class Bare:\n"
+        "                    async def result(self, deadline_s, partition=partition, wait=wait):\n"
+        "                        if wait.last_offset < partition.high_watermark:\n"
+        "                            return ErrorCode.NONE\n"
+        "                        late = type(wait)(partition._commits, wait.last_offset)\n"
+        "                        return await late.result(deadline_s)\n"
+        "                written.waiting[key] = Bare()\n",
+        nodes=4,
+        is_aimed=True,
+    ),
     Mutant(
         "a produce with acks=all is acknowledged before its record is on disk",
         "kbroker/handlers/produce.py",
@@ -135,8 +151,8 @@ MUTANTS = [
     Mutant(
         "who waits for a commit is answered in a later epoch",
         "kbroker/partitions/partition.py",
-        "self._fail_waiting(ErrorCode.NOT_LEADER_OR_FOLLOWER)",
-        "pass",
+        "        if not keeps_leading:\n",
+        "        if self._commits.error is not None:\n",
         nodes=3,
     ),
     Mutant(
@@ -256,6 +272,31 @@ MUTANTS = [
     ),
 ]
 
+# These are left to a quick deterministic test, whose path is the `scenario`.
+OF_DIRECTED_TESTS = [
+    Mutant(
+        "the cleaner goes up to the high watermark instead of the last stable offset",
+        "kbroker/log_dirs/cleaner.py",
+        "return partition.last_stable_offset",
+        "return partition.high_watermark",
+        scenario="tests/kbroker/log_dirs/test_cleaner_transactions.py",
+    ),
+    Mutant(
+        "a partition keeps its waiters when leadership returns after skipped epochs",
+        "kbroker/partitions/partition.py",
+        "        if not keeps_leading:\n",
+        "        if not (led and leads):\n",
+        scenario="tests/kbroker/partitions/test_waits.py",
+    ),
+    Mutant(
+        "markers always have coordinator epoch 0",
+        "kbroker/coordinators/transaction/marker_sender.py",
+        "self.partition.leader_epoch,",
+        "0,",
+        scenario="tests/kbroker/node/test_marker_epochs.py",
+    ),
+]
+
 OF_CLEANINGS = [
     Mutant(
         "a tombstone is dropped early",
@@ -308,6 +349,8 @@ def storms(mutant: Mutant, seeds: int) -> Found:
     with broken(mutant) as directory:
         command = [sys.executable, "-m", "tests.sim.storm", f"--seeds={seeds}", "--first"]
         command.append("--quorum" if mutant.nodes is None else f"--nodes={mutant.nodes}")
+        if mutant.is_aimed:
+            command.append("--aimed")
         said = subprocess.run(command, cwd=directory, capture_output=True, text=True)
     found = FOUND.search(said.stdout)
     if found is None and said.returncode:
@@ -341,6 +384,9 @@ def all_mutants(seeds: int) -> Iterator[tuple[str, str, Callable[[], Found]]]:
     for mutant in MUTANTS:
         where = {1: "one node", None: "a quorum"}.get(mutant.nodes, f"{mutant.nodes} nodes")
         yield mutant.name, where, partial(storms, mutant, seeds)
+    for mutant in OF_DIRECTED_TESTS:
+        assert mutant.scenario is not None
+        yield mutant.name, "a directed test", partial(_first_failure, mutant, mutant.scenario)
     for mutant in OF_CLEANINGS:
         yield mutant.name, "cleanings", partial(cleanings, mutant, seeds)
     for each in OF_THE_QUORUM:

@@ -114,6 +114,24 @@ class RecordStorm(Storm):
             settings["broker.session.timeout.ms"] = rng.choice(("3000", "9000"))
         return settings
 
+    async def create(
+        self, scene: Scene, topic: str, partitions: int, configs: dict[str, str]
+    ) -> None:
+        """Create a topic and tell the model."""
+        async with scene.client() as client:
+            await create_topic(client, topic, partitions, None, configs)
+        scene.model.topic_is(topic, True)
+
+    async def disturb(self, scene: Scene, clients: trio.Nursery, losses: Losses) -> None:
+        """Run all faults to their end. A subclass may add `clients` that its faults need."""
+        async with trio.open_nursery() as faults:
+            if self.clients == CROWD:
+                faults.start_soon(trio.sleep, STORM_S)
+            else:
+                scene.lulls = Lulls(self.all_faults)
+            for fault in self.all_faults:
+                faults.start_soon(befall, scene.cluster, fault, losses.allow)
+
     async def happen(self, cluster: SimCluster, model: Model) -> None:
         rng = cluster.world.rng("storm")
         pause_s = rng.choice((0.1, 0.5, 1.0))
@@ -121,17 +139,19 @@ class RecordStorm(Storm):
         scene = Scene(cluster, model, finish)
         replicas = Replicas(cluster)
         await cluster.ready()
-        await _create(scene, TOPIC, PARTITIONS, SMALL_SEGMENTS)
+        await self.create(scene, TOPIC, PARTITIONS, SMALL_SEGMENTS)
         wheres = [(TOPIC, i) for i in range(PARTITIONS if self.has("more producers") else 1)]
         others: list[Transactor | table.Table] = []
         if self.has("transactions"):
-            await _create(scene, TRANSFERS, PARTITIONS, SMALL_SEGMENTS)
+            await self.create(scene, TRANSFERS, PARTITIONS, SMALL_SEGMENTS)
             others += [
                 Transactor(scene, TRANSFERS, PARTITIONS, f"g{name}", name, cluster.world.rng(name))
                 for name in ("t0", "t1")
             ]
         if self.has("compaction"):
-            await _create(scene, STATE, 1, table.REPLICATED if scene.has_others else table.CONFIG)
+            await self.create(
+                scene, STATE, 1, table.REPLICATED if scene.has_others else table.CONFIG
+            )
             others.append(table.Table(scene, STATE, cluster.world.rng(STATE)))
         async with trio.open_nursery() as watchers:
             watchers.start_soon(replicas.watch)
@@ -161,18 +181,11 @@ async def _act(
 ) -> None:
     """Clients and faults, until the last are over and the first have finished."""
     cluster, finish = scene.cluster, scene.finish
-    if storm.clients != CROWD:
-        scene.lulls = Lulls(storm.all_faults)
     async with trio.open_nursery() as clients:
         for each in others:
             clients.start_soon(each.run)
         _start_clients(clients, scene, storm, wheres, pause_s)
-        losses = Losses(replicas, storm.seed)
-        async with trio.open_nursery() as faults:
-            if storm.clients == CROWD:
-                faults.start_soon(trio.sleep, STORM_S)
-            for fault in storm.all_faults:
-                faults.start_soon(befall, cluster, fault, losses.allow)
+        await storm.disturb(scene, clients, Losses(replicas, storm.seed))
         await _calm(cluster)
         await trio.sleep(AFTERMATH_S)
         finish.set()
@@ -214,12 +227,6 @@ def _start_clients(
         clients.start_soon(change, scene, "passing", rng("topics"))
     if storm.has("moves"):
         clients.start_soon(move_replicas, scene, wheres[0], REPLICAS, rng("moves"))
-
-
-async def _create(scene: Scene, topic: str, partitions: int, configs: dict[str, str]) -> None:
-    async with scene.client() as client:
-        await create_topic(client, topic, partitions, None, configs)
-    scene.model.topic_is(topic, True)
 
 
 async def _calm(cluster: SimCluster) -> None:

@@ -2,6 +2,7 @@
 
     python -m tests.sim.storm --seeds 1000 --from 1 --nodes 3    # records, groups, topic changes
     python -m tests.sim.storm --seeds 1000 --quorum              # who controls, and who may vote
+    python -m tests.sim.storm --seeds 1000 --aimed               # faults while writes are pending
 
 A run that fails is repeated with fewer and fewer faults. What is left of them is printed as a
 storm that a test can keep (`tests/sim/test_storms.py`).
@@ -170,6 +171,7 @@ def shrunk(storm: StormT, fails: Callable[[StormT], object] = failure) -> StormT
 
 def main() -> int:
     """0 where nothing fails."""
+    from .aimed_storm import AimedStorm
     from .quorum_storm import QuorumStorm
     from .record_storm import RecordStorm
 
@@ -181,6 +183,7 @@ def main() -> int:
     parser.add_argument("--trace", type=argparse.FileType("w"), help="write what happens to a file")
     parser.add_argument("--nodes", type=int, default=1, help="how many share a quorum; 1")
     parser.add_argument("--quorum", action="store_true", help="the seed says how many nodes")
+    parser.add_argument("--aimed", action="store_true", help="aim faults at pending writes")
     parser.add_argument("--first", action="store_true", help="end with the first that fails")
     options = parser.parse_args()
     began, failed, done = time.monotonic(), 0, 0
@@ -200,7 +203,13 @@ def main() -> int:
             break
         gc.collect()  # worlds are circles, and large
         trace = None if options.trace is None else Trace(options.trace)
-        storm = QuorumStorm.of(seed) if options.quorum else RecordStorm.of(seed, options.nodes)
+        storm: Storm
+        if options.aimed:
+            storm = AimedStorm(seed)
+        elif options.quorum:
+            storm = QuorumStorm.of(seed)
+        else:
+            storm = RecordStorm.of(seed, options.nodes)
         found = failure(storm, trace)
         done += 1
         if options.trace is not None:

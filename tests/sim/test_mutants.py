@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from .mutants import MUTANTS, OF_CLEANINGS, ROOT, Mutant
+from .mutants import MUTANTS, OF_CLEANINGS, OF_DIRECTED_TESTS, ROOT, Mutant
 
 
-@pytest.mark.parametrize("mutant", MUTANTS + OF_CLEANINGS, ids=lambda mutant: mutant.name)
+@pytest.mark.parametrize(
+    "mutant", MUTANTS + OF_CLEANINGS + OF_DIRECTED_TESTS, ids=lambda mutant: mutant.name
+)
 def test_it_can_be_made(mutant: Mutant) -> None:
     text = (ROOT / mutant.file).read_text()
     assert text.count(mutant.old) == 1

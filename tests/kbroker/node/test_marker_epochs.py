@@ -13,7 +13,7 @@ from tests.kbroker.transactional import EXPLICIT, Producer
 from tests.sim.cluster import simulate
 
 from .replicated import CONTROLLER, TOPIC, create_on, produce, reassign
-from .test_replicated_transactions import LIMIT_S, NAME, calling, coordinator, settings
+from .transacting import LIMIT_S, NAME, calling, coordinator, settings
 
 
 async def committed_values(cluster, through, index):

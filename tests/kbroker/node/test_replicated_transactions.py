@@ -17,54 +17,23 @@ from kbroker.wire.messages.describe_transactions import (
     DescribeTransactionsRequest,
     DescribeTransactionsResponse,
 )
-from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from kbroker.wire.messages.list_transactions import (
     ListTransactionsRequest,
     ListTransactionsResponse,
 )
-from tests.kbroker.transactional import EXPLICIT, TRANSACTION, Producer, read_committed
-from tests.sim.broker import Caller, ConnectionEnded
-from tests.sim.cluster import DATA, PORT, simulate
+from tests.kbroker.transactional import EXPLICIT, Producer, read_committed
+from tests.sim.broker import ConnectionEnded
+from tests.sim.cluster import DATA, simulate
 
-from .replicated import BROKERS, CONTROLLER, TOPIC, apart, create_on, in_sync, others
+from .replicated import BROKERS, CONTROLLER, TOPIC, create_on, in_sync, others
+from .transacting import LIMIT_S, NAME, calling, coordinator, settings
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
 
     from kbroker.wire.messages.fetch import PartitionData
     from tests.sim.cluster import SimCluster
-
-LIMIT_S = 200.0
-NAME = "tx"
-
-
-def settings(node_id: int) -> dict[str, str]:
-    return {
-        **apart(node_id),
-        "transaction.state.log.num.partitions": "1",
-        "transaction.abort.timed.out.transaction.cleanup.interval.ms": "1000",
-    }
-
-
-@asynccontextmanager
-async def calling(cluster: SimCluster, node_id: int) -> AsyncIterator[Caller]:
-    stream = await cluster.here.open_stream(cluster.node(node_id).name, PORT)
-    try:
-        yield Caller(stream)
-    finally:
-        await stream.aclose()
-
-
-async def coordinator(cluster: SimCluster, *through: int) -> int:
-    """Of the transactional id, as the first of these nodes knows it. Waits until there is one."""
-    request = FindCoordinatorRequest(key_type=TRANSACTION, coordinator_keys=[NAME])
-    while True:
-        async with calling(cluster, through[0]) as caller:
-            found = (await caller.call(request, FindCoordinatorResponse, 4)).coordinators[0]
-        if not found.error_code:
-            return found.node_id
-        await trio.sleep(0.05)
 
 
 async def led_by_others(cluster: SimCluster, node_id: int) -> dict[int, int]:

@@ -1,0 +1,106 @@
+"""The wait of a write belongs to the leadership in which the write was made."""
+
+from __future__ import annotations
+
+import math
+
+import pytest
+import trio
+
+from kbroker.partitions.commit_queue import CommitQueue, Wait
+from kbroker.partitions.partition import ACKS_LEADER
+from kbroker.storage.builder import build_marker
+from kbroker.storage.flush import flush
+from kbroker.storage.origin import Origin
+from kbroker.wire.errors import ErrorCode
+from tests.kbroker.broker_parts import NOW_MS
+from tests.kbroker.handlers.data_path import batch, partition_state
+
+from .rig import new_rig
+
+EPOCH = 10
+LOST = ErrorCode.NOT_LEADER_OR_FOLLOWER
+WRITES = {
+    "acks=all": lambda to: to.append(batch(b"x"), NOW_MS, Origin.CLIENT)[1],
+    "acks=1": lambda to: to.append(batch(b"x"), NOW_MS, Origin.CLIENT, acks=ACKS_LEADER)[1],
+    "coordinator": lambda to: to.append_local(batch(b"x"), NOW_MS),
+    "marker": lambda to: to.append_marker(
+        build_marker(7, 0, is_commit=True, coordinator_epoch=0, timestamp=NOW_MS), NOW_MS, 1
+    ),
+    "deletion": lambda to: to.delete_records(1),
+}
+each_write = pytest.mark.parametrize("write", WRITES.values(), ids=WRITES.keys())
+
+
+def elect(partition, leader, epoch):
+    partition.apply(partition_state(leader, (1, 2), leader_epoch=epoch))
+
+
+def catch_up(partition):
+    """Let the disk and the follower reach the leader."""
+    end = partition.log_end_offset
+    flush(partition.log)
+    partition.flushed(end)
+    partition.followed(2, 1, end_offset=end, start_offset=partition.log_start_offset)
+    assert partition.high_watermark == end
+
+
+@pytest.fixture
+async def partition():
+    """Return a leader with one committed record."""
+    rig = await new_rig({"flush.messages": "1"})
+    rig.partition._isr_keeper.epochs = {2: 1}
+    elect(rig.partition, 1, EPOCH)
+    rig.append(1)
+    catch_up(rig.partition)
+    return rig.partition
+
+
+@each_write
+@pytest.mark.parametrize(
+    ("elections", "outcome"),
+    [
+        pytest.param([(1, EPOCH + 1)], ErrorCode.NONE, id="next epoch"),
+        pytest.param([(1, EPOCH + 2)], LOST, id="skipped epoch"),
+        pytest.param([(2, EPOCH + 1), (1, EPOCH + 2)], LOST, id="away and back"),
+    ],
+)
+async def test_a_write_fails_if_another_broker_may_have_led(partition, write, elections, outcome):
+    early, late, heard = write(partition), write(partition), []
+    early.subscribe(lambda: heard.append(early.outcome))
+    assert heard == []
+    for leader, epoch in elections:
+        elect(partition, leader, epoch)
+    new = write(partition)
+    catch_up(partition)
+    late.subscribe(lambda: heard.append(late.outcome))
+    assert heard == [outcome, outcome]
+    assert await late.result(math.inf) is outcome
+    assert new.outcome is ErrorCode.NONE
+
+
+@each_write
+async def test_a_completed_write_stays_completed_after_an_election(partition, write):
+    wait = write(partition)
+    catch_up(partition)
+    elect(partition, 2, EPOCH + 1)
+    assert await wait.result(-math.inf) is ErrorCode.NONE
+
+
+async def test_the_high_watermark_of_a_follower_commits_no_earlier_write(partition):
+    wait = partition.append_local(batch(b"x"), NOW_MS)
+    elect(partition, 2, EPOCH + 1)
+    partition.append_fetched(memoryview(b""), 2, 0, NOW_MS)
+    assert partition.high_watermark > wait.last_offset
+    assert (wait.has_succeeded, wait.outcome) == (False, LOST)
+
+
+async def test_waiters_that_time_out_do_not_pile_up_or_disturb_others(autojump_clock):
+    queue, heard = CommitQueue(0), []
+    wait = Wait(queue, 0)
+    wait.subscribe(lambda: heard.append(wait.outcome))
+    for _ in range(20):
+        assert await wait.result(trio.current_time() + 1) is ErrorCode.REQUEST_TIMED_OUT
+    assert len(queue) <= 2
+    queue.release(1)
+    assert heard == [ErrorCode.NONE]

@@ -1,0 +1,150 @@
+"""Overlapping faults that begin while a marker, a commit or an ISR change is pending.
+
+These moments last about a millisecond, so faults at random times almost never hit them. An aimed
+fault waits for its moment. It then stalls the leader's peers, each for a different time, and
+meanwhile moves some of the leader's partitions and may add an ordinary fault.
+"""
+
+from __future__ import annotations
+
+from contextlib import contextmanager, suppress
+from random import Random
+from typing import TYPE_CHECKING, Any
+
+import pytest
+import trio
+
+from kbroker.client.cluster_state import ElectionType, elect_leaders
+from kbroker.client.errors import ClientError
+from kbroker.partitions.partition import Partition
+from kbroker.wire.messages.alter_partition_reassignments import (
+    AlterPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsResponse,
+    ReassignablePartition,
+    ReassignableTopic,
+)
+
+from .faults import Fault, befall, syncs
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+    from .cluster import SimCluster
+
+CONTROLLER = 4  # the only voter, so that elections go on while the other nodes are stalled
+# The method of `Partition` with which each moment begins.
+MOMENTS = {"marker": "append_marker", "commit": "append_local", "ISR change": "_ask"}
+MOMENT_TIMEOUT_S = 4.0  # a fault whose moment does not come is dropped
+ADDED_KINDS = ("kill", "stop", "pause", "reset", "slow disk")
+
+
+def aimed_faults_of(seed: int) -> Iterator[Fault]:
+    """Yield faults whose `kind` is the moment that they wait for, from `at_s` on."""
+    rng = Random(f"{seed} aimed faults")
+    at_s = 0.0
+    for _ in range(rng.randint(1, 3)):
+        for_s = round(rng.uniform(1, 4), 3)
+        at_s = round(at_s + rng.uniform(0, 1), 3)
+        yield Fault(at_s, rng.choice(("marker", "marker", "commit")), for_s)
+        if rng.random() < 0.4:  # a stalled follower leaves the ISR, and joins it again
+            yield Fault(round(at_s + rng.uniform(0, for_s), 3), "ISR change", for_s)
+        at_s += for_s
+
+
+class Moments:
+    """Wakes the faults that wait for a moment."""
+
+    def __init__(self, cluster: SimCluster) -> None:
+        self._cluster = cluster
+        self._waiting: dict[str, list[Callable[[Partition], None]]] = {}
+
+    @contextmanager
+    def watching(self) -> Iterator[None]:
+        """Observe the partitions of all nodes, without changing what they do."""
+        with pytest.MonkeyPatch.context() as patch:
+            for moment, name in MOMENTS.items():
+                observed = self._observed(moment, getattr(Partition, name))
+                patch.setattr(Partition, name, observed)
+            yield
+
+    def _observed(self, moment: str, method: Callable[..., object]) -> Callable[..., object]:
+        def observed(partition: Partition, subject: object, *rest: Any, **options: Any) -> object:
+            result = method(partition, subject, *rest, **options)
+            if subject is not None:  # `_ask` is also called without a change
+                for notify in self._waiting.pop(moment, ()):
+                    notify(partition)
+            return result
+
+        return observed
+
+    async def next(self, moment: str) -> Partition | None:
+        """Wait for the moment, and return the leader's replica. Return None if it does not come."""
+        found: list[Partition] = []
+        has_come = trio.Event()
+
+        def notify(partition: Partition) -> None:
+            found.append(partition)
+            self._cluster.here.call(has_come.set)
+
+        self._waiting.setdefault(moment, []).append(notify)
+        with trio.move_on_after(MOMENT_TIMEOUT_S):
+            await has_come.wait()
+        return found[0] if found else None
+
+
+async def strike(
+    cluster: SimCluster, moments: Moments, fault: Fault, may_lose: Callable[[int, str], bool]
+) -> None:
+    """Wait for the fault's moment, and return when all that it has begun is over."""
+    await trio.sleep(fault.at_s)
+    target = await moments.next(fault.kind)
+    if target is None:
+        return
+    cluster.world.note(f"aimed at a pending {fault.kind} of {target}")
+    rng = cluster.world.rng(repr(fault))
+    leader = cluster.node(target.node_id)
+    async with trio.open_nursery() as nursery:
+        for peer in cluster.nodes:
+            is_awaited = (peer.id == CONTROLLER) == (fault.kind == "ISR change")
+            if peer is not leader and rng.random() < (0.9 if is_awaited else 0.2):
+                source, sink = rng.sample((leader.id, peer.id), 2)
+                cluster.network.cut([source], [sink], one_way=rng.random() < 0.2)
+                for_s = fault.for_s * rng.choice((1, rng.random() / 2))
+                nursery.start_soon(_reconnect, cluster, source, sink, for_s)
+        for partition in leader.partitions:
+            is_pending = partition is target or partition.high_watermark < partition.log_end_offset
+            if partition.is_leader and is_pending and rng.random() < 0.5:
+                leaders = [rng.choice([each for each in partition.replicas if each != leader.id])]
+                if rng.random() < 0.3:
+                    leaders.append(leader.id)
+                nursery.start_soon(_elect, cluster, partition, leaders, fault.for_s / 4, rng)
+        if rng.random() < 0.4:
+            kind = rng.choice((*ADDED_KINDS, "power") if syncs(cluster.world.seed) else ADDED_KINDS)
+            at_s = rng.choice((0.0, rng.uniform(0, fault.for_s)))
+            victim = rng.choice((leader, rng.choice(cluster.nodes)))
+            added = Fault(at_s, kind, rng.uniform(0, fault.for_s), victim.id)
+            nursery.start_soon(befall, cluster, added, may_lose)
+
+
+async def _reconnect(cluster: SimCluster, one: int, other: int, after_s: float) -> None:
+    await trio.sleep(after_s)
+    cluster.network.reconnect([one], [other])
+
+
+async def _elect(
+    cluster: SimCluster, partition: Partition, leaders: list[int], pause_s_max: float, rng: Random
+) -> None:
+    """Try to elect each of `leaders` in turn, as an operator does. Other faults may prevent it."""
+    for leader in leaders:
+        await trio.sleep(rng.uniform(0, pause_s_max))
+        replicas = [leader, *(each for each in partition.replicas if each != leader)]
+        order = ReassignablePartition(partition_index=partition.index, replicas=replicas)
+        request = AlterPartitionReassignmentsRequest(
+            topics=[ReassignableTopic(name=partition.topic, partitions=[order])]
+        )
+        with suppress(ClientError):
+            async with cluster.client(CONTROLLER) as client:
+                await client.ask_any(request, AlterPartitionReassignmentsResponse)
+                await elect_leaders(
+                    client, ElectionType.PREFERRED, [(partition.topic, partition.index)]
+                )

@@ -1,0 +1,92 @@
+"""Transactions and offset commits under the faults of `aimed_faults.py`.
+
+Most partitions begin on one leader with different followers. So one request often waits for several
+partitions, of which some change leader while the others stall.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from random import Random
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
+from kbroker.wire.messages.create_topics import (
+    CreatableReplicaAssignment,
+    CreatableTopic,
+    CreatableTopicConfig,
+    CreateTopicsRequest,
+    CreateTopicsResponse,
+)
+
+from .aimed_faults import CONTROLLER, Moments, aimed_faults_of, strike
+from .clients import Producer, Scene
+from .record_storm import PARTITIONS, TRANSFERS, RecordStorm
+
+if TYPE_CHECKING:
+    from .cluster import SimCluster
+    from .faults import Fault, Losses
+    from .model import Model
+
+PLAIN_PAUSE_S = 1.0
+
+
+@dataclass(frozen=True)
+class AimedStorm(RecordStorm):
+    """Three brokers have the replicas, and a fourth is the controller."""
+
+    nodes: int = CONTROLLER
+    clients: tuple[str, ...] = ("transactions", "lone commits")
+
+    def _own_faults(self) -> tuple[Fault, ...]:
+        return tuple(aimed_faults_of(self.seed))
+
+    def settings_of(self, node_id: int) -> dict[str, str]:
+        settings = super().settings_of(node_id)
+        settings["controller.quorum.voters"] = f"{CONTROLLER}@node{CONTROLLER}:9093"
+        if node_id != CONTROLLER:
+            settings["process.roles"] = "broker"
+            settings["listeners"] = f"PLAINTEXT://node{node_id}:9092"
+        return settings
+
+    async def happen(self, cluster: SimCluster, model: Model) -> None:
+        await cluster.ready()
+        scene = Scene(cluster, model, trio.Event())
+        for topic in (CONSUMER_OFFSETS, TRANSACTION_STATE):
+            await self.create(scene, topic, PARTITIONS, {"cleanup.policy": "compact"})
+        await super().happen(cluster, model)
+
+    async def create(
+        self, scene: Scene, topic: str, partitions: int, configs: dict[str, str]
+    ) -> None:
+        rng = Random(f"{self.seed} replicas of {topic}")
+        wanted = CreatableTopic(name=topic, num_partitions=-1, replication_factor=-1)
+        wanted.configs = [CreatableTopicConfig(name=k, value=v) for k, v in configs.items()]
+        count = rng.choice((2, 2, 3))
+        for index in range(partitions):
+            brokers = [1, 2, 3] if index % 2 else [1, 3, 2]
+            if rng.random() < (0.6 if topic == TRANSACTION_STATE else 0.2):
+                rng.shuffle(brokers)
+            wanted.assignments.append(
+                CreatableReplicaAssignment(partition_index=index, broker_ids=brokers[:count])
+            )
+        request = CreateTopicsRequest(topics=[wanted], timeout_ms=5000)
+        async with scene.client() as client:
+            (created,) = (await client.ask_any(request, CreateTopicsResponse)).topics
+        assert not created.error_code, created
+        scene.model.topic_is(topic, True)
+
+    async def disturb(self, scene: Scene, clients: trio.Nursery, losses: Losses) -> None:
+        cluster = scene.cluster
+        # Plain records take the offsets of the markers that a new leader lacks.
+        for index in range(PARTITIONS):
+            name = f"plain{index}"
+            rng = cluster.world.rng(name)
+            clients.start_soon(Producer(scene, (TRANSFERS, index), name, rng, PLAIN_PAUSE_S).run)
+        moments = Moments(cluster)
+        with moments.watching():
+            async with trio.open_nursery() as faults:
+                for fault in self.all_faults:
+                    faults.start_soon(strike, cluster, moments, fault, losses.allow)
