@@ -30,9 +30,12 @@ def append_assigned(
 ) -> AppendInfo:
     """Append any number of whole batches; a batch that is cut off at the end is left out.
 
-    Raises what is wrong with them: CorruptBatch, InvalidRecord (a batch of RAFT_LEADER that has not
-    `leader_epoch`), OffsetsOutOfOrder, UnexpectedAppendOffset (below the log's end); and DiskError.
-    Nothing has been appended then, and after DiskFull the log goes on.
+    `leader_epoch` is the epoch in which they were written (RAFT_LEADER) or fetched (REPLICATION,
+    where -1 allows any).
+
+    Raises CorruptBatch, InvalidRecord (a batch does not fit `leader_epoch`), OffsetsOutOfOrder,
+    UnexpectedAppendOffset (below the log's end) or DiskError. Nothing has been appended then, and
+    after DiskFull the log goes on.
 
     They go into one segment, even if that exceeds `segment.bytes` then: the leader may have larger
     segments.
@@ -121,6 +124,14 @@ def _check(
         if origin is Origin.RAFT_LEADER and header.leader_epoch != leader_epoch:
             raise InvalidRecord(
                 f"a batch has leader epoch {header.leader_epoch}, but the leader is in epoch "
+                f"{leader_epoch}"
+            )
+        if 0 <= leader_epoch < header.leader_epoch:
+            # A response is sent from the file after it was built. A deposed leader may have
+            # truncated and refilled that range meanwhile. Appending it would hide that the records
+            # before it diverge, since only the epoch of the last batch is compared.
+            raise InvalidRecord(
+                f"a batch has leader epoch {header.leader_epoch}, but was fetched in epoch "
                 f"{leader_epoch}"
             )
         if header.base_offset < end_offset or header.last_offset_delta < 0:

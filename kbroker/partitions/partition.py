@@ -467,7 +467,11 @@ class Partition:
         if records:
             try:
                 info = append_assigned(
-                    log, records, leader_epoch=-1, now_ms=now_ms, origin=Origin.REPLICATION
+                    log,
+                    records,
+                    leader_epoch=self.leader_epoch,
+                    now_ms=now_ms,
+                    origin=Origin.REPLICATION,
                 )
             except DiskError as error:
                 self._note_failure(error)

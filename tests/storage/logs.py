@@ -158,7 +158,8 @@ def assigned(*batches: tuple[int, int, int], tail: bytes = b"") -> memoryview:
 
 
 def replicate(log: Log, content: memoryview, origin: Origin = Origin.REPLICATION) -> AppendInfo:
-    return append_assigned(log, content, leader_epoch=3, now_ms=NOW_MS, origin=origin)
+    epoch = 3 if origin is Origin.RAFT_LEADER else -1
+    return append_assigned(log, content, leader_epoch=epoch, now_ms=NOW_MS, origin=origin)
 
 
 def check_whole(log: Log, count: int) -> None:

@@ -58,7 +58,7 @@ async def test_transactions_that_nobody_reads_do_not_gather() -> None:
     other = Rig()
     await other.add_topic(1)
     follower = other.partition
-    follower.apply(partition_state(NODE_ID + 1, leader_epoch=1))
+    follower.apply(partition_state(NODE_ID + 1, leader_epoch=follower.leader_epoch + 1))
     follower.append_fetched(memoryview(content.read()), 1, 0, NOW_MS)
     assert follower.log.producers.first_unstable_offset == 0
     follower.append_fetched(memoryview(b""), 2, 0, NOW_MS)
@@ -133,7 +133,7 @@ async def test_a_follower_takes_the_descriptor_that_another_log_gives_back(
     assert other is not None
     other.append(batch(b"x"), NOW_MS, Origin.CLIENT)
     follower = rig.partition
-    follower.apply(partition_state(NODE_ID + 1, leader_epoch=1))
+    follower.apply(partition_state(NODE_ID + 1, leader_epoch=follower.leader_epoch + 1))
     follower.log.segments.active.release()
     rig.disk.fail_next(operation, errno.EMFILE, file)
     fetched = batch_of(producer_id=7, sequence=0, is_transactional=True), abort_of(7, base_offset=1)

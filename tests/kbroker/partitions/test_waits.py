@@ -10,11 +10,13 @@ import trio
 from kbroker.partitions.commit_queue import CommitQueue, Wait
 from kbroker.partitions.partition import ACKS_LEADER
 from kbroker.storage.builder import build_marker
+from kbroker.storage.errors import InvalidRecord
 from kbroker.storage.flush import flush
 from kbroker.storage.origin import Origin
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker_parts import NOW_MS
 from tests.kbroker.handlers.data_path import batch, partition_state
+from tests.storage.logs import assigned
 
 from .rig import new_rig
 
@@ -104,3 +106,12 @@ async def test_waiters_that_time_out_do_not_pile_up_or_disturb_others(autojump_c
     assert len(queue) <= 2
     queue.release(1)
     assert heard == [ErrorCode.NONE]
+
+
+async def test_a_follower_refuses_batches_from_after_the_epoch_of_its_fetch(partition):
+    """A deposed leader sends them if it truncates and refills its log under a pending response."""
+    elect(partition, 2, EPOCH + 1)
+    with pytest.raises(InvalidRecord, match="was fetched in epoch"):
+        partition.append_fetched(assigned((1, 1, EPOCH + 2)), 1, 0, NOW_MS)
+    partition.append_fetched(assigned((1, 1, EPOCH + 1)), 1, 0, NOW_MS)
+    assert partition.log_end_offset == 2
