@@ -17,7 +17,9 @@ from .crc import crc32c
 from .errors import (
     CompressionError,
     CorruptBatch,
+    DecompressedBatchTooLarge,
     InvalidRecord,
+    StreamTooLarge,
     UnsupportedCompression,
     UnsupportedForMessageFormat,
 )
@@ -335,25 +337,31 @@ def payload(
 ) -> bytes:
     """The records section of `batch`, decompressed.
 
-    InvalidRecord if its codec is unknown, its stream broken, or it takes over `max_bytes`.
+    InvalidRecord if its codec is unknown, its stream broken, or it expands beyond `max_bytes`.
     """
+    if not header.attributes & CODEC_MASK:
+        return bytes(batch[HEADER : header.size_bytes])  # nothing expands, so no limit applies
     try:
         return decompress(header.codec, batch[HEADER : header.size_bytes], max_bytes)
+    except StreamTooLarge as error:
+        raise DecompressedBatchTooLarge(max_bytes) from error
     except (CompressionError, UnsupportedCompression) as error:
         raise InvalidRecord(f"failed to decompress a record batch: {error}") from error
 
 
 def payload_up_to_oversized(
-    batch: memoryview, header: BatchHeader, record_bytes_max: int
+    batch: memoryview, header: BatchHeader, record_bytes_max: int, max_bytes: int
 ) -> tuple[bytes, int]:
     """As `payload`, but only what is before the first record that a compressed batch declares to
     take over `record_bytes_max`; and the number of these records. InvalidRecord.
     """
     if record_bytes_max >= RECORD_BYTES_MAX or header.codec is Codec.NONE:
-        return payload(batch, header), header.record_count
-    found = pieces(header.codec, batch[HEADER : header.size_bytes])
+        return payload(batch, header, max_bytes), header.record_count
+    found = pieces(header.codec, batch[HEADER : header.size_bytes], max_bytes)
     try:
         return up_to_oversized(found, header.record_count, record_bytes_max)
+    except StreamTooLarge as error:
+        raise DecompressedBatchTooLarge(max_bytes) from error
     except CompressionError as error:
         raise InvalidRecord(f"failed to decompress a record batch: {error}") from error
 
@@ -400,6 +408,7 @@ def timestamps(
     batch: memoryview,
     header: BatchHeader | None = None,
     record_bytes_max: int = RECORD_BYTES_MAX,
+    max_bytes: int = DECOMPRESSED_BYTES_MAX,
 ) -> Iterator[tuple[int, int]]:
     """(offset, timestamp) of each record of `batch`, without keys and values; else as `records`.
 
@@ -409,7 +418,7 @@ def timestamps(
         header = BatchHeader(batch)
     base_offset = header.base_offset
     base_timestamp, append_time = time_base(header)
-    data, count = payload_up_to_oversized(batch, header, record_bytes_max)
+    data, count = payload_up_to_oversized(batch, header, record_bytes_max, max_bytes)
     for span in spans(data, count):
         timestamp = base_timestamp + span[1] if append_time is None else append_time
         if not INT64_MIN <= timestamp <= INT64_MAX:

@@ -70,6 +70,7 @@ class BatchCleaner:
         high_watermark: int,
         now_ms: int,
         delete_retention_ms: int,
+        decompressed_bytes_max: int,
     ) -> None:
         """`latest` has the last offset of each key in the part that is cleaned now, from
         `start_offset` to `end_offset` (exclusive), and `survivors` has the offsets alone. Of
@@ -84,6 +85,7 @@ class BatchCleaner:
         self._producers = producers
         self._high_watermark = high_watermark
         self._now_ms = now_ms
+        self._decompressed_bytes_max = decompressed_bytes_max
         self._horizon_ms = now_ms + delete_retention_ms
         self.aborted: list[AbortedTransaction] = []  # whose markers have come, and stay
 
@@ -135,7 +137,7 @@ class BatchCleaner:
         ):
             return None
         self.looked_into += 1
-        data = payload(batch, header)
+        data = payload(batch, header, self._decompressed_bytes_max)
         latest = self._latest
         base_offset = header.base_offset
         known_to = self._end_offset - base_offset
@@ -164,7 +166,7 @@ class BatchCleaner:
         """Of the formats before 2: what stays is written in format 2, as Kafka does."""
         kept = [
             each
-            for each in formats.records(batch, header)
+            for each in formats.records(batch, header, self._decompressed_bytes_max)
             if each.offset >= self._end_offset
             or (each.key is not None and self._latest.get(each.key, -1) <= each.offset)
         ]

@@ -22,7 +22,7 @@ from .batch_cleaning import BatchCleaner, LastBatch
 from .cleaned_transactions import CleanedTransactions
 from .errors import CorruptBatch, InvalidRecord
 from .flush_plan import FlushPlan
-from .formats import first_offset, header_of, key_values, verify_crc
+from .formats import first_offset, header_of, records, verify_crc
 from .offset_index import MAX_RELATIVE_OFFSET
 from .record import keyed
 from .segment import LogSegment
@@ -118,6 +118,7 @@ class Cleaning:
             high_watermark=self._high_watermark,
             now_ms=self._now_ms,
             delete_retention_ms=log.config.delete_retention_ms,
+            decompressed_bytes_max=log.config.max_decompressed_batch_bytes,
         )
         for group in self._groups(sources):
             yield from self._clean(group, cleaner)
@@ -186,7 +187,7 @@ class Cleaning:
             yield
 
     def _take_keys(self, header: BatchHeader, batch: memoryview) -> None:
-        found = _keys(header, batch)
+        found = _keys(header, batch, self.log.config.max_decompressed_batch_bytes)
         if header.base_offset < self._start_offset:
             found = {key: offset for key, offset in found.items() if offset >= self._start_offset}
         latest = self._latest
@@ -358,11 +359,12 @@ class _Writer:
             self._batches, self._size, self._largest = [], 0, (-1, 0)
 
 
-def _keys(header: BatchHeader, batch: memoryview) -> dict[bytes, int]:
+def _keys(header: BatchHeader, batch: memoryview, max_bytes: int) -> dict[bytes, int]:
     """The last offset of each key."""
     if header.magic < MAGIC:
-        return {key: offset for offset, key, _ in key_values(batch, header) if key is not None}
-    data = payload(batch, header)
+        found = records(batch, header, max_bytes)
+        return {each.key: each.offset for each in found if each.key is not None}
+    data = payload(batch, header, max_bytes)
     base_offset = header.base_offset
     return {
         key: base_offset + offset_delta

@@ -17,7 +17,7 @@ from enum import IntEnum
 from typing import TYPE_CHECKING
 
 from . import lz4_frame
-from .errors import CompressionError, UnsupportedCompression
+from .errors import CompressionError, StreamTooLarge, UnsupportedCompression
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -137,7 +137,7 @@ def codec_of(codec_id: int) -> Codec:
 
 
 def _too_large(max_bytes: int) -> CompressionError:
-    return CompressionError(f"decompresses to more than {max_bytes} bytes")
+    return StreamTooLarge(f"decompresses to more than {max_bytes} bytes")
 
 
 def _bounded(found: Iterable[bytes], max_bytes: int) -> Iterator[bytes]:

@@ -40,6 +40,16 @@ class InvalidRecord(StorageError):
         self.record_errors = tuple(record_errors)
 
 
+class DecompressedBatchTooLarge(InvalidRecord):
+    """INVALID_RECORD: a batch needs more memory than its reader allows."""
+
+    def __init__(self, max_bytes: int) -> None:
+        super().__init__(
+            f"a record batch decompresses to more than {max_bytes} bytes "
+            "(a broker's limit is kbroker.max.decompressed.batch.bytes)"
+        )
+
+
 class InvalidTimestamp(InvalidRecord):
     """INVALID_TIMESTAMP: outside of message.timestamp.before.max.ms / after.max.ms."""
 
@@ -71,6 +81,10 @@ class CompressionError(StorageError):
 
     Readers of batches turn it into InvalidRecord.
     """
+
+
+class StreamTooLarge(CompressionError):
+    """A compressed stream expands to more than its reader allows."""
 
 
 class OffsetsOutOfOrder(StorageError):

@@ -116,13 +116,14 @@ def timestamps(
     batch: memoryview,
     header: BatchHeader | None = None,
     record_bytes_max: int = RECORD_BYTES_MAX,
+    max_bytes: int = DECOMPRESSED_BYTES_MAX,
 ) -> Iterator[tuple[int, int]]:
     """(offset, timestamp) of each record of `batch`, as `batch.timestamps`."""
     if header is None:
         header = header_of(batch)
     if _is_legacy(header):
-        return legacy.timestamps(batch, header, record_bytes_max)
-    return batch_format.timestamps(batch, header, record_bytes_max)
+        return legacy.timestamps(batch, header, record_bytes_max, max_bytes)
+    return batch_format.timestamps(batch, header, record_bytes_max, max_bytes)
 
 
 def first_offset(batch: memoryview, header: BatchHeader | None = None) -> int:

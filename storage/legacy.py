@@ -27,7 +27,14 @@ from .batch import (
     TimestampType,
 )
 from .compression import DECOMPRESSED_BYTES_MAX, Codec, decompress
-from .errors import CompressionError, CorruptBatch, InvalidRecord, UnsupportedCompression
+from .errors import (
+    CompressionError,
+    CorruptBatch,
+    DecompressedBatchTooLarge,
+    InvalidRecord,
+    StreamTooLarge,
+    UnsupportedCompression,
+)
 from .record import RECORD_BYTES_MAX, Record
 
 if TYPE_CHECKING:
@@ -128,13 +135,16 @@ def records(
 
 
 def timestamps(
-    batch: memoryview, header: BatchHeader, message_bytes_max: int = RECORD_BYTES_MAX
+    batch: memoryview,
+    header: BatchHeader,
+    message_bytes_max: int = RECORD_BYTES_MAX,
+    max_bytes: int = DECOMPRESSED_BYTES_MAX,
 ) -> Iterator[tuple[int, int]]:
     """(offset, timestamp) of each record of `batch`; else as `records`.
 
     InvalidRecord too where a message in a compressed batch takes over `message_bytes_max`.
     """
-    for message in _messages(batch, header, DECOMPRESSED_BYTES_MAX, message_bytes_max):
+    for message in _messages(batch, header, max_bytes, message_bytes_max):
         yield message.offset, message.timestamp
 
 
@@ -165,6 +175,8 @@ def _messages(
         raise InvalidRecord("a compressed batch without a value")
     try:
         content = decompress(codec, value, max_bytes, checks_lz4_header=header.magic > 0)
+    except StreamTooLarge as error:
+        raise DecompressedBatchTooLarge(max_bytes) from error
     except CompressionError as error:
         raise InvalidRecord(f"failed to decompress a record batch: {error}") from error
     inner = list(_inner(memoryview(content), header, message_bytes_max))

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from .compression import DECOMPRESSED_BYTES_MAX
 from .record import RECORD_BYTES_MAX
 
 DELETE = "delete"
@@ -32,6 +33,7 @@ class LogConfig:
     flush_ms: int = _INT64_MAX
     index_interval_bytes: int = 4096
     max_compaction_lag_ms: int = _INT64_MAX
+    max_decompressed_batch_bytes: int = DECOMPRESSED_BYTES_MAX
     max_decompressed_message_bytes: int = RECORD_BYTES_MAX  # which is no limit
     max_message_bytes: int = 1024 * 1024 + 12
     message_timestamp_type: str = "CreateTime"  # or LogAppendTime

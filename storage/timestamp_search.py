@@ -59,7 +59,6 @@ def _below(
 
 def _find_in_segment(segment: LogSegment, timestamp: int, log: Log) -> TimestampOffset | None:
     from_offset = log.log_start_offset
-    record_bytes_max = log.config.max_decompressed_message_bytes
     # The entry tells an offset up to which all timestamps are below or at its own.
     known_offset = segment.time_index.lookup(timestamp)[1]
     position = segment.offset_index.lookup(max(known_offset, from_offset))[1]
@@ -67,10 +66,15 @@ def _find_in_segment(segment: LogSegment, timestamp: int, log: Log) -> Timestamp
         if header.max_timestamp < timestamp or header.last_offset < from_offset:
             continue
         batch = memoryview(segment.file.read_at(at, header.size_bytes))
-        for offset, record_timestamp in timestamps(batch, header, record_bytes_max):
+        for offset, record_timestamp in timestamps(batch, header, *_limits(log)):
             if record_timestamp >= timestamp and offset >= from_offset:
                 return TimestampOffset(offset, record_timestamp, header.leader_epoch)
     return None
+
+
+def _limits(log: Log) -> tuple[int, int]:
+    """Return the largest decompressed size of a record and of a batch."""
+    return log.config.max_decompressed_message_bytes, log.config.max_decompressed_batch_bytes
 
 
 def _find_max(log: Log) -> TimestampOffset | None:
@@ -84,7 +88,7 @@ def _find_max(log: Log) -> TimestampOffset | None:
     if not header.magic:
         return None  # it has no timestamp at all
     offset, largest = -1, INT64_MIN - 1
-    for record in timestamps(batch, header, log.config.max_decompressed_message_bytes):
+    for record in timestamps(batch, header, *_limits(log)):
         if record[1] > largest:
             offset, largest = record
             if largest == header.max_timestamp:

@@ -36,9 +36,10 @@ from .batch import (
     verify_crc,
 )
 from .builder import BatchBuilder, encode_batch
-from .compression import DECOMPRESSED_BYTES_MAX, Codec, codec_of
+from .compression import Codec, codec_of
 from .errors import (
     CorruptBatch,
+    DecompressedBatchTooLarge,
     InvalidRecord,
     InvalidTimestamp,
     RecordError,
@@ -62,7 +63,6 @@ _CODECS = {
     "zstd": Codec.ZSTD,
 }
 _RECORD_ERRORS_MAX = 10_000
-_RECORDS_MAX = DECOMPRESSED_BYTES_MAX // RECORD_BYTES_MIN
 
 
 class Prepared:
@@ -119,8 +119,8 @@ def prepare(
             _check_producer(header)
         if codec_id:
             codec_of(codec_id)
-            if count > _RECORDS_MAX:
-                raise InvalidRecord(f"{count} records are more than a batch may hold")
+            if count * RECORD_BYTES_MIN > config.max_decompressed_batch_bytes:
+                raise DecompressedBatchTooLarge(config.max_decompressed_batch_bytes)
         else:
             _check_first_record(view, size, count)
     if view.readonly:
@@ -146,7 +146,8 @@ def prepare(
             )
     if reads_records:
         record_bytes_max = config.max_decompressed_message_bytes
-        content, count = payload_up_to_oversized(view, header, record_bytes_max)
+        max_bytes = config.max_decompressed_batch_bytes
+        content, count = payload_up_to_oversized(view, header, record_bytes_max, max_bytes)
         if count < header.record_count:
             raise oversized(count, record_bytes_max)
         found = _check_records(content, header, config, now_ms, is_client)

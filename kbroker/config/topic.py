@@ -111,6 +111,7 @@ def log_config(topic: TopicConfig) -> LogConfig:
         flush_ms=topic.flush_ms,
         index_interval_bytes=topic.index_interval_bytes,
         max_compaction_lag_ms=topic.max_compaction_lag_ms,
+        max_decompressed_batch_bytes=topic.broker.kbroker_max_decompressed_batch_bytes,
         max_decompressed_message_bytes=topic.max_decompressed_message_bytes,
         max_message_bytes=topic.max_message_bytes,
         message_timestamp_type=topic.message_timestamp_type,

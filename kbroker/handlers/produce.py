@@ -37,6 +37,7 @@ from kbroker.storage.batch import (
 from kbroker.storage.compression import Codec
 from kbroker.storage.errors import (
     CorruptBatch,
+    DecompressedBatchTooLarge,
     DiskError,
     InvalidRecord,
     RecordBatchTooLarge,
@@ -318,7 +319,9 @@ def _refused(partition: Partition, index: int, error: StorageError) -> Partition
     if not isinstance(error, (DiskError, RecordTooLarge, RecordBatchTooLarge, CorruptBatch)):
         # Kafka tells the log start offset only for what it refused after a look into the batch.
         answer.log_start_offset = partition.log_start_offset
-    if isinstance(error, InvalidRecord) and error.record_errors:
+    if isinstance(error, DecompressedBatchTooLarge):
+        answer.error_message = str(error)  # Kafka has no such limit, so nobody would guess it
+    elif isinstance(error, InvalidRecord) and error.record_errors:
         # Kafka says what is wrong with records, not what is wrong with a batch.
         answer.error_message = str(error)
         answer.record_errors = [

@@ -30,7 +30,7 @@ from kbroker.storage.batch import (
     verify_crc,
 )
 from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec
+from kbroker.storage.compression import Codec, compress
 from kbroker.storage.errors import (
     CorruptBatch,
     InvalidRecord,
@@ -186,7 +186,6 @@ GOOD = bytes.fromhex("0c000000010100")  # null key, null value, no header
 )
 @pytest.mark.parametrize("codec", [Codec.NONE, Codec.SNAPPY])
 def test_broken_records_are_named(payload: bytes, count: int, reason: str, codec: Codec) -> None:
-    from kbroker.storage.compression import compress
 
     batch = batch_with(compress(codec, payload), count, codec)
     verify_crc(batch)
@@ -222,7 +221,7 @@ def test_what_cannot_be_decompressed_is_an_invalid_record() -> None:
     with pytest.raises(InvalidRecord, match="gzip"):
         list(records(batch_with(b"not gzip", 1, Codec.GZIP)))
     with pytest.raises(InvalidRecord, match="more than 6 bytes"):
-        list(records(batch_with(GOOD, 1), max_bytes=6))
+        list(records(batch_with(compress(Codec.GZIP, GOOD), 1, Codec.GZIP), max_bytes=6))
     unknown = memoryview(bytearray(batch_with(GOOD, 1)))
     unknown[22] = 6
     with pytest.raises(InvalidRecord, match="unknown compression"):

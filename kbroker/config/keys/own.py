@@ -33,6 +33,16 @@ class OwnKeys(Keyed):
         None,
         doc="The file that has the id of the broker's process for as long as the broker runs.",
     )
+    kbroker_max_decompressed_batch_bytes = Key(
+        "kbroker.max.decompressed.batch.bytes",
+        INT,
+        100 * 1024 * 1024,
+        at_least(1),
+        doc="The largest size to which the broker decompresses a record batch in memory: to check "
+        "its records (as on a compacted topic), change its codec, compact it or search it by "
+        "timestamp. A Produce that needs more fails with INVALID_RECORD. Use the same value on "
+        "all brokers.",
+    )
     kbroker_broker_suspect_ms = Key(
         "kbroker.broker.suspect.ms",
         INT,

@@ -1,0 +1,71 @@
+"""kbroker.max.decompressed.batch.bytes applies wherever the broker reads compressed records."""
+
+from __future__ import annotations
+
+import pytest
+
+from kbroker.node.settings import TopicSpec
+from kbroker.storage.batch import batches
+from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.compression import Codec
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.list_offsets import (
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsResponse,
+    ListOffsetsTopic,
+)
+from kbroker.wire.messages.produce import (
+    PartitionProduceData,
+    ProduceRequest,
+    ProduceResponse,
+    TopicProduceData,
+)
+from tests.sim.broker import Machine
+
+from .scene import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
+
+KEY = "kbroker.max.decompressed.batch.bytes"
+
+
+def broker(machine, limit):
+    settings = {**SETTINGS, **COMPACTED, KEY: str(limit)}
+    return machine.broker(TopicSpec("t", 1), settings=settings, clock=TrioClock())
+
+
+async def produce(client, codec, size):
+    batch = build_batch([NewRecord(NOW_MS, codec.name.encode(), bytes(size))], codec=codec)
+    topic = TopicProduceData(name="t", partition_data=[PartitionProduceData(records=batch)])
+    request = ProduceRequest(acks=-1, timeout_ms=1000, topic_data=[topic])
+    return (await client.call(request, ProduceResponse, 12)).responses[0].partition_responses[0]
+
+
+async def test_a_produce_beyond_the_limit_names_it(autojump_clock):
+    async with broker(Machine(), 5000) as client:
+        for codec in (Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD):
+            assert (await produce(client, codec, 4900)).error_code == ErrorCode.NONE
+            refused = await produce(client, codec, 5000)
+            assert refused.error_code == ErrorCode.INVALID_RECORD
+            assert "5000 bytes" in refused.error_message
+            assert KEY in refused.error_message
+        assert (await produce(client, Codec.NONE, 5000)).error_code == ErrorCode.NONE
+
+
+@pytest.mark.parametrize(("limit", "fits"), [(5000, False), (6000, True)])
+async def test_searches_and_compaction_have_the_same_limit(autojump_clock, caplog, limit, fits):
+    machine = Machine()
+    async with broker(machine, 6000) as client:
+        await produce(client, Codec.ZSTD, 5000)
+        await produce(client, Codec.ZSTD, 5000)
+    async with broker(machine, limit) as client:
+        topic = ListOffsetsTopic(name="t", partitions=[ListOffsetsPartition(timestamp=NOW_MS)])
+        request = ListOffsetsRequest(replica_id=-1, topics=[topic])
+        found = (await client.call(request, ListOffsetsResponse, 7)).topics[0].partitions[0]
+        assert found.offset == (0 if fits else -1)
+        for _ in range(3):  # to finish the segment
+            await produce(client, Codec.NONE, 400_000)
+        caplog.clear()
+        await pass_time(20)
+        first, _ = next(batches(memoryview(await client.fetch("t", 0))))
+        assert first.base_offset == (1 if fits else 0)
+        assert (KEY in caplog.text) is not fits
