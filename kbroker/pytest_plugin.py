@@ -3,7 +3,10 @@
     def test_orders_arrive(kafka):
         producer = SomeProducer(bootstrap_servers=kafka.bootstrap)
 
-`kafka_cluster` is the same with three nodes.
+`kafka_cluster` is the same with three nodes. The marker `kafka` takes the arguments of
+`kbroker.testing.broker`, or of `cluster`:
+
+    @pytest.mark.kafka(topics={"orders": 3}, settings={"log.retention.hours": 24})
 
 With `kafka_in_process = true` in pytest's configuration, the broker is a thread of the test's
 process; only then is the broker imported there. Nothing is started for a test without the fixture.
@@ -11,8 +14,9 @@ process; only then is the broker imported there. Nothing is started for a test w
 
 from __future__ import annotations
 
+import inspect
 from contextlib import suppress
-from typing import TYPE_CHECKING, TypedDict
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -22,14 +26,9 @@ from kbroker.testing.launcher import prepare
 from kbroker.testing.process import pass_on_logs
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
     from kbroker.testing import Kafka, KafkaCluster
-
-    class _Options(TypedDict):
-        settings: dict[str, str]
-        in_process: bool
-
 
 IN_PROCESS = "kafka_in_process"
 RELEASE = "kafka_release"
@@ -47,6 +46,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         RELEASE,
         "the release of Apache Kafka that the broker of the kafka fixture answers as, such as 4.3 "
         "(default: the newest that kbroker knows)",
+    )
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line(
+        "markers",
+        "kafka(topics=..., settings=..., port=..., nodes=...): arguments for the broker of the "
+        "kafka or kafka_cluster fixture, as for kbroker.testing.broker and cluster",
     )
 
 
@@ -74,20 +81,30 @@ def pytest_runtest_call() -> Iterator[None]:
 @pytest.fixture(name="kafka")
 def _kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
     """A broker of this test's own; `kafka.bootstrap` is its HOST:PORT. Gone after the test."""
-    with broker(**_options(request.config)) as kafka:
+    with broker(**_options(request, broker)) as kafka:
         yield kafka
 
 
 @pytest.fixture(name="kafka_cluster")
 def _kafka_cluster(request: pytest.FixtureRequest) -> Iterator[KafkaCluster]:
     """A cluster of this test's own, with three nodes. Gone after the test."""
-    with cluster(**_options(request.config)) as kafka:
+    with cluster(**_options(request, cluster)) as kafka:
         yield kafka
 
 
-def _options(config: pytest.Config) -> _Options:
-    release = config.getini(RELEASE)
-    return {
-        "settings": {"kbroker.release": release} if release else {},
-        "in_process": config.getini(IN_PROCESS),
-    }
+def _options(request: pytest.FixtureRequest, start: Callable[..., object]) -> dict[str, Any]:
+    """Collect the arguments for `start`. The nearest marker wins, and settings are merged."""
+    release = request.config.getini(RELEASE)
+    settings = {"kbroker.release": release} if release else {}
+    options: dict[str, Any] = {"in_process": request.config.getini(IN_PROCESS)}
+    known = inspect.signature(start).parameters
+    for marker in reversed(list(request.node.iter_markers("kafka"))):
+        for unknown in (*marker.args, *(name for name in marker.kwargs if name not in known)):
+            pytest.fail(
+                f"@pytest.mark.kafka does not take {unknown!r}. With the fixture "
+                f"{request.fixturename}, its keyword arguments are: {', '.join(known)}.",
+                pytrace=False,
+            )
+        options |= marker.kwargs
+        settings |= marker.kwargs.get("settings") or {}
+    return options | {"settings": settings}

@@ -15,30 +15,45 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from .kafka import BrokerFailed, Kafka, check_topics
+from kbroker.local.cluster.layout import HOST
+from kbroker.local.inputs import UserError
+
+from .arguments import check_port, setting_texts, topic_texts
+from .kafka import BrokerFailed, Kafka, starting
 from .nodes import KafkaCluster, KafkaNode
 from .process import BrokerProcess
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Iterator
+
+    from .arguments import Settings, Topics
 
 __all__ = ["BrokerFailed", "Kafka", "KafkaCluster", "KafkaNode", "broker", "cluster"]
 
 
 @contextmanager
 def broker(
-    topics: Sequence[str] = (),
-    settings: Mapping[str, str] | None = None,
+    topics: Topics = (),
+    settings: Settings | None = None,
     *,
+    port: int = 0,
     in_process: bool = False,
 ) -> Iterator[Kafka]:
-    """A fresh broker. `topics`: NAME[:PARTITIONS[:KEY=VALUE,...]]; `settings`: server.properties.
+    """Run a fresh broker, on a free port unless `port` is given.
 
-    BrokerFailed where it cannot start, at the end where it failed meanwhile. What it logs is logged
-    in the test's process as well: at once with `in_process`, else when a phase of the test ends.
+    `topics` is a list of NAME[:PARTITIONS[:KEY=VALUE,...]], or the number of partitions by name.
+    `settings` are keys of server.properties. Its log messages are logged in the test's process: at
+    once with `in_process`, else when a phase of the test ends.
+
+    Raises BrokerFailed if it cannot start, and at the end of the block if it has failed.
     """
-    check_topics(topics)
-    keys = settings or {}
+    with starting():
+        topics, keys = topic_texts(topics), setting_texts(settings)
+        check_port(port)
+        if port:
+            if "listeners" in keys:
+                raise UserError("give either port or the setting listeners, not both.")
+            keys["listeners"] = f"PLAINTEXT://{HOST}:{port}"
     if in_process:
         # Imported here: it brings Trio, which a process with gevent's patches cannot import.
         from .thread import BrokerThread
@@ -57,20 +72,24 @@ def broker(
 @contextmanager
 def cluster(
     nodes: int = 3,
-    topics: Sequence[str] = (),
-    settings: Mapping[str, str] | None = None,
+    topics: Topics = (),
+    settings: Settings | None = None,
     *,
+    port: int = 0,
     in_process: bool = False,
 ) -> Iterator[KafkaCluster]:
-    """A fresh cluster, each node of which is broker and controller; the rest as for `broker`.
+    """Run a fresh cluster, each node of which is broker and controller. See `broker`.
 
         with cluster(nodes=3, topics=["orders:6"]) as kafka:
             kafka.nodes[0].kill()
 
+    With `port`, node i listens for clients on port + 10*(i-1), and for nodes on the next port.
     With `in_process`, each node is a thread of the test's process.
     """
-    check_topics(topics)
-    running = KafkaCluster(nodes, settings or {}, in_process=in_process)
+    with starting():
+        topics = topic_texts(topics)
+        check_port(port)
+        running = KafkaCluster(nodes, setting_texts(settings), port=port, in_process=in_process)
     try:
         running.start(topics)
         yield running

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.local.inputs import UserError
+
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator
 
 START_TIMEOUT_S = 30.0
 STOP_TIMEOUT_S = 10.0
@@ -39,10 +42,13 @@ class BrokerFailed(Exception):
     """The broker did not start, or failed while it ran; the cause or the note says why."""
 
 
-def check_topics(topics: Sequence[str]) -> None:
-    """A string is a sequence of strings too, and its letters would be the topics."""
-    if isinstance(topics, str):
-        raise BrokerFailed(cannot_start(f"topics={topics!r} is not a list. Use [{topics!r}]."))
+@contextmanager
+def starting() -> Iterator[None]:
+    """Turn a UserError about the arguments of a broker into BrokerFailed."""
+    try:
+        yield
+    except UserError as error:
+        raise BrokerFailed(cannot_start(error)) from None
 
 
 def cannot_start(error: BaseException | str | None) -> str:

@@ -8,8 +8,15 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
-from kbroker.local.cluster.layout import HOST, FreePorts, cluster_keys, node_keys, refusal
+from kbroker.local.cluster.layout import (
+    HOST,
+    FreePorts,
+    cluster_keys,
+    node_keys,
+    refusal,
+)
 
+from .arguments import fixed_ports
 from .kafka import BrokerFailed, Kafka, NodePlace, cannot_start
 from .process import BrokerProcess, KeptDirectory
 
@@ -111,14 +118,17 @@ class KafkaNode(Kafka):
 class KafkaCluster:
     """A running cluster: `bootstrap` has the addresses of all nodes."""
 
-    def __init__(self, nodes: int, settings: Mapping[str, str], *, in_process: bool) -> None:
+    def __init__(
+        self, nodes: int, settings: Mapping[str, str], *, in_process: bool, port: int = 0
+    ) -> None:
         """Nothing runs yet. BrokerFailed."""
         try:
-            self._free = FreePorts(nodes)
+            self._free = FreePorts(0 if port else nodes)
         except OSError as error:
             raise BrokerFailed(cannot_start(error)) from error
         try:
-            if (sentence := refusal(settings, node_keys(1, self._free.ports, ""))) is not None:
+            self._ports = fixed_ports(port, nodes) if port else self._free.ports
+            if (sentence := refusal(settings, node_keys(1, self._ports, ""))) is not None:
                 raise BrokerFailed(cannot_start(sentence))
             self._directory = _directory(in_process)
         except BaseException:
@@ -128,7 +138,7 @@ class KafkaCluster:
         self._in_process = in_process
         self.nodes = [
             KafkaNode(node_id, ports.clients, partial(self._node, node_id))
-            for node_id, ports in enumerate(self._free.ports, 1)
+            for node_id, ports in enumerate(self._ports, 1)
         ]
         self.bootstrap = ",".join(node.bootstrap for node in self.nodes)
 
@@ -160,7 +170,7 @@ class KafkaCluster:
 
     def _node(self, node_id: int) -> _Running:
         directory = self._directory
-        ports = self._free.ports
+        ports = self._ports
         keys = node_keys(node_id, ports, f"{directory.path}/node{node_id}")
         place = NodePlace(directory.cluster_id, directory.path, keys)
         if self._in_process:

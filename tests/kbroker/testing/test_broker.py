@@ -124,7 +124,7 @@ def test_an_error_of_ours_comes_with_where_it_was(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setenv("TMPDIR", "/dev/null")
     with pytest.raises(BrokerFailed, match=r"cannot start: .*Not a directory"), broker():
         raise AssertionError("it has started")
-    odd: dict[str, str] = {"num.partitions": ["no text"]}  # type: ignore[dict-item]
+    odd: dict[str, str] = {"log.dirs": "a\0b"}
     monkeypatch.delenv("TMPDIR")
     with pytest.raises(BrokerFailed) as raised, broker(settings=odd):
         raise AssertionError("it has started")
