@@ -16,6 +16,8 @@ from inspect import CO_ASYNC_GENERATOR, CO_COROUTINE, CO_GENERATOR
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import kbroker
+import kbroker.controller
+import kbroker.storage
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -24,6 +26,10 @@ if TYPE_CHECKING:
     Part = str | int
 
 _PACKAGE: Final = os.path.dirname(kbroker.__file__) + os.sep
+# In a checkout without symbolic links, the last two are not below the first.
+_FOLDERS: Final = tuple(
+    each.__path__[0] + os.sep for each in (kbroker, kbroker.controller, kbroker.storage)
+)
 _WIRE: Final = os.path.join(_PACKAGE, "wire") + os.sep  # messages: they hold values
 _RESUMED: Final = CO_COROUTINE | CO_GENERATOR | CO_ASYNC_GENERATOR
 _DISPATCH: Final = os.path.join(_PACKAGE, "server", "dispatch.py")
@@ -120,7 +126,7 @@ class Watch:
         code = frame.f_code
         if (
             event != "call"
-            or not code.co_filename.startswith(_PACKAGE)
+            or not code.co_filename.startswith(_FOLDERS)
             or code.co_filename.startswith(_WIRE)
             or code.co_qualname in NO_SEAMS
             or not _GUARDS.isdisjoint(code.co_names)
