@@ -30,6 +30,7 @@ class ControllerSettings:
     endpoints: Mapping[str, EndpointImage] = field(default_factory=dict)
     controller_listener_names: Sequence[str] = ("CONTROLLER",)
     static_voters: Sequence[int] = ()  # the ids in controller.quorum.voters
+    disk_ignores_case: bool = False  # found at the start; not a key
     num_partitions: int = 1
     default_replication_factor: int = 1
     min_insync_replicas: int = 1

@@ -45,6 +45,10 @@ PROBE_FILE: Final = ".probe"
 PROBE: Final = b"kbroker\n"
 
 
+class CaseCollision(StorageError):
+    """Two partitions would share a directory on a file system that ignores case."""
+
+
 class LogDir:
     """One log directory, opened and locked for this broker by `open_log_dir`."""
 
@@ -87,6 +91,11 @@ class LogDir:
         write_meta_properties(self._disk, self.path, meta)
         self.meta = meta
 
+    @property
+    def ignores_case(self) -> bool:
+        """Whether the file system ignores the case of names. The directory must be formatted."""
+        return self._disk.exists(f"{self.path}/{META_PROPERTIES.upper()}")
+
     # Partitions.
 
     @property
@@ -121,10 +130,17 @@ class LogDir:
         `log_opening.open_log`.
 
         A directory of the same name that belongs to another topic id is set aside, not deleted.
-        DiskError, CorruptFile.
+        Raises DiskError, CorruptFile or CaseCollision.
         """
         key = (topic, partition)
         assert key not in self.logs.opened, f"{key} is open already"
+        path = f"{self.path}/{names.partition_dir(topic, partition)}"
+        if key not in self.logs.found:
+            self._check_case(topic, partition, self.futures)
+            if self._disk.is_dir(path):
+                self._check_case(topic, partition, self.logs)
+                if topic_id is not None and self._topic_id_in(path) not in (None, topic_id):
+                    self.logs.found[key] = path  # to be set aside below
         is_identified = False
         if topic_id is not None and key in self.logs.found:
             stored = self.stored_topic_id(topic, partition)
@@ -134,7 +150,6 @@ class LogDir:
         if key not in self.logs.found and self.checkpoints.knows(key):
             # These are offsets of a log that is gone. A crash must not apply them to this one.
             self.checkpoints.write_offsets()
-        path = f"{self.path}/{names.partition_dir(topic, partition)}"
         try:
             log = self._open(
                 path,
@@ -153,6 +168,17 @@ class LogDir:
         self.logs.add(log)
         self._check_recovery_point(key, log)
         return log
+
+    def _check_case(self, topic: str, partition: int, hosted: HostedLogs) -> None:
+        """Raise CaseCollision if one of `hosted` needs the same directory as this partition."""
+        if not hosted or not self.ignores_case:
+            return
+        for other, index in (*hosted.opened, *hosted.found):
+            if index == partition and other != topic and other.lower() == topic.lower():
+                raise CaseCollision(
+                    f"{topic}-{partition} would share its directory with {other}-{index}, because "
+                    f"the file system of {self.path} ignores case"
+                )
 
     # Copies on their way between directories.
 
@@ -175,6 +201,8 @@ class LogDir:
         key = (topic, partition)
         assert not self.logs.holds(topic, partition), f"{key} is in {self.path} itself"
         assert key not in self.futures.opened, f"{key} is open already"
+        self._check_case(topic, partition, self.logs)
+        self._check_case(topic, partition, self.futures)
         path = self.futures.found.get(key)
         if path is not None and self._topic_id_in(path) not in (None, topic_id):
             self.drop_future(topic, partition, now_ms, 0)

@@ -9,7 +9,7 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from kbroker.controller.model import collision_key
-from kbroker.controller.topic_names import CLUSTER_METADATA, invalid_topic_name
+from kbroker.controller.topic_names import CLUSTER_METADATA, INTERNAL_TOPICS, invalid_topic_name
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError, refusal
 from kbroker.wire.messages.create_topics import (
@@ -60,6 +60,7 @@ def decide_create_topics(
     wanted, twice = _by_name(request)
     # A thousand topics in one request mostly set nothing, and their answers say the same.
     plain = cache(lambda: _described(context.schema, {}))
+    spellings = _spellings(context.image) if context.settings.disk_ignores_case else None
     try:
         _check_partition_bound(wanted, context.settings)
         for topic in wanted:
@@ -74,6 +75,8 @@ def decide_create_topics(
                 continue
             try:
                 made, result = _create(context, topic, plain)
+                if spellings is not None:
+                    _claim_spelling(spellings, topic.name)
             except Exception as error:
                 why = refusal(error, f"CreateTopics of {topic.name!r}")
                 results.append(_refusal(topic.name, why.code, why.message))
@@ -186,6 +189,24 @@ def _check_name(image: MetadataImage, name: str) -> None:
         raise RequestError(
             ErrorCode.INVALID_TOPIC_EXCEPTION,
             f"Topic '{name}' collides with existing topic: {min(colliding)}",
+        )
+
+
+def _spellings(image: MetadataImage) -> dict[str, str]:
+    """Return the names of existing and internal topics, keyed by their lower-case form."""
+    return {
+        name.lower(): name for name in (CLUSTER_METADATA, *sorted(INTERNAL_TOPICS), *image.topics)
+    }
+
+
+def _claim_spelling(spellings: dict[str, str], name: str) -> None:
+    """Add the name. Raises RequestError if another topic's name differs from it only in case."""
+    other = spellings.setdefault(name.lower(), name)
+    if other != name:
+        raise RequestError(
+            ErrorCode.INVALID_TOPIC_EXCEPTION,
+            f"Topic '{name}' collides with topic '{other}': the file system of the data directory "
+            "ignores case, so they would share their files.",
         )
 
 
