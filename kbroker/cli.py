@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Protocol, cast
 from kbroker.commands.shared.arguments import Parser
 from kbroker.commands.shared.standard_streams import OutputError, take_over
 from kbroker.local.inputs import UserError
+from kbroker.local.systems import why_unsupported
 
 if TYPE_CHECKING:
     import argparse
@@ -34,6 +35,8 @@ COMMANDS = {
     "cluster": "show brokers, the quorum, features and supported APIs; elect leaders",
     "dump": "show the contents of segment files, indexes, snapshots and checkpoints",
 }
+# These run a broker or lock its files, which needs a POSIX system.
+LOCAL_COMMANDS = (["serve"], ["format"], ["run"], ["stop"], ["cluster", "start"])
 
 ERROR_STATUS = 1
 # What a shell reports of a command that a signal ended.
@@ -87,6 +90,10 @@ def _say_unwritten(error: OutputError) -> int:
 
 
 def _run(words: list[str]) -> int:
+    if (sentence := why_unsupported()) and any(
+        words[: len(each)] == each for each in LOCAL_COMMANDS
+    ):
+        raise UserError(sentence)
     command = cast("Command", import_module(f"kbroker.commands.{words[0].replace('-', '_')}"))
     help_text = COMMANDS[words[0]]
     sentence = help_text[:1].upper() + help_text[1:] + "."

@@ -12,6 +12,7 @@ from contextlib import suppress
 from typing import Final
 
 UNLIMITED: Final = 1 << 30
+_MACOS_OPEN_MAX: Final = 10_240
 # With more in use than this share of the limit, logs that may be idle give theirs back.
 LOGS_SHARE_MAX: Final = 0.75
 # With more in use, connections are refused: with none left for log files nothing could be written.
@@ -29,15 +30,17 @@ def limit() -> int:
 
 
 def raise_limit() -> None:
-    """As far as the system lets us, as the JVM does for Apache Kafka."""
+    """Raise the limit as far as the system allows, as the JVM does for Apache Kafka."""
     try:
         import resource
     except ImportError:
         return
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if soft != hard:
-        with suppress(OSError, ValueError):  # some systems name a hard limit that they do not grant
-            resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    # macOS starts with 256, and may name an unlimited hard limit that it does not grant.
+    for wanted in (hard, max(soft, _MACOS_OPEN_MAX)):
+        with suppress(OSError, ValueError):
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+            return
 
 
 def is_short() -> bool:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
 import struct
 import sys
 from typing import Final
+
+if sys.platform != "win32":  # commands that also work on Windows import this module
+    import fcntl
 
 _LINUX_FLOCK: Final = struct.Struct("hhqqi0q")  # type, whence, start, length, pid
 _BSD_FLOCK: Final = struct.Struct("qqihh8x")  # start, length, pid, type, whence; FreeBSD has more

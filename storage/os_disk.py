@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import errno
-import fcntl
 import mmap
 import os
 import stat
+import sys
 from typing import TYPE_CHECKING
 
 from .disk import LOCK_FILE_NAME, TEMPORARY_SUFFIX, disk_error
 from .errors import LogDirLocked
 from .file_locks import lock_for_descriptor
+
+if sys.platform != "win32":  # commands that also work on Windows import this module
+    import fcntl
 
 if TYPE_CHECKING:
     from collections.abc import Callable

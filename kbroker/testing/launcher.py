@@ -1,7 +1,6 @@
 """Starts a process for a broker, from the test's process.
 
-The first call starts a template (`template.py`), which forks a process for each broker. On systems
-without fork, each broker is started separately (`alone.py`) and pays for its imports every time.
+The first call starts a template (`template.py`), which forks a process for each broker.
 
 While a test runs, clocks, sockets and files may be replaced by freezegun, time-machine, gevent or
 pyfakefs. This module must not notice. Therefore it takes the system's functions when it is
@@ -15,41 +14,19 @@ import array
 import atexit
 import os
 import signal
-import subprocess
 import sys
 import threading
 from contextlib import suppress
-from typing import TYPE_CHECKING, Protocol
+
+from kbroker.local.systems import why_unsupported
 
 from .channel import Channel
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed
-
-if TYPE_CHECKING:
-    from .channel import Message
 
 # The process that was started ends by itself in time, and says why; this is for when it cannot.
 TIMEOUT_S = max(START_TIMEOUT_S, STOP_TIMEOUT_S) + 10.0
 LAST_WORDS_MAX = 10_000
 NO_SIGNAL = getattr(_socket, "MSG_NOSIGNAL", 0)
-
-
-class Link(Protocol):
-    """The test's end of a channel to one broker's process."""
-
-    def send(self, message: Message) -> None:
-        """OSError where the process has gone."""
-
-    def receive(self) -> Message | None:
-        """None where the process has gone, with all that it had. OSError."""
-
-    def finish(self) -> None:
-        """Nothing more is asked: let the broker stop."""
-
-    def close(self) -> None:
-        """At the end, or to leave the process to itself."""
-
-    def last_words(self) -> str:
-        """What was printed where the process has gone without a message."""
 
 
 class _System:
@@ -61,14 +38,13 @@ class _System:
     kill = staticmethod(os.kill)
     pipe = staticmethod(os.pipe)
     read = staticmethod(os.read)
-    set_blocking = staticmethod(os.set_blocking)
     waitpid = staticmethod(os.waitpid)
+    if sys.platform != "win32":  # pytest imports this module on every system
+        set_blocking = staticmethod(os.set_blocking)
 
 
 def launch() -> Link:
     """A process that waits for a request. BrokerFailed."""
-    if not _can_fork():
-        return _AloneLink()
     try:
         return _the_template().launch()
     except OSError:  # it has been killed
@@ -89,12 +65,14 @@ def gone(words: str) -> BrokerFailed:
 
 def prepare() -> None:
     """Start the template before the first broker is asked for, to have it ready by then."""
-    if _can_fork():
+    if why_unsupported() is None:
         _the_template()
 
 
-def _can_fork() -> bool:
-    return hasattr(os, "fork") and hasattr(os, "posix_spawn")
+def check_system() -> None:
+    """Raise BrokerFailed if this operating system cannot run a broker."""
+    if (sentence := why_unsupported()) is not None:
+        raise BrokerFailed(sentence)
 
 
 def working_directory() -> str | None:
@@ -104,13 +82,13 @@ def working_directory() -> str | None:
         return None
 
 
-def _command(module: str) -> list[str]:
-    """Runs `main` of a module of ours, with what is importable here importable there.
+def _template_command() -> list[str]:
+    """Return the command of the template, which can import whatever this process can.
 
     What the test's own folders have comes last, and the working directory not at all (-P): a file
     of the test's that is called `types.py` must not be taken for Python's.
     """
-    code = f"import sys; sys.path += sys.argv[1:]; from {__package__}.{module} import main; main()"
+    code = f"import sys; sys.path += sys.argv[1:]; from {__package__}.template import main; main()"
     folders = [each for each in sys.path if isinstance(each, str) and each]
     return [sys.executable, "-P", "-c", code, *folders]
 
@@ -126,7 +104,7 @@ class _Template:
         try:
             self._pid = os.posix_spawn(
                 sys.executable,
-                _command("template"),
+                _template_command(),
                 os.environ,
                 # In this order none takes the place of one that is still needed, be it that the
                 # first descriptors were free.
@@ -155,12 +133,17 @@ class _Template:
             self._control.sendmsg(
                 [b"\0"], [(_socket.SOL_SOCKET, _socket.SCM_RIGHTS, rights)], NO_SIGNAL
             )
+            if sys.platform == "darwin":
+                # macOS may discard a descriptor that its sender closes before it is received, so
+                # the template acknowledges it, as in multiprocessing.reduction.
+                self._control.settimeout(TIMEOUT_S)
+                self._control.recv(1)
         except OSError:
             ours.close()
             raise
         finally:
             theirs.close()
-        return _SocketLink(ours, self)
+        return Link(ours, self)
 
     def last_words(self) -> str:
         with suppress(OSError):
@@ -184,8 +167,8 @@ class _Template:
         _System.close(self._words)
 
 
-class _SocketLink:
-    """To a process that the template has made."""
+class Link:
+    """The test's end of a channel to one broker's process."""
 
     def __init__(self, socket: _socket.socket, template: _Template) -> None:
         self._socket = socket
@@ -196,6 +179,7 @@ class _SocketLink:
         self.receive = channel.receive
 
     def finish(self) -> None:
+        """Tell the broker that no more requests follow, so that it stops."""
         with suppress(OSError):  # it has gone already
             self._socket.shutdown(_socket.SHUT_WR)
 
@@ -204,37 +188,6 @@ class _SocketLink:
 
     def last_words(self) -> str:
         return self._template.last_words()
-
-
-class _AloneLink:
-    """To a process that was started for one broker. It keeps its time limits by itself."""
-
-    def __init__(self) -> None:
-        pipe = subprocess.PIPE
-        self._process = subprocess.Popen(_command("alone"), stdin=pipe, stdout=pipe, stderr=pipe)
-        assert self._process.stdin is not None
-        assert self._process.stdout is not None
-        channel = Channel.over(self._process.stdout, self._process.stdin)
-        self.send = channel.send
-        self.receive = channel.receive
-        self._words = b""
-
-    def finish(self) -> None:
-        assert self._process.stdin is not None
-        with suppress(OSError):  # it has gone already
-            self._process.stdin.close()
-
-    def close(self) -> None:
-        self.finish()
-        assert self._process.stdout is not None
-        assert self._process.stderr is not None
-        self._words = self._process.stderr.read()
-        self._process.wait()
-        self._process.stdout.close()
-        self._process.stderr.close()
-
-    def last_words(self) -> str:
-        return self._words[-LAST_WORDS_MAX:].decode(errors="replace")
 
 
 _LOCK = threading.Lock()

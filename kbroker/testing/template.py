@@ -105,6 +105,9 @@ class _Template:
                 data, descriptors, _, _ = socket.recv_fds(self._control, 1, 1)
                 if not data:
                     break
+                if sys.platform == "darwin":  # the launcher waits for this there
+                    with suppress(OSError):  # the test has gone, which the next read tells
+                        self._control.send(b"\0")
                 for descriptor in descriptors:
                     work = self._start(socket.socket(fileno=descriptor))
                     if work is not None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import math
-from typing import TYPE_CHECKING, NamedTuple, NoReturn, TypeAlias
+from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, TypeAlias
 
 from kbroker.local.inputs import UserError, whole_number
 
@@ -17,20 +17,10 @@ PARTITION_MAX = 1_000_000  # far more than a topic can have, and a range is a li
 class Parser(argparse.ArgumentParser):
     """An ArgumentParser that raises UserError, and takes no abbreviations."""
 
-    def __init__(
-        self,
-        *,
-        prog: str | None = None,
-        description: str | None = None,
-        epilog: str | None = None,
-    ) -> None:
-        super().__init__(
-            prog=prog,
-            description=description,
-            epilog=epilog,
-            allow_abbrev=False,
-            formatter_class=argparse.RawDescriptionHelpFormatter,
-        )
+    def __init__(self, **options: Any) -> None:
+        # argparse passes its own options to the parsers of actions, such as `color` since 3.14.
+        options.update(allow_abbrev=False, formatter_class=argparse.RawDescriptionHelpFormatter)
+        super().__init__(**options)
 
     def error(self, message: str) -> NoReturn:
         sentence = message[:1].upper() + message[1:]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from typing import TYPE_CHECKING
 
 import pytest
@@ -10,14 +9,12 @@ import pytest
 if TYPE_CHECKING:
     from pathlib import Path
 
-MODES = ["process", "alone", "thread"]
+MODES = ["process", "thread"]
 
 
 @pytest.fixture(params=MODES)
-def is_thread(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> bool:
-    """Each way to run a broker; `alone` as on a system that has no fork."""
-    if request.param == "alone":
-        monkeypatch.delattr(os, "fork")
+def is_thread(request: pytest.FixtureRequest) -> bool:
+    """Each way to run a broker."""
     return bool(request.param == "thread")
 
 

@@ -1,0 +1,19 @@
+"""The limit of file descriptors."""
+
+import resource
+
+from kbroker import descriptors
+
+
+def test_the_limit_rises_where_the_system_refuses_its_own_hard_limit(monkeypatch):
+    limits = [256, resource.RLIM_INFINITY]  # the defaults of macOS
+
+    def set_limits(_, wanted):
+        if not 0 < wanted[0] <= 10_240:
+            raise ValueError("current limit exceeds maximum limit")
+        limits[:] = wanted
+
+    monkeypatch.setattr(resource, "getrlimit", lambda _: tuple(limits))
+    monkeypatch.setattr(resource, "setrlimit", set_limits)
+    descriptors.raise_limit()
+    assert limits == [10_240, resource.RLIM_INFINITY]
