@@ -16,6 +16,7 @@ from kbroker.commands.shared.output import count_text
 from kbroker.commands.shared.progress import meter
 from kbroker.commands.shared.record_json import GivenRecord, parse_record_line
 from kbroker.commands.shared.remote import add_bootstrap, with_cluster
+from kbroker.commands.shared.text_input import Transcoder, text_encoding
 from kbroker.commands.shared.times import TIME_FORMS, now_ms, parse_time_ms
 from kbroker.local.inputs import UserError
 from kbroker.storage.compression import Codec
@@ -32,13 +33,29 @@ if TYPE_CHECKING:
 READ_BYTES = 256 * 1024
 LINE_BYTES_MAX = 64 * 1024 * 1024
 BUFFER_BYTES_MAX = 1024 * 1024
+START_PATIENCE_S = 6.0  # before a missing quorum is suspected
 ACKS = {"all": ALL_REPLICAS, "-1": ALL_REPLICAS, "1": 1, "0": 0}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("topic", metavar="TOPIC")
     parser.add_argument(
-        "--file", metavar="FILE", help="read lines from this file (default: standard input)"
+        "--file",
+        metavar="FILE",
+        type=str,
+        help="read lines from this file (default: standard input)",
+    )
+    decoding = parser.add_mutually_exclusive_group()
+    decoding.add_argument(
+        "--encoding",
+        metavar="NAME",
+        type=text_encoding,
+        help="convert input without a byte order mark from this encoding to UTF-8, such as cp1252",
+    )
+    decoding.add_argument(
+        "--binary",
+        action="store_true",
+        help="keep every byte between line feeds, including byte order marks and carriage returns",
     )
     parser.add_argument(
         "--json", action="store_true", help="lines are JSON records as written by `consume --json`"
@@ -182,9 +199,16 @@ class _Lines:
         self._topic: str = arguments.topic
         self._number = 0
 
-    def record(self, line: bytes, partition_count: int) -> GivenRecord:
-        """UserError for a line that is none."""
+    def record(self, line: bytes, partition_count: int) -> GivenRecord | None:
+        """Parse a line; return None for a blank one that cannot be a record.
+
+        Raises UserError if the line is invalid.
+        """
         self._number += 1
+        if (not line or line.isspace()) and (
+            self._is_json or (self._separator is not None and self._separator not in line)
+        ):
+            return None
         given = self._parse_json(line) if self._is_json else self._parse(line)
         timestamp_ms, partition = given.timestamp_ms, given.partition
         if self._timestamp_ms is not None:
@@ -213,7 +237,7 @@ class _Lines:
             if not found:
                 raise UserError(
                     f"Line {self._number} does not contain the key separator "
-                    f"{self._separator.decode()!r}."
+                    f"{self._separator.decode(errors='replace')!r}."
                 )
         return GivenRecord(
             None if key == self._null else key,
@@ -232,12 +256,24 @@ def _encoded(text: str | None) -> bytes | None:
 class _Splitter:
     """From what a read gives to whole lines; keeps the beginning of a line for the next read."""
 
-    def __init__(self) -> None:
+    def __init__(self, arguments: argparse.Namespace) -> None:
+        self._transcoder = None if arguments.binary else Transcoder(arguments.encoding)
+        self._line_end = b"" if arguments.binary else b"\r"
+        self._expects_text = arguments.file is not None and not arguments.binary
         self._pending = bytearray()
         self._count = 0
 
     def lines(self, data: bytes) -> Iterator[bytes]:
         """Empty `data` is the end, where the last line may lack its own. UserError."""
+        if self._transcoder is None:
+            yield from self._split(data)
+            return
+        if converted := self._transcoder.convert(data):
+            yield from self._split(converted)
+        if not data:
+            yield from self._split(b"")
+
+    def _split(self, data: bytes) -> Iterator[bytes]:
         whole, newline, rest = data.rpartition(b"\n")
         if not newline:
             self._pending += rest
@@ -248,9 +284,38 @@ class _Splitter:
             whole, rest = b"", b""
         first = bytes(self._pending + whole)
         self._pending = bytearray(rest)
+        if self._expects_text and not _is_text(first):
+            self._expects_text = False
+            print(
+                "The file is not UTF-8 text with LF or CRLF line ends, so its bytes are sent as "
+                "they are. --encoding cp1252 converts Windows text; --binary omits this warning.",
+                file=sys.stderr,
+            )
         for line in first.split(b"\n"):
             self._count += 1
-            yield line.removesuffix(b"\r")
+            yield line.removesuffix(self._line_end)
+
+
+def _is_text(lines: bytes) -> bool:
+    try:
+        lines.decode()
+    except UnicodeDecodeError:
+        return False
+    return b"\0" not in lines and lines.count(b"\r", 0, -1) == lines.count(b"\r\n")
+
+
+async def start_producer(cluster: Cluster, producer: Producer) -> None:
+    """Start the producer. Raises ClientError if that fails, and early if the quorum is lost.
+
+    A broker that gets no producer ids from a controller only reports a loading coordinator.
+    """
+    with trio.move_on_after(START_PATIENCE_S):
+        await producer.start()
+        return
+    from kbroker.client.liveness import check_quorum
+
+    await check_quorum(cluster)
+    await producer.start()
 
 
 async def _produce(
@@ -264,7 +329,7 @@ async def _produce(
         codec=Codec[arguments.compression.upper()],
         idempotent=not arguments.no_idempotence,
     )
-    await producer.start()
+    await start_producer(cluster, producer)
     count = producer.partition_count
     if arguments.partition is not None and arguments.partition >= count:
         raise UserError(
@@ -273,16 +338,18 @@ async def _produce(
         )
     with meter("produce", source.size_bytes, other_is_terminal=source.is_terminal) as progress:
         try:
-            await _send_all(producer, lines, source, progress)
+            await _send_all(producer, _Splitter(arguments), lines, source, progress)
         except UserError as error:
             await producer.flush()
-            sent = count_text(producer.sent_count, "record")
-            raise UserError(f"{error} Before that, {sent} were sent.") from error
+            sent = count_text(producer.sent_count, "record was", "records were")
+            raise UserError(f"{error} Before that, {sent} sent.") from error
 
 
-async def _send_all(producer: Producer, lines: _Lines, source: _Source, progress: Meter) -> None:
+async def _send_all(
+    producer: Producer, splitter: _Splitter, lines: _Lines, source: _Source, progress: Meter
+) -> None:
     """UserError for what cannot be read, or is no record; what came before may wait in buffers."""
-    splitter, read_bytes = _Splitter(), 0
+    read_bytes = 0
     count = producer.partition_count
     while True:
         data = await trio.to_thread.run_sync(source.read_some, abandon_on_cancel=True)
@@ -290,6 +357,8 @@ async def _send_all(producer: Producer, lines: _Lines, source: _Source, progress
         now = now_ms()
         for line in splitter.lines(data):
             record = lines.record(line, count)
+            if record is None:
+                continue
             producer.send(
                 now if record.timestamp_ms is None else record.timestamp_ms,
                 record.key,

@@ -40,6 +40,7 @@ from kbroker.commands.shared.remote import (
     partitions_of,
     with_cluster,
 )
+from kbroker.commands.shared.text_input import read_text
 from kbroker.commands.shared.times import TIME_FORMS, parse_time_ms
 from kbroker.local.inputs import UserError, parse_topic
 from kbroker.wire.codes import ConfigSource, ResourceType
@@ -222,6 +223,7 @@ def _add_delete_records(actions: Actions) -> None:
     before.add_argument(
         "--offset-json-file",
         metavar="FILE",
+        type=str,
         help="read the offsets from a JSON file in the format of kafka-delete-records",
     )
 
@@ -563,10 +565,7 @@ def _read_offsets(path: str) -> dict[TopicPartition, int]:
     """{"partitions": [{"topic": "t", "partition": 0, "offset": 5}]}; offset -1 is the end."""
     option = f"--offset-json-file {path}"
     try:
-        with open(path, encoding="utf-8") as file:
-            document = json.load(file)
-    except OSError as error:
-        raise UserError(f"{option}: {error.strerror}.") from error
+        document = json.loads(read_text(path, "--offset-json-file"))
     except ValueError as error:
         raise UserError(f"{option}: the file is not valid JSON: {error}.") from error
     try:

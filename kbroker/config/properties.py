@@ -6,7 +6,10 @@ end of a line continues it. \\t \\n \\r \\f \\uXXXX are escapes; any other backs
 
 from __future__ import annotations
 
+import logging
 from typing import TYPE_CHECKING
+
+from kbroker.text import split_byte_order_mark
 
 from .errors import ConfigError
 
@@ -24,15 +27,39 @@ def parse_properties(text: str) -> dict[str, str]:
 
 
 def load_properties(path: str) -> dict[str, str]:
-    """The file's keys and values; ConfigError says why it cannot be read.
+    """Return the keys and values of a file. Raises ConfigError if it cannot be read.
 
-    It is read as ISO 8859-1, as Kafka does: what else there is stands in \\uXXXX escapes.
+    The file is read as ISO 8859-1, as Kafka does, unless a byte order mark names its encoding.
     """
     try:
-        with open(path, encoding="iso-8859-1", newline="") as file:
-            return parse_properties(file.read())
+        with open(path, "rb") as file:
+            encoding, content = split_byte_order_mark(file.read())
+        properties = parse_properties(content.decode(encoding or "iso-8859-1"))
     except OSError as error:
         raise ConfigError(f"Cannot read {path}: {error.strerror}.") from error
+    except UnicodeDecodeError as error:
+        raise ConfigError(f"Cannot read {path}: it is not valid {error.encoding}.") from error
+    if encoding is None and not content.isascii():
+        _warn_of_utf8(path, content, properties)
+    return properties
+
+
+def _warn_of_utf8(path: str, content: bytes, properties: Mapping[str, str]) -> None:
+    """Name the keys whose values look like UTF-8, but not the values, which may be secrets.
+
+    Decoding them as UTF-8 would move an existing broker to other, empty directories.
+    """
+    meant = parse_properties(content.decode("utf-8", "replace"))
+    keys = [
+        key for key, text in meant.items() if text != properties.get(key) and "\ufffd" not in text
+    ]
+    if keys:
+        logging.getLogger("kbroker").warning(
+            "%s looks like UTF-8 but is read as ISO 8859-1, as in Apache Kafka, which garbles %s; "
+            "write characters outside ASCII as \\uXXXX, and rename any directory already created",
+            path,
+            ", ".join(keys),
+        )
 
 
 def properties_text(properties: Mapping[str, str]) -> str:

@@ -61,8 +61,14 @@ def parse_configs(text: str, where: str) -> dict[str, str]:
 
 
 def parse_address(text: str, option: str) -> tuple[str, int]:
-    """HOST:PORT, [IPV6]:PORT, or :PORT for every interface."""
-    host, colon, port = text.rpartition(":")
+    """Parse HOST:PORT, [IPV6]:PORT, or :PORT for every interface, after an optional PLAINTEXT://.
+
+    Raises UserError for anything else.
+    """
+    protocol, _, address = text.rpartition("://")
+    if protocol.upper() not in ("", "PLAINTEXT"):
+        raise UserError(f"{option} {text}: expected HOST:PORT, without {protocol}://.")
+    host, colon, port = address.rpartition(":")
     if host.startswith("[") and host.endswith("]"):
         host = host[1:-1]
     elif ":" in host:

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.client import cluster_state
-from kbroker.client.errors import ClientError, is_retriable
+from kbroker.client.errors import ClientError
+from kbroker.client.liveness import ask_controller, unreachable_brokers
 from kbroker.commands.shared.output import BAD, FAINT, GOOD, WARNING, Column, count_text, print_json
 from kbroker.commands.shared.remote import with_cluster
 from kbroker.commands.shared.times import now_ms
@@ -38,14 +39,13 @@ if TYPE_CHECKING:
 
     Row = dict[str, Json]
 
-# Without a controller, a broker looks for one for longer than a person wants to wait.
-PATIENCE_S: Final = 3.0
-BROKERS_ASKED: Final = 2  # the first may be cut off from the others
 # A controller asks the active one for news at least twice a second.
 AWAY_MS: Final = 3000
+NO_QUORUM: Final = "none is active; a quorum takes a majority of them"
 STYLES: Final = {
     "serving": GOOD,
     "fenced": BAD,
+    "unreachable": BAD,
     "active": GOOD,
     "standby": FAINT,
     "observer": FAINT,
@@ -62,7 +62,8 @@ def run(arguments: argparse.Namespace) -> None:
 
     async def show(cluster: Cluster) -> None:
         if arguments.watch is not None:
-            await watch(lambda: look(cluster), arguments.watch, as_json=arguments.json)
+            seen_at: dict[int, float] = {}
+            await watch(lambda: look(cluster, seen_at), arguments.watch, as_json=arguments.json)
             return
         report = await look(cluster)
         if arguments.json:
@@ -98,18 +99,24 @@ def replica_row(replica: ReplicaState, status: str, leader: int, end: int, now: 
     }
 
 
-async def look(cluster: Cluster) -> Report:
-    """ClientError where no broker answers."""
+async def look(cluster: Cluster, seen_at: dict[int, float] | None = None) -> Report:
+    """Describe the cluster. Raises ClientError if no broker responds.
+
+    `seen_at` keeps between calls when each controller was last seen, by Trio's clock.
+    """
     # First: a broker that finds the controller knows the rest too.
     quorum, reassignments, trouble = await _ask_controller(cluster)
+    controllers = [] if quorum is None else _controllers(quorum, {} if seen_at is None else seen_at)
     described = await cluster_state.describe_cluster(cluster)
     await cluster.refresh(None)
     leader = None if quorum is None else quorum.leader_id
     replication = await look_at_replicas(cluster, reassignments)
-    brokers = _brokers(cluster, described, leader)
-    controllers = [] if quorum is None else _controllers(quorum)
+    unreachable = await unreachable_brokers(cluster)
+    brokers = _brokers(cluster, described, leader, unreachable)
+    is_stale = trouble == NO_QUORUM or bool(unreachable)
     shape: Row = {
         "cluster_id": described.cluster_id,
+        "stale": is_stale,
         "controller": leader,
         "controller_epoch": None if quorum is None else quorum.leader_epoch,
         "topics": len(cluster.topics),
@@ -131,12 +138,20 @@ async def look(cluster: Cluster) -> Report:
         f"{replication.under_replicated} under-replicated, "
         f"{replication.under_min_isr} under min ISR, {replication.unavailable} unavailable"
     )
-    fenced = sum(row["fenced"] is True for row in brokers)
+    partitions = replication.sections()
+    if is_stale:
+        why = (
+            "there is no quorum" if trouble == NO_QUORUM else "an unreachable broker is not fenced"
+        )
+        troubles = f"leaders and ISRs are stale: {why}"
+        partitions = [each._replace(title=f"{each.title} (stale)") for each in partitions]
+    states = Counter({"serving": 0, "fenced": 0})
+    states.update(map(_broker_state, brokers))
     return Report(
         [
             Section(f"Cluster {described.cluster_id}: {contents} ({troubles})", (), ()),
             Section(
-                f"Brokers: {len(brokers) - fenced} serving, {fenced} fenced",
+                "Brokers: " + ", ".join(f"{count} {state}" for state, count in states.items()),
                 [
                     Column("NODE", "id"),
                     Column("HOST", "host"),
@@ -147,7 +162,7 @@ async def look(cluster: Cluster) -> Report:
                     Column("REPLICAS", "replicas"),
                     Column("IN SYNC", "in_sync"),
                 ],
-                [{**row, "state": "fenced" if row["fenced"] else "serving"} for row in brokers],
+                [{**row, "state": _broker_state(row)} for row in brokers],
             ),
             Section(
                 f"Controllers: {trouble}"
@@ -163,7 +178,7 @@ async def look(cluster: Cluster) -> Report:
                 ],
                 [{**row, "seen": _ago(row["seen_ms_ago"])} for row in controllers],
             ),
-            *replication.sections(),
+            *partitions,
         ],
         shape,
     )
@@ -173,19 +188,26 @@ async def _ask_controller(
     cluster: Cluster,
 ) -> tuple[DescribeQuorumResponsePartitionData | None, list[Reassignment], str]:
     """The quorum and what is being moved, or why there is nothing to be said of them."""
-    for _ in range(BROKERS_ASKED):
-        with trio.move_on_after(PATIENCE_S):
-            try:
-                quorum = await cluster_state.describe_quorum(cluster)
-                return quorum, await cluster_state.list_reassignments(cluster), ""
-            except ClientError as error:
-                if not is_retriable(error):
-                    return None, [], str(error)
-        cluster.turn_to_another()
-    return None, [], "none is active; it takes a majority of them"
+
+    async def ask() -> tuple[DescribeQuorumResponsePartitionData, list[Reassignment], str]:
+        quorum = await cluster_state.describe_quorum(cluster)
+        return quorum, await cluster_state.list_reassignments(cluster), ""
+
+    try:
+        return await ask_controller(cluster, ask) or (None, [], NO_QUORUM)
+    except ClientError as error:
+        return None, [], str(error)
 
 
-def _brokers(cluster: Cluster, described: ClusterDescription, leader: int | None) -> list[Row]:
+def _broker_state(row: Row) -> str:
+    if row["fenced"]:
+        return "fenced"
+    return "unreachable" if row["unreachable"] else "serving"
+
+
+def _brokers(
+    cluster: Cluster, described: ClusterDescription, leader: int | None, unreachable: list[int]
+) -> list[Row]:
     leaders: Counter[int] = Counter()
     replicas: Counter[int] = Counter()
     in_sync: Counter[int] = Counter()
@@ -201,6 +223,7 @@ def _brokers(cluster: Cluster, described: ClusterDescription, leader: int | None
             "port": broker.port,
             "rack": broker.rack,
             "fenced": broker.is_fenced,
+            "unreachable": broker.broker_id in unreachable,
             "controller": broker.broker_id == leader,
             "leaders": leaders[broker.broker_id],
             "replicas": replicas[broker.broker_id],
@@ -210,8 +233,10 @@ def _brokers(cluster: Cluster, described: ClusterDescription, leader: int | None
     ]
 
 
-def _controllers(quorum: DescribeQuorumResponsePartitionData) -> list[Row]:
-    """Brokers that are none follow the metadata too, and are left out."""
+def _controllers(
+    quorum: DescribeQuorumResponsePartitionData, seen_at: dict[int, float]
+) -> list[Row]:
+    """Return a row for each voter, and update `seen_at`."""
     end = max((voter.log_end_offset for voter in quorum.current_voters), default=0)
     now = controllers_now_ms(quorum)
     rows = []
@@ -223,6 +248,10 @@ def _controllers(quorum: DescribeQuorumResponsePartitionData) -> list[Row]:
             state, seen = "active", 0
         elif not isinstance(seen, int) or seen > AWAY_MS:
             state = "away"
+        if isinstance(seen, int):
+            seen_at[voter.replica_id] = trio.current_time() - seen / 1000
+        elif voter.replica_id in seen_at:
+            seen = round((trio.current_time() - seen_at[voter.replica_id]) * 1000)
         rows.append(
             {
                 "id": row["id"],
@@ -238,7 +267,7 @@ def _controllers(quorum: DescribeQuorumResponsePartitionData) -> list[Row]:
 
 def _ago(milliseconds: Json) -> str:
     if not isinstance(milliseconds, int):
-        return "never"
+        return "not in this epoch"
     return f"{milliseconds / 1000:.1f} s ago" if milliseconds else "now"
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import csv
 import sys
 from typing import TYPE_CHECKING
@@ -27,7 +28,6 @@ from kbroker.client.offset_reset import (
 )
 from kbroker.client.records import BEGINNING, END
 from kbroker.commands.shared.arguments import (
-    PARTITION_MAX,
     PartitionsArgument,
     at_least,
     parse_partitions,
@@ -36,7 +36,9 @@ from kbroker.commands.shared.output import GOOD, WARNING, Column, print_json, pr
 from kbroker.commands.shared.remote import partitions_of, say_what_is_missing, with_cluster
 from kbroker.commands.shared.times import TIME_FORMS, now_ms, parse_duration_ms, parse_time_ms
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
-from kbroker.local.inputs import UserError, whole_number
+from kbroker.local.inputs import UserError
+
+from .offsets_file import GivenOffsets, read_offsets_file
 
 if TYPE_CHECKING:
     import argparse
@@ -45,11 +47,6 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster, TopicPartition
     from kbroker.client.offset_reset import Way
     from kbroker.commands.shared.output import Json
-
-FILE_ROWS_MAX = 1_000_000
-OFFSET_MAX = (1 << 63) - 1
-# Of each group its partitions' offsets; None stands for a file that names no groups.
-GivenOffsets = dict[str | None, dict["TopicPartition", int]]
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -93,6 +90,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     way.add_argument(
         "--from-file",
         metavar="FILE",
+        type=str,
         help="reset to the offsets in a CSV file with the columns [group,]topic,partition,offset",
     )
     parser.add_argument(
@@ -111,7 +109,7 @@ def run(arguments: argparse.Namespace) -> None:
         raise UserError("--execute and --dry-run cannot be combined.")
     if arguments.export and arguments.json:
         raise UserError("--export and --json cannot be combined.")
-    given = None if arguments.from_file is None else _read_file(arguments.from_file)
+    given = None if arguments.from_file is None else read_offsets_file(arguments.from_file)
     if given is None and not arguments.topics and not arguments.all_topics:
         raise UserError("Either --topic TOPIC[:PARTITIONS] or --all-topics is required.")
     wanted = [parse_partitions(text, "--topic") for text in arguments.topics or ()]
@@ -133,38 +131,6 @@ def _way(arguments: argparse.Namespace) -> Way:
     if arguments.to_datetime is not None:
         return ToTime(parse_time_ms(arguments.to_datetime, "--to-datetime"))
     return ToTime(max(now_ms() - parse_duration_ms(arguments.by_duration, "--by-duration"), 0))
-
-
-def _read_file(path: str) -> GivenOffsets:
-    """CSV rows of three columns, or of four with the group first. UserError."""
-    given: GivenOffsets = {}
-    try:
-        with open(path, encoding="utf-8", newline="") as file:
-            for number, row in enumerate(csv.reader(file), 1):
-                if not row:
-                    continue
-                where = f"--from-file {path}, line {number}"
-                if len(row) not in (3, 4) or number > FILE_ROWS_MAX:
-                    raise UserError(f"{where}: expected [group,]topic,partition,offset.")
-                group = row[0] if len(row) == 4 else None
-                topic, partition, offset = row[-3:]
-                given.setdefault(group, {})[topic, _number(partition, where, PARTITION_MAX)] = (
-                    _number(offset, where, OFFSET_MAX)
-                )
-    except OSError as error:
-        raise UserError(f"--from-file {path}: {error.strerror}.") from error
-    except (UnicodeDecodeError, csv.Error) as error:
-        raise UserError(f"--from-file {path}: the file is not valid CSV: {error}.") from error
-    if not given:
-        raise UserError(f"--from-file {path}: the file contains no offsets.")
-    return given
-
-
-def _number(text: str, where: str, maximum: int) -> int:
-    number = whole_number(text, maximum)
-    if number is None:
-        raise UserError(f"{where}: {text!r} is not a valid partition or offset.")
-    return number
 
 
 async def _reset(
@@ -262,7 +228,8 @@ async def _commit(cluster: Cluster, group: str, plan: Sequence[PlannedOffset]) -
 
 def _show(arguments: argparse.Namespace, plans: Mapping[str, Sequence[PlannedOffset]]) -> None:
     if arguments.export:
-        writer = csv.writer(sys.stdout, lineterminator="\n")
+        # UTF-8 in any locale, because --from-file reads that.
+        writer = csv.writer(codecs.getwriter("utf-8")(sys.stdout.buffer), lineterminator="\n")
         for group, plan in plans.items():
             prefix = [group] if len(plans) > 1 else []
             writer.writerows([*prefix, p.topic, p.partition, p.new] for p in plan)

@@ -11,6 +11,8 @@ import json
 import sys
 from typing import TYPE_CHECKING, NamedTuple, Union
 
+from kbroker.text import count_text as count_text
+
 if TYPE_CHECKING:
     import argparse
     from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -134,10 +136,6 @@ def cell_text(value: Json) -> str:
     if isinstance(value, list):
         return ",".join(map(cell_text, value))
     return str(value)
-
-
-def count_text(number: int, noun: str) -> str:
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"
 
 
 def size_text(size_bytes: float) -> str:

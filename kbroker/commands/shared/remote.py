@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, TypeVar
 import trio
 
 from kbroker.client.cluster import connect, lost_partition
-from kbroker.client.errors import ClientError
+from kbroker.client.errors import ClientError, is_retriable
 from kbroker.client.groups import find_groups, list_groups
 from kbroker.local.inputs import UserError, parse_address
 
@@ -32,17 +32,30 @@ BOOTSTRAP_DEFAULT = "127.0.0.1:9092"
 
 
 def add_bootstrap(parser: argparse.ArgumentParser) -> None:
+    # Names go to the broker as UTF-8 in any locale. A path needs `type=str` to stay as it is.
+    parser.register("type", None, _as_utf8)
     parser.add_argument(
         "--bootstrap",
+        "--bootstrap-server",
+        "--bootstrap-servers",
         metavar="HOST:PORT[,HOST:PORT...]",
         help=f"the addresses of brokers (default: ${BOOTSTRAP_VARIABLE}, else {BOOTSTRAP_DEFAULT})",
     )
 
 
+def _as_utf8(word: str) -> str:
+    """Decode as UTF-8 the bytes of an argument that the locale could not decode."""
+    if word.isascii():
+        return word  # argparse compares its own markers by identity
+    return word.encode("utf-8", "surrogateescape").decode("utf-8", "surrogateescape")
+
+
 def open_cluster(arguments: argparse.Namespace) -> AbstractAsyncContextManager[Cluster]:
     """Connect to the cluster behind --bootstrap. Raises UserError for an invalid address."""
     text = arguments.bootstrap or os.environ.get(BOOTSTRAP_VARIABLE) or BOOTSTRAP_DEFAULT
-    addresses = [parse_address(each.strip(), "--bootstrap") for each in text.split(",")]
+    # Like Kafka's Java client, ignore a listener name such as PLAINTEXT_HOST://.
+    entries = [each.strip().rpartition("://")[2] for each in text.strip(", ").split(",")]
+    addresses = [parse_address(each, "--bootstrap") for each in entries]
     return connect(addresses)
 
 
@@ -51,9 +64,24 @@ def with_cluster(arguments: argparse.Namespace, task: Callable[[Cluster], Awaita
 
     async def run() -> T:
         async with open_cluster(arguments) as cluster:
-            return await task(cluster)
+            return await explaining_failure(cluster, task)
 
     return run_client(run)
+
+
+async def explaining_failure(cluster: Cluster, task: Callable[[Cluster], Awaitable[T]]) -> T:
+    """Run `task`. If its retries run out while the quorum is lost, name that in the ClientError."""
+    try:
+        return await task(cluster)
+    except ClientError as error:
+        if is_retriable(error):
+            from kbroker.client.liveness import check_quorum
+
+            try:
+                await check_quorum(cluster)
+            except ClientError as cause:
+                raise ClientError(f"{cause} {error}") from error
+        raise
 
 
 def run_client(task: Callable[[], Awaitable[T]]) -> T:

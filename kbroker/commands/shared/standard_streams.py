@@ -7,10 +7,12 @@
   no OSError, so that it is not mistaken for an error of a file that is being read.
 - A failed write to standard error is ignored: there is nobody to tell, and it does not change how
   the command ends.
+- A character that the encoding of standard output lacks is escaped as in JSON.
 """
 
 from __future__ import annotations
 
+import codecs
 import io
 import os
 import select
@@ -19,6 +21,8 @@ from typing import TYPE_CHECKING, Any, TextIO, cast
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
+
+_ESCAPE = "kbroker.escape"
 
 
 class OutputError(Exception):
@@ -32,13 +36,25 @@ class OutputError(Exception):
 
 def take_over() -> None:
     """Comes before anything opens a file. Streams that are not the interpreter's own stay."""
+    codecs.register_error(_ESCAPE, _escape)
     # In the order of their numbers: each opens the lowest that is free.
     if sys.stdin is sys.__stdin__ is None:
         sys.stdin = _stand_in(os.O_WRONLY, "r")
     if sys.stdout is sys.__stdout__:
-        sys.stdout = _over(sys.stdout or _stand_in(os.O_RDONLY, "w"), _Output)
+        sys.stdout = _over(sys.stdout or _stand_in(os.O_RDONLY, "w"), _Output, _ESCAPE)
     if sys.stderr is sys.__stderr__:
-        sys.stderr = _over(sys.stderr or _stand_in(os.O_WRONLY, "w"), _Errors)
+        sys.stderr = _over(sys.stderr or _stand_in(os.O_WRONLY, "w"), _Errors, "backslashreplace")
+
+
+def _escape(error: UnicodeError) -> tuple[str | bytes, int]:
+    """Escape one character. Python's own backslashreplace would make JSON output invalid."""
+    import json
+
+    assert isinstance(error, UnicodeEncodeError)
+    character = error.object[error.start]
+    if "\udc80" <= character <= "\udcff":  # an undecodable byte of a file name or an argument
+        return character.encode("ascii", "surrogateescape"), error.start + 1
+    return json.dumps(character)[1:-1], error.start + 1
 
 
 def _stand_in(flags: int, mode: str) -> TextIO:
@@ -97,7 +113,7 @@ class _Errors(_Over):
         return memoryview(data).nbytes if written is None else written
 
 
-def _over(stream: TextIO, kind: type[_Over]) -> TextIO:
+def _over(stream: TextIO, kind: type[_Over], errors: str) -> TextIO:
     """The same text stream, its bytes through one of ours."""
     assert isinstance(stream, io.TextIOWrapper)
     layer = kind(stream)
@@ -106,7 +122,7 @@ def _over(stream: TextIO, kind: type[_Over]) -> TextIO:
     return io.TextIOWrapper(
         buffer,
         encoding=stream.encoding,
-        errors=stream.errors,
+        errors=errors,
         line_buffering=stream.line_buffering,
         write_through=stream.write_through,
     )

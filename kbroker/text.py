@@ -1,0 +1,28 @@
+"""Text from and for people: byte order marks in the files they save, and counts in messages."""
+
+from __future__ import annotations
+
+import codecs
+from typing import Final
+
+# UTF-32 comes first: its little-endian mark starts with that of UTF-16.
+BYTE_ORDER_MARKS: Final = {
+    codecs.BOM_UTF32_LE: "utf-32-le",
+    codecs.BOM_UTF32_BE: "utf-32-be",
+    codecs.BOM_UTF16_LE: "utf-16-le",
+    codecs.BOM_UTF16_BE: "utf-16-be",
+    codecs.BOM_UTF8: "utf-8",
+}
+
+
+def split_byte_order_mark(content: bytes) -> tuple[str | None, bytes]:
+    """Return the encoding that a byte order mark names, or None, and the content without it."""
+    for mark, encoding in BYTE_ORDER_MARKS.items():
+        if content.startswith(mark):
+            return encoding, content[len(mark) :]
+    return None, content
+
+
+def count_text(number: int, noun: str, plural: str | None = None) -> str:
+    """Return "1 record" or "2 records". `plural` is for words that do not just add an s."""
+    return f"{number} {noun if number == 1 else plural or noun + 's'}"

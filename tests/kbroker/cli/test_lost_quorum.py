@@ -1,0 +1,62 @@
+"""The commands say so when nodes are dead, even if no controller is left to fence them."""
+
+import random
+
+import pytest
+import trio
+
+from kbroker.client.errors import BrokerError, ClientError
+from kbroker.client.producer import Producer
+from kbroker.commands.cluster.status import look
+from kbroker.commands.produce import start_producer
+from kbroker.commands.shared.remote import explaining_failure
+from kbroker.wire.errors import ErrorCode
+from tests.kbroker.node.replicated import TOPIC, create
+from tests.kbroker.node.several import NODES, settings
+from tests.sim.cluster import simulate
+
+from .test_cluster_status import status
+
+
+async def time_out(_):
+    raise BrokerError("Cannot create", ErrorCode.REQUEST_TIMED_OUT)
+
+
+def test_two_of_three_nodes_are_killed():
+    async def story(cluster):
+        await cluster.ready()
+        await create(cluster)
+        async with cluster.client(1) as client:
+            assert not (await status(client))[0]["stale"]
+            with pytest.raises(BrokerError):
+                await explaining_failure(client, time_out)
+            cluster.node(2).kill()
+            cluster.node(3).kill()
+            shape, text = await status(client)
+            assert shape["stale"]
+            assert [each["unreachable"] for each in shape["brokers"]] == [False, True, True]
+            assert "1 serving, 0 fenced, 2 unreachable" in text
+            assert "0 unavailable" not in text
+            assert "Partitions (stale)" in text
+            with trio.fail_after(15), pytest.raises(ClientError, match=r"no quorum.*: 2, 3\.$"):
+                await start_producer(client, Producer(client, TOPIC, random.Random(1)))
+            with pytest.raises(ClientError, match=r"no quorum.*Cannot create"):
+                await explaining_failure(client, time_out)
+
+    simulate(story, nodes=NODES, settings=settings, limit_s=100)
+
+
+def test_a_watch_remembers_when_a_killed_controller_was_seen():
+    async def story(cluster):
+        await cluster.ready()
+        async with cluster.client(1) as client:
+            seen_at = {}
+            killed = (await look(client, seen_at)).shape["controller"]
+            cluster.node(killed).kill()
+            await trio.sleep(5)
+            row = (await look(client, seen_at)).shape["controllers"][killed - 1]
+            assert row["state"] == "away"
+            assert 5000 <= row["seen_ms_ago"] < 9000
+            assert "not in this epoch" in (await status(client))[1]
+
+    simulate(story, nodes=NODES, settings=settings, limit_s=100)
