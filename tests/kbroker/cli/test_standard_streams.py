@@ -39,7 +39,7 @@ OK, ERROR, UNREAD_STATUS = 0, 1, 141
 
 SERVERS = ("serve", "cluster start")  # which end only when they are told to
 
-# What each command can do again and again; {n} is a number that no other case has.
+# What each command can do again and again; {n} is a name that no other case has.
 WORDS = {
     "topics create": "made.{n}",
     "topics list": "",
@@ -149,7 +149,7 @@ class Table:
     def add(self, leaf: str, extra: str | None, streams: Streams) -> None:
         number = len(self._cases)
         words = [*leaf.split(), *WORDS.get(leaf, "").split()]
-        words = [word.format(n=number, **self._places) for word in words]
+        words = [word.format(n=f"{self._folder.name}.{number}", **self._places) for word in words]
         files = Streams(
             streams.stdin or os.devnull,
             streams.stdout or str(self._folder / f"{number}.out"),
@@ -234,8 +234,19 @@ def table(served: dict[str, str], tmp_path_factory: pytest.TempPathFactory) -> T
     return made
 
 
-def test_the_table_has_every_command() -> None:
+def test_every_command_works(served: dict[str, str], tmp_path: Path) -> None:
+    """The short form of the table, which .ci/installs runs on each install."""
     assert sorted(every_leaf()) == sorted([*WORDS, *SERVERS])
+    short = Table(tmp_path, served)
+    for leaf in WORDS:
+        short.add(leaf, None, FINE)
+    short.prepare()
+    short.run()
+    assert short.ended("run", None, FINE).status == 7
+    for leaf in COMMON:
+        ended = short.ended(leaf, None, FINE)
+        assert ended.status == (ERROR if leaf in REFUSED else OK), (leaf, ended)
+        assert "Traceback" not in ended.err, (leaf, ended)
 
 
 def expected(fine: Ended, streams: Streams) -> Ended:
