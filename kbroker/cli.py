@@ -10,6 +10,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Protocol, cast
 
 from kbroker.commands.shared.arguments import Parser
+from kbroker.commands.shared.kafka_options import as_positionals
 from kbroker.commands.shared.standard_streams import OutputError, take_over
 from kbroker.local.inputs import UserError
 from kbroker.local.systems import why_unsupported
@@ -32,7 +33,7 @@ COMMANDS = {
     "transactions": "list and describe transactions; find and abort those that hang",
     "spread": "spread the backlog of a topic over a topic with more partitions",
     "log-dirs": "show the log directories and move replicas between them",
-    "cluster": "show brokers, the quorum, features and supported APIs; elect leaders",
+    "cluster": "start a cluster; show its brokers, quorum, features and APIs; elect leaders",
     "dump": "show the contents of segment files, indexes, snapshots and checkpoints",
 }
 # These run a broker or lock its files, which needs a POSIX system.
@@ -99,7 +100,7 @@ def _run(words: list[str]) -> int:
     sentence = help_text[:1].upper() + help_text[1:] + "."
     parser = Parser(prog=f"kbroker {words[0]}", description=sentence)
     command.add_arguments(parser)
-    return command.run(parser.parse_args(words[1:]))
+    return command.run(parser.parse_args(as_positionals(parser, words[1:])))
 
 
 def _without_command(words: list[str]) -> int:

@@ -1,0 +1,155 @@
+"""The commands accept what people type, and files as their editors save them."""
+
+import json
+import os
+import subprocess
+import sys
+import uuid
+
+import pytest
+
+from kbroker.commands.groups.offsets_file import read_offsets_file
+from kbroker.commands.shared.text_input import Transcoder
+from kbroker.config.properties import load_properties
+from kbroker.local.inputs import UserError, parse_address
+
+MARKED = ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le"]
+
+
+@pytest.fixture
+def topic(terminal, served):
+    name = f"typed-{uuid.uuid4()}"
+    terminal.run("topics", "create", "--partitions", "1", "--topic", name)
+    yield name
+    terminal.run("topics", "delete", f"--topic={name}", "--bootstrap", served.bootstrap)
+
+
+@pytest.fixture
+def saved(tmp_path):
+    def save(text, encoding="utf-8"):
+        (tmp_path / "file").write_bytes(text.encode(encoding))
+        return str(tmp_path / "file")
+
+    return save
+
+
+def records(terminal, topic):
+    out = terminal.run("consume", "--topic", topic, "--from-beginning", "--until-end", "--json")
+    return [(each["key"], each["value"]) for each in map(json.loads, out.splitlines())]
+
+
+def test_options_as_kafkas_tools_spell_them(terminal, served, topic, monkeypatch):
+    monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", "invalid")
+    for address in (f"PLAINTEXT://{served.bootstrap}", f"PLAINTEXT_HOST://{served.bootstrap}, "):
+        assert topic in terminal.run("topics", "list", "--bootstrap-server", address)
+    words = ("groups", "reset-offsets", "--bootstrap", served.bootstrap, "--to-latest")
+    (row,) = terminal.run_json(*words, "--topic", topic, "--group", "g")["offsets"]
+    assert (row["group"], row["topic"]) == ("g", topic)
+    assert "expected a name" in terminal.run("topics", "describe", "--topic", status=1)
+
+
+def test_a_listener_does_not_drop_its_protocol():
+    assert parse_address("PLAINTEXT://[::1]:9092", "--listen") == ("::1", 9092)
+    with pytest.raises(UserError, match="without SSL://"):
+        parse_address("SSL://localhost:9092", "--listen")
+
+
+@pytest.mark.parametrize(
+    ("options", "typed", "expected"),
+    [
+        (["--json"], '\n{"value": "v"}\n \r\n\n', [(None, "v")]),
+        (["--key-separator=:"], "k:v\n\n", [("k", "v")]),
+        (["--key-separator=\t"], "\t\n\n", [("", "")]),
+        ([], "v\n\n", [(None, "v"), (None, "")]),
+        (["--binary"], "\ufeffv\r\n", [(None, "\ufeffv\r")]),
+        (["--encoding=cp1252"], b"\x80\r\n", [(None, "€")]),
+        ([], b"\xff", [(None, {"base64": "/w=="})]),
+    ],
+)
+def test_lines_become_records(terminal, topic, options, typed, expected):
+    terminal.run("produce", topic, *options, typed=typed)
+    assert records(terminal, topic) == expected
+
+
+def test_an_error_counts_blank_lines_and_one_record(terminal, topic):
+    error = terminal.run("produce", topic, "--key-separator=:", typed="k:v\n\nx\n", status=1)
+    assert "Line 3 " in error
+    assert error.endswith("Before that, 1 record was sent.\n")
+
+
+@pytest.mark.parametrize("encoding", MARKED)
+def test_files_as_windows_saves_them(terminal, topic, saved, encoding):
+    path = saved("\ufeffk:josé\r\nl:上", encoding)
+    terminal.run("produce", topic, "--key-separator=:", "--file", path)
+    assert records(terminal, topic) == [("k", "josé"), ("l", "上")]
+    document = json.dumps({"partitions": [{"topic": topic, "partition": 0, "offset": 1}]})
+    path = saved("\ufeff" + document, encoding)
+    assert "offset 1." in terminal.run("topics", "delete-records", "--offset-json-file", path)
+    assert read_offsets_file(saved("\ufeffé,t,0,5\r\n", encoding)) == {"é": {("t", 0): 5}}
+    assert load_properties(saved("\ufefflog.dirs=josé\r\n", encoding)) == {"log.dirs": "josé"}
+
+
+@pytest.mark.parametrize("encoding", MARKED)
+def test_a_stream_may_arrive_byte_by_byte(encoding):
+    chunks = [bytes([byte]) for byte in "\ufeffé😀\n".encode(encoding)]
+    assert b"".join(map(Transcoder(None).convert, [*chunks, b""])) == "é😀\n".encode()
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "cp1252", "utf-16-le"])
+def test_a_file_in_an_unknown_encoding_causes_one_warning(terminal, topic, saved, encoding):
+    _, errors = terminal._run(("produce", topic, "--file", saved("é\né\n", encoding)), "", 0)
+    assert errors.count("--encoding") == (encoding != "utf-8")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "topic,partition,offset\norders,0,1200\n",
+        "orders, 0, 1200 \n",
+        "sep=;\r\norders;0;1200;\r\n;;;\r\n",
+        '\n \n"orders"\t0\t1200\n\n',
+        "# before the release\nNEW-OFFSET,Topic,Partition\r1200,orders,0\r",
+    ],
+)
+def test_spellings_of_an_offsets_file(saved, text):
+    assert read_offsets_file(saved(text)) == {None: {("orders", 0): 1200}}
+
+
+@pytest.mark.parametrize("group", ["a;b;c", "#a"])
+def test_a_group_name_is_not_taken_for_syntax(saved, group):
+    assert read_offsets_file(saved(f"{group},t,0,1\n")) == {group: {("t", 0): 1}}
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ("orders,O,x\norders,1,5", "line 1: 'O' is not"),
+        ("orders;0;1,200", "'1,200' is not"),
+        ("topic,partition,offset\norders,0,1,200", "line 2: expected topic,partition,offset"),
+        ("team,topic,partition,offset\na,orders,0,1", "column 'team'"),
+        ("a,orders,0,1\n,orders,1,1", "line 2: the group is missing"),
+    ],
+)
+def test_an_ambiguous_offsets_file_is_refused(saved, text, message):
+    with pytest.raises(UserError, match=message):
+        read_offsets_file(saved(text))
+
+
+def test_utf8_properties_keep_kafkas_meaning_with_a_warning(saved, caplog):
+    assert load_properties(saved("log.dirs=josé", "latin-1")) == {"log.dirs": "josé"}
+    assert load_properties(saved("# josé\nlog.dirs=jos\\u00e9")) == {"log.dirs": "josé"}
+    assert not caplog.messages
+    assert load_properties(saved("log.dirs=josé")) == {"log.dirs": "josÃ©"}
+    (warning,) = caplog.messages
+    assert all(word in warning for word in ("log.dirs", "UTF-8", "ISO 8859-1"))
+
+
+def test_accents_in_an_ascii_locale(topic):
+    words = ["groups", "reset-offsets", "josé😀", "--topic", topic, "--to-latest", "--json"]
+    environment = {**os.environ, "LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONIOENCODING": "ascii"}
+    out = subprocess.check_output([sys.executable, "-m", "kbroker", *words], env=environment)
+    assert json.loads(out.decode("ascii"))["offsets"][0]["group"] == "josé😀"
+
+
+def test_the_help_says_how_to_start_a_cluster(shell):
+    assert "start a cluster" in shell.run("--help")
