@@ -44,6 +44,7 @@ def run(script: Path, arguments: Sequence[str] = ()) -> list[str]:
         env={**os.environ, "PYTHONUNBUFFERED": "1"},
     )
     assert done.returncode == 0, f"{script.name}: {done.stdout}\n{done.stderr}"
+    assert "fenced broker" not in done.stderr, f"{script.name} prints the log: {done.stderr}"
     return [f"{paragraph.strip(chr(10))}\n" for paragraph in re.split(r"\n\n+", done.stdout)]
 
 

@@ -1,5 +1,6 @@
 """A broker dies while records are written and read: who notices, and for how long?"""
 
+import logging
 import threading
 import time
 from itertools import pairwise
@@ -7,6 +8,9 @@ from itertools import pairwise
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer
 
 from kbroker.testing import cluster
+
+# Nodes are killed on purpose here, so the warnings about them are not news.
+logging.getLogger("kbroker").setLevel(logging.ERROR)
 
 acked = []  # (time, partition) of each record that the cluster has confirmed
 read = []  # (time, number) of each record that the consumer has got

@@ -1,5 +1,6 @@
 """Four settings and one habit against loss, and what is lost without each of them."""
 
+import logging
 import queue
 import threading
 import time
@@ -8,6 +9,9 @@ from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, OffsetAndMetad
 from kafka.errors import KafkaError
 
 from kbroker.testing import broker, cluster
+
+# Nodes are killed on purpose here, so the warnings about them are not news.
+logging.getLogger("kbroker").setLevel(logging.ERROR)
 
 RECORDS = 1000
 

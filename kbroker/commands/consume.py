@@ -16,6 +16,7 @@ from kbroker.commands.shared.record_output import RecordOutput, add_format
 from kbroker.commands.shared.remote import add_bootstrap, with_cluster
 from kbroker.commands.shared.times import TIME_FORMS, parse_time_ms
 from kbroker.local.inputs import UserError
+from kbroker.text import count_text
 from kbroker.wire.errors import ErrorCode
 
 from .shared.arguments import at_least, seconds
@@ -126,8 +127,8 @@ class _Consume:
             await self._read_as_member(cluster)
         if not output.is_done and arguments.max is not None and self._end_at is None:
             raise UserError(
-                f"Only {output.count} of {arguments.max} records arrived: there was none for "
-                f"{arguments.timeout} s."
+                f"Only {output.count} of {count_text(arguments.max, 'record')} arrived: there was "
+                f"none for {arguments.timeout} s."
             )
 
     async def _read_alone(self, cluster: Cluster, topic: Topic) -> None:

@@ -10,6 +10,7 @@ import logging
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.controller.model import LeaderRecovery
+from kbroker.text import count_text
 
 if TYPE_CHECKING:
     from kbroker.controller.image import MetadataImage, PartitionImage
@@ -71,12 +72,18 @@ class LeaderNews:
             )
         left = sum(len(partitions) for _, partitions in largest_first[LINES_MAX:])
         if left:
-            log.info("%d more partitions have other leaders now", left)
+            log.info(
+                "%s now",
+                count_text(
+                    left, "more partition has another leader", "more partitions have other leaders"
+                ),
+            )
 
 
 def _names(partitions: list[Partition]) -> str:
     others = len(partitions) - 1
-    return f"{partitions[0]} and {others} more partitions" if others else str(partitions[0])
+    more = count_text(others, "more partition")
+    return f"{partitions[0]} and {more}" if others else str(partitions[0])
 
 
 def _why(change: _Change, image: MetadataImage) -> str:

@@ -20,6 +20,7 @@ import trio
 
 from kbroker.complaints import Complaints
 from kbroker.config.broker import BrokerConfig
+from kbroker.text import count_text
 
 from .overrides import HostOverrides
 from .rates import SampledRate
@@ -132,7 +133,8 @@ class ConnectionLimits:
             connection.close()
         if closed and self._complaints.is_news("max.connections"):
             log.info(
-                "closing %d connections above max.connections, the longest idle first", len(closed)
+                "closing %s above max.connections, the longest idle first",
+                count_text(len(closed), "connection"),
             )
 
     async def close_idle(self, connections: Iterable[Connection]) -> None:
@@ -153,7 +155,7 @@ class ConnectionLimits:
                 else:
                     oldest = min(oldest, since)
             if closed:
-                log.info("closing %d idle connections", closed)
+                log.info("closing %s", count_text(closed, "idle connection"))
             wait_s = oldest + idle_s - trio.current_time()
             await trio.sleep(min(max(wait_s, IDLE_POLL_S_MIN), IDLE_POLL_S_MAX))
 

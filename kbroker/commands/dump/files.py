@@ -91,7 +91,7 @@ def checkpoint_rows(path: str) -> Iterator[dict[str, Json]]:
 def properties_rows(path: str) -> Iterator[dict[str, Json]]:
     """meta.properties and partition.metadata: lines of `key=value` or `key: value`."""
     separator = "=" if os.path.basename(path) == checkpoints.META_PROPERTIES else ":"
-    for line in Path(path).read_text().splitlines():
+    for line in Path(path).read_text("utf-8").splitlines():
         key, found, value = line.partition(separator)
         if found and not line.startswith("#"):
             yield {"kind": "property", "file": path, "key": key.strip(), "value": value.strip()}
@@ -100,7 +100,7 @@ def properties_rows(path: str) -> Iterator[dict[str, Json]]:
 def json_rows(path: str) -> Iterator[dict[str, Json]]:
     """quorum-state and .kafka_cleanshutdown: an object."""
     try:
-        document = json.loads(Path(path).read_text())
+        document = json.loads(Path(path).read_bytes())
     except ValueError as error:
         raise CorruptFile(path, f"the content is not JSON: {error}") from error
     if not isinstance(document, dict):

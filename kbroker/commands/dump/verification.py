@@ -13,6 +13,7 @@ from kbroker.storage.batch import HEADER
 from kbroker.storage.errors import StorageError
 from kbroker.storage.formats import SIZE_MIN, check_header, read_header
 from kbroker.storage.legacy import NO_COUNT
+from kbroker.text import count_text
 
 from .files import offset_index_rows, time_index_rows
 from .segments import Damage, Found, batches, record_rows
@@ -73,7 +74,8 @@ class SegmentCheck:
                 yield f"{where}: the record of offset {offset}: {row['undecoded']}"
         self.records += count
         if header.record_count not in (count, NO_COUNT):
-            yield f"{where}: it holds {count} records, but its header says {header.record_count}"
+            held = count_text(count, "record")
+            yield f"{where}: it holds {held}, but its header says {header.record_count}"
 
 
 def offset_index_problems(path: str, base_offset: int) -> Iterator[str]:

@@ -38,7 +38,7 @@ class Meter:
         progress.update(
             task,
             completed=done,
-            records=f"{records:,} records",
+            records="1 record" if records == 1 else f"{records:,} records",
             size=_megabytes(size_bytes),
             rate=f"{per_second:,.0f}/s",
         )

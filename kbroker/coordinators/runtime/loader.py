@@ -11,6 +11,7 @@ import trio
 
 from kbroker.partitions.turns import TimedTurn
 from kbroker.storage.errors import DiskError, OutOfDescriptors, StorageError
+from kbroker.text import count_text
 from kbroker.wire.errors import ErrorCode
 
 from .load import TURN_S, Load
@@ -182,9 +183,9 @@ class Loader(Generic[ShardT]):
         if skipped and skipped != self._logged:  # every election loads the same again
             self._logged = skipped
             self._topic.log.warning(
-                "%s: %d records are kept but not used: %s",
+                "%s: %s kept but not used: %s",
                 self._topic.name,
-                skipped.total(),
+                count_text(skipped.total(), "record is", "records are"),
                 ", ".join(f"{reason} ({count})" for reason, count in skipped.items()),
             )
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 from kbroker.coordinators.runtime.deadlines import Deadline
 from kbroker.coordinators.runtime.replaced import Replaced
 from kbroker.coordinators.runtime.result import Result
+from kbroker.text import count_text
 from kbroker.wire.errors import ErrorCode
 
 from . import rules
@@ -296,7 +297,7 @@ class TransactionShard:
     # --- life
 
     def summary(self) -> str:
-        return f"{len(self.transactions)} transactional ids"
+        return count_text(len(self.transactions), "transactional id")
 
     def on_loaded(self, now: Now) -> TransactionResult:
         """Transactions go on where the last coordinator left them."""

@@ -15,6 +15,7 @@ from kbroker.config.properties import load_properties, properties_text
 from kbroker.local.inputs import UserError
 from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
+from kbroker.text import count_text
 
 from .layout import PID_FILE, cluster_keys, node_keys, refusal
 
@@ -133,7 +134,8 @@ def cluster_id_of(directory: str, nodes: int) -> str | None:
         count = len(voters.split(","))
         if count != nodes:
             raise UserError(
-                f"{directory} holds a cluster of {count} nodes, and their number cannot change "
+                f"{directory} holds a cluster of {count_text(count, 'node')}, and their "
+                "number cannot change "
                 f"yet. Use --nodes {count}, or another directory."
             )
         return cluster_id

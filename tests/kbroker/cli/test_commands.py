@@ -91,7 +91,7 @@ def test_a_group_goes_on_though_its_offset_has_been_deleted(terminal: Terminal) 
         (("consume", "orders", "--partition", "9"), "the partitions of orders are 0 to 2."),
         (("produce", "orders", "--partition", "9"), "the partitions of orders are 0 to 2."),
         (("produce", "a b"), "INVALID_TOPIC_EXCEPTION"),
-        (("consume", "orders", "--max", "1", "--timeout", "0"), "Only 0 of 1 records arrived"),
+        (("consume", "orders", "--max", "1", "--timeout", "0"), "Only 0 of 1 record arrived"),
         (("groups", "describe", "nope"), "There is no group 'nope'."),
         (("topics", "create", "x", "--replicas", "3"), "INVALID_REPLICATION_FACTOR"),
         (("topics", "list", "--bootstrap", "127.0.0.1:1"), "No broker answers at 127.0.0.1:1"),
