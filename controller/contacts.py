@@ -64,6 +64,9 @@ class Contacts:
         self._losses[node_id] = Loss(epoch, now_ms, is_refused=False)
         return True
 
+    def is_connected(self, node_id: int) -> bool:
+        return node_id in self._connections
+
     def has_heartbeats(self, node_id: int) -> bool:
         """Whether a connection is open on which the broker has sent one."""
         return node_id in self._with_heartbeats

@@ -30,7 +30,7 @@ from .contacts import Contacts
 from .context import QuorumContext
 from .decisions import DECISIONS, Question, Reconfiguration
 from .driver import Driver
-from .loader import load
+from .loader import check_static_voters, load
 from .own_registration import own_image
 from .raft.control import quorum_records
 from .raft.log import NoRoom, SnapshotId
@@ -94,6 +94,7 @@ class Controller:
         for name, level in levels_in(bootstrap).items():
             settings.levels.check(name, level)
         loaded = load(log, voters, settings.levels)
+        check_static_voters(loaded, log, settings.node_id)
         voters = loaded.history.latest.voters
         self._log = log
         self._settings = settings
@@ -156,6 +157,30 @@ class Controller:
     @property
     def is_active(self) -> bool:
         return self._active is not None
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether a full or hanging disk keeps this node from following the metadata log."""
+        return self._driver.is_stalled
+
+    @property
+    def has_quorum(self) -> bool:
+        """Whether this node hears from a leader, or leads with a majority connected."""
+        node = self._driver.node
+        if not node.is_leader:
+            return isinstance(node.role, Follower) and node.role.has_fetched
+        connected = sum(
+            each.key.id == node.local.id or self._contacts.is_connected(each.key.id)
+            for each in node.voters
+        )
+        return 2 * connected > len(node.voters)
+
+    @property
+    def quorum_addresses(self) -> list[Endpoint]:
+        """The addresses at which this node looks for the active controller."""
+        node = self._driver.node
+        voters = (node.address(node.endpoints_of(each.key.id)) for each in node.voters)
+        return list(dict.fromkeys(filter(None, (*voters, *node.config.bootstrap_servers))))
 
     @property
     def leader_id(self) -> int | None:
@@ -413,7 +438,7 @@ class Controller:
 
     async def resign(self) -> None:
         """Before a stop, last of all: let another voter lead. See Driver.resign."""
-        await self._driver.resign()
+        await self._driver.resign(self._contacts.is_connected)
 
     def _is_replay_long(self) -> bool:
         held = sum(1 + len(topic.partitions) for topic in self._applier.image.topics.values())

@@ -150,7 +150,7 @@ DECISIONS: Final[Mapping[type[Message], Decision | Question | Reconfiguration]] 
         refusal=AssignReplicasToDirsResponse,
     ),
     BrokerHeartbeatRequest: Decision(
-        function="state.brokers:decide_broker_heartbeat",
+        function="state.cluster_stop:decide_broker_heartbeat",
         is_atomic=False,
         refusal=BrokerHeartbeatResponse,
         note=note_heartbeat,

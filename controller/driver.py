@@ -53,6 +53,8 @@ EVENTS_MAX: Final = 1024
 RETRY_S: Final = 1.0
 # How long a stop waits for voters to hear that their leader goes.
 RESIGN_S: Final = 1.0
+# A sync that takes this long counts as a stalled disk. It is Kafka's default for a broker session.
+STALL_MS: Final = 9_000
 
 
 class Transport(Protocol):
@@ -96,6 +98,8 @@ class Driver:
         self._flush_wanted = trio.Event()
         self._turns = trio.lowlevel.ParkingLot()
         self._busy = False
+        self._full_at: int | None = None  # the log end offset when a write found no disk space
+        self._sync_due_ms = NEVER
         self._limiter = trio.CapacityLimiter(1)
         self._on_turn = on_turn
         self._replication: Replication | None = None
@@ -121,6 +125,12 @@ class Driver:
         """True once everything before this node's own epoch is applied: it may decide."""
         role = self.node.role
         return isinstance(role, Leader) and self.applier.applied_end > role.start_offset
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether a full or hanging disk keeps this node from following the quorum's leader."""
+        is_stuck = self._full_at == self._log.end_offset or self.now_ms() >= self._sync_due_ms
+        return is_stuck and not self.node.is_leader
 
     def append(self, records: Sequence[Message], values: Sequence[bytes]) -> None:
         """As leader, put a batch into the log, at `end_offset`. It is not committed yet.
@@ -162,20 +172,19 @@ class Driver:
         assert snapshot is not None
         await self._send_event.send(Condensed(self._log.start, snapshot))
 
-    async def resign(self) -> None:
-        """Before a stop: give way to another voter, if there is one, and return when all that can
-        be reached know of it.
-        """
+    async def resign(self, is_connected: Callable[[int], bool] = lambda _: True) -> None:
+        """Give up the leadership before a stop, and wait until the connected voters know."""
         if not self.node.is_leader or not self.node.has_others:
             return
         await self._send_event.send(Resign())
         with trio.move_on_after(RESIGN_S):
-            while self.node.is_leader or self._owes_notice:
+            while self.node.is_leader or any(map(is_connected, self._uninformed_voters)):
                 await self._turns.park()
 
     @property
-    def _owes_notice(self) -> bool:
-        return isinstance(self.node.role, Resigned) and bool(self.node.role.unacknowledged)
+    def _uninformed_voters(self) -> list[int]:
+        role = self.node.role
+        return sorted(role.unacknowledged) if isinstance(role, Resigned) else []
 
     def wake(self) -> None:
         """Take a turn: some deadline may be nearer now."""
@@ -228,6 +237,8 @@ class Driver:
             assert self._replication is not None
             stored = await self._replication.store(effects.store)
             if stored is not None:
+                if stored.quorum is None:
+                    self._full_at = self._log.end_offset
                 await self._take(self.node.step(stored, self.now_ms()))
                 self._replication.forget_arrived()
 
@@ -261,6 +272,7 @@ class Driver:
         """
         if not self.node.has_others:
             raise error.__cause__ or error
+        self._full_at = self._log.end_offset
         logger.error("the metadata log has no room: %s", error)
 
     def _carry_out(self, effects: Effects, records: Sequence[Message]) -> NoRoom | None:
@@ -314,6 +326,7 @@ class Driver:
             await self._flush_wanted.wait()
             self._flush_wanted = trio.Event()
             flush = self._log.begin_flush()
+            self._sync_due_ms = min(self._sync_due_ms, self.now_ms() + STALL_MS)
             try:
                 await trio.to_thread.run_sync(flush.run, limiter=self._limiter)
             except NoRoom as error:
@@ -331,4 +344,5 @@ class Driver:
                 flush.fail(error)
                 raise
             is_short = False
+            self._sync_due_ms = NEVER
             await self._send_event.send(Flushed(flush.finish()))

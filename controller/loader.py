@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from .bootstrap import BOOTSTRAP_SNAPSHOT, begins_with_bootstrap
 from .delta import ImageDelta
 from .image import MetadataImage
-from .raft.control import quorum_said
+from .raft.control import electorate, quorum_said
 from .raft.log import EpochLog
 from .raft.voters import SILENT, MembershipHistory
 from .records import decode_record
@@ -39,6 +39,7 @@ class Loaded:
     epochs: EpochLog
     history: MembershipHistory
     lacks_bootstrap: bool = False
+    electorate: tuple[int, ...] = ()  # the voters of the last election after the snapshot
 
 
 @dataclass(slots=True)
@@ -73,7 +74,27 @@ def load(log: ReplicatedLog, static_voters: VoterSet, levels: FeatureLevels) -> 
         loaded.history.start_over_at(snapshot.end_offset, held.quorum)
     for batch in log.read_control(loaded.image.offset + 1):
         loaded.history.note(batch.base_offset, quorum_said(batch.control_types, batch.values))
+        loaded.electorate = electorate(batch.control_types, batch.values) or loaded.electorate
     return loaded
+
+
+def check_static_voters(loaded: Loaded, log: ReplicatedLog, node_id: int) -> None:
+    """Raise ValueError if the configuration has dropped the static quorum that the log belongs to.
+
+    The node would elect itself and split the cluster, or wait for a leader that needs its vote.
+    """
+    kraft_version, voters = loaded.history.latest
+    if kraft_version > 0 or not voters.ids <= {node_id}:
+        return
+    former = loaded.electorate or log.read_static_voters()
+    would_split = bool(voters) and any(each != node_id for each in former)
+    if would_split or (not voters and node_id in former):
+        raise ValueError(
+            "the metadata log belongs to a static quorum with the voters "
+            f"{', '.join(map(str, sorted(former)))}, which controller.quorum.voters must list. To "
+            "use controller.quorum.bootstrap.servers instead, first upgrade the running cluster "
+            "to kraft.version=1"
+        )
 
 
 def load_snapshot(

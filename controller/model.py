@@ -12,6 +12,7 @@ NO_LEADER: Final = -1
 UNASSIGNED_DIRECTORY: Final = bytes(15) + b"\x01"
 LOST_DIRECTORY: Final = bytes(15) + b"\x02"
 MIGRATING_DIRECTORY: Final = bytes(16)
+PLACEHOLDER_DIRECTORIES: Final = (UNASSIGNED_DIRECTORY, LOST_DIRECTORY, MIGRATING_DIRECTORY)
 RESERVED_DIRECTORIES_MAX: Final = 100
 """All ids up to this number are reserved."""
 
@@ -39,6 +40,12 @@ class PartitionImage:
     adding_replicas: list[int] = field(default_factory=list)
     removing_replicas: list[int] = field(default_factory=list)
     leader_recovery_state: int = LeaderRecovery.RECOVERED
+    # Replay derives these two for replicas outside the ISR. Kafka's snapshots have no place for
+    # them, so they cover only the records since the snapshot that this node loaded.
+    # Pairs of a broker id and the partition epoch in which it left the ISR.
+    left_isr: tuple[tuple[int, int], ...] = field(default=(), compare=False)
+    # Brokers whose replica started empty in a replaced log directory.
+    emptied: tuple[int, ...] = field(default=(), compare=False)
 
     @property
     def has_preferred_leader(self) -> bool:
@@ -88,6 +95,11 @@ class BrokerImage:
     def is_active(self) -> bool:
         """May lead and be in an ISR."""
         return not self.fenced and not self.in_controlled_shutdown
+
+    def is_replacement(self, old: bytes, new: bytes) -> bool:
+        """Return whether a replica that moves between these directories leaves its data behind."""
+        is_gone = old not in self.log_dirs and old not in PLACEHOLDER_DIRECTORIES
+        return is_gone and new in self.log_dirs
 
     @property
     def is_cordoned(self) -> bool:

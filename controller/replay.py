@@ -129,6 +129,7 @@ def partition_change(
     changed = of.partitions[record.partition_id]
     _count(image, changed, -1)
     changed.partition_epoch += 1
+    _note_replica_history(image, changed, record)
     if record.leader != NO_LEADER_CHANGE:
         changed.leader = record.leader
         changed.leader_epoch += 1
@@ -154,6 +155,27 @@ def partition_change(
     assert len(changed.directories) == len(changed.replicas), f"directories of {record}"
     _index(image, of.topic_id, record.partition_id, changed)
     delta.note_partition(of.topic_id, record.partition_id)
+
+
+def _note_replica_history(
+    image: MetadataImage, partition: PartitionImage, record: PartitionChangeRecord
+) -> None:
+    """Update `left_isr` and `emptied`, before the record is applied to the partition."""
+    if len(partition.replicas) == 1 and record.replicas is None:
+        return
+    isr = partition.isr if record.isr is None else record.isr
+    outside = [each for each in record.replicas or partition.replicas if each not in isr]
+    left_at = dict(partition.left_isr) | dict.fromkeys(partition.isr, partition.partition_epoch)
+    partition.left_isr = tuple((each, left_at[each]) for each in outside if each in left_at)
+    emptied = list(partition.emptied)
+    if record.directories is not None and record.replicas is None:
+        moves = zip(partition.replicas, partition.directories, record.directories, strict=False)
+        emptied += [
+            each
+            for each, old, new in moves
+            if each in image.brokers and image.brokers[each].is_replacement(old, new)
+        ]
+    partition.emptied = tuple(each for each in outside if each in emptied)
 
 
 def clear_elr(image: MetadataImage, record: ClearElrRecord, delta: ImageDelta) -> None:

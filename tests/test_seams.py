@@ -38,6 +38,7 @@ SEAMS = {
     "kbroker/node/broker.py": {"random", "os.getpid"},  # the latter for kbroker.pid.file
     "kbroker/server/overrides.py": {"socket"},
     "kbroker/server/readiness.py": {"select", "selectors"},  # for transports with a descriptor
+    "kbroker/network/local_hosts.py": {"socket"},  # only for listeners on every interface
     "kbroker/network/transport.py": {"socket"},
     "storage/leader_epochs.py": {"threading"},
     "storage/offset_checkpoints.py": {"threading"},

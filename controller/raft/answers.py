@@ -117,7 +117,7 @@ class Answers:
                 self._node.become_unattached(vote.epoch, now_ms)
             self._hear_candidate(vote.candidate.id)
             if self._is_meant_for_us(vote.voter):
-                granted = can_grant_vote(
+                granted = not self._node.abstains(vote.log_end.offset, now_ms) and can_grant_vote(
                     self._node.role,
                     vote.candidate,
                     log_is_up_to_date=vote.log_end >= self._node.log.end,

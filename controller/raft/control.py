@@ -110,6 +110,17 @@ def quorum_said(
     return said
 
 
+def electorate(
+    control_types: Iterable[int], values: Iterable[bytes | memoryview]
+) -> tuple[int, ...]:
+    """Return the ids of the voters in a control batch's leader change, if it has one."""
+    for control_type, value in zip(control_types, values, strict=True):
+        if control_type == ControlType.LEADER_CHANGE:
+            message = decode(LeaderChangeMessage, LEADER_CHANGE_VERSION, value)
+            return tuple(each.voter_id for each in message.voters)
+    return ()
+
+
 def quorum_batch(membership: Membership, *, base_offset: int, epoch: int) -> NewBatch:
     """What a snapshot says of the quorum, in the log."""
     return _batch(quorum_records(membership), base_offset, epoch)

@@ -340,6 +340,10 @@ class ReplicatedLog(Protocol):
 
     def read_election_state(self) -> ElectionState | None: ...
 
+    def read_static_voters(self) -> tuple[int, ...]:
+        """Return the voter ids stored with the election state, which kraft.version 1 omits."""
+        ...
+
     def write_election_state(
         self, state: ElectionState, voters: VoterSet, kraft_version: int
     ) -> None:

@@ -57,6 +57,8 @@ if TYPE_CHECKING:
 # The leader tolerates some travel time beyond the followers' fetch timeout
 # (LeaderState.CHECK_QUORUM_TIMEOUT_FACTOR).
 CHECK_QUORUM_TIMEOUT_FACTOR = 1.5
+# For how many election timeouts after its start a static voter with an empty log abstains.
+ABSTENTION_TIMEOUTS = 5
 
 
 class RaftConfig(NamedTuple):
@@ -113,6 +115,16 @@ class RaftNode:
         self.leading: Leading | None = None
         self._stored = stored or ElectionState(epoch=0)
         self._peers: Peers | None = None
+        self._abstains_until_ms = 0
+        # If all voters move, the log has no address at which they could meet to update it.
+        configured = history.static.get(local.id)
+        has_moved = (
+            self.is_listed_otherwise
+            and configured is not None
+            and {each.port for _, each in configured.endpoints}
+            <= {each.port for _, each in endpoints}
+        )
+        self._outdated_voters = tuple(self.voters) if has_moved else ()
         if self.has_others:
             self._meet_peers()
 
@@ -218,6 +230,19 @@ class RaftNode:
             deadline = self.leading.tracker.quorum_deadline_ms
         return min(deadline, self._peers.deadline_ms) if self._peers is not None else deadline
 
+    def abstains(self, candidate_end_offset: int, now_ms: int) -> bool:
+        """Return whether this node withholds its vote because its disk may have been replaced.
+
+        A static quorum cannot tell it from the voter that it was. Its vote could elect a candidate
+        that lacks committed records, so the other voters first get time to decide without it.
+        """
+        return (
+            self.kraft_version == 0
+            and len(self.voters) > 2
+            and self.log.end_offset == 0 < candidate_end_offset
+            and now_ms < self._abstains_until_ms
+        )
+
     # Events
 
     def start(self, now_ms: int) -> Effects:
@@ -228,6 +253,7 @@ class RaftNode:
         start at once, and if there is a leader, those who follow it refuse the pre-vote.
         """
         stored = self._stored
+        self._abstains_until_ms = now_ms + ABSTENTION_TIMEOUTS * self.config.election_timeout_ms
         before = sum(1 for each in self.voters.ids if each < self.local.id)
         turn_ms = now_ms + before * (self.config.election_timeout_ms // TURNS_A_TIMEOUT)
         endpoints = self.endpoints_of(stored.leader_id)
@@ -326,8 +352,10 @@ class RaftNode:
             self.effects.persist = state
 
     def endpoints_of(self, node_id: int | None) -> Endpoints:
-        """Where the log says that a voter listens."""
+        """Return a voter's listeners: from the log, or the configuration if the quorum moved."""
         voter = None if node_id is None else self.voters.get(node_id)
+        if voter is not None and voter in self._outdated_voters:
+            voter = self.history.static.get(voter.key.id) or voter
         return () if voter is None else voter.endpoints
 
     def address(self, endpoints: Endpoints) -> Endpoint | None:

@@ -136,13 +136,13 @@ class MembershipHistory:
     again. A snapshot holds what counted at its end. Source: VoterSetHistory, KRaftVersionHistory.
     """
 
-    __slots__ = ("_entries", "_static")
+    __slots__ = ("_entries", "static")
 
     def __init__(self, static: VoterSet) -> None:
         """`static` are the voters that the configuration names: they count until a record says
         who does.
         """
-        self._static = static
+        self.static = static
         self._entries = [(-1, Membership(0, static))]
 
     @property
@@ -184,7 +184,7 @@ class MembershipHistory:
         One that has a kraft.version and no voters is that of a directory which was formatted
         without initial controllers: its node has yet to learn who votes.
         """
-        before = Membership(0, self._static if not records.kraft_version else VoterSet({}))
+        before = Membership(0, self.static if not records.kraft_version else VoterSet({}))
         self._entries = [(end_offset - 1, self._after(before, records))]
 
     @staticmethod

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 PARTITIONS_A_TURN_MAX: Final = 200
 # Between two turns of a round, so that whatever else has come is served.
 NEXT_TURN_MS: Final = 10
+# For how long after a start of the cluster preferred replicas are elected as soon as they can be.
+START_MS: Final = 60_000
 
 Key = tuple[bytes, int]  # topic id, partition
 
@@ -52,6 +54,44 @@ class Round:
         return [each for each in reversed(some) if each in partitions]
 
 
+class ClusterStart:
+    """Spreads the leaders after a start of the whole cluster, when the first broker leads all.
+
+    The cluster has just started if no broker was active, or if all active brokers have registered
+    with this controller.
+    """
+
+    def __init__(self) -> None:
+        self._first_offset: int | None = None  # brokers of this start have no lower epoch
+        self._until_ms: int | None = None
+        self._seen_offset = -1
+
+    def next(self, context: DecisionContext) -> list[Key]:
+        """Return partitions whose preferred replica is to be elected now."""
+        image = context.image
+        if image.offset == self._seen_offset:
+            return []
+        self._seen_offset = image.offset
+        if self._first_offset is None:
+            self._first_offset = context.next_offset
+        epochs = [each.epoch for each in image.brokers.values() if each.is_active]
+        if not epochs:
+            self._first_offset, self._until_ms = 0, None
+            return []
+        if self._until_ms is None:
+            self._until_ms = context.now_ms + START_MS
+        if context.now_ms >= self._until_ms or min(epochs) < self._first_offset:
+            return []
+        if not image.imbalanced:
+            self._until_ms = context.now_ms
+        ready = []
+        for topic_id, index in sorted(image.imbalanced - image.leaderless):
+            partition = image.topics_by_id[topic_id].partitions[index]
+            if partition.replicas[0] in partition.isr:
+                ready.append((topic_id, index))
+        return ready[:PARTITIONS_A_TURN_MAX]
+
+
 class AutomaticElections:
     """Those of one active controller."""
 
@@ -59,6 +99,7 @@ class AutomaticElections:
         balance_ms = NEVER
         if settings.auto_leader_rebalance_enable:
             balance_ms = settings.leader_imbalance_check_interval_seconds * 1000
+        self._start = ClusterStart() if settings.auto_leader_rebalance_enable else None
         self._balance = Round(balance_ms, now_ms)
         self._unclean = Round(settings.unclean_leader_election_interval_ms, now_ms)
 
@@ -70,6 +111,8 @@ class AutomaticElections:
     def decide(self, context: DecisionContext) -> list[PartitionChangeRecord]:
         """The elections of this turn."""
         imbalanced = self._balance.next(context.image.imbalanced, context.now_ms)
+        if not imbalanced and self._start is not None:
+            imbalanced = self._start.next(context)
         leaderless = self._unclean.next(context.image.leaderless, context.now_ms)
         if not imbalanced and not leaderless:
             return []
@@ -80,7 +123,7 @@ class AutomaticElections:
         others = [each for each in imbalanced if each not in allowed]
         balanced = _elect(context, others, Election.PREFERRED)
         if balanced:
-            logger.info("%d partitions get their preferred leaders back", len(balanced))
+            logger.info("partitions returned to their preferred leaders: %d", len(balanced))
         return balanced + _elect(context, allowed, Election.UNCLEAN)
 
 

@@ -20,6 +20,7 @@ from kbroker.wire.messages.assign_replicas_to_dirs import (
 
 from .brokers import broker_with_epoch
 from .elections import Change, change_partition, leader_acceptor
+from .emptied_replicas import without_emptied
 from .leadership_changes import when_replicas_are_lost
 from .result import Result
 from .topic_settings import topic_min_isr
@@ -97,10 +98,11 @@ def _assign(
     *,
     is_online: bool,
 ) -> PartitionChangeRecord | None:
-    """The record of one replica; None if nothing needs to change. RequestError.
+    """Return the record for one replica, or None if nothing changes.
 
-    A partition without a leader may have one again once a replica that was lost is in a directory
-    that is online. After any other assignment it waits for the next election, as on Apache Kafka.
+    A partition without a leader may get one when a lost or emptied replica is assigned to an online
+    directory. After any other assignment it waits for the next election, as on Apache Kafka.
+    Raises RequestError if the broker has no such replica.
     """
     topic = image.topics_by_id.get(topic_id)
     if topic is None:
@@ -116,6 +118,10 @@ def _assign(
         elr_enabled=image.elr_enabled,
     )
     was_lost = partition.directory_of(broker_id) == LOST_DIRECTORY
+    broker, former = image.brokers[broker_id], partition.directory_of(broker_id)
+    if len(partition.replicas) > 1 and broker.is_replacement(former, directory):
+        change = without_emptied(image, partition, broker_id, change)
+        was_lost = True
     accepts = leader_acceptor(
         image, partition, directories=change.directories if is_online and was_lost else None
     )

@@ -56,6 +56,7 @@ class Change:
     leader_recovery_state: int | None = None
     directories: Mapping[int, bytes] | None = None  # of these brokers' replicas
     unclean_shutdown: Collection[int] = ()
+    last_known_leader: int | None = None  # replaces one whose replica was emptied
     min_isr: int = 1
     elr_enabled: bool = True
 
@@ -119,6 +120,9 @@ class _Decision:
             partition.removing_replicas if change.removing is None else change.removing
         )
         self.elr = list(partition.elr)
+        self.last_known = partition.last_known_elr
+        if change.last_known_leader is not None:
+            self.last_known = [change.last_known_leader]
         self.leader = partition.leader
         self.unclean = False
 
@@ -160,6 +164,10 @@ class _Decision:
         if self.leader in self.elr:
             self.isr = [self.leader]
             self.elr = [each for each in self.elr if each != self.leader]
+        elif self._old.leader == NO_LEADER and self.leader in self.isr:
+            # The ISR was kept when the cluster stopped. Writes must not wait for absent members.
+            self.isr = [each for each in self.isr if self._accepts(each)]
+            self.settle_elr()
 
     def _winner(self) -> tuple[int, bool]:
         """The leader, and whether it takes an unclean election to have it."""
@@ -175,7 +183,7 @@ class _Decision:
         if last_known is not None:
             return last_known, True
         if self._change.election is Election.UNCLEAN:
-            for replica in self.replicas:
+            for replica in sorted(self.replicas, key=lambda each: each in self._old.emptied):
                 if self._accepts(replica):
                     return replica, True
         return NO_LEADER, False
@@ -186,7 +194,7 @@ class _Decision:
 
     def _last_known_leader(self) -> int | None:
         """With ISR and ELR empty, whoever led last lost the least."""
-        last = self._old.last_known_elr
+        last = self.last_known
         if not self._change.elr_enabled or self.elr or self.isr or len(last) != 1:
             return None
         return last[0] if self._accepts(last[0]) else None
@@ -236,6 +244,8 @@ class _Decision:
             record.last_known_elr = [old.leader]
         elif record.leader >= 0 and old.last_known_elr:
             record.last_known_elr = []
+        elif self.leader == NO_LEADER and self.last_known != old.last_known_elr:
+            record.last_known_elr = self.last_known
 
     def _note_assignment(self, record: PartitionChangeRecord, image: MetadataImage) -> None:
         old = self._old

@@ -6,9 +6,9 @@ broker would always take memory. Source: ReplicationControlManager.generateLeade
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from kbroker.controller.model import LOST_DIRECTORY, MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
+from kbroker.controller.model import NO_LEADER, PLACEHOLDER_DIRECTORIES
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -19,8 +19,7 @@ if TYPE_CHECKING:
     from .config_schema import ConfigSchema
 
 NOBODY = -1
-# Of replicas of which nobody has said where they lie.
-_NO_DIRECTORIES: Final = (LOST_DIRECTORY, MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY)
+EVERYBODY = -2
 
 
 def when_broker_leaves(
@@ -30,6 +29,43 @@ def when_broker_leaves(
     return _update(image, schema, _with_in_isr(image, broker_id), leaves=broker_id)
 
 
+def when_cluster_stops(image: MetadataImage, schema: ConfigSchema) -> list[PartitionChangeRecord]:
+    """Take the leader from every partition, and keep its ISR."""
+    led = [
+        (topic.topic_id, partition_id)
+        for topic in image.topics.values()
+        for partition_id, partition in topic.partitions.items()
+        if partition.leader != NO_LEADER
+    ]
+    return _update(image, schema, led, leaves=EVERYBODY)
+
+
+def when_all_directories_are_new(
+    image: MetadataImage, broker_id: int
+) -> list[PartitionChangeRecord]:
+    """Assign the broker's replicas whose directory is unknown to one of its former directories.
+
+    They cannot lead then, and count as emptied when the broker assigns them to a new one.
+    """
+    from kbroker.wire.records.partition_change_record import PartitionChangeRecord
+
+    former = image.brokers[broker_id].log_dirs[0]
+    return [
+        PartitionChangeRecord(
+            topic_id=topic.topic_id,
+            partition_id=partition_id,
+            directories=[
+                former if each == broker_id else partition.directory_of(each)
+                for each in partition.replicas
+            ],
+        )
+        for topic in image.topics.values()
+        for partition_id, partition in topic.partitions.items()
+        if broker_id in partition.replicas
+        and partition.directory_of(broker_id) in PLACEHOLDER_DIRECTORIES
+    ]
+
+
 def when_broker_returns(
     image: MetadataImage, schema: ConfigSchema, broker_id: int
 ) -> list[PartitionChangeRecord]:
@@ -37,17 +73,19 @@ def when_broker_returns(
     may be gone with them.
     """
     log_dirs = image.brokers[broker_id].log_dirs
-    if not log_dirs:
-        return when_broker_leaves(image, schema, broker_id)  # it had not told of them yet
     in_isr = _with_in_isr(image, broker_id)
-    online = {*log_dirs, *_NO_DIRECTORIES}
+    # Without a leader it has missed nothing, and stays in the ISR.
+    led = [each for each in in_isr if each not in image.leaderless]
+    if not log_dirs:
+        return _update(image, schema, led, leaves=broker_id)  # it had not reported them yet
+    online = {*log_dirs, *PLACEHOLDER_DIRECTORIES}
     failed: dict[tuple[bytes, int], None] = {}
     for topic_id, partition_id in (*in_isr, *_with_in_elr(image, broker_id)):
         partition = image.topics_by_id[topic_id].partitions[partition_id]
         if broker_id in partition.replicas and partition.directory_of(broker_id) not in online:
             failed[topic_id, partition_id] = None
     return [
-        *_update(image, schema, [each for each in in_isr if each not in failed], leaves=broker_id),
+        *_update(image, schema, [each for each in led if each not in failed], leaves=broker_id),
         *_update(image, schema, list(failed), killed=broker_id),
     ]
 
@@ -139,7 +177,7 @@ def _update(
 
     def may_lead(broker_id: int) -> bool:
         # The image does not show yet that the broker arrives or leaves.
-        if broker_id in (leaves, killed):
+        if leaves == EVERYBODY or broker_id in (leaves, killed):
             return False
         return broker_id == arrives or image.is_active(broker_id)
 

@@ -40,6 +40,7 @@ class Session:
     metadata_offset: int = -1
     shutdown_offset: int = -1
     is_vacated: bool = False
+    stopping_since_ms: int | None = None
 
 
 class BrokerSessions:
@@ -104,6 +105,17 @@ class BrokerSessions:
         """Nobody could be heard of until now: every broker has a whole session again."""
         for session in self._sessions.values():
             session.last_contact_ms = now_ms
+
+    def note_stopping(self, broker_id: int, now_ms: int) -> None:
+        """Remember when the broker first asked to shut down."""
+        session = self._sessions[broker_id]
+        if session.stopping_since_ms is None:
+            session.stopping_since_ms = now_ms
+
+    def stopping_since_ms(self, broker_id: int) -> int | None:
+        """Return when the broker first asked to shut down, or None if it has not."""
+        session = self._sessions.get(broker_id)
+        return None if session is None else session.stopping_since_ms
 
     def note_shutdown(self, broker_id: int, offset: int) -> None:
         """The broker's controlled shutdown is in the log, up to `offset`."""
@@ -179,5 +191,7 @@ def note_heartbeat(
         request.broker_id, request.broker_epoch, request.current_metadata_offset, context.now_ms
     )
     if request.want_shut_down and not result.response.should_shut_down:
-        end = context.next_offset + len(result.records) - 1
-        context.sessions.note_shutdown(request.broker_id, end)
+        context.sessions.note_stopping(request.broker_id, context.now_ms)
+        if result.records or not context.image.is_active(request.broker_id):
+            end = context.next_offset + len(result.records) - 1
+            context.sessions.note_shutdown(request.broker_id, end)

@@ -19,7 +19,7 @@ import trio
 
 from kbroker.commands.shared.configuration import add_configuration, configured_keys
 from kbroker.commands.shared.standard_streams import OutputError
-from kbroker.config.environment import CLUSTER_ID
+from kbroker.config.environment import cluster_id_from
 from kbroker.descriptors import raise_limit
 from kbroker.local.inputs import UserError, address_text, parse_address
 from kbroker.local.settings import broker_settings, listener
@@ -148,7 +148,7 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
         keys,
         arguments.data,
         arguments.topic,
-        cluster_id=os.environ.get(CLUSTER_ID),
+        cluster_id=cluster_id_from(os.environ),
         release=arguments.release,
     )
 

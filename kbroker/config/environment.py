@@ -21,12 +21,16 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 CLUSTER_ID = "CLUSTER_ID"
+# The names in the images of Apache and Confluent, and in those of Bitnami.
+_CLUSTER_IDS = (CLUSTER_ID, "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID")
+IMAGE_CLUSTER_ID = "5L6g3nShT-eMCtK--X86sw"  # the default of Apache's image
+_QUORUM_KEYS = ("controller.quorum.voters", "controller.quorum.bootstrap.servers")
 _PREFIX = "KAFKA_"
 _EVERY_IPV4, _EVERY_IPV6 = "0.0.0.0", "[::]"  # the latter is both
 _OTHER_PREFIX = "KAFKA_CFG_"
 # What the images' scripts, JVMs and clients read, and no broker.
 _NOT_KEYS = (
-    *("KAFKA_BOOTSTRAP_SERVERS", "KAFKA_CLUSTER_ID", "KAFKA_DEBUG", "KAFKA_GC_LOG_OPTS"),
+    *("KAFKA_BOOTSTRAP_SERVERS", *_CLUSTER_IDS, "KAFKA_DEBUG", "KAFKA_GC_LOG_OPTS"),
     *("KAFKA_HEAP_OPTS", "KAFKA_HOME", "KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_OPTS", "KAFKA_VERSION"),
 )
 _CAPITALS = {key.lower(): key for key in sorted(FORMER_KEYS) if key != key.lower()}
@@ -69,6 +73,18 @@ def read_environment(environment: Mapping[str, str]) -> Environment:
             settings.pop("listeners", None)
             variables.pop("listeners", None)
     return Environment(settings, variables, listeners, tuple(ignored))
+
+
+def cluster_id_from(environment: Mapping[str, str]) -> str | None:
+    """Return the cluster id for a new data directory, or None if the environment implies none.
+
+    Nodes whose quorum is set in the environment share a default, as in Apache's image.
+    """
+    for variable in _CLUSTER_IDS:
+        if environment.get(variable):
+            return environment[variable]
+    settings = read_environment(environment).settings
+    return IMAGE_CLUSTER_ID if any(settings.get(key) for key in _QUORUM_KEYS) else None
 
 
 def derived_listeners(advertised: str) -> str | None:

@@ -69,15 +69,20 @@ def format_log_dir(
     can be formatted again.
     """
     levels = levels_of(release).fresh if features is None else features
-    if release.behaviour.formats_with_snapshot:
-        metadata = f"{log_dir.path}/{CLUSTER_METADATA}-{PARTITION}"
-        disk.make_dir(metadata)
-        path, header_ms = f"{metadata}/{snapshot_name(BOOTSTRAP_SNAPSHOT)}", now_ms
-    else:
-        path, header_ms = f"{log_dir.path}/{BOOTSTRAP_FILE}", 0
     voters = None if initial is None else initial.voters
-    batches = bootstrap_batches(levels, header_ms, voters)
-    disk.write_file_atomic(path, b"".join(encode(each, now_ms) for each in batches))
+    metadata = f"{log_dir.path}/{CLUSTER_METADATA}-{PARTITION}"
+    snapshot = f"{metadata}/{snapshot_name(BOOTSTRAP_SNAPSHOT)}"
+    if release.behaviour.formats_with_snapshot:
+        files = {snapshot: bootstrap_batches(levels, now_ms, voters)}
+    else:
+        files = {f"{log_dir.path}/{BOOTSTRAP_FILE}": bootstrap_batches(levels, 0)}
+        if voters is not None:
+            # The quorum reads its voters only from a snapshot. Level 0 writes no feature record.
+            files[snapshot] = bootstrap_batches({METADATA_VERSION: 0}, now_ms, voters)
+    if snapshot in files:
+        disk.make_dir(metadata)
+    for path, batches in files.items():
+        disk.write_file_atomic(path, b"".join(encode(each, now_ms) for each in batches))
     disk.fsync_dir(log_dir.path)
     meta = MetaProperties(
         cluster_id=cluster_id or uuid_text(random_uuid(rng)),

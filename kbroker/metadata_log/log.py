@@ -30,7 +30,7 @@ from kbroker.wire.uuids import METADATA_TOPIC_ID, uuid_text
 
 from .batches import decode, decoded, encode, outline
 from .full_disk import no_room_if_full, run_or_no_room
-from .quorum_state import read_quorum_state, write_quorum_state
+from .quorum_state import read_quorum_state, read_static_voters, write_quorum_state
 from .snapshots import (
     ArrivingFile,
     SnapshotFile,
@@ -264,6 +264,9 @@ class MetadataLog:
     def read_election_state(self) -> ElectionState | None:
         """None before the first election. CorruptFile."""
         return read_quorum_state(self._disk, self._path)
+
+    def read_static_voters(self) -> tuple[int, ...]:
+        return read_static_voters(self._disk, self._path)
 
     def write_election_state(
         self, state: ElectionState, voters: VoterSet, kraft_version: int

@@ -21,14 +21,23 @@ QUORUM_STATE_FILE: Final = "quorum-state"
 
 
 def read_quorum_state(disk: Disk, directory: str) -> ElectionState | None:
-    """None before the first election. CorruptFile."""
+    """Return the state, or None before the first election. Raises CorruptFile if it is damaged."""
+    return _read(disk, directory)[0]
+
+
+def read_static_voters(disk: Disk, directory: str) -> tuple[int, ...]:
+    """Return the voter ids in a file of version 0. Raises CorruptFile if it is damaged."""
+    return _read(disk, directory)[1]
+
+
+def _read(disk: Disk, directory: str) -> tuple[ElectionState | None, tuple[int, ...]]:
     import json
 
     path = f"{directory}/{QUORUM_STATE_FILE}"
     try:
         content = disk.read_file(path)
     except FileNotFoundError:
-        return None
+        return None, ()
     try:
         if not content:
             raise ValueError("the file is empty")
@@ -37,11 +46,12 @@ def read_quorum_state(disk: Disk, directory: str) -> ElectionState | None:
             raise ValueError(f"version {data['data_version']} is unknown")
         voted, leader = data["votedId"], data["leaderId"]
         voted_in = parse_uuid(data["votedDirectoryId"]) if "votedDirectoryId" in data else None
-        return ElectionState(
+        state = ElectionState(
             epoch=data["leaderEpoch"],
             leader_id=leader if leader >= 0 else None,
             voted=ReplicaKey(voted, voted_in) if voted >= 0 else None,
         )
+        return state, tuple(each["voterId"] for each in data.get("currentVoters") or ())
     except KeyError as error:
         raise CorruptFile(path, f"not a valid quorum state: {error} is missing") from error
     except UnicodeDecodeError:

@@ -131,6 +131,9 @@ def assemble(
         lambda: controller.applied_offset,
         cordoned=lambda: store.cordoned_ids,
         failure_timeout_ms=config.log_dir_failure_timeout_ms,
+        is_stalled=lambda: controller.is_stalled,
+        has_quorum=lambda: controller.has_quorum,
+        set_suspended=lambda is_suspended: server.set_suspended(is_suspended),
     )
     address_of = partial(broker_address, image, inter_broker_listener(config))
     peers = BrokerChannel(config, network.open_stream, address_of)
@@ -215,7 +218,7 @@ def assemble(
         stopping=stopping,
     )
     dispatcher = Dispatcher(apis, config.socket_request_max_bytes, services, config.release.limits)
-    server = Server(
+    server: Server = Server(
         listeners,
         dispatcher,
         ConnectionLimits(config, network.look_up),

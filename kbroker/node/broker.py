@@ -58,6 +58,8 @@ if TYPE_CHECKING:
 # For the controlled shutdown: of a broker alone, and of one whose partitions others can lead.
 LEAVE_ALONE_S = 0.5
 LEAVE_S = 10.0
+# How long a controller without a broker stays for brokers that are told to stop at the same time.
+LINGER_S = 0.3
 # Of groups, before clients are served, which takes some tens of milliseconds; the rest meanwhile.
 LOADED_AT_START_BYTES = 4 << 20
 
@@ -237,6 +239,8 @@ class Broker:
                     await state.start(parts.member.run)
                     await logs.start(parts.maintenance.run)
                     yield
+                    if _has_others(parts.controller.image, self._config.node_id):
+                        await trio.sleep(LINGER_S)
                 await parts.controller.condense()
                 await parts.controller.resign()
                 state.cancel_scope.cancel()

@@ -15,6 +15,7 @@ from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.wire.uuids import random_uuid
 
 from .errors import StartupError
+from .quorum import check_implicit_format
 
 if TYPE_CHECKING:
     import random
@@ -64,6 +65,8 @@ def format_node(
                 "others."
             )
         if paths.metadata in new:
+            if initial is None:
+                check_implicit_format(config)
             cluster_id = format_log_dir(
                 disk,
                 opened[paths.metadata],

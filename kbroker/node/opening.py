@@ -11,6 +11,7 @@ import logging
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from kbroker.config.environment import IMAGE_CLUSTER_ID
 from kbroker.config.roles import meets_others
 from kbroker.config.schema import ConfigSchema
 from kbroker.controller.controller import Controller
@@ -29,7 +30,7 @@ from kbroker.wire.errors import ProtocolError
 from kbroker.wire.uuids import random_uuid, uuid_text
 
 from .formatting import format_others
-from .quorum import raft_config, static_voters
+from .quorum import check_implicit_format, raft_config, static_voters
 
 if TYPE_CHECKING:
     import random
@@ -260,6 +261,8 @@ def _open_controller(
     """With the metadata log in `quorum`, which is formatted if need be; the cluster's id."""
     now_ms, path = clock.wall_ms(), quorum.path
     voters = static_voters(config)
+    if quorum.meta is None:
+        check_implicit_format(config)
     if quorum.meta is None and new_cluster_id is None and not voters.is_only(_own_key(config)):
         raise ValueError(
             f"{path} is not formatted. Nodes of one quorum must have the same cluster id: run "
@@ -274,7 +277,7 @@ def _open_controller(
         rng=rng,
         now_ms=now_ms,
     )
-    if new_cluster_id not in (None, meta.cluster_id):
+    if new_cluster_id not in (None, IMAGE_CLUSTER_ID, meta.cluster_id):
         log.warning(
             "%s belongs to cluster %s, not to cluster %s", path, meta.cluster_id, new_cluster_id
         )

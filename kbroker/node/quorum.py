@@ -6,12 +6,18 @@ import re
 from typing import TYPE_CHECKING
 
 from kbroker.config.errors import ConfigError
-from kbroker.config.listeners import controller_addresses, reachable
-from kbroker.config.roles import CONTROLLER
+from kbroker.config.listeners import (
+    advertised_listeners,
+    controller_addresses,
+    controller_listeners,
+    reachable,
+)
+from kbroker.config.roles import BROKER, CONTROLLER
 from kbroker.controller.model import EndpointImage
 from kbroker.controller.raft.node import RaftConfig
 from kbroker.controller.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet
 from kbroker.metadata_log.format import InitialVoters
+from kbroker.network.local_hosts import reaches_listener
 from kbroker.wire.uuids import parse_uuid
 
 from .errors import StartupError
@@ -23,13 +29,13 @@ if TYPE_CHECKING:
 
 
 def static_voters(config: BrokerConfig) -> VoterSet:
-    """Those that the configuration names.
+    """Return the voters that the configuration names.
 
-    Without any, a controller is a quorum of one, and a broker finds the quorum through
-    controller.quorum.bootstrap.servers.
+    Without any, a node finds the quorum through controller.quorum.bootstrap.servers. A controller
+    is a quorum of one if that key names no other node.
     """
     entries = config.controller_quorum_voters
-    if not entries and CONTROLLER in config.process_roles:
+    if not entries and CONTROLLER in config.process_roles and not _names_others(config):
         return VoterSet.of(ReplicaKey(config.node_id))
     listener = config.controller_listener_names[0]
     voters = {}
@@ -38,6 +44,40 @@ def static_voters(config: BrokerConfig) -> VoterSet:
         key = ReplicaKey(int(node_id))
         voters[key.id] = Voter(key, ((listener, _endpoint(address)),))
     return VoterSet(voters)
+
+
+def check_implicit_format(config: BrokerConfig) -> None:
+    """Raise StartupError if only the operator can say whether this node founds a quorum."""
+    if CONTROLLER in config.process_roles and not static_voters(config):
+        raise StartupError(
+            "controller.quorum.bootstrap.servers names other controllers, and "
+            "controller.quorum.voters is not set. Set it, or run `kbroker format` with "
+            "--standalone or --initial-controllers to found a quorum, or with "
+            "--no-initial-controllers to join one."
+        )
+
+
+def _names_others(config: BrokerConfig) -> bool:
+    servers = map(_endpoint, config.controller_quorum_bootstrap_servers)
+    return not all(_is_own(config, each) for each in servers)
+
+
+def _is_own(config: BrokerConfig, server: Endpoint) -> bool:
+    """Return whether the address is that of a controller listener of this node."""
+    listeners = controller_listeners(config)
+    if not listeners:
+        # `--listen` has replaced the listeners of a file that was written for a single node.
+        is_single = len(config.controller_quorum_bootstrap_servers) == 1
+        return is_single and reaches_listener(server.host, "", ())
+    host = server.host.lower()
+    if (host, server.port) in ((e.host.lower(), e.port) for e in controller_addresses(config)):
+        return True
+    advertised = advertised_listeners(config) if BROKER in config.process_roles else {}
+    names = [each.host.lower() for each in advertised.values()]
+    return any(
+        each.port in (0, server.port) and reaches_listener(host, each.host.lower(), names)
+        for each in listeners
+    )
 
 
 def standalone(config: BrokerConfig, directory_id: bytes) -> InitialVoters:

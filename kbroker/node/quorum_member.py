@@ -6,6 +6,7 @@ its controller's listeners, and keeps its controller registered.
 
 from __future__ import annotations
 
+import logging
 from typing import TYPE_CHECKING
 
 import trio
@@ -24,6 +25,12 @@ if TYPE_CHECKING:
     from .controller_channel import QuorumChannel
     from .controller_node import ControllerRegistrar
     from .opening import Node
+
+# When a starting node first reports that it finds no active controller, and how often after that.
+FIRST_REPORT_S = 6.0
+REPORT_S = 60.0
+
+log = logging.getLogger("kbroker.quorum")
 
 
 class QuorumMember:
@@ -70,6 +77,21 @@ class QuorumMember:
             if self._to_quorum is not None:
                 await self._to_quorum.close()
 
+    async def _report_missing_quorum(self) -> None:
+        """Log what a starting node waits for, until it has found the active controller."""
+        controller = self._controller
+        offset = controller.applied_offset
+        await trio.sleep(FIRST_REPORT_S)
+        while not controller.has_quorum and controller.applied_offset == offset:
+            log.warning(
+                "found no active controller at %s. A majority of the voters must be running. If "
+                "their addresses have changed, list the new ones in controller.quorum.voters. A "
+                "new quorum without that key needs `kbroker format` with --standalone or "
+                "--initial-controllers",
+                ", ".join(f"{host}:{port}" for host, port in controller.quorum_addresses),
+            )
+            await trio.sleep(REPORT_S)
+
     async def _run(self, task_status: trio.TaskStatus[None]) -> None:
         async with trio.open_nursery() as nursery:
             if self._peers is not None:
@@ -79,6 +101,8 @@ class QuorumMember:
             if self._server is not None:
                 await nursery.start(self._server.run, self._backlog)
             await nursery.start(self._controller.run)
+            if self._peers is not None:
+                nursery.start_soon(self._report_missing_quorum)
             if self._registrar is not None:
                 nursery.start_soon(self._registrar.run)
                 if self._joins:

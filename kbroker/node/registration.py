@@ -40,6 +40,8 @@ if TYPE_CHECKING:
 
 CATCH_UP_POLL_S = 0.005
 REGISTRATION_RETRY_S = 0.1
+# A controlled shutdown is given up after this long without a response, if there is no quorum.
+NO_QUORUM_S = 1.0
 # A controller whose disk is full leaves the quorum to another one.
 MAY_PASS = (
     ErrorCode.DUPLICATE_BROKER_REGISTRATION,
@@ -73,12 +75,21 @@ class Registration:
         *,
         cordoned: Callable[[], list[bytes]],
         failure_timeout_ms: int,
+        is_stalled: Callable[[], bool],
+        has_quorum: Callable[[], bool],
+        set_suspended: Callable[[bool], None],
     ) -> None:
         """`applied_offset`: up to where (inclusive) this broker follows the metadata log.
 
         `cordoned`: the ids of the log directories that take no new replicas. `failure_timeout_ms`:
-        how long it may take to tell the controller of a directory that has failed.
+        how long it may take to tell the controller of a directory that has failed. While the
+        metadata log `is_stalled`, the broker asks to be fenced, and then turns its clients away
+        with `set_suspended`.
         """
+        self._is_stalled = is_stalled
+        self._has_quorum = has_quorum
+        self._set_suspended = set_suspended
+        self._is_suspended = False
         self._controller = controller
         self._node_id = node_id
         self._interval_ms = interval_ms
@@ -93,6 +104,8 @@ class Registration:
         self._registration: BrokerRegistrationRequest | None = None
         self._says_too_little = False
         self._has_left = False
+        self._leaving: trio.CancelScope | None = None
+        self._last_response_s = 0.0  # during the controlled shutdown
         self.broker_epoch = -1
 
     async def register(self, request: BrokerRegistrationRequest, timeout_ms: int) -> None:
@@ -142,6 +155,10 @@ class Registration:
         ):
             self._urgent.set()
         me = image.brokers.get(self._node_id)
+        is_fenced_now = self._node_id in delta.brokers_changed and me is not None and me.fenced
+        if is_fenced_now and self._leaving is not None:
+            # The controller may stop too before it responds to another heartbeat.
+            self._leaving.cancel()
         if METADATA_VERSION in delta.features_changed and me is not None:
             knows_directories = image.metadata_version >= DIRECTORY_ASSIGNMENT_SINCE
             if knows_directories and not me.log_dirs:
@@ -178,6 +195,19 @@ class Registration:
                     if answer.is_fenced and not is_fenced:
                         log.warning("the controller has fenced this broker")
                     is_fenced = answer.is_fenced
+                    self._update_suspension(answer)
+
+    def _update_suspension(self, response: BrokerHeartbeatResponse) -> None:
+        """Turn clients away while this broker is fenced and cannot learn who leads instead."""
+        is_suspended = response.is_fenced and (self._is_suspended or self._is_stalled())
+        if is_suspended == self._is_suspended:
+            return
+        self._is_suspended = is_suspended
+        self._set_suspended(is_suspended)
+        if is_suspended:
+            log.error("this broker serves no clients until it can write its metadata log")
+        else:
+            log.info("this broker follows the metadata log again, and serves clients")
 
     def on_directory_failed(self, directory_id: bytes) -> None:
         """The controller has to know that its replicas are gone."""
@@ -200,20 +230,36 @@ class Registration:
         if self._has_left:
             return
         self._beating.cancel()  # a heartbeat that wants to stay would take the wish to leave back
-        with trio.move_on_after(timeout_s):
-            while True:
-                pause_s = CATCH_UP_POLL_S
-                try:
-                    if (await self._heartbeat(want_shut_down=True)).should_shut_down:
-                        self._has_left = True
-                        return
-                except RequestError as error:
-                    if self._complaints.is_news(str(error)):
-                        log.warning("the controller refused a controlled shutdown: %s", error)
-                    if error.code not in MAY_PASS:
-                        return
-                    pause_s = REGISTRATION_RETRY_S
-                await trio.sleep(pause_s)
+        self._has_left = True
+        self._last_response_s = trio.current_time()
+        with trio.move_on_after(timeout_s) as self._leaving:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._give_up_without_quorum, nursery.cancel_scope)
+                await self._ask_to_leave()
+                nursery.cancel_scope.cancel()
+
+    async def _ask_to_leave(self) -> None:
+        while True:
+            pause_s = CATCH_UP_POLL_S
+            try:
+                if (await self._heartbeat(want_shut_down=True)).should_shut_down:
+                    return
+                self._last_response_s = trio.current_time()
+            except RequestError as error:
+                if self._complaints.is_news(str(error)):
+                    log.warning("the controller refused a controlled shutdown: %s", error)
+                if error.code not in MAY_PASS:
+                    return
+                pause_s = REGISTRATION_RETRY_S
+            await trio.sleep(pause_s)
+
+    async def _give_up_without_quorum(self, leaving: trio.CancelScope) -> None:
+        while True:
+            await trio.sleep(REGISTRATION_RETRY_S)
+            is_silent = trio.current_time() >= self._last_response_s + NO_QUORUM_S
+            if is_silent and not self._has_quorum():
+                log.info("stopping without a controlled shutdown: there is no active controller")
+                leaving.cancel()
 
     async def _register(self, request: BrokerRegistrationRequest) -> None:
         response = await self._controller.send(request)
@@ -237,6 +283,7 @@ class Registration:
                 broker_id=self._node_id,
                 broker_epoch=self.broker_epoch,
                 current_metadata_offset=self._applied_offset(),
+                want_fence=self._is_stalled(),
                 want_shut_down=want_shut_down,
                 offline_log_dirs=offline,
                 cordoned_log_dirs=self._cordoned(),

@@ -69,6 +69,7 @@ class Server:
         self._heap = heap or HeapTrimmer()
         self._stopping = trio.Event()
         self._accepted = 0
+        self._is_suspended = False
         for settings, _ in listeners:
             limits.add_listener(settings.name)
 
@@ -76,6 +77,13 @@ class Server:
         """These keys of the configuration have new values: who is over a lower limit goes."""
         self._limits.changed(keys)
         self._limits.cut_excess(self._connections)
+
+    def set_suspended(self, is_suspended: bool) -> None:
+        """Close all connections and every new one, or serve new connections again."""
+        self._is_suspended = is_suspended
+        if is_suspended:
+            for connection in list(self._connections):
+                connection.close()
 
     def stop(self) -> None:
         """Accept no one, take no request more; `run` ends when those in flight are answered."""
@@ -144,7 +152,7 @@ class Server:
             except trio.Cancelled:
                 transport.close()
                 raise
-            if limits.admit(settings.name, transport.peer_address[0]):
+            if not self._is_suspended and limits.admit(settings.name, transport.peer_address[0]):
                 self._serve(settings, transport, shared)
                 limits.cut_excess(self._connections)
             else:

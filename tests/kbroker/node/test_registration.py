@@ -133,7 +133,15 @@ class _ShortController:
 def registration(controller: ControllerChannel, *, interval_ms: int = 1000) -> Registration:
     """Of broker 1. `interval_ms`: of its heartbeats."""
     return Registration(
-        controller, 1, lambda: interval_ms, lambda: 0, cordoned=list, failure_timeout_ms=30_000
+        controller,
+        1,
+        lambda: interval_ms,
+        lambda: 0,
+        cordoned=list,
+        failure_timeout_ms=30_000,
+        is_stalled=lambda: False,
+        has_quorum=lambda: True,
+        set_suspended=lambda _: None,
     )
 
 

@@ -1,0 +1,34 @@
+"""Decides whether a host name in the configuration means this machine."""
+
+from __future__ import annotations
+
+import socket
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+_EVERY_INTERFACE: Final = ("", "0.0.0.0", "::")
+_LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
+
+
+def reaches_listener(host: str, bound_host: str, own_names: Collection[str]) -> bool:
+    """Return whether a connection to `host` arrives at a listener that is bound to `bound_host`.
+
+    `own_names` are known names of this machine. For a listener on every interface, any other name
+    is resolved, which blocks.
+    """
+    if bound_host not in _EVERY_INTERFACE:
+        return host == bound_host or (host in _LOOPBACK and bound_host in _LOOPBACK)
+    return host in _LOOPBACK or host in own_names or _is_local(host)
+
+
+def _is_local(host: str) -> bool:
+    """Return whether the name resolves only to addresses that this machine can bind."""
+    try:
+        for family, kind, _, _, address in socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM):
+            with socket.socket(family, kind) as probe:
+                probe.bind(address)
+    except (OSError, UnicodeError):
+        return False
+    return True

@@ -1,0 +1,110 @@
+"""A node founds a quorum only if nothing names other controllers, or it was formatted to."""
+
+import pytest
+import trio
+
+from kbroker.config import BrokerConfig
+from kbroker.controller.raft.voters import VoterSet
+from kbroker.metadata_log.format import InitialVoters
+from kbroker.node.errors import StartupError
+from kbroker.node.quorum import initial_controllers, static_voters
+from kbroker.wire.uuids import uuid_text
+from tests.sim.cluster import DATA, simulate
+
+from .several import settings
+
+VOTERS, SERVERS = "controller.quorum.voters", "controller.quorum.bootstrap.servers"
+ALL = "node1:9093,node2:9093,node3:9093"
+
+
+def with_servers(node_id):
+    return {"listeners": settings(node_id)["listeners"], SERVERS: ALL}
+
+
+async def refusal(node):
+    node.start()
+    await node.settled()
+    assert not node.is_ready
+    assert isinstance(node.errors[-1], StartupError)
+    return str(node.errors[-1])
+
+
+def test_a_new_node_that_names_other_controllers_must_be_formatted_explicitly(caplog):
+    async def story(cluster):
+        node = cluster.node(1)
+        assert "--initial-controllers" in await refusal(node)
+        with pytest.raises(StartupError, match="--standalone"):
+            node.format(None)
+        node.format(InitialVoters(VoterSet({}), b"d" * 16))
+        node.start()
+        await trio.sleep(7)
+        assert not node.raft.is_leader
+        assert "no active controller at node1:9093, node2:9093, node3:9093" in caplog.text
+
+    simulate(story, nodes=3, settings=with_servers, started=())
+
+
+@pytest.mark.parametrize("evidence", ["log", "quorum-state"])
+def test_a_voter_of_a_static_quorum_does_not_start_without_the_other_voters(evidence):
+    async def story(cluster):
+        await cluster.ready()
+        node = cluster.node(1)
+        if evidence == "quorum-state":
+            await trio.sleep(2)  # until a snapshot covers the election
+        node.kill()
+        if evidence == "log":
+            node.disk.unlink(f"{DATA}/__cluster_metadata-0/quorum-state")
+        listeners = {"listeners": node.settings["listeners"]}
+        for quorum in ({SERVERS: ALL}, {SERVERS: "node1:9093"}, {VOTERS: "1@node1:9093"}, {}):
+            node.settings = listeners | quorum
+            assert "voters 1, 2, 3" in await refusal(node)
+        node.settings = settings(1)
+        node.start()
+        await cluster.ready()
+
+    snapshots = {"metadata.log.max.snapshot.interval.ms": "1000"}
+    simulate(story, nodes=3, settings=lambda node_id: settings(node_id) | snapshots, limit_s=60)
+
+
+@pytest.mark.parametrize(
+    ("host", "servers", "is_alone"),
+    [
+        ("", "localhost:9093", True),
+        ("", "kafka:9093", True),
+        ("0.0.0.0", "127.0.0.1:9093", True),
+        ("127.0.0.1", "localhost:9093", True),
+        ("node1", "NODE1:9093", True),
+        ("", "localhost:9093,localhost:9193", False),
+        ("127.0.0.2", "127.0.0.1:9093", False),
+        ("node1", "node2:9093", False),
+    ],
+)
+def test_a_controller_is_alone_if_the_bootstrap_servers_name_only_itself(host, servers, is_alone):
+    config = BrokerConfig(
+        {
+            "listeners": f"PLAINTEXT://:9092,CONTROLLER://{host}:9093",
+            "advertised.listeners": "PLAINTEXT://kafka:9092",
+            SERVERS: servers,
+        }
+    )
+    assert static_voters(config).ids == ({config.node_id} if is_alone else set())
+
+
+def test_a_dynamic_quorum_starts_on_the_other_ports_that_its_configuration_names():
+    def prepare(node):
+        entries = ",".join(f"{i}@node{i}:9093:{uuid_text(bytes([i]) * 16)}" for i in (1, 2, 3))
+        config = BrokerConfig({"node.id": str(node.id), **node.settings})
+        node.format(initial_controllers(config, entries))
+
+    async def story(cluster):
+        await cluster.ready()
+        for node in cluster.nodes:
+            node.kill()
+        for node in cluster.nodes:
+            node.settings = {k: v.replace("9093", "9193") for k, v in settings(node.id).items()}
+            node.start()
+        await cluster.ready()
+        await trio.sleep(1)
+        assert [each.endpoints[0][1].port for each in cluster.node(1).raft.voters] == [9193] * 3
+
+    simulate(story, nodes=3, settings=with_servers, prepare=prepare, limit_s=20)
