@@ -84,9 +84,9 @@ def decide_broker_registration(
     else:
         # One that was unregistered may still be an eligible leader.
         records += when_broker_was_killed(image, schema, request.broker_id)
-        former = set(() if existing is None else existing.log_dirs)
-        if former and former.isdisjoint(request.log_dirs):
-            records += when_all_directories_are_new(image, request.broker_id)
+    former = set(() if existing is None else existing.log_dirs)
+    if former and former.isdisjoint(request.log_dirs):
+        records += when_all_directories_are_new(image, request.broker_id)
     records.append(
         RegisterBrokerRecord(
             broker_id=request.broker_id,

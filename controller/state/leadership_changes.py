@@ -62,6 +62,7 @@ def when_all_directories_are_new(
         for topic in image.topics.values()
         for partition_id, partition in topic.partitions.items()
         if broker_id in partition.replicas
+        and len(partition.replicas) > 1
         and partition.directory_of(broker_id) in PLACEHOLDER_DIRECTORIES
     ]
 

@@ -411,7 +411,7 @@ def test_older_records_are_committed_only_with_one_of_the_leaders_own_epoch() ->
 def test_no_log_is_newer_than_the_epoch_that_its_owner_asks_votes_in(
     epoch: int, log_epoch: int, pre_vote: bool, refusal: Refusal
 ) -> None:
-    reply = Rig().ask(vote(epoch, LogPosition(log_epoch, 9), pre_vote=pre_vote))
+    reply = Rig(log=log_of((1, 1))).ask(vote(epoch, LogPosition(log_epoch, 9), pre_vote=pre_vote))
     assert isinstance(reply, VoteReply)
     assert (reply.refusal, reply.granted) == (refusal, refusal is Refusal.NONE)
 

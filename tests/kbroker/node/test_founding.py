@@ -72,6 +72,7 @@ def test_a_voter_of_a_static_quorum_does_not_start_without_the_other_voters(evid
         ("", "localhost:9093", True),
         ("", "kafka:9093", True),
         ("0.0.0.0", "127.0.0.1:9093", True),
+        ("0.0.0.0", "127.1:9093", True),  # resolved
         ("127.0.0.1", "localhost:9093", True),
         ("node1", "NODE1:9093", True),
         ("", "localhost:9093,localhost:9193", False),
@@ -90,11 +91,14 @@ def test_a_controller_is_alone_if_the_bootstrap_servers_name_only_itself(host, s
     assert static_voters(config).ids == ({config.node_id} if is_alone else set())
 
 
-def test_a_dynamic_quorum_starts_on_the_other_ports_that_its_configuration_names():
+@pytest.mark.parametrize("release", ["4.3", "4.4"])
+def test_a_dynamic_quorum_starts_on_the_other_ports_that_its_configuration_names(release):
     def prepare(node):
         entries = ",".join(f"{i}@node{i}:9093:{uuid_text(bytes([i]) * 16)}" for i in (1, 2, 3))
         config = BrokerConfig({"node.id": str(node.id), **node.settings})
+        node.settings["kbroker.release"] = release  # each has its own layout of the files
         node.format(initial_controllers(config, entries))
+        del node.settings["kbroker.release"]
 
     async def story(cluster):
         await cluster.ready()

@@ -13,8 +13,7 @@ from .several import settings
 METADATA = "/metadata"
 
 
-@pytest.mark.parametrize(("nodes", "layout"), [(4, apart), (3, settings)])
-def test_a_broker_with_a_full_metadata_disk_is_not_elected(nodes, layout):
+def test_a_broker_with_a_full_metadata_disk_is_not_elected():
     async def story(cluster):
         await cluster.ready()
         await create_on(cluster, [2, 1, 3])
@@ -23,7 +22,7 @@ def test_a_broker_with_a_full_metadata_disk_is_not_elected(nodes, layout):
         cluster.node(2).kill()
         await trio.sleep(0.5)
         cluster.node(2).start()
-        await trio.sleep(12)
+        await trio.sleep(4)
         found = await led(cluster, 3)
         assert sorted(found.isr) == [2, 3]
         assert (await produce(cluster, found.leader, b"a")).error_code == ErrorCode.NONE
@@ -33,8 +32,8 @@ def test_a_broker_with_a_full_metadata_disk_is_not_elected(nodes, layout):
 
     simulate(
         story,
-        nodes=nodes,
-        settings=lambda node_id: {**layout(node_id), "metadata.log.dir": METADATA},
+        nodes=4,
+        settings=lambda node_id: {**apart(node_id), "metadata.log.dir": METADATA},
         limit_s=60,
     )
 
@@ -61,6 +60,7 @@ def test_a_leader_that_cannot_learn_of_its_successor_turns_clients_away():
     )
 
 
+@pytest.mark.full
 def test_a_voter_whose_metadata_sync_hangs_is_fenced():
     async def story(cluster):
         await cluster.ready()

@@ -1,0 +1,69 @@
+"""Elections after the log directory of a replica was replaced by an empty one."""
+
+import pytest
+
+from kbroker.controller.features import ELIGIBLE_LEADER_REPLICAS
+from kbroker.controller.model import LOST_DIRECTORY, NO_LEADER, LeaderRecovery
+from kbroker.controller.state.elect_leaders import elect
+from kbroker.controller.state.elections import Election
+from tests.controller.parts import LEVELS, SCHEMA, Cluster, topic
+
+from .test_directories import assign
+
+
+def stopped(elr=1):
+    """Return a cluster whose brokers left the ISR in the order 2, 3, 1, and its partition."""
+    cluster = Cluster(brokers=3, levels={**LEVELS.fresh, ELIGIBLE_LEADER_REPLICAS: elr})
+    cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2, 3])]))
+    for broker_id in (2, 3, 1):
+        cluster.heartbeat(broker_id, want_fence=True)
+    return cluster, cluster.image.topics["t"].partitions[0]
+
+
+def restart_empty(cluster, broker_id, previous_epoch=-1):
+    directory = b"new directory %2d" % broker_id
+    cluster.register(
+        broker_id, incarnation=2, directories=[directory], previous_epoch=previous_epoch
+    )
+    cluster.heartbeat(broker_id)
+    assign(cluster, directory, 0, broker=broker_id)
+
+
+@pytest.mark.parametrize("elr", [0, 1])
+@pytest.mark.parametrize(("emptied", "leader"), [([1], 3), ([1, 3], 2), ([3, 1], 2)])
+def test_the_partition_waits_for_the_best_replica_with_data(elr, emptied, leader):
+    cluster, partition = stopped(elr)
+    for broker_id in emptied:
+        restart_empty(cluster, broker_id)
+    assert partition.leader == NO_LEADER
+    cluster.heartbeat(2)
+    cluster.heartbeat(3)
+    assert (partition.leader, partition.isr) == (leader, [leader])
+
+
+@pytest.mark.parametrize("is_clean", [False, True])
+@pytest.mark.parametrize("was_lost", [False, True])
+def test_the_successor_is_elected_uncleanly(is_clean, was_lost):
+    cluster, partition = stopped()
+    if was_lost:
+        assign(cluster, LOST_DIRECTORY, 0)
+    cluster.heartbeat(3)
+    restart_empty(cluster, 1, cluster.image.brokers[1].epoch if is_clean else -1)
+    assert (partition.leader, partition.leader_recovery_state) == (3, LeaderRecovery.RECOVERING)
+
+
+@pytest.mark.parametrize("elr", [0, 1])
+def test_an_empty_replica_leads_once_all_are_empty(elr):
+    cluster, partition = stopped(elr)
+    for broker_id in (1, 2, 3):
+        restart_empty(cluster, broker_id)
+    assert partition.leader == 3
+
+
+@pytest.mark.parametrize("leader", [1, 2])
+def test_an_unclean_election_takes_an_empty_replica_last(leader):
+    cluster, partition = stopped()
+    restart_empty(cluster, 1)
+    cluster.heartbeat(leader)
+    cluster.commit([elect(cluster.image, SCHEMA, cluster.image.topics["t"], 0, Election.UNCLEAN)])
+    assert partition.leader == leader
