@@ -7,6 +7,7 @@ import time
 from typing import TYPE_CHECKING
 
 import pytest
+from confluent_kafka import Producer
 
 from compat import apache
 from compat.quorum.nodes import added_nodes
@@ -23,7 +24,6 @@ if TYPE_CHECKING:
 
 TOPIC = "orders"
 PARTITIONS = 3
-OFFSETS = "__consumer_offsets"
 TURNS_MAX = 20
 MAY_PASS = ("NotLeaderOrFollowerException", "Request timed out waiting")
 
@@ -50,12 +50,21 @@ def ask_controller(tools: ToolProcess, node: BrokerProcess, *arguments: str) -> 
     pytest.fail("the leader does not obey")
 
 
+def commit_a_transaction(cluster: list[Node]) -> None:
+    producer = Producer({"bootstrap.servers": asking.bootstrap(cluster), "transactional.id": "x"})
+    producer.init_transactions(asking.PATIENCE_S)
+    producer.begin_transaction()
+    producer.produce("payments", b"paid")
+    producer.commit_transaction(asking.PATIENCE_S)
+
+
 @pytest.mark.full
 def test_a_cluster_becomes_apache_kafka_s(
     tmp_path: Path, java_classes: Path, tools: ToolProcess
 ) -> None:
     with asking.running(tmp_path, ours=frozenset({1, 2, 3})) as old:
         asking.create(old, TOPIC, PARTITIONS)
+        commit_a_transaction(old)
         new: list[Node] = []
         with Load(old, TOPIC, PARTITIONS, java_classes, rate=300) as load:
             load.goes_on()
@@ -68,7 +77,15 @@ def test_a_cluster_becomes_apache_kafka_s(
                     node.ready()
                     add = ["--command-config", str(node.properties), "add-controller"]
                     ask_controller(tools, old[0], *add)
-                move(tools, old, tmp_path, [TOPIC, OFFSETS], [node.id for node in new])
+                for node in old:
+                    cordon = ["--broker", str(node.id), "--add-config", "cordoned.log.dirs=*"]
+                    tools.run("configs", *common, "--alter", *cordon)
+                topics = tools.run("topics", *common, "--list").split()
+                assert {"__consumer_offsets", "__transaction_state"} <= set(topics)
+                move(tools, old, tmp_path, topics, [node.id for node in new])
+                asking.create(old, "later", PARTITIONS)
+                described = tools.run("topics", *common, "--describe")
+                assert not re.search(r"Replicas: ([0-9]+,)*[123]\b", described)
                 load.goes_on()
                 for node in old:
                     remove = ["--controller-id", str(node.id)]
@@ -79,6 +96,7 @@ def test_a_cluster_becomes_apache_kafka_s(
                     tools.run("cluster", "unregister", *unregister)
                     load.goes_on()
                 assert count.all_wrong(new, load) == []
+                commit_a_transaction(new)
             finally:
                 for node in new:
                     node.kill()
