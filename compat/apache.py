@@ -12,8 +12,11 @@ the chosen release.
 from __future__ import annotations
 
 import argparse
+import fcntl
 import functools
+import hashlib
 import os
+import shutil
 import subprocess
 import zipfile
 from pathlib import Path
@@ -22,7 +25,7 @@ from typing import TYPE_CHECKING, Any
 from kbroker.releases.release import DEFAULT, NAMES, UnknownRelease, find_release
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
 
     from kbroker.releases.release import Release
 
@@ -66,6 +69,16 @@ _MOVED = {
 
 # What a JVM that lives a second or two wants: no second compiler, no collector threads.
 SHORT_RUN = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData")
+# These tools read no input and leave no threads behind, so they can share one JVM.
+_SHARING = frozenset(
+    (
+        *("acls", "client-metrics", "cluster", "configs", "consumer-groups", "delete-records"),
+        *("dump-log", "features", "get-offsets", "groups", "leader-election", "log-dirs"),
+        *("metadata-quorum", "reassign-partitions", "share-groups", "streams-groups", "topics"),
+        "transactions",
+    )
+)
+CACHE = Path("~/.cache/kbroker").expanduser()
 
 
 _chosen = DEFAULT
@@ -143,7 +156,7 @@ def client_libs(version: str | None = None) -> Path:
 
 
 def _fetched(version: str, *artifacts: str, folder: str = "") -> Path:
-    cache = Path("~/.cache/kbroker/apache-kafka").expanduser() / version / folder
+    cache = CACHE / "apache-kafka" / version / folder
     return jars(cache, [("org.apache.kafka", artifact, version) for artifact in artifacts])
 
 
@@ -151,15 +164,28 @@ def jars(cache: Path, artifacts: Iterable[tuple[str, str, str]]) -> Path:
     """The folder in `cache` that holds these artifacts of Maven's (group, name, version) and what
     they need, fetched if need be. CalledProcessError if Maven fails.
     """
-    complete = cache / "complete"  # written last: a fetch that was cut short starts again
-    if not complete.exists():
-        cache.mkdir(parents=True, exist_ok=True)
+
+    def fetch() -> None:
         pom = cache / "pom.xml"
         pom.write_text(_pom(artifacts))
         goal = ["dependency:copy-dependencies", f"-DoutputDirectory={cache / 'libs'}"]
         subprocess.run(["mvn", "-q", "-B", "-f", str(pom), *goal], check=True)
-        complete.touch()
+
+    _fill_once(cache, fetch)
     return cache / "libs"
+
+
+def _fill_once(folder: Path, fill: Callable[[], object]) -> None:
+    """Call `fill` unless the cache folder is complete. Other processes wait meanwhile."""
+    complete = folder / "complete"  # written last, so that an interrupted fill starts again
+    if complete.exists():
+        return
+    folder.mkdir(parents=True, exist_ok=True)
+    with (folder / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not complete.exists():
+            fill()
+            complete.touch()
 
 
 def java_command(
@@ -211,10 +237,14 @@ def run_tool(
     stdin: str | None = None,
     version: str | None = None,
 ) -> str:
-    """Run a tool to its end; its standard output, then its standard error.
+    """Run a tool and return its standard output and standard error.
 
     Raises ToolError if it fails, with both in the message.
     """
+    if name in _SHARING and stdin is None and version is None and "".join(args).isprintable():
+        from compat.tool_process import shared  # it imports this module
+
+        return shared().run(name, *args, timeout_s=timeout_s)
     command = tool_command(name, *args, flags=SHORT_RUN, version=version)
     done = subprocess.run(
         command, input=stdin, capture_output=True, text=True, timeout=timeout_s, check=False
@@ -226,10 +256,13 @@ def run_tool(
 
 
 def compile_java(sources: Iterable[Path], into: Path) -> Path:
-    """Compile Java programs against the jars; the folder of their classes."""
-    files = [str(source) for source in sources]
-    command = ["javac", "-nowarn", "-cp", f"{libs()}/*", "-d", str(into), *files]
-    subprocess.run(command, check=True)
+    """Compile Java programs against the jars, or copy the cached classes. Return `into`."""
+    files = sorted(sources)
+    digest = hashlib.sha256(b"\0".join([bytes(libs()), *(file.read_bytes() for file in files)]))
+    cache = CACHE / "classes" / digest.hexdigest()[:16]
+    command = ["javac", "-nowarn", "--release", "17", "-cp", f"{libs()}/*", "-d", str(cache)]
+    _fill_once(cache, lambda: subprocess.run([*command, *files], check=True))
+    shutil.copytree(cache, into, dirs_exist_ok=True)
     return into
 
 

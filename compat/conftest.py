@@ -86,6 +86,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     apache.choose(config.getoption("kafka"))
+    # No JVM of a test lives long enough to gain from the optimising compiler.
+    os.environ.setdefault("KAFKA_OPTS", "-XX:TieredStopAtLevel=1")
     config.addinivalue_line("markers", "ci: added to every test that is not marked full")
     config.addinivalue_line("markers", "item(*numbers): what of compat/items.py a test judges")
     config.addinivalue_line("markers", "client(name): which of the stock clients judges")

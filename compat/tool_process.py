@@ -1,28 +1,54 @@
-"""Apache Kafka's tools in one JVM that stays: all but the first take a fraction of a second."""
+"""Runs Apache Kafka's tools in one JVM, so that only the first pays for loading the classes."""
 
 from __future__ import annotations
 
+import atexit
 import base64
-from typing import TYPE_CHECKING
+import functools
+import tempfile
+import threading
+from pathlib import Path
 
 from compat import apache
 from compat.line_process import LineProcess
 
-if TYPE_CHECKING:
-    from pathlib import Path
+SOURCE = Path(__file__).parent / "clients" / "java" / "Tools.java"
 
 
 class ToolProcess(LineProcess):
-    """`classes` has our program Tools (compat/clients/java)."""
+    """A JVM that runs one tool at a time. `classes` holds the compiled Tools.java."""
 
     def __init__(self, classes: Path) -> None:
         super().__init__(apache.java_command("Tools", flags=apache.SHORT_RUN, classes=classes))
+        self._lock = threading.Lock()
 
-    def run(self, name: str, *args: str) -> str:
-        """As `apache.run_tool`. No argument may hold a tab or a line end."""
-        answer = self.ask_line("\t".join((apache.main_class(name, apache.libs()), *args)))
+    def run(self, name: str, *args: str, timeout_s: float = 300) -> str:
+        """Run a tool and return its output. No argument may contain a tab or a line end.
+
+        Raises ToolError if the tool fails or takes longer than `timeout_s`.
+        """
+        with self._lock:
+            watchdog = threading.Timer(timeout_s, self._process.kill)
+            watchdog.start()
+            try:
+                answer = self.ask_line("\t".join((apache.main_class(name, apache.libs()), *args)))
+            finally:
+                watchdog.cancel()
+        if not answer:
+            shared.cache_clear()
+            raise apache.ToolError(f"{name} {' '.join(args)} timed out or ended the JVM")
         status, _, said = answer.strip().partition(" ")
         output = base64.b64decode(said).decode()
         if status != "0":
             raise apache.ToolError(f"{name} {' '.join(args)} ended with {status}:\n{output}")
         return output
+
+
+@functools.cache
+def shared() -> ToolProcess:
+    """Return the JVM of this process, which starts on first use and ends at exit."""
+    folder = tempfile.TemporaryDirectory(prefix="compat-tools-")
+    atexit.register(folder.cleanup)
+    process = ToolProcess(apache.compile_java([SOURCE], Path(folder.name)))
+    atexit.register(process.__exit__, None, None, None)
+    return process

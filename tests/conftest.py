@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import gc
+import os
 import signal
-from pathlib import Path
+import sys
 from typing import TYPE_CHECKING
 
 import pytest
@@ -53,18 +54,32 @@ def autojump_clock(busy_threads: BusyThreads) -> trio.testing.MockClock:
 turns = Turns()
 
 
-def pytest_configure() -> None:
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "slow: runs in .ci/run, or if pytest is given a path")
+    # Tests start hundreds of processes, and each would compile the broker again.
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    sys.dont_write_bytecode = False
+    gc.disable()  # until the tests are collected, which leaves little garbage
     turns.watch()  # before tests are collected: pytest-trio takes trio.run then
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out the tests of this folder that are marked `full`, unless `-m` selects tests."""
+    """Leave out long tests, unless `-m` selects tests.
+
+    `full` tests are always left out, and `slow` ones if no path is given. Of a test with several
+    seeds, all but the first are `slow`.
+    """
+    ours = [item for item in items if item.nodeid.startswith("tests/")]
+    first_seeds = {}
+    for item in ours:
+        seed = item.callspec.params.get("seed") if hasattr(item, "callspec") else None
+        if seed is not None and first_seeds.setdefault(item.function, seed) != seed:
+            item.add_marker(pytest.mark.slow)
     if config.option.markexpr:
         return
-    folder = Path(__file__).parent
-    long = {
-        item for item in items if item.get_closest_marker("full") and folder in item.path.parents
-    }
+    has_paths = config.args_source is pytest.Config.ArgsSource.ARGS
+    marks = ("full",) if has_paths else ("full", "slow")
+    long = {item for item in ours if any(map(item.get_closest_marker, marks))}
     config.hook.pytest_deselected(items=list(long))
     items[:] = [item for item in items if item not in long]
 
@@ -73,6 +88,7 @@ def pytest_collection_finish() -> None:
     """What was collected stays to the end: hundreds of megabytes that no collection need walk."""
     gc.collect()
     gc.freeze()
+    gc.enable()
 
 
 @pytest.fixture(autouse=True)

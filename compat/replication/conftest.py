@@ -2,18 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 import pytest
 
-from compat.tool_process import ToolProcess
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator
-    from pathlib import Path
+from compat.tool_process import ToolProcess, shared
 
 
 @pytest.fixture(scope="session")
-def tools(java_classes: Path) -> Iterator[ToolProcess]:
-    with ToolProcess(java_classes) as process:
-        yield process
+def tools() -> ToolProcess:
+    return shared()

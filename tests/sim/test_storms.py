@@ -111,6 +111,13 @@ if "KBROKER_STORM_S" in os.environ:
     KINDS["over three nodes"] = partial(RecordStorm.of, nodes=3)
 
 
+@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("kind", [QuorumStorm, RecordStorm])
+def test_storms_with_fixed_seeds(kind, seed):
+    assert failure(kind.of(seed)) is None
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("storm_of", KINDS.values(), ids=KINDS.keys())
 def test_storms_that_nobody_has_seen(storm_of: Callable[[int], Storm]) -> None:
     ends_s = time.monotonic() + STORM_S

@@ -25,9 +25,11 @@ public final class Tools {
         var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         PrintStream answers = System.out;
         neverExit();
+        // One stream for all tools: Scala keeps the System.out that it saw first.
+        var said = new ByteArrayOutputStream();
+        var stream = new PrintStream(said, true, StandardCharsets.UTF_8);
         for (String line = input.readLine(); line != null; line = input.readLine()) {
-            var said = new ByteArrayOutputStream();
-            var stream = new PrintStream(said, true, StandardCharsets.UTF_8);
+            said.reset();
             System.setOut(stream);
             System.setErr(stream);
             status = null;
