@@ -64,7 +64,7 @@ def check_contents(disk: Disk, path: str) -> None:
             or not disk.is_dir(f"{path}/{name}")
         ):
             continue
-        if _is_kafkas_file(name):
+        if is_kafkas_file(name):
             raise ForeignLogDir(path, f"{name!r} in it is a directory, but must be a file")
         raise ForeignLogDir(path, f"{name!r} in it is not the directory of a partition")
 
@@ -125,7 +125,7 @@ def _check_new(disk: Disk, path: str, contents: list[str]) -> None:
     listed = ", ".join(map(repr, strange[:_NAMED_MAX]))
     if len(strange) > _NAMED_MAX:
         listed += f" and {len(strange) - _NAMED_MAX} more"
-    if any(_is_kafkas_file(name) or names.parse_partition_dir(name) for name in strange):
+    if any(is_kafkas_file(name) or names.parse_partition_dir(name) for name in strange):
         raise ForeignLogDir(
             path,
             f"it has no {META_PROPERTIES}, which identifies its owner, but it contains Kafka's "
@@ -141,5 +141,5 @@ def _is_only_formatted(disk: Disk, path: str) -> bool:
     return disk.is_dir(path) and all(map(_BOOTSTRAP_SNAPSHOT.fullmatch, disk.list_dir(path)))
 
 
-def _is_kafkas_file(name: str) -> bool:
+def is_kafkas_file(name: str) -> bool:
     return name in _FILES or name.endswith(_CHECKPOINT)

@@ -39,39 +39,51 @@ def dirty_part(log: Log, last_stable_offset: Callable[[], int], now_ms: int) -> 
     if found is None:
         return None
     log.verify_tail()
-    end_offset = min(last_stable_offset(), found.end_offset)
+    limit = min(last_stable_offset(), found.end_offset)
+    end_offset = _before_lag(log, closed, start_offset, limit, now_ms)
+    return _part(log, closed, start_offset, end_offset, now_ms)
+
+
+def whole_part(log: Log, limit: int, now_ms: int) -> DirtyPart | None:
+    """Return all that may be cleaned below `limit`, dirty or not. Raises DiskError."""
+    log.verify_tail()
+    closed = list(log.segments)[:-1]
+    start_offset = log.log_start_offset
+    limit = _before_lag(log, closed, start_offset, limit, now_ms)
+    ends = [end for end in map(log.end_of, closed) if start_offset < end <= limit]
+    return DirtyPart(start_offset, ends[-1], 1.0) if ends else None
+
+
+def _before_lag(
+    log: Log, closed: list[LogSegment], start_offset: int, limit: int, now_ms: int
+) -> int:
+    """Lower `limit` to the first segment that `min.compaction.lag.ms` protects."""
     lag_ms = log.config.min_compaction_lag_ms
     if lag_ms > 0:
         for segment in closed:
-            if _end(log, segment) > start_offset and segment.largest_timestamp() > now_ms - lag_ms:
-                end_offset = min(end_offset, segment.base_offset)
-                break
-    return _part(log, closed, start_offset, end_offset, now_ms)
+            if log.end_of(segment) > start_offset and log.age_ms(segment, now_ms) < lag_ms:
+                return min(limit, segment.base_offset)
+    return limit
 
 
 def _part(
     log: Log, closed: list[LogSegment], start_offset: int, limit: int, now_ms: int
 ) -> DirtyPart | None:
-    whole = [segment for segment in closed if _end(log, segment) <= limit]
-    dirty = [segment for segment in whole if _end(log, segment) > start_offset]
+    whole = [segment for segment in closed if log.end_of(segment) <= limit]
+    dirty = [segment for segment in whole if log.end_of(segment) > start_offset]
     dirty_bytes = sum(segment.size for segment in dirty)
     if not dirty_bytes:
         return None
     ratio = dirty_bytes / sum(segment.size for segment in whole)
     if ratio <= log.config.min_cleanable_dirty_ratio and not _is_overdue(log, dirty, now_ms):
         return None
-    return DirtyPart(start_offset, _end(log, dirty[-1]), ratio)
+    return DirtyPart(start_offset, log.end_of(dirty[-1]), ratio)
 
 
 def _is_overdue(log: Log, dirty: list[LogSegment], now_ms: int) -> bool:
     """Whether records have waited for longer than `max.compaction.lag.ms`."""
     oldest_ms = now_ms - log.config.max_compaction_lag_ms
     return oldest_ms > 0 and any(
-        0 < (segment.first_timestamp() or 0) < oldest_ms for segment in dirty
+        0 < (segment.first_timestamp() or 0) < oldest_ms + log.aged_ms(segment.base_offset)
+        for segment in dirty
     )
-
-
-def _end(log: Log, segment: LogSegment) -> int:
-    """Where the next segment begins."""
-    behind = log.segments.after(segment)
-    return log.log_end_offset if behind is None else behind.base_offset

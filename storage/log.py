@@ -38,7 +38,7 @@ from .producer_state import ProducerState
 from .validation import prepare
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Sequence
 
     from .disk import Disk
     from .durability import Durability
@@ -61,6 +61,7 @@ class Log:
 
     __slots__ = (
         "_disk",
+        "ageing",
         "checkpoint_queue",
         "cleaned_to",
         "config",
@@ -131,6 +132,8 @@ class Log:
         self.swapped_in: LogSegment | None = None
         # Has logs give some back where this one finds none; whether any could.
         self.free_descriptors: Callable[[], bool] = lambda: False
+        # (end offset, ms): a test advanced the clock by so much while the log ended there.
+        self.ageing: Sequence[tuple[int, int]] = ()
         self._disk = disk
 
     def __repr__(self) -> str:
@@ -177,6 +180,20 @@ class Log:
             self.with_descriptors(partial(self.replay, producers))
             self.loaded_producers = producers
         return self.loaded_producers
+
+    def aged_ms(self, offset: int) -> int:
+        """Return how much older the record at `offset` is than its timestamp says."""
+        return sum(by_ms for end_offset, by_ms in self.ageing if offset < end_offset)
+
+    def end_of(self, segment: LogSegment) -> int:
+        """Return the offset at which the next segment begins, or the log ends."""
+        behind = self.segments.after(segment)
+        return self.log_end_offset if behind is None else behind.base_offset
+
+    def age_ms(self, segment: LogSegment, now_ms: int) -> int:
+        """Return the age of the newest record of a segment."""
+        aged_ms = self.aged_ms(self.end_of(segment) - 1) if self.ageing else 0
+        return now_ms + aged_ms - segment.largest_timestamp()
 
     def update_config(self, config: LogConfig) -> None:
         """From the next decision on; an open segment keeps its index settings."""
@@ -402,6 +419,8 @@ class Log:
 
     def remove_expired_producers(self, now_ms: int) -> int:
         """Forget the producers that `producer.id.expiration.ms` rules out; how many. Cheap."""
+        if self.ageing and self.loaded_producers is not None:
+            self.loaded_producers.remove_aged(now_ms, self.aged_ms)
         return 0 if self.loaded_producers is None else self.loaded_producers.remove_expired(now_ms)
 
     def roll(self, now_ms: int, *, first_offset: int = 0) -> bool:

@@ -50,6 +50,7 @@ class LogConfig:
     segment_index_bytes: int = 10 * 1024 * 1024
     segment_jitter_ms: int = 0
     segment_ms: int = 7 * 24 * _HOUR_MS
+    strict_records: bool = False  # kbroker.records.strict
     unclean_leader_election_enable: bool = False
 
     @property

@@ -114,7 +114,7 @@ def _over_age(log: Log, now_ms: int) -> Callable[[LogSegment], bool]:
         if retention_ms < 0:
             return False
         was_open = segment.is_open
-        age_ms = now_ms - segment.largest_timestamp()
+        age_ms = log.age_ms(segment, now_ms)
         if not was_open:
             segment.release()  # a look at each log must not leave all of them open
         return age_ms > retention_ms

@@ -7,7 +7,7 @@ max.decompressed.message.bytes), the header contradicts itself, or the records a
 anyway because the topic has another codec. So a batch with a right CRC and damaged records is
 stored, which Kafka refuses. It does no harm beyond itself: its record count is bounded by its size,
 so it cannot use up offsets; recovery and producer state read only headers; and a reader of its
-records gets InvalidRecord.
+records gets InvalidRecord. With `strict_records`, the records of every client's batch are checked.
 """
 
 from __future__ import annotations
@@ -135,7 +135,7 @@ def prepare(
         codec_id and config.max_decompressed_message_bytes < RECORD_BYTES_MAX
     )
     if is_client and not reads_records:
-        if config.compacts or attributes & TIMESTAMP_TYPE_MASK:
+        if config.strict_records or config.compacts or attributes & TIMESTAMP_TYPE_MASK:
             reads_records = True
         elif not is_append_time:
             reads_records = (
@@ -144,6 +144,7 @@ def prepare(
                 or max_timestamp < NO_TIMESTAMP
                 or config.message_timestamp_before_max_ms != INT64_MAX
             )
+    is_rebuilt = False
     if reads_records:
         record_bytes_max = config.max_decompressed_message_bytes
         max_bytes = config.max_decompressed_batch_bytes
@@ -152,18 +153,21 @@ def prepare(
             raise oversized(count, record_bytes_max)
         found = _check_records(content, header, config, now_ms, is_client)
         max_timestamp = found.max_timestamp
-        if codec_wanted != codec_id:
+        # Kafka renumbers the records of a compressed batch whose offset deltas are wrong.
+        is_misnumbered = config.strict_records and codec_id != 0 and not found.is_sequential
+        is_rebuilt = codec_wanted != codec_id or is_misnumbered
+        if is_rebuilt:
             view = _rebuild(content, header, config, Codec(codec_wanted), found)
             header = BatchHeader(view)
             if len(view) > config.max_message_bytes:
                 raise _too_large(len(view), config)
     if is_append_time:
         set_max_timestamp(view, TimestampType.LOG_APPEND_TIME, now_ms)
-        return Prepared(view, BatchHeader(view), now_ms, codec_wanted != codec_id)
+        return Prepared(view, BatchHeader(view), now_ms, is_rebuilt)
     if header.attributes & TIMESTAMP_TYPE_MASK or header.max_timestamp != max_timestamp:
         set_max_timestamp(view, TimestampType.CREATE_TIME, max_timestamp)
         header = BatchHeader(view)
-    return Prepared(view, header, NO_TIMESTAMP, codec_wanted != codec_id)
+    return Prepared(view, header, NO_TIMESTAMP, is_rebuilt)
 
 
 # The batch.

@@ -15,18 +15,24 @@ import trio
 from kbroker.errors import refusal
 from kbroker.partitions.turns import Turn
 from kbroker.storage.cleaning import CleaningAborted
-from kbroker.storage.dirty_part import dirty_part
+from kbroker.storage.dirty_part import dirty_part, whole_part
 from kbroker.storage.errors import DiskError, DiskFull, StorageError
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from kbroker.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.partitions.partition import Partition
     from kbroker.partitions.table import PartitionTable
     from kbroker.storage.cleaning import Cleaning
+    from kbroker.storage.dirty_part import DirtyPart
     from kbroker.storage.log import Log
 
     from .store import LogStore
+
+    # Says which part of a log to clean at a time.
+    Choose = Callable[[Partition, int], DirtyPart | None]
 
 log = logging.getLogger("kbroker.cleaner")
 
@@ -38,6 +44,7 @@ STEP_BYTES_MAX: Final = 32 * 1024
 IDLE_BYTES_MAX: Final = 4 << 20
 IDLE_S_MAX: Final = 0.01
 POLL_S: Final = 1.0
+BUSY_POLL_S: Final = 0.005
 
 
 class Idleness(trio.abc.Instrument):
@@ -68,6 +75,7 @@ class LogCleaner:
         self._store = store
         self._config = config
         self._clock = clock
+        self.advanced_ms = 0  # by a test; the delete horizons of tombstones go by it
         self._cleaned: dict[Log, None] = {}  # those being cleaned
         self._uncleanable: dict[Log, None] = {}
         # Not set by a cleaning that failed: the next attempt waits for the backoff.
@@ -84,11 +92,26 @@ class LogCleaner:
                 found = None
                 if len(self._cleaned) < self._config.log_cleaner_threads:
                     found = await self._dirtiest()
-                if found is not None:
+                if found is not None and found.log not in self._cleaned:
                     self._cleaned[found.log] = None
-                    nursery.start_soon(self._clean, found)
+                    nursery.start_soon(self._clean, found, _due_part)
                     continue
                 await self._wait()
+
+    async def clean_now(self, partition: Partition, *, is_forced: bool) -> bool:
+        """Compact what is due, or all closed segments if forced, and drop expired tombstones.
+
+        Return False if that failed, which is logged.
+        """
+        while True:
+            if partition.offline or self._store.is_moving(partition):
+                return False
+            if partition.log not in self._cleaned:
+                self._cleaned[partition.log] = None
+                return await self._clean(
+                    partition, _stable_part if is_forced else _due_or_clean_part
+                )
+            await trio.sleep(BUSY_POLL_S)
 
     async def _wait(self) -> None:
         """Until there may be more to do. The backoff may change meanwhile."""
@@ -118,7 +141,7 @@ class LogCleaner:
             ):
                 continue
             try:
-                part = dirty_part(partition.log, partial(_stable_end, partition), now_ms)
+                part = _due_part(partition, now_ms)
             except DiskError as error:
                 partition.note_unreadable(error)
                 continue
@@ -130,12 +153,12 @@ class LogCleaner:
         await trio.lowlevel.checkpoint()
         return dirtiest
 
-    async def _clean(self, partition: Partition) -> None:
+    async def _clean(self, partition: Partition, choose: Choose) -> bool:
         cleaned = partition.log
         name = f"{cleaned.topic}-{cleaned.partition}"
         try:
             idleness = Idleness(self._bytes_at_once)
-            cleaning = self._begin(partition, idleness)
+            cleaning = self._begin(partition, idleness, choose)
             if cleaning is not None:
                 await self._carry_out(cleaning, idleness, partition)
                 log.info(
@@ -157,8 +180,10 @@ class LogCleaner:
             self._give_up(cleaned, error)
         else:
             self._is_one_done.set()
+            return True
         finally:
             del self._cleaned[cleaned]
+        return False
 
     def _give_up(self, damaged: Log, error: Exception) -> None:
         name = f"{damaged.topic}-{damaged.partition}"
@@ -176,13 +201,13 @@ class LogCleaner:
         in_time = min(config.log_cleaner_io_max_bytes_per_second * IDLE_S_MAX, IDLE_BYTES_MAX)
         return max(config.log_cleaner_io_buffer_size // 2, int(in_time)) // self._threads
 
-    def _begin(self, partition: Partition, idleness: Idleness) -> Cleaning | None:
+    def _begin(self, partition: Partition, idleness: Idleness, choose: Choose) -> Cleaning | None:
         directory = self._store.directory_of(partition.log)
         if directory is None:
             return None
         now_ms = self._clock.wall_ms()
         # Once more: the log may have been cut since it was found.
-        part = dirty_part(partition.log, partial(_stable_end, partition), now_ms)
+        part = choose(partition, now_ms)
         if part is None:
             return None
         config = self._config
@@ -190,7 +215,7 @@ class LogCleaner:
         return directory.clean(
             partition.log,
             part,
-            now_ms,
+            now_ms + self.advanced_ms,
             high_watermark=partition.high_watermark,
             keys_bytes_max=int(memory * config.log_cleaner_io_buffer_load_factor),
             step_bytes=min(idleness.bytes_max, STEP_BYTES_MAX),
@@ -222,6 +247,19 @@ class LogCleaner:
         self._free_at = max(self._free_at, now)
         self._free_at += count / self._config.log_cleaner_io_max_bytes_per_second
         await trio.sleep_until(self._free_at)
+
+
+def _due_part(partition: Partition, now_ms: int) -> DirtyPart | None:
+    return dirty_part(partition.log, partial(_stable_end, partition), now_ms)
+
+
+def _due_or_clean_part(partition: Partition, now_ms: int) -> DirtyPart | None:
+    cleaned_to = min(partition.log.cleaned_to or 0, partition.last_stable_offset)
+    return _due_part(partition, now_ms) or whole_part(partition.log, cleaned_to, now_ms)
+
+
+def _stable_part(partition: Partition, now_ms: int) -> DirtyPart | None:
+    return whole_part(partition.log, partition.last_stable_offset, now_ms)
 
 
 def _stable_end(partition: Partition) -> int:

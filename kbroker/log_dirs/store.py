@@ -413,6 +413,13 @@ class LogStore:
         if failures:
             raise failures[0]
 
+    def release_files(self) -> None:
+        """Close the files of all logs without writing, for a process that outlives its broker."""
+        for directory in self._all():
+            for opened in directory.all_logs():
+                for segment in opened.segments:
+                    segment.release()
+
     def _all(self) -> list[LogDir]:
         """Those that work, with that of the metadata log."""
         directories = self.directories

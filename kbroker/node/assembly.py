@@ -86,6 +86,7 @@ class Parts:
     failures: FailureWatch
     maintenance: Maintenance
     cleaner: LogCleaner
+    services: Services
     dispatcher: Dispatcher
     server: Server
     member: QuorumMember
@@ -256,6 +257,7 @@ def assemble(
             lambda: publisher.open_awaiting_space(image),
         ),
         cleaner=LogCleaner(table, store, config, clock),
+        services=services,
         dispatcher=dispatcher,
         server=server,
         member=member,

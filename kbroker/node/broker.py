@@ -41,7 +41,7 @@ from .registration import DirectoryNotTold, registration_request
 from .topics import creatable, create_topic
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Iterator, Mapping
+    from collections.abc import AsyncIterator, Callable, Iterator, Mapping
     from types import TracebackType
 
     from kbroker.clock import Clock
@@ -80,16 +80,17 @@ class Broker:
         disk: Disk | None = None,
         network: Network | None = None,
         rng: random.Random | None = None,
+        on_assembled: Callable[[Parts], None] | None = None,
     ) -> None:
+        """`on_assembled` gets the broker's parts before any of them runs."""
         config = settings.config
         self._settings = settings
         self._config = config
         self._clock = clock or SystemClock()
         self._disk = disk or OsDisk()
-        self._network = network or SocketNetwork(
-            send_buffer=config.socket_send_buffer_bytes,
-            receive_buffer=config.socket_receive_buffer_bytes,
-        )
+        self._network = network or socket_network(config)
+        self._on_assembled = on_assembled
+        self._is_abandoned = False
         self._rng = rng or random.SystemRandom()
         self._parts: Parts | None = None  # once the node is open
         self._lifetime: contextlib.AbstractAsyncContextManager[None] | None = None
@@ -141,6 +142,10 @@ class Broker:
         await self._parts.groups.wait_loaded()
         await self._parts.transactions.wait_loaded()
 
+    def abandon(self) -> None:
+        """Leave the logs unflushed and the directories locked at the end, as in a crash."""
+        self._is_abandoned = True
+
     def intercept(self, key: ApiKey, hook: Intercept | None) -> None:
         """Let `hook(request, ctx, proceed)` answer, delay or drop every request of an API."""
         assert self._parts is not None
@@ -179,6 +184,8 @@ class Broker:
                     network=self._network,
                     rng=self._rng,
                 )
+                if self._on_assembled is not None:
+                    self._on_assembled(self._parts)
                 async with self._serve(node, self._parts):
                     yield
             except BaseException:
@@ -197,8 +204,7 @@ class Broker:
         paths = log_paths(config, self._settings.data_dir)
         is_temporary = paths is None
         if paths is None:
-            path = f"{temporary_root(os.environ)}/kbroker-{self._rng.randbytes(6).hex()}"
-            _make_private(path)
+            path = make_data_directory(self._rng.randbytes(6))
             stack.callback(self._disk.remove_tree, path)
             paths = LogPaths([path], config.metadata_log_dir or path)
         try:
@@ -308,7 +314,7 @@ class Broker:
             parts.server.stop()
 
     async def _close(self, node: Node) -> None:
-        if not node.is_temporary:
+        if not node.is_temporary and not self._is_abandoned:
             epoch = -1 if self._parts is None else self._parts.registration.broker_epoch
             if epoch < 0:
                 epoch = node.closed_epoch  # it never registered: the last clean stop still counts
@@ -341,11 +347,22 @@ def temporary_root(environment: Mapping[str, str]) -> str:
     return next(filter(None, found), "/tmp").rstrip("/")
 
 
-def _make_private(path: str) -> None:
+def socket_network(config: BrokerConfig) -> SocketNetwork:
+    """Create the real network, with the configured buffer sizes."""
+    return SocketNetwork(
+        send_buffer=config.socket_send_buffer_bytes,
+        receive_buffer=config.socket_receive_buffer_bytes,
+    )
+
+
+def make_data_directory(unique: bytes) -> str:
+    """Create a private directory for temporary data and return its path. Raises StartupError."""
+    path = f"{temporary_root(os.environ)}/kbroker-{unique.hex()}"
     try:
         os.mkdir(path, 0o700)
     except OSError as error:
         raise StartupError(f"cannot create {path}: {error.strerror}.") from error
+    return path
 
 
 def _check_names(config: BrokerConfig) -> None:

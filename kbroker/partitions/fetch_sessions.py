@@ -331,6 +331,11 @@ class FetchSessionCache:
         )
         return session
 
+    def partitions_of(self, session_id: int) -> list[FetchPartition]:
+        """Return the partitions of a session, or none if there is no such session."""
+        session = self._shard_of(session_id).get(session_id)
+        return [] if session is None else list(session.partitions.values())
+
     def _shard_of(self, session_id: int) -> OrderedDict[int, FetchSession]:
         """The one that has the session if there is such a session."""
         return self._shards[max(session_id, 0) // IDS_A_SHARD % SHARDS]

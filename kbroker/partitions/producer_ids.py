@@ -31,6 +31,7 @@ class ProducerIdPool:
         self._controller = controller
         self._node_id = node_id
         self._broker_epoch = broker_epoch
+        self.base = 0  # added to each id; a test raises it when it takes the metadata back
         self._next = 0
         self._end = 0
         self._refill = trio.Lock()
@@ -56,4 +57,4 @@ class ProducerIdPool:
                 self._end = self._next + response.producer_id_len
         producer_id = self._next
         self._next += 1
-        return producer_id
+        return self.base + producer_id

@@ -32,3 +32,5 @@ class Principal:
 
 # The principal of a connection without SASL and without a client certificate.
 ANONYMOUS: Final = Principal("ANONYMOUS")
+# The principal of the test operations, which enter a broker in its process. No login yields it.
+CONTROL: Final = Principal("control", "Kbroker")

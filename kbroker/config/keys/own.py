@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kbroker.config.errors import invalid_value
-from kbroker.config.key import INT, STRING, Key, Keyed
+from kbroker.config.key import BOOLEAN, INT, STRING, Key, Keyed
 from kbroker.config.validators import at_least, rule
 from kbroker.config.values import Value, shown_in_error
 from kbroker.releases.release import DEFAULT, NAMES, UnknownRelease, find_release
@@ -26,6 +26,13 @@ class OwnKeys(Keyed):
         DEFAULT.name,
         _known_release,
         doc="The release of Apache Kafka that the broker answers as.",
+    )
+    kbroker_records_strict = Key(
+        "kbroker.records.strict",
+        BOOLEAN,
+        False,
+        doc="Whether every record of a produced batch is validated, as Apache Kafka does. This "
+        "finds broken clients, and costs throughput.",
     )
     kbroker_pid_file = Key[str | None](
         "kbroker.pid.file",

@@ -56,6 +56,11 @@ class Coordinator(Generic[ShardT]):
             log=topic.log,
         )
 
+    @property
+    def runtime(self) -> CoordinatorRuntime[ShardT]:
+        """The partitions and timers, for a test's clock."""
+        return self._runtime
+
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Loading and deadlines, until cancelled."""
         await self._runtime.run(task_status=task_status)

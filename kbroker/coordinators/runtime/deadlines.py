@@ -69,6 +69,10 @@ class Deadlines(Generic[EventT]):
             if self._stale > _STALE_MIN and self._stale * 2 > len(self._heap):
                 self._rebuild()
 
+    def scheduled(self) -> list[Deadline[EventT]]:
+        """Return the deadlines that are set, each once."""
+        return list(dict.fromkeys(each for *_, each in self._heap if each.due_ms != NEVER))
+
     def next_ms(self) -> int:
         """When `expired` may have something to say; NEVER if nothing is set."""
         return self._heap[0][0] if self._heap else NEVER

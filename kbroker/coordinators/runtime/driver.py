@@ -82,11 +82,13 @@ class CoordinatorRuntime(Generic[ShardT]):
         self._deadlines_changed = trio.Event()
         self._sleeps_until_ms = NEVER
         self._nursery: trio.Nursery | None = None
+        self._unfinished = 0  # results whose rest is still being applied
+        self.advanced_ms = 0  # how far a test has advanced the wall clock
         self._complaints = Complaints(trio.current_time)
 
     def now(self) -> Now:
         # Rounded: a deadline in whole milliseconds must be over when Trio says so.
-        return Now(round(trio.current_time() * 1000), self._clock.wall_ms())
+        return Now(round(trio.current_time() * 1000), self._clock.wall_ms() + self.advanced_ms)
 
     def partition(self, index: int) -> CoordinatedPartition[ShardT] | ErrorCode:
         """The loaded partition, or why there is none."""
@@ -218,6 +220,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         self.deadlines_changed()
         if result.rest is not None and self._apply_part(partition, result.rest, result.now):
             assert self._nursery is not None, "the runtime is not running"
+            self._unfinished += 1
             self._nursery.start_soon(self._apply_rest, partition, result.rest, result.now)
         return error
 
@@ -227,9 +230,10 @@ class CoordinatorRuntime(Generic[ShardT]):
         while True:
             await trio.lowlevel.checkpoint()
             if self._partitions.get(partition.index) is not partition:
-                return
+                break
             if not self._apply_part(partition, rest, now):
-                return
+                break
+        self._unfinished -= 1
 
     def _apply_part(
         self, partition: CoordinatedPartition[ShardT], rest: Iterator[Sequence[Any]], now: Now
@@ -326,6 +330,24 @@ class CoordinatorRuntime(Generic[ShardT]):
         """Wake the task that waits for deadlines if one is now earlier than it knows. O(1)."""
         if self._deadlines.next_ms() < self._sleeps_until_ms:
             self._deadlines_changed.set()
+
+    def scheduled(self) -> list[object]:
+        """Return the events of all deadlines that are set."""
+        return [each.event for each in self._deadlines.scheduled()]
+
+    def bring_forward(self, applies: Callable[[object], bool], by_ms: int = NEVER) -> None:
+        """Make the deadlines of some events earlier, and fire those that are then due."""
+        now_ms = self.now().timer_ms
+        for deadline in self._deadlines.scheduled():
+            if applies(deadline.event):
+                self._deadlines.set(deadline, max(deadline.due_ms - by_ms, now_ms))
+        self._fire()
+        self.deadlines_changed()
+
+    @property
+    def is_settled(self) -> bool:
+        """Whether everything that was decided is written and committed."""
+        return not self._unfinished and all(p.is_all_committed for p in self.loaded_partitions())
 
     async def _run_deadlines(self) -> None:
         while True:

@@ -13,6 +13,7 @@ from kbroker.wire.errors import ErrorCode
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from kbroker.client.cluster import Cluster
     from kbroker.local.inputs import TopicArgument
 
 
@@ -24,11 +25,16 @@ async def create_topics(
         return
     try:
         async with connect(addresses) as cluster:
-            for name, partitions, configs in wanted:
-                try:
-                    await create_topic(cluster, name, partitions, None, configs)
-                except BrokerError as error:
-                    if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
-                        raise
+            await create_missing(cluster, wanted)
     except ClientError as error:
         raise UserError(str(error)) from error
+
+
+async def create_missing(cluster: Cluster, wanted: Sequence[TopicArgument]) -> None:
+    """Create the topics that do not exist. Raises ClientError."""
+    for name, partitions, configs in wanted:
+        try:
+            await create_topic(cluster, name, partitions, None, configs)
+        except BrokerError as error:
+            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+                raise
