@@ -1,8 +1,8 @@
 """Overlapping faults that begin while a marker, a commit or an ISR change is pending.
 
 These moments last about a millisecond, so faults at random times almost never hit them. An aimed
-fault waits for its moment. It then stalls the leader's peers, each for a different time, and
-meanwhile moves some of the leader's partitions and may add an ordinary fault.
+fault waits for its moment. It then stalls the leader's peers, elects one of them for some of the
+pending partitions, and lets that one return before the others. It may add an ordinary fault.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ def aimed_faults_of(seed: int) -> Iterator[Fault]:
     rng = Random(f"{seed} aimed faults")
     at_s = 0.0
     for _ in range(rng.randint(1, 3)):
-        for_s = round(rng.uniform(1, 4), 3)
+        for_s = round(rng.uniform(1.5, 4), 3)
         at_s = round(at_s + rng.uniform(0, 1), 3)
         yield Fault(at_s, rng.choice(("marker", "marker", "commit")), for_s)
         if rng.random() < 0.4:  # a stalled follower leaves the ISR, and joins it again
@@ -103,20 +103,20 @@ async def strike(
     cluster.world.note(f"aimed at a pending {fault.kind} of {target}")
     rng = cluster.world.rng(repr(fault))
     leader = cluster.node(target.node_id)
+    successor = rng.choice([each for each in range(1, CONTROLLER) if each != leader.id])
     async with trio.open_nursery() as nursery:
         for peer in cluster.nodes:
             is_awaited = (peer.id == CONTROLLER) == (fault.kind == "ISR change")
             if peer is not leader and rng.random() < (0.9 if is_awaited else 0.2):
                 source, sink = rng.sample((leader.id, peer.id), 2)
                 cluster.network.cut([source], [sink], one_way=rng.random() < 0.2)
-                for_s = fault.for_s * rng.choice((1, rng.random() / 2))
+                for_s = fault.for_s * (rng.random() / 3 if peer.id == successor else 1)
                 nursery.start_soon(_reconnect, cluster, source, sink, for_s)
         for partition in leader.partitions:
             is_pending = partition is target or partition.high_watermark < partition.log_end_offset
-            if partition.is_leader and is_pending and rng.random() < 0.5:
-                leaders = [rng.choice([each for each in partition.replicas if each != leader.id])]
-                if rng.random() < 0.3:
-                    leaders.append(leader.id)
+            can_move = partition.is_leader and successor in partition.replicas
+            if is_pending and can_move and rng.random() < 0.8:
+                leaders = [successor, leader.id] if rng.random() < 0.3 else [successor]
                 nursery.start_soon(_elect, cluster, partition, leaders, fault.for_s / 4, rng)
         if rng.random() < 0.4:
             kind = rng.choice((*ADDED_KINDS, "power") if syncs(cluster.world.seed) else ADDED_KINDS)

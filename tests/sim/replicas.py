@@ -142,7 +142,7 @@ class Replicas:
             )
         if place.offset >= end:
             return
-        files = _segments(node, partition)
+        files = segments_of(node, partition)
         committed = self._batches.setdefault(key, {})
         while place.offset < end:
             content = files[place.segment]
@@ -202,7 +202,7 @@ class Replicas:
         logs: dict[Key, list[tuple[str, bytes]]] = {}
         for node in self._cluster.nodes:
             for partition in node.partitions:
-                content = b"".join(map(bytes, _segments(node, partition)))
+                content = b"".join(map(bytes, segments_of(node, partition)))
                 if _is_compacted(partition):
                     content = repr((partition.log_end_offset, _latest(content))).encode()
                 logs.setdefault((partition.topic_id, partition.index), []).append(
@@ -230,7 +230,7 @@ def _latest(content: bytes) -> list[tuple[bytes, bytes]]:
     return sorted(found.items())
 
 
-def _segments(node: Node, partition: Partition) -> list[bytearray]:
+def segments_of(node: Node, partition: Partition) -> list[bytearray]:
     """What is in the files of a log, in order."""
     directory = f"{DATA}/{partition}"
     names = sorted(name for name in node.disk.names(directory) if name.endswith(SEGMENT))

@@ -17,6 +17,7 @@ import trio
 from kbroker.client.errors import ClientError
 from kbroker.client.groups import committed_offsets
 from kbroker.client.records import Reader
+from kbroker.storage import formats
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import (
@@ -47,6 +48,7 @@ from kbroker.wire.messages.txn_offset_commit import (
 from .clients import AGAIN_S, ANSWER_S, MAY_PASS, TryAgain
 from .cluster import BEGAN_MS, PORT
 from .model import Violation
+from .replicas import segments_of
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
@@ -309,8 +311,28 @@ class Transactor:
 
     # Afterwards
 
+    def _check_markers(self, log: bytes) -> None:
+        """Raise Violation unless a marker separates each transaction from the next.
+
+        Readers notice a lost marker only if the next transaction ends the other way.
+        """
+        open_numbers: dict[int, str] = {}  # by producer id
+        for header, batch in formats.batches(memoryview(log)):
+            if header.is_control:
+                open_numbers.pop(header.producer_id, None)
+            elif header.is_transactional:
+                value = next(formats.records(batch, header)).value or b""
+                name, number, _ = value.decode().split(":", 2)
+                before = open_numbers.setdefault(header.producer_id, number)
+                if name == self._name and before != number:
+                    raise Violation(f"{name}: transaction {before} has no marker before {value!r}")
+
     async def check(self) -> None:
         """Read all that is committed, and compare it with what the producer was told."""
+        for node in self._scene.cluster.nodes:
+            for partition in node.partitions:
+                if partition.is_leader and (partition.topic, partition.index) in self._wheres:
+                    self._check_markers(b"".join(segments_of(node, partition)))
         seen: dict[bytes, int] = {}
         async with self._scene.client() as client:
             await client.refresh([self._wheres[0][0]])
