@@ -30,6 +30,19 @@ class Behaviour(NamedTuple):
     says_that_broker_id_is_deprecated: bool = True
     """What ends a start with a broker.id that is not node.id."""
 
+    assigns_to_empty_groups: bool = True
+    """When the last member leaves a modern group, the assignment epoch follows the group epoch."""
+
+    reassigns_for_another_assignor: bool = True
+    """A consumer group gets a new epoch when its members come to prefer another assignor."""
+
+    replaces_members_of_full_groups: bool = True
+    """A static member can replace its predecessor in a modern group of the maximum size."""
+
+    checks_classic_joins_of_consumer_groups: bool = True
+    """A JoinGroup for a consumer group gets INCONSISTENT_GROUP_PROTOCOL if migration is disabled or
+    its subscription is malformed."""
+
 
 BEHAVIOUR: Final[Mapping[str, Behaviour]] = {
     "4.3": Behaviour(
@@ -38,6 +51,10 @@ BEHAVIOUR: Final[Mapping[str, Behaviour]] = {
         formats_with_snapshot=False,
         refuses_cordoned_brokers=False,
         says_that_broker_id_is_deprecated=False,
+        assigns_to_empty_groups=False,
+        reassigns_for_another_assignor=False,
+        replaces_members_of_full_groups=False,
+        checks_classic_joins_of_consumer_groups=False,
     ),
     "4.4": Behaviour(),
 }

@@ -24,7 +24,6 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponseTopics,
 )
 
-from .classic.group import GroupState
 from .records import NO_TIMESTAMP, CommittedOffset, OffsetRemoved, OffsetStored
 
 if TYPE_CHECKING:
@@ -37,6 +36,7 @@ if TYPE_CHECKING:
 
     from .classic.group import ClassicGroup
     from .classic.result import GroupResult
+    from .modern.groups import AnyGroup
 
     # topic -> partition -> what is committed
     _GroupOffsets = dict[str, dict[int, "_LoggedOffset"]]
@@ -267,7 +267,9 @@ class CommittedOffsets:
             ),
         ]
 
-    def expired(self, group: ClassicGroup, wall_ms: int) -> tuple[list[OffsetRemoved], bool]:
+    def expired(
+        self, group: ClassicGroup | AnyGroup, wall_ms: int
+    ) -> tuple[list[OffsetRemoved], bool]:
         """Tombstones for what has expired, at most REST_AT_ONCE_MAX, and whether the group has
         no offsets beyond that.
 
@@ -279,15 +281,9 @@ class CommittedOffsets:
         topics = self._groups.get(group_id)
         if topics is None:
             return [], not has_open_transactions
-        if group.protocol_type is not None:
-            is_aware = group.uses_consumer_protocol and group.subscribed_topics is not None
-            if group.state is not GroupState.EMPTY and not (
-                is_aware and group.state is GroupState.STABLE
-            ):
-                return [], False
-        empty_since_ms = -1
-        if group.protocol_type is not None and group.state is GroupState.EMPTY:
-            empty_since_ms = group.state_timestamp_ms
+        empty_since_ms = group.retention_start_ms
+        if empty_since_ms is None:
+            return [], False
         retention_ms = self._config.offsets_retention_minutes * 60_000
         unstable = self._unstable(group_id) if has_open_transactions else frozenset()
         removals: list[OffsetRemoved] = []

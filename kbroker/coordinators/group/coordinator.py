@@ -1,4 +1,4 @@
-"""Classic consumer groups and committed offsets, as handlers ask for them (Kafka's
+"""Groups and committed offsets, as handlers ask for them (Kafka's
 GroupCoordinatorService).
 
 A method decides before it returns, and so in the order of a connection's requests. It returns a
@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import logging
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, TypeVar
 
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.coordinators.runtime.coordinator import Coordinator
@@ -20,7 +20,6 @@ from kbroker.errors import refusal
 from kbroker.java_order import hash_map_order, string_hash, topic_partition_hash
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode, RequestError
-from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.describe_groups import DescribedGroup
 from kbroker.wire.messages.heartbeat import HeartbeatResponse
 from kbroker.wire.messages.join_group import JoinGroupResponse
@@ -38,6 +37,7 @@ from .errors import (
     leave_error,
     offset_delete_error,
 )
+from .modern.change import Change
 from .replay import GroupReplay
 from .shard import GroupShard
 
@@ -68,6 +68,7 @@ if TYPE_CHECKING:
     from .classic.join_rules import Client
     from .classic.result import GroupResult
     from .deadlines import GroupEvent
+    from .types import GroupType, RulesT
 
     GroupPartition = CoordinatedPartition[GroupShard]
 
@@ -78,6 +79,7 @@ UNCOMMITTED_MAX: Final = 100_000
 log = logging.getLogger("kbroker.groups")
 
 T = TypeVar("T")
+Describe: TypeAlias = "Callable[[GroupShard, str, int], T]"  # with group id and committed end
 
 
 class GroupCoordinator(Coordinator[GroupShard]):
@@ -144,7 +146,9 @@ class GroupCoordinator(Coordinator[GroupShard]):
         error = self._runtime.apply(partition, result)
         if result.response is None:
             return waiter.wait() if waiter.response is None else waiter.response
-        return result.response if error is ErrorCode.NONE else JoinGroupResponse(error_code=error)
+        if error is not ErrorCode.NONE:
+            return JoinGroupResponse(error_code=error)
+        return self._respond(partition, result, JoinGroupResponse)
 
     def sync_group(
         self, request: SyncGroupRequest
@@ -158,7 +162,19 @@ class GroupCoordinator(Coordinator[GroupShard]):
         self._runtime.apply(partition, result)
         if result.response is None:
             return waiter.wait() if waiter.response is None else waiter.response
-        return result.response
+        return self._respond(partition, result, SyncGroupResponse)
+
+    def _respond(
+        self, partition: GroupPartition, result: GroupResult[T], response_class: Callable[..., T]
+    ) -> T | Coroutine[Any, Any, T]:
+        """Respond to a request that is not parked. A consumer group waits for its records."""
+        response = result.response
+        assert response is not None
+        if not isinstance(result, Change):
+            return response
+        return self._when_committed(
+            partition, response, lambda code: response_class(error_code=code)
+        )
 
     def heartbeat(
         self, request: HeartbeatRequest
@@ -183,6 +199,36 @@ class GroupCoordinator(Coordinator[GroupShard]):
         if error is not ErrorCode.NONE or result.response is None:
             return LeaveGroupResponse(error_code=error)
         return self._when_committed(partition, result.response, leave_error)
+
+    def decide_modern(
+        self,
+        group_type: GroupType[RulesT],
+        group_id: str,
+        decide: Callable[[RulesT, Now], GroupResult[T]],
+        response_class: Callable[..., T],
+    ) -> T | Coroutine[Any, Any, T]:
+        """Run a decision about a modern group, and respond once its records are committed.
+
+        Errors, including a RequestError from `decide`, become
+        `response_class(error_code=..., error_message=...)`.
+        """
+
+        def failed(code: ErrorCode, message: str | None = None) -> T:
+            return response_class(error_code=code, error_message=message)
+
+        partition = self._partition(group_id)
+        if isinstance(partition, ErrorCode):
+            return failed(partition)
+        if partition.uncommitted_count >= UNCOMMITTED_MAX:
+            return failed(ErrorCode.COORDINATOR_NOT_AVAILABLE)
+        try:
+            result = decide(partition.shard.modern.rules(group_type), self._runtime.now())
+        except RequestError as refused:
+            return self._when_committed(partition, failed(refused.code, refused.message), failed)
+        outcome = self._runtime.apply(partition, result)
+        if outcome is not ErrorCode.NONE or result.response is None:
+            return failed(outcome)
+        return self._when_committed(partition, result.response, failed)
 
     # --- offsets
 
@@ -261,25 +307,64 @@ class GroupCoordinator(Coordinator[GroupShard]):
     # --- administration
 
     async def describe_groups(self, group_ids: list[str], api_version: int) -> list[DescribedGroup]:
-        """Partition by partition, as Kafka answers."""
+        def describe(shard: GroupShard, group_id: str, committed_end: int) -> DescribedGroup:
+            return shard.describe(group_id, api_version, committed_end=committed_end)
+
+        return await self._describe_all(group_ids, describe, DescribedGroup)
+
+    async def describe_modern(
+        self,
+        group_type: GroupType[RulesT],
+        group_ids: list[str],
+        describe: Callable[[RulesT, str, int], T],
+        entry_class: Callable[..., T],
+    ) -> list[T]:
+        """Call `describe(rules, group_id, committed_end)` for each group.
+
+        Errors become `entry_class(group_id=..., error_code=..., error_message=...)`.
+        """
+
+        def describe_one(shard: GroupShard, group_id: str, committed_end: int) -> T:
+            try:
+                return describe(shard.modern.rules(group_type), group_id, committed_end)
+            except RequestError as error:
+                return entry_class(
+                    group_id=group_id, error_code=error.code, error_message=error.message
+                )
+
+        unnamed = [
+            entry_class(error_code=ErrorCode.INVALID_GROUP_ID) for each in group_ids if not each
+        ]
+        named = [each for each in group_ids if each]
+        return unnamed + await self._describe_all(named, describe_one, entry_class)
+
+    async def _describe_all(
+        self, group_ids: list[str], describe: Describe[T], entry_class: Callable[..., T]
+    ) -> list[T]:
+        """Describe groups partition by partition, which is the order of Kafka's response."""
         described = []
         deadline_s = self._runtime.commit_deadline_s()
         by_partition, failed = self._by_partition(group_ids)
         for index, ids in by_partition:
-            described += await self._describe_in(index, ids, api_version, deadline_s)
-        described += [DescribedGroup(group_id=id_, error_code=code) for id_, code in failed.items()]
+            described += await self._describe_in(index, ids, describe, entry_class, deadline_s)
+        described += [entry_class(group_id=id_, error_code=code) for id_, code in failed.items()]
         return described
 
     async def _describe_in(
-        self, index: int, ids: list[str], api_version: int, deadline_s: float
-    ) -> list[DescribedGroup]:
+        self,
+        index: int,
+        ids: list[str],
+        describe: Describe[T],
+        entry_class: Callable[..., T],
+        deadline_s: float,
+    ) -> list[T]:
         """Groups of one partition, as committed records say; what was loaded must be committed."""
         try:
             partition = self._runtime.partition(index)
             if isinstance(partition, ErrorCode):
                 error = partition
             else:
-                described = [_describe(partition, each, api_version) for each in ids]
+                described = [_describe(partition, each, describe, entry_class) for each in ids]
                 error = await self._runtime.wait_committed(
                     partition, partition.last_loaded, deadline_s
                 )
@@ -287,7 +372,7 @@ class GroupCoordinator(Coordinator[GroupShard]):
                     return described
         except Exception as failure:
             error = refusal(failure, f"DescribeGroups in {CONSUMER_OFFSETS}-{index}").code
-        return [DescribedGroup(group_id=each, error_code=error) for each in ids]
+        return [entry_class(group_id=each, error_code=error) for each in ids]
 
     async def list_groups(self, states: list[str], types: list[str]) -> ListGroupsResponse:
         """Of this broker's partitions. Filters are case-insensitive, empty ones let all through."""
@@ -393,25 +478,21 @@ class _Deletions(NamedTuple):
     last_written: Wait | None = None
 
 
-def _describe(partition: GroupPartition, group_id: str, api_version: int) -> DescribedGroup:
+def _describe(
+    partition: GroupPartition, group_id: str, describe: Describe[T], entry_class: Callable[..., T]
+) -> T:
     try:
-        return partition.shard.describe(
-            group_id, api_version, committed_end=partition.replica.high_watermark
-        )
+        return describe(partition.shard, group_id, partition.replica.high_watermark)
     except Exception as error:
         code = refusal(error, f"DescribeGroups of {group_id!r}").code
-        return DescribedGroup(group_id=group_id, error_code=code)
+        return entry_class(group_id=group_id, error_code=code)
 
 
 def _consumer_offsets(config: BrokerConfig, image: MetadataImage) -> CoordinatedTopic[GroupShard]:
     """__consumer_offsets, as the runtime sees it."""
 
-    def topic_id_of(name: str) -> bytes:
-        topic = image.topics.get(name)
-        return ZERO_UUID if topic is None else topic.topic_id
-
     def new_shard(index: int, deadlines: Deadlines[GroupEvent]) -> GroupShard:
-        return GroupShard(index, config, deadlines, topic_id_of)
+        return GroupShard(index, config, deadlines, image)
 
     return CoordinatedTopic(
         name=CONSUMER_OFFSETS,

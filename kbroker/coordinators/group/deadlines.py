@@ -1,4 +1,4 @@
-"""What the deadlines of classic groups are for."""
+"""The events of the group coordinator's deadlines."""
 
 from __future__ import annotations
 
@@ -31,8 +31,17 @@ class SyncDue:
 
 
 @dataclass(frozen=True, slots=True)
+class TimerDue:
+    """A named timer of a modern group, or of one of its members, has expired."""
+
+    group_id: str
+    member_id: str
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
 class CleanupDue:
     """Time to look for expired offsets and groups."""
 
 
-GroupEvent = SessionDue | JoinDue | SyncDue | CleanupDue
+GroupEvent = SessionDue | JoinDue | SyncDue | TimerDue | CleanupDue

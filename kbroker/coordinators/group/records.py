@@ -1,4 +1,4 @@
-"""The records of classic groups in __consumer_offsets, as values and as Kafka's bytes.
+"""The records of groups and offsets in __consumer_offsets, as values and as Kafka's bytes.
 
 Keys open with the record's type as an int16, values with their version (CoordinatorRecordSerde).
 Records are written in the versions that Kafka 4.3 writes (GroupCoordinatorRecordHelpers), and read
@@ -7,8 +7,9 @@ in every older one too.
 
 from __future__ import annotations
 
+from functools import cache
 from struct import Struct
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 
 from kbroker.wire import codec
 from kbroker.wire.errors import ProtocolError
@@ -18,8 +19,12 @@ from kbroker.wire.records.group_metadata_value import GroupMetadataValue
 from kbroker.wire.records.offset_commit_key import OffsetCommitKey
 from kbroker.wire.records.offset_commit_value import OffsetCommitValue
 
+from .types import TYPE_OF_RECORD
+
 if TYPE_CHECKING:
     from kbroker.wire.message import Message
+
+ValueT = TypeVar("ValueT", bound="Message")
 
 _INT16 = Struct(">h")
 
@@ -28,13 +33,16 @@ OFFSET_COMMIT: Final = 1
 GROUP_METADATA: Final = 2
 
 _OFFSET_COMMIT_TYPE: Final = _INT16.pack(OFFSET_COMMIT)
-_GROUP_METADATA_TYPE: Final = _INT16.pack(GROUP_METADATA)
+_KNOWN_TYPES: Final = frozenset(map(_INT16.pack, (OFFSET_COMMIT, GROUP_METADATA, *TYPE_OF_RECORD)))
 _LEGACY_TYPE: Final = _INT16.pack(LEGACY_OFFSET_COMMIT)
 
 KEY_VERSION: Final = 0
 OFFSET_VERSION: Final = 4
 OFFSET_VERSION_WITH_EXPIRY: Final = 1  # the only one with an expire timestamp
 GROUP_VERSION: Final = 3
+MODERN_VERSION: Final = 0
+
+WHOLE_GROUP: Final = ""  # the name of a modern record whose key has only the group id
 
 NO_TIMESTAMP: Final = -1
 NO_LEADER_EPOCH: Final = -1
@@ -89,7 +97,31 @@ class GroupRemoved(NamedTuple):
     group_id: str
 
 
-Record = OffsetStored | OffsetRemoved | GroupStored | GroupRemoved
+class RecordKind(Generic[ValueT]):
+    """A type of record of a modern group. Its key has the group id and at most one more string."""
+
+    __slots__ = ("group_type", "key_class", "name_field", "record_type", "value_class")
+
+    def __init__(self, key_class: type[Message], value_class: type[ValueT]) -> None:
+        assert key_class.API_KEY is not None
+        self.record_type = key_class.API_KEY
+        self.group_type = TYPE_OF_RECORD[self.record_type]
+        self.key_class: type[Any] = key_class
+        self.value_class = value_class
+        fields: tuple[str, ...] = key_class.__slots__
+        self.name_field = fields[1] if len(fields) > 1 else None
+
+
+class ModernRecord(NamedTuple):
+    """A record of a modern group, or a tombstone if `value` is None."""
+
+    kind: RecordKind[Any]
+    group_id: str
+    name: str  # the rest of the key, such as a member id; or WHOLE_GROUP
+    value: Message | None
+
+
+Record = OffsetStored | OffsetRemoved | GroupStored | GroupRemoved | ModernRecord
 
 
 def encode(record: Record) -> tuple[bytes, bytes | None]:
@@ -103,6 +135,8 @@ def encode(record: Record) -> tuple[bytes, bytes | None]:
             return _group_key(group_id), _versioned(GROUP_VERSION, group)
         case GroupRemoved(group_id):
             return _group_key(group_id), None
+        case ModernRecord():
+            return _encode_modern(record)
 
 
 def decode(key: bytes | memoryview, value: bytes | memoryview | None) -> Record:
@@ -110,6 +144,8 @@ def decode(key: bytes | memoryview, value: bytes | memoryview | None) -> Record:
     record_type, body = _split(key)
     if record_type in (OFFSET_COMMIT, LEGACY_OFFSET_COMMIT):
         return _decode_offset(body, value)
+    if record_type in TYPE_OF_RECORD:
+        return _decode_modern(_kind_of(record_type), body, value)
     if record_type != GROUP_METADATA:
         raise UnknownRecord(record_type, f"unknown record type {record_type}")
     group_id = codec.decode(GroupMetadataKey, KEY_VERSION, body).group
@@ -126,12 +162,40 @@ def decode(key: bytes | memoryview, value: bytes | memoryview | None) -> Record:
 
 def is_known(key: bytes) -> bool:
     """Whether `decode` knows the type of the key. The rest of the key may be anything."""
-    return key[:2] in (_OFFSET_COMMIT_TYPE, _GROUP_METADATA_TYPE)
+    return key[:2] in _KNOWN_TYPES
 
 
 def modern_key(key: bytes) -> bytes:
     """The key as later logs have it: the oldest ones have another type for committed offsets."""
     return _OFFSET_COMMIT_TYPE + key[2:] if key[:2] == _LEGACY_TYPE else key
+
+
+@cache
+def _kind_of(record_type: int) -> RecordKind[Any]:
+    kinds = TYPE_OF_RECORD[record_type].rules_class.group_class.KINDS.in_deletion_order()
+    kind: RecordKind[Any] = next(each for each in kinds if each.record_type == record_type)
+    return kind
+
+
+def _encode_modern(record: ModernRecord) -> tuple[bytes, bytes | None]:
+    kind = record.kind
+    key = kind.key_class(group_id=record.group_id)
+    if kind.name_field is not None:
+        setattr(key, kind.name_field, record.name)
+    value = None if record.value is None else _versioned(MODERN_VERSION, record.value)
+    return _INT16.pack(kind.record_type) + codec.encode(key, KEY_VERSION), value
+
+
+def _decode_modern(
+    kind: RecordKind[Any], body: memoryview, value: bytes | memoryview | None
+) -> Record:
+    key = codec.decode(kind.key_class, KEY_VERSION, body)
+    name = WHOLE_GROUP if kind.name_field is None else getattr(key, kind.name_field)
+    if value is None:
+        return ModernRecord(kind, key.group_id, name, None)
+    version, body = _split(value)
+    _check_version(kind.value_class, version)
+    return ModernRecord(kind, key.group_id, name, codec.decode(kind.value_class, version, body))
 
 
 def _decode_offset(body: memoryview, value: bytes | memoryview | None) -> Record:

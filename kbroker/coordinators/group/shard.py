@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-import logging
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from kbroker.coordinators.runtime.deadlines import Deadline
-from kbroker.coordinators.runtime.replaced import LATEST, Replaced
+from kbroker.coordinators.runtime.replaced import LATEST
 from kbroker.coordinators.runtime.result import REST_AT_ONCE_MAX, Result
 from kbroker.wire.errors import ErrorCode, refusal
+from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.delete_groups import DeletableGroupResult
-from kbroker.wire.messages.describe_groups import DescribedGroup, DescribedGroupMember
+from kbroker.wire.messages.describe_groups import DescribedGroup
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.list_groups import ListedGroup
 from kbroker.wire.messages.offset_delete import (
@@ -18,22 +19,30 @@ from kbroker.wire.messages.offset_delete import (
     OffsetDeleteResponsePartition,
     OffsetDeleteResponseTopic,
 )
-from kbroker.wire.messages.sync_group import SyncGroupResponse
+from kbroker.wire.messages.offset_fetch import OffsetFetchResponseGroup
 
-from .classic.factory import GroupFactory
-from .classic.group import GroupState
-from .classic.join_rules import JoinRules
-from .classic.member_rules import MemberRules
-from .classic.rebalance_rules import RebalanceRules
-from .classic.result import AssignmentStored, GroupCreated, StaticMemberStored
+from .classic.group import ClassicGroup, GroupState
+from .classic.groups import ClassicGroups, describe_group
 from .committed_offsets import NO_PRODUCER, CommittedOffsets
-from .deadlines import CleanupDue, JoinDue, SessionDue, SyncDue
-from .records import GroupRemoved, GroupStored, OffsetRemoved, OffsetStored
+from .deadlines import CleanupDue, SessionDue, TimerDue
+from .modern.change import Change
+from .modern.groups import ModernGroups
+from .modern.timers import SESSION, Timers
+from .records import (
+    NO_TIMESTAMP,
+    GroupRemoved,
+    GroupStored,
+    ModernRecord,
+    OffsetRemoved,
+    OffsetStored,
+)
+from .types import CONSUMER
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Iterator, Mapping
 
     from kbroker.config import BrokerConfig
+    from kbroker.controller.image import MetadataImage
     from kbroker.coordinators.runtime.deadlines import Deadlines
     from kbroker.coordinators.runtime.result import Now, Parked, Writer
     from kbroker.wire.messages.heartbeat import HeartbeatRequest
@@ -47,21 +56,20 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.offset_delete import OffsetDeleteRequest
     from kbroker.wire.messages.offset_fetch import (
         OffsetFetchRequestGroup,
-        OffsetFetchResponseGroup,
     )
-    from kbroker.wire.messages.sync_group import SyncGroupRequest
+    from kbroker.wire.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 
-    from .classic.group import ClassicGroup
     from .classic.join_rules import Client
     from .classic.result import GroupResult, OnCommit
+    from .consumer.classic_members import ClassicMembers
     from .deadlines import GroupEvent
+    from .modern.groups import AnyGroup
     from .records import Record
-
-log = logging.getLogger("kbroker.groups")
 
 GROUP_TYPE = "classic"
 VERSION_WITH_GROUP_NOT_FOUND_ON_COMMIT = 9
 VERSION_WITH_GROUP_NOT_FOUND_IN_TRANSACTIONS = 6  # of TxnOffsetCommit
+VERSION_WITH_STALE_EPOCH_IN_TRANSACTIONS = 6
 VERSION_WITH_GROUP_NOT_FOUND_ON_DESCRIBE = 6
 
 # A clean-up may take many milliseconds, in which nobody is served, and partitions are often loaded
@@ -77,23 +85,22 @@ class GroupShard:
         index: int,
         config: BrokerConfig,
         deadlines: Deadlines[GroupEvent],
-        topic_id_of: Callable[[str], bytes],
+        image: MetadataImage,
     ) -> None:
         self.index = index  # of the partition
-        self.groups: dict[str, ClassicGroup] = {}
-        self._replaced: Replaced[str, ClassicGroup] = Replaced()  # of groups that came or went
-        self.offsets = CommittedOffsets(config, topic_id_of)
+        self._classic = ClassicGroups(self, config, deadlines)
+        self.groups = self._classic.groups  # the classic ones
+        self.modern = ModernGroups(config, image, self._classic, Timers(self, deadlines))
+        self.offsets = CommittedOffsets(config, partial(_topic_id, image))
         self._config = config
         self._deadlines = deadlines
-        self._factory = GroupFactory(self)
-        self._rebalance_rules = RebalanceRules(config, deadlines)
-        self._join_rules = JoinRules(
-            self.groups, self._factory, self._rebalance_rules, config, deadlines
-        )
-        self._member_rules = MemberRules(self.groups, self._rebalance_rules)
         self._cleanup: Deadline[GroupEvent] = Deadline(self, CleanupDue())
 
-    # --- members
+    def group(self, group_id: str) -> ClassicGroup | AnyGroup | None:
+        """Return the group of any type that has this id."""
+        return self.groups.get(group_id) or self.modern.groups.get(group_id)
+
+    # --- members of the classic protocol
 
     def decide_join(
         self,
@@ -103,20 +110,41 @@ class GroupShard:
         member_uuid: str,
         now: Now,
     ) -> GroupResult[JoinGroupResponse]:
-        return self._join_rules.decide(request, client, parked, member_uuid, now)
+        if members := self._classic_members(request.group_id):
+            return members.decide_join(request, client, member_uuid, now)
+        other = self.modern.groups.get(request.group_id)
+        if other and not (other.is_empty and self.modern.rules_of(other).yields_to_classic):
+            return Result(now, JoinGroupResponse(error_code=ErrorCode.INCONSISTENT_GROUP_PROTOCOL))
+        result = self._classic.join_rules.decide(request, client, parked, member_uuid, now)
+        if other and result.records:
+            result.records[:0] = other.tombstones()
+        return result
 
     def decide_sync(
         self, request: SyncGroupRequest, parked: Parked[SyncGroupResponse], now: Now
     ) -> GroupResult[SyncGroupResponse]:
-        return self._member_rules.decide_sync(request, parked, now)
+        if members := self._classic_members(request.group_id):
+            return members.decide_sync(request, now)
+        return self._classic.member_rules.decide_sync(request, parked, now)
 
     def decide_heartbeat(self, request: HeartbeatRequest, now: Now) -> ErrorCode:
-        return self._member_rules.decide_heartbeat(request, now)
+        if members := self._classic_members(request.group_id):
+            return members.decide_heartbeat(request, now)
+        return self._classic.member_rules.decide_heartbeat(request, now)
 
     def decide_leave(
         self, request: LeaveGroupRequest, identities: list[MemberIdentity], now: Now
     ) -> GroupResult[LeaveGroupResponse]:
-        return self._member_rules.decide_leave(request, identities, now)
+        if members := self._classic_members(request.group_id):
+            return members.decide_leave(request.group_id, identities, now)
+        return self._classic.member_rules.decide_leave(request, identities, now)
+
+    def _classic_members(self, group_id: str) -> ClassicMembers | None:
+        """Return the rules for classic requests if the group is a consumer group with members."""
+        group = self.modern.groups.get(group_id)
+        if group is None or group.TYPE is not CONSUMER or group.is_empty:
+            return None
+        return self.modern.rules(CONSUMER).classic_members
 
     # --- offsets
 
@@ -134,7 +162,7 @@ class GroupShard:
     def _decide_commit(
         self, request: OffsetCommitRequest, api_version: int, now: Now, *, is_transactional: bool
     ) -> GroupResult[OffsetCommitResponse] | ErrorCode:
-        group = self.groups.get(request.group_id)
+        group = self.group(request.group_id)
         if group is None:
             if request.generation_id_or_member_epoch >= 0:
                 if api_version >= (
@@ -147,6 +175,14 @@ class GroupShard:
             # An admin, or a consumer that assigns itself: replay makes a group that only holds
             # offsets.
             return self.offsets.decide_commit(request, now)
+        if not isinstance(group, ClassicGroup):
+            error = self.modern.rules_of(group).validate_commit(
+                group, request, api_version, is_transactional=is_transactional
+            )
+            is_old = is_transactional and api_version < VERSION_WITH_STALE_EPOCH_IN_TRANSACTIONS
+            if is_old and error is ErrorCode.STALE_MEMBER_EPOCH:
+                return ErrorCode.ILLEGAL_GENERATION
+            return self.offsets.decide_commit(request, now) if error is ErrorCode.NONE else error
         error = group.validate_offset_commit(request, is_transactional=is_transactional)
         if error is not ErrorCode.NONE:
             return error
@@ -154,7 +190,7 @@ class GroupShard:
             GroupState.STABLE,
             GroupState.PREPARING_REBALANCE,
         ):
-            self._rebalance_rules.put_off_session(group.members[request.member_id], now)
+            self._classic.rebalance_rules.put_off_session(group.members[request.member_id], now)
         return self.offsets.decide_commit(request, now)
 
     def fetch_offsets(
@@ -168,6 +204,10 @@ class GroupShard:
         no error.
         """
         group_id, topics = request.group_id, request.topics
+        if group := self.modern.committed_group(group_id, committed_end):
+            error = self.modern.rules_of(group).validate_fetch(group, request)
+            if error is not ErrorCode.NONE:
+                return OffsetFetchResponseGroup(group_id=group_id, error_code=error)
         if topics is None:
             return self.offsets.fetch_all(
                 group_id, require_stable=require_stable, committed_end=committed_end
@@ -180,11 +220,11 @@ class GroupShard:
         self, request: OffsetDeleteRequest, now: Now
     ) -> GroupResult[OffsetDeleteResponse]:
         result: GroupResult[OffsetDeleteResponse] = Result(now)
-        group = self.groups.get(request.group_id)
+        group = self.group(request.group_id)
         if group is None:
             result.response = OffsetDeleteResponse(error_code=ErrorCode.GROUP_ID_NOT_FOUND)
             return result
-        if group.state is not GroupState.EMPTY and not group.uses_consumer_protocol:
+        if isinstance(group, ClassicGroup) and not (group.is_empty or group.uses_consumer_protocol):
             # Nobody knows what such members are using.
             result.response = OffsetDeleteResponse(error_code=ErrorCode.NON_EMPTY_GROUP)
             return result
@@ -221,47 +261,33 @@ class GroupShard:
         """If records below `committed_end` say that it is there; what its members do is told before
         its record is committed, as in Kafka.
         """
-        group = self._replaced.value_at(committed_end, group_id, self.groups.get(group_id))
-        if group is None:
+        group = self._classic.committed_group(group_id, committed_end)
+        other = self.modern.committed_group(group_id, committed_end)
+        if group is None or other is not None:
             described = DescribedGroup(group_id=group_id, group_state=GroupState.DEAD.value)
             if api_version >= VERSION_WITH_GROUP_NOT_FOUND_ON_DESCRIBE:
                 described.error_code = ErrorCode.GROUP_ID_NOT_FOUND
-                described.error_message = f"Group {group_id} not found."
+                problem = "not found" if other is None else "is not a classic group"
+                described.error_message = f"Group {group_id} {problem}."
             return described
-        protocol = group.protocol_name if group.state is GroupState.STABLE else None
-        return DescribedGroup(
-            group_id=group_id,
-            group_state=group.state.value,
-            protocol_type=group.protocol_type or "",
-            protocol_data=protocol or "",
-            members=[
-                DescribedGroupMember(
-                    member_id=member.member_id,
-                    group_instance_id=member.instance_id,
-                    client_id=member.client_id,
-                    client_host=member.client_host,
-                    member_metadata=b"" if protocol is None else member.metadata(protocol),
-                    member_assignment=member.assignment,
-                )
-                for member in group.members.values()
-            ],
-        )
+        return describe_group(group)
 
     def list_groups(
         self, states: set[str], types: set[str], *, committed_end: int = LATEST
     ) -> list[ListedGroup]:
         """`states` and `types` in lower case; an empty set lets everything through."""
-        if types and GROUP_TYPE not in types:
-            return []
+        found = {
+            group.group_id: (GROUP_TYPE, group.protocol_type or "", group.state_name)
+            for group in self._classic.replaced.all_at(committed_end, self.groups).values()
+        }
+        for other in self.modern.committed_groups(committed_end):
+            found[other.group_id] = (other.TYPE.name, other.TYPE.name, other.state_name)
         return [
             ListedGroup(
-                group_id=group.group_id,
-                protocol_type=group.protocol_type or "",
-                group_state=group.state.value,
-                group_type=GROUP_TYPE,
+                group_id=group_id, protocol_type=protocol, group_state=state, group_type=type_name
             )
-            for group in self._replaced.all_at(committed_end, self.groups).values()
-            if not states or group.state.value.lower() in states
+            for group_id, (type_name, protocol, state) in found.items()
+            if (not states or state.lower() in states) and (not types or type_name in types)
         ]
 
     def decide_delete_groups(
@@ -270,16 +296,16 @@ class GroupShard:
         result: GroupResult[list[DeletableGroupResult]] = Result(now)
         result.response = []
         for group_id in group_ids:
-            group = self.groups.get(group_id)
+            group = self.group(group_id)
             error = ErrorCode.NONE
             if group is None:
                 error = ErrorCode.GROUP_ID_NOT_FOUND
-            elif group.state is not GroupState.EMPTY:
+            elif not group.is_empty:
                 error = ErrorCode.NON_EMPTY_GROUP
             else:
                 try:
                     removals = self.offsets.removals(group_id)
-                    result.records += [*removals, GroupRemoved(group_id)]
+                    result.records += [*removals, *_tombstones(group)]
                 except Exception as failure:
                     error = refusal(failure, f"DeleteGroups of {group_id!r}").code
             result.response.append(DeletableGroupResult(group_id=group_id, error_code=error))
@@ -292,32 +318,29 @@ class GroupShard:
     # --- time
 
     def on_deadline(self, event: GroupEvent, now: Now) -> GroupResult[None]:
-        result: GroupResult[None] = Result(now)
         match event:
             case CleanupDue():
-                result.rest = self._expired(now)
                 self._schedule_cleanup(now)
-            case SessionDue(group_id, member_id):
-                if (group := self.groups.get(group_id)) is not None:
-                    self._rebalance_rules.session_due(group, member_id, result)
-            case JoinDue(group_id):
-                if (group := self.groups.get(group_id)) is not None:
-                    self._rebalance_rules.join_due(group, result)
-            case SyncDue(group_id, generation_id):
-                if (group := self.groups.get(group_id)) is not None:
-                    self._rebalance_rules.sync_due(group, generation_id, result)
-        return result
+                return Result(now, rest=self._expired(now))
+            case TimerDue():
+                return self.modern.on_timer(event, now)
+            case SessionDue(group_id, member) if self.modern.timers.is_set(
+                group_id, member, SESSION
+            ):
+                return self.modern.on_timer(TimerDue(group_id, member, SESSION), now)
+            case _:
+                return self._classic.on_deadline(event, now)
 
     def _expired(self, now: Now) -> Iterator[list[Record]]:
         """Tombstones for offsets whose retention is over, and for empty groups that hold none."""
-        for group_id in list(self.groups):
+        for group_id in [*self.groups, *self.modern.groups]:
             has_more = True
-            while has_more and (group := self.groups.get(group_id)) is not None:
+            while has_more and (group := self.group(group_id)) is not None:
                 removals, is_all = self.offsets.expired(group, now.wall_ms)
                 has_more = len(removals) == REST_AT_ONCE_MAX
                 records: list[Record] = [*removals]
-                if is_all and group.state is GroupState.EMPTY:
-                    records.append(GroupRemoved(group_id))
+                if is_all and group.is_empty:
+                    records += _tombstones(group)
                 yield records
 
     def _schedule_cleanup(self, now: Now, later_ms: int = 0) -> None:
@@ -327,40 +350,12 @@ class GroupShard:
     # --- what became of records
 
     def committed(self, on_commit: OnCommit, now: Now) -> GroupResult[Any]:
-        result: GroupResult[Any] = Result(now)
-        if self.groups.get(on_commit.group.group_id) is on_commit.group:
-            match on_commit:
-                case AssignmentStored():
-                    self._rebalance_rules.assignment_stored(on_commit, result)
-                case StaticMemberStored():
-                    self._join_rules.static_member_stored(on_commit, result)
-                case GroupCreated():
-                    pass
-        return result
+        return self._classic.committed(on_commit, now)
 
     def failed(
         self, on_commit: OnCommit, error: ErrorCode, now: Now, *, is_appended: bool
     ) -> GroupResult[Any]:
-        """The records could not be appended, so undo what was done in advance; or they were, but
-        are not committed in time, so that nobody can rely on them.
-        """
-        result: GroupResult[Any] = Result(now)
-        group = on_commit.group
-        if self.groups.get(group.group_id) is not group:
-            return result
-        match on_commit:
-            case AssignmentStored():
-                self._rebalance_rules.assignment_failed(on_commit, error, result)
-            case StaticMemberStored():
-                self._join_rules.static_member_failed(
-                    on_commit, error, result, is_appended=is_appended
-                )
-            case GroupCreated() if not is_appended:
-                self._forget(group)
-                for member in group.members.values():
-                    response = JoinGroupResponse(error_code=error)
-                    self._rebalance_rules.answer_join(group, member, response, result)
-        return result
+        return self._classic.failed(on_commit, error, now, is_appended=is_appended)
 
     # --- the log
 
@@ -376,6 +371,11 @@ class GroupShard:
                 self._note_uncommitted(record, offset, committed_end, producer_id)
             if not isinstance(record, GroupStored):
                 self.replay(record, offset, producer_id)
+        for record in result.records:
+            if isinstance(record, ModernRecord):
+                self.modern.update_timers(record, result.now)
+        if isinstance(result, Change):
+            result.run_effects()
 
     def _note_uncommitted(
         self, record: Record, offset: int, committed_end: int, producer_id: int
@@ -385,39 +385,43 @@ class GroupShard:
                 if producer_id == NO_PRODUCER:
                     place = (record.group_id, record.topic, record.partition)
                     self.offsets.keep_replaced(place, offset, committed_end)
-                is_change = record.group_id not in self.groups
+                is_change = self.group(record.group_id) is None
             case GroupStored():
                 is_change = record.value.generation == 0  # only a new group writes that
             case GroupRemoved():
                 is_change = True
+            case ModernRecord():
+                self.modern.keep_replaced(record, offset, committed_end)
+                is_change = False
         if is_change:
             # A new group that stores itself is live already.
             is_new = isinstance(record, GroupStored)
             before = None if is_new else self.groups.get(record.group_id)
-            self._replaced.keep(record.group_id, before, offset, committed_end)
+            self._classic.replaced.keep(record.group_id, before, offset, committed_end)
 
     def replay(self, record: Record, record_offset: int, producer_id: int = NO_PRODUCER) -> None:
         """Apply a record that is in the log."""
         match record:
             case OffsetStored(group_id):
-                if group_id not in self.groups:
-                    timestamp_ms = record.value.commit_timestamp_ms
-                    self.groups[group_id] = self._factory.new_group(
-                        group_id, GroupState.EMPTY, timestamp_ms
-                    )
+                if group_id not in self.groups and group_id not in self.modern.groups:
+                    self._classic.add_empty(group_id, record.value.commit_timestamp_ms)
                 self.offsets.replay_stored(record, record_offset, producer_id)
             case OffsetRemoved():
                 self.offsets.replay_removed(record)
             case GroupStored():
-                self.groups[record.group_id] = self._factory.from_record(record)
+                self.modern.groups.pop(record.group_id, None)
+                self.groups[record.group_id] = self._classic.factory.from_record(record)
             case GroupRemoved(group_id):
-                if (group := self.groups.get(group_id)) is not None:
-                    self._forget(group)
-                    if self.offsets.removals(group_id):
-                        # It went on as a group of another protocol, to which its offsets belong.
-                        self.groups[group_id] = self._factory.new_group(
-                            group_id, GroupState.EMPTY, group.state_timestamp_ms
-                        )
+                self._classic.forget(group_id)
+                self._keep_offsets(group_id)
+            case ModernRecord():
+                self.modern.replay(record)
+                self._keep_offsets(record.group_id)
+
+    def _keep_offsets(self, group_id: str) -> None:
+        """Keep a holder for the offsets of a group that was deleted only to change its type."""
+        if self.group(group_id) is None and self.offsets.removals(group_id):
+            self._classic.add_empty(group_id, NO_TIMESTAMP)
 
     def end_transaction(
         self, producer_id: int, *, is_commit: bool, offset: int = 0, committed_end: int = LATEST
@@ -427,44 +431,31 @@ class GroupShard:
             producer_id, is_commit=is_commit, marker_offset=offset, committed_end=committed_end
         )
 
-    def _forget(self, group: ClassicGroup) -> None:
-        del self.groups[group.group_id]
-        for deadline in (group.join_due, group.sync_due, *group.pending_joins.values()):
-            self._deadlines.cancel(deadline)
-        for member in group.members.values():
-            self._deadlines.cancel(member.session)
-
     # --- life
 
     def summary(self) -> str:
-        return f"{len(self.groups)} groups"
+        return f"{len(self.groups) + len(self.modern.groups)} groups"
 
     def on_loaded(self, now: Now) -> GroupResult[None]:
-        """Everything is replayed: members' sessions begin anew."""
-        result: GroupResult[None] = Result(now)
-        for group in list(self.groups.values()):
-            for member in group.members.values():
-                self._rebalance_rules.put_off_session(member, now)
-            if len(group.members) > self._config.group_max_size:
-                self._rebalance_rules.prepare(
-                    group, "the group has more members than group.max.size", result
-                )
+        """Start the sessions of all members, now that the whole log is replayed."""
+        self.modern.on_loaded(now)
         self._schedule_cleanup(now, self.index * CLEANUPS_APART_MS)
-        return result
+        return self._classic.on_loaded(now)
 
     def on_unloaded(self, now: Now) -> GroupResult[None]:
-        """Another broker coordinates these groups now: whoever waits must look for it."""
-        result: GroupResult[None] = Result(now)
-        for group in list(self.groups.values()):
-            for member in group.members.values():
-                response = JoinGroupResponse(
-                    member_id=member.member_id, error_code=ErrorCode.NOT_COORDINATOR
-                )
-                self._rebalance_rules.answer_join(group, member, response, result)
-                if member.awaiting_sync is not None:
-                    moved = SyncGroupResponse(error_code=ErrorCode.NOT_COORDINATOR)
-                    result.answer(member.awaiting_sync, moved)
-                    member.awaiting_sync = None
-            self._forget(group)
+        """Cancel all deadlines, and send waiting clients to the next coordinator."""
+        self.modern.timers.cancel_all()
+        self.modern.groups.clear()
         self._deadlines.cancel(self._cleanup)
-        return result
+        return self._classic.on_unloaded(now)
+
+
+def _tombstones(group: ClassicGroup | AnyGroup) -> list[Record]:
+    if isinstance(group, ClassicGroup):
+        return [GroupRemoved(group.group_id)]
+    return [*group.tombstones()]
+
+
+def _topic_id(image: MetadataImage, name: str) -> bytes:
+    topic = image.topics.get(name)
+    return ZERO_UUID if topic is None else topic.topic_id

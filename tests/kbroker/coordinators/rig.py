@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import trio
 
 from kbroker.config import BrokerConfig
-from kbroker.controller.image import MetadataImage
+from kbroker.controller.image import MetadataImage, TopicImage
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.coordinators.group.classic.group import GroupState
 from kbroker.coordinators.group.classic.join_rules import Client
@@ -194,8 +194,8 @@ class ShardRig:
     def __init__(self, **settings: object) -> None:
         self.config = config(**{"group_initial_rebalance_delay_ms": 0, **settings})
         self.deadlines: Deadlines[GroupEvent] = Deadlines()
-        self.topic_ids: dict[str, bytes] = {}  # of those that exist
-        self.shard = GroupShard(0, self.config, self.deadlines, self.topic_id_of)
+        self.image = MetadataImage()
+        self.shard = GroupShard(0, self.config, self.deadlines, self.image)
         self.time_ms = 0
         self.log: list[Stored] = []
         self.hold = False
@@ -210,8 +210,8 @@ class ShardRig:
     def now(self) -> Now:
         return Now(self.time_ms, WALL_MS + self.time_ms)
 
-    def topic_id_of(self, name: str) -> bytes:
-        return self.topic_ids.get(name, bytes(16))
+    def add_topic(self, name: str, topic_id: bytes) -> None:
+        self.image.topics[name] = self.image.topics_by_id[topic_id] = TopicImage(name, topic_id)
 
     @property
     def state(self) -> str:
@@ -284,7 +284,7 @@ class ShardRig:
         """Another shard made of the log alone, with the configuration and deadlines of `other`."""
         source = self if other is None else other
         deadlines: Deadlines[GroupEvent] = Deadlines() if other is None else other.deadlines
-        shard = GroupShard(0, source.config, deadlines, self.topic_id_of)
+        shard = GroupShard(0, source.config, deadlines, self.image)
         for offset, stored in enumerate(self.log):
             shard.replay(decode(stored.key, stored.value), offset, stored.producer_id)
         return shard

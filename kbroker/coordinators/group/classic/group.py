@@ -123,6 +123,24 @@ class ClassicGroup:
         return self.protocol_type == CONSUMER_PROTOCOL
 
     @property
+    def is_empty(self) -> bool:
+        return self.state is GroupState.EMPTY
+
+    @property
+    def state_name(self) -> str:
+        return self.state.value
+
+    @property
+    def retention_start_ms(self) -> int | None:
+        """When the retention of offsets began: -1 for the time of each commit, None for not yet."""
+        if self.protocol_type is None:
+            return -1
+        if self.state is GroupState.EMPTY:
+            return self.state_timestamp_ms
+        knows_topics = self.uses_consumer_protocol and self.subscribed_topics is not None
+        return -1 if knows_topics and self.state is GroupState.STABLE else None
+
+    @property
     def can_rebalance(self) -> bool:
         return self.state in _MAY_COME_FROM[GroupState.PREPARING_REBALANCE]
 

@@ -191,7 +191,7 @@ def test_offsets_of_a_topic_that_was_made_anew_do_not_count(
     committed_id: bytes, topic_id: bytes, counts: bool
 ) -> None:
     rig = ShardRig()
-    rig.topic_ids["t"] = topic_id
+    rig.add_topic("t", topic_id)
     rig.commit_offsets(commit_request({0: 5}, topic_id=committed_id))
     of_named = rig.shard.fetch_offsets(fetch_request(0), require_stable=False)
     assert of_named.topics[0].partitions[0].committed_offset == (5 if counts else -1)
@@ -230,7 +230,7 @@ def test_an_open_transaction_holds_up_no_topic_that_was_made_anew(
     rig = ShardRig()
     old = CommittedOffset(9, -1, "", WALL_MS, topic_id=TOPIC_ID)
     rig.store(OffsetStored(GROUP, "t", 0, old), 7)
-    rig.topic_ids["t"] = OTHER_ID
+    rig.add_topic("t", OTHER_ID)
     rig.commit_offsets(commit_request({0: 5}, topic_id=OTHER_ID))
     request = OffsetFetchRequestGroup(group_id=GROUP, topics=topics)
     response = rig.shard.fetch_offsets(request, require_stable=True)

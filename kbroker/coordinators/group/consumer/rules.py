@@ -1,0 +1,339 @@
+"""ConsumerGroupHeartbeat, and the checks of offset requests by member epoch (KIP-848)."""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING, Final
+
+from kbroker.coordinators.group.modern import membership
+from kbroker.coordinators.group.modern.change import Change
+from kbroker.coordinators.group.modern.group import JOIN_EPOCH, STATIC_LEAVE_EPOCH, replaced
+from kbroker.coordinators.group.modern.rules import ModernRules
+from kbroker.coordinators.group.records import WHOLE_GROUP
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.consumer_group_heartbeat import (
+    Assignment,
+    ConsumerGroupHeartbeatResponse,
+    ConsumerGroupHeartbeatResponseTopicPartitions,
+)
+
+from .classic_members import ClassicMembers
+from .description import describe_group
+from .group import (
+    CURRENT,
+    LEGACY_TOPICS,
+    MEMBER,
+    NEW_MEMBER,
+    ConsumerGroup,
+    held_epochs,
+    read_epochs,
+    stored_epochs,
+)
+from .migration import can_downgrade, downgrade, upgrade
+from .reconciliation import reconcile
+from .regexes import check_regex, drop_unused_regexes, refresh_regex
+from .targets import changed_targets, preferred_assignor
+from .validation import UNCHANGED_TIMEOUT, check_heartbeat
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.coordinators.group.classic.group import ClassicGroup
+    from kbroker.coordinators.group.classic.join_rules import Client
+    from kbroker.coordinators.runtime.result import Now
+    from kbroker.wire.messages.consumer_group_describe import DescribedGroup
+    from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+    from kbroker.wire.messages.offset_commit import OffsetCommitRequest
+    from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup
+
+    from .group import Current, Member, Partition
+
+log = logging.getLogger("kbroker.groups")
+
+COMMIT_VERSION_WITH_MEMBER_EPOCH: Final = 9
+
+
+class ConsumerRules(ModernRules[ConsumerGroup]):
+    """The decisions about the consumer groups of one shard."""
+
+    group_class = ConsumerGroup
+    check_heartbeat = staticmethod(check_heartbeat)
+
+    @property
+    def classic_members(self) -> ClassicMembers:
+        return ClassicMembers(self)
+
+    def describe(self, group_id: str, committed_end: int) -> DescribedGroup:
+        group = self.find_committed(group_id, committed_end)
+        return describe_group(group, preferred_assignor(group, self.config), self.image)
+
+    # --- heartbeats
+
+    def decide_heartbeat(
+        self,
+        request: ConsumerGroupHeartbeatRequest,
+        client: Client,
+        may_describe: Callable[[str], bool],
+        now: Now,
+    ) -> Change[ConsumerGroup]:
+        """Decide on a heartbeat that has passed `check_heartbeat` and has a member id.
+
+        The member's regular expression matches only topics for which `may_describe(name)` is true.
+        """
+        if request.member_epoch < JOIN_EPOCH:
+            return self._leave(request, now)
+        if request.member_epoch == JOIN_EPOCH:
+            change = self.begin_join(request.group_id, now)
+        else:
+            change = Change(self.find(request.group_id, "Consumer group"), now)
+        with change:
+            group, member_id, owned = change.group, request.member_id, _owned(request)
+            self._admit(change, request, owned)
+            before = group.current(member_id)
+            member = _updated(group.members.get(member_id, NEW_MEMBER), request, client)
+            self.update_member(change, member_id, member)
+            self.advance(change, member_id, owned)
+            self.extend_session(group, member_id, now)
+            change.response = self._response(request, before, group.current(member_id))
+            # Kafka resolves expressions in the background, so only the next heartbeat sees this.
+            if regex := member.subscribed_topic_regex:
+                interval_ms = self.config.group_consumer_regex_refresh_interval_ms
+                if refresh_regex(change, regex, self.image, interval_ms, may_describe):
+                    self.bump_epoch(change)
+        return change
+
+    def _admit(
+        self,
+        change: Change[ConsumerGroup],
+        request: ConsumerGroupHeartbeatRequest,
+        owned: set[Partition] | None,
+    ) -> None:
+        group, member_id, instance_id = change.group, request.member_id, request.instance_id
+        self.check_capacity(group, member_id, instance_id)
+        if request.member_epoch != JOIN_EPOCH:
+            membership.check_member(group, member_id, instance_id)
+            membership.check_epoch(
+                group,
+                member_id,
+                request.member_epoch,
+                lambda: _is_assigned(owned, group.current(member_id)),
+            )
+        elif instance_id is not None and instance_id in group.static_members:
+            owner = group.static_members[instance_id]
+            # A classic static member stops without telling the coordinator.
+            if not group.is_classic(owner):
+                membership.check_released(group, member_id, instance_id)
+            membership.replace_member(change, owner, member_id)
+
+    def update_member(self, change: Change[ConsumerGroup], member_id: str, member: Member) -> None:
+        """Store a member's metadata, and bump the group epoch if a new assignment is needed."""
+        known = change.group.members.get(member_id)
+        is_stale = False
+        if member is not known and member != known:
+            is_stale = self._write_member(change, member_id, member)
+        if is_stale or self.have_topics_changed(change):
+            self.bump_epoch(change)
+            if change.group.table(LEGACY_TOPICS):
+                change.write(LEGACY_TOPICS, WHOLE_GROUP, None)
+
+    def _write_member(self, change: Change[ConsumerGroup], member_id: str, member: Member) -> bool:
+        """Write a member's new metadata. Return True if that makes the target assignment stale."""
+        group, regex = change.group, member.subscribed_topic_regex
+        known = group.members.get(member_id, NEW_MEMBER)
+        if regex and regex not in group.subscribed_regexes:
+            check_regex(regex)
+        assignor = preferred_assignor(group, self.config)
+        topics_before = group.topic_ids_of(known, self.image)
+        change.write(MEMBER, member_id, member)
+        if (regex or "") != (known.subscribed_topic_regex or ""):
+            drop_unused_regexes(change)
+            # A new expression bumps the epoch when it is resolved, but only if it matches topics.
+            is_resolved = not regex or regex in group.resolved_regexes
+            if is_resolved or topics_before != group.topic_ids_of(member, self.image):
+                return True
+        return set(member.subscribed_topic_names) != set(known.subscribed_topic_names) or (
+            self.config.release.behaviour.reassigns_for_another_assignor
+            and assignor != preferred_assignor(group, self.config)
+        )
+
+    def advance(
+        self, change: Change[ConsumerGroup], member_id: str, owned: set[Partition] | None
+    ) -> None:
+        """Compute the target assignment if it is due, and move the member towards its target."""
+        group = change.group
+        if self.is_assignment_due(group, change.now):
+            assignor = preferred_assignor(group, self.config)
+            self.write_targets(
+                change, changed_targets(group, assignor, self.image), change.now.wall_ms
+            )
+            log.info(
+                "group %s: epoch %d has %d members (%s assignor)",
+                group.group_id,
+                group.epoch,
+                len(group.members),
+                assignor,
+            )
+        # Without records, the member's subscription has not changed.
+        if change.records or not group.is_reconciled(member_id):
+            subscribed = group.topic_ids_of(group.members[member_id], self.image)
+            current = reconcile(group, member_id, subscribed, owned)
+            if current != group.current(member_id):
+                change.write(CURRENT, member_id, current)
+
+    def _response(
+        self, request: ConsumerGroupHeartbeatRequest, before: Current, current: Current
+    ) -> ConsumerGroupHeartbeatResponse:
+        response = ConsumerGroupHeartbeatResponse(
+            member_id=request.member_id,
+            member_epoch=current.member_epoch,
+            heartbeat_interval_ms=self.setting(request.group_id, "heartbeat_interval_ms"),
+        )
+        if _is_full(request) or current.assigned_partitions != before.assigned_partitions:
+            response.assignment = Assignment(
+                topic_partitions=[
+                    ConsumerGroupHeartbeatResponseTopicPartitions(
+                        topic_id=topic.topic_id, partitions=topic.partitions
+                    )
+                    for topic in current.assigned_partitions
+                ]
+            )
+        return response
+
+    def _leave(self, request: ConsumerGroupHeartbeatRequest, now: Now) -> Change[ConsumerGroup]:
+        group, member_id = self.find(request.group_id), request.member_id
+        membership.check_member(group, member_id, request.instance_id)
+        if request.member_epoch == STATIC_LEAVE_EPOCH:
+            current = group.current(member_id)
+            # Its successor starts at epoch 0, and must be able to commit for these partitions.
+            kept = dict.fromkeys(_assigned(current), JOIN_EPOCH)
+            away = replaced(
+                current,
+                member_epoch=STATIC_LEAVE_EPOCH,
+                assigned_partitions=stored_epochs(kept),
+                partitions_pending_revocation=[],
+            )
+            with Change(group, now) as change:
+                change.write(CURRENT, member_id, away)
+        else:
+            change = self.fence(group, [member_id], "it has left", now)
+        change.response = ConsumerGroupHeartbeatResponse(
+            member_id=member_id, member_epoch=request.member_epoch
+        )
+        return change
+
+    # --- migration and timers
+
+    def take_over(self, change: Change[ConsumerGroup], classic: ClassicGroup) -> None:
+        if not classic.is_empty:
+            upgrade(self, change, classic)
+
+    def on_members_removed(self, change: Change[ConsumerGroup]) -> None:
+        if can_downgrade(change.group, self.config):
+            downgrade(self, change, "the last member of the consumer protocol has left")
+        else:
+            drop_unused_regexes(change)
+            super().on_members_removed(change)
+
+    def session_timeout_ms(self, group: ConsumerGroup, member_id: str) -> int:
+        classic = group.members[member_id].classic_member_metadata
+        if classic is not None:
+            return classic.session_timeout_ms
+        return super().session_timeout_ms(group, member_id)
+
+    def revocation_timeout_ms(self, group: ConsumerGroup, member_id: str) -> int | None:
+        if group.current(member_id).partitions_pending_revocation and not group.is_classic(
+            member_id
+        ):
+            return group.members[member_id].rebalance_timeout_ms
+        return None
+
+    # --- offsets
+
+    def validate_commit(
+        self,
+        group: ConsumerGroup,
+        request: OffsetCommitRequest,
+        api_version: int,
+        *,
+        is_transactional: bool,
+    ) -> ErrorCode:
+        member_id, epoch = request.member_id, request.generation_id_or_member_epoch
+        is_anonymous = epoch == -1 and not member_id and request.group_instance_id is None
+        if (epoch < 0 and group.is_empty) or (is_transactional and is_anonymous):
+            return ErrorCode.NONE
+        if member_id not in group.members:
+            return ErrorCode.UNKNOWN_MEMBER_ID
+        is_too_old = not is_transactional and api_version < COMMIT_VERSION_WITH_MEMBER_EPOCH
+        if is_too_old and not group.is_classic(member_id):
+            return ErrorCode.UNSUPPORTED_VERSION
+        current = group.current(member_id)
+        if epoch == current.member_epoch:
+            return ErrorCode.NONE
+        # An older epoch is good for partitions that the member has had since then (KIP-1251).
+        held = {each for each, since in held_epochs(current).items() if since <= epoch}
+        if epoch < current.member_epoch and all(
+            (topic.topic_id, partition.partition_index) in held
+            for topic in request.topics
+            for partition in topic.partitions
+        ):
+            return ErrorCode.NONE
+        return _wrong_epoch(group, member_id)
+
+    def validate_fetch(self, group: ConsumerGroup, request: OffsetFetchRequestGroup) -> ErrorCode:
+        member_id = request.member_id
+        if member_id is None and request.member_epoch < 0:
+            return ErrorCode.NONE
+        if member_id is None or member_id not in group.members:
+            return ErrorCode.UNKNOWN_MEMBER_ID
+        if request.member_epoch != group.current(member_id).member_epoch:
+            return _wrong_epoch(group, member_id)
+        return ErrorCode.NONE
+
+
+def _wrong_epoch(group: ConsumerGroup, member_id: str) -> ErrorCode:
+    is_classic = group.is_classic(member_id)
+    return ErrorCode.ILLEGAL_GENERATION if is_classic else ErrorCode.STALE_MEMBER_EPOCH
+
+
+def _owned(request: ConsumerGroupHeartbeatRequest) -> set[Partition] | None:
+    if request.topic_partitions is None:
+        return None
+    return {
+        (each.topic_id, index) for each in request.topic_partitions for index in each.partitions
+    }
+
+
+def _assigned(current: Current) -> dict[Partition, int]:
+    return read_epochs(current.assigned_partitions, current.member_epoch)
+
+
+def _is_assigned(owned: set[Partition] | None, current: Current) -> bool:
+    return owned is not None and owned.issubset(_assigned(current))
+
+
+def _is_full(request: ConsumerGroupHeartbeatRequest) -> bool:
+    """Return True for the request that a client sends to join, or after an error."""
+    return (
+        request.rebalance_timeout_ms != UNCHANGED_TIMEOUT
+        and request.topic_partitions is not None
+        and (request.subscribed_topic_names, request.subscribed_topic_regex) != (None, None)
+    )
+
+
+def _updated(member: Member, request: ConsumerGroupHeartbeatRequest, client: Client) -> Member:
+    """Apply a heartbeat to a member's metadata. Null fields mean that nothing has changed."""
+    names, timeout_ms = request.subscribed_topic_names, request.rebalance_timeout_ms
+    given = (
+        ("instance_id", request.instance_id),
+        ("rack_id", request.rack_id),
+        ("client_id", client.client_id),
+        ("client_host", client.host),
+        ("subscribed_topic_names", None if names is None else sorted(set(names))),
+        ("subscribed_topic_regex", request.subscribed_topic_regex),
+        ("rebalance_timeout_ms", None if timeout_ms == UNCHANGED_TIMEOUT else timeout_ms),
+        ("server_assignor", request.server_assignor),
+    )
+    news = {name: new for name, new in given if new is not None and new != getattr(member, name)}
+    if news or member.classic_member_metadata is not None:
+        return replaced(member, **news, classic_member_metadata=None)
+    return member

@@ -1,0 +1,51 @@
+"""The table of group types whose assignments the coordinator computes (see `modern/`).
+
+The package of a type is imported when a request or a record first needs it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+from importlib import import_module
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar, cast
+
+if TYPE_CHECKING:
+    from kbroker.config import BrokerConfig
+    from kbroker.controller.image import MetadataImage
+
+    from .consumer.rules import ConsumerRules
+    from .modern.rules import ModernRules
+
+RulesT = TypeVar("RulesT", bound="ModernRules[Any]")
+
+
+@dataclass(frozen=True, eq=False)
+class GroupType(Generic[RulesT]):
+    """One row of the table."""
+
+    name: str  # of its package, in ListGroups and in configuration keys
+    rules_name: str  # the subclass of ModernRules in the package's `rules` module
+    feature: str
+    record_types: tuple[int, ...]
+
+    @cached_property
+    def rules_class(self) -> type[RulesT]:
+        module = import_module(f"{__package__}.{self.name}.rules")
+        return cast("type[RulesT]", getattr(module, self.rules_name))
+
+    def is_enabled(self, config: BrokerConfig, image: MetadataImage) -> bool:
+        """Return True if both the broker's configuration and the feature level allow the type."""
+        return (
+            self.name in config.group_coordinator_rebalance_protocols
+            and image.features.get(self.feature, 0) > 0
+        )
+
+
+CONSUMER: Final[GroupType[ConsumerRules]] = GroupType(
+    "consumer", "ConsumerRules", "group.version", (3, 4, 5, 6, 7, 8, 16)
+)
+
+GROUP_TYPES: Final[tuple[GroupType[Any], ...]] = (CONSUMER,)
+
+TYPE_OF_RECORD: Final = {number: row for row in GROUP_TYPES for number in row.record_types}
