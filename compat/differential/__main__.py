@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from compat import apache
 from compat.brokers import Address, BrokerError
 
-from .recording import SETTINGS, RecordingError, read, record, recorded, write
+from .recording import SETTINGS, RecordingError, merged, read, record, recorded, write
 from .report import as_html, as_json, as_text
 from .run import AT_ONCE, compare_brokers, compare_with_recording, new_seed
 from .scenarios import all_scenarios
@@ -71,6 +71,7 @@ def _record(words: Sequence[str]) -> int:
     parser = argparse.ArgumentParser(
         prog="python -m compat.differential record",
         description="Write the answers of a broker to a file, to compare others with later.",
+        epilog="With --only, the other scenarios of an existing file are kept.",
     )
     parser.add_argument(
         "broker",
@@ -91,16 +92,19 @@ def _record(words: Sequence[str]) -> int:
     apache.choose(arguments.kafka)
     path = arguments.to or recorded(arguments.kafka)
     try:
+        earlier = read(path) if arguments.only and path.exists() else None
         with apache_kafka(arguments.broker) as side:
             recording = record(
                 side,
                 _chosen(arguments.only),
                 software=arguments.name or f"Apache Kafka {arguments.kafka.version}",
                 settings=SETTINGS,
-                seed=arguments.seed or new_seed(),
+                seed=earlier.seed if earlier else arguments.seed or new_seed(),
                 at_once=arguments.at_once,
             )
-    except (OSError, ValueError, BrokerError) as error:
+        if earlier:
+            recording = merged(earlier, recording)
+    except (OSError, ValueError, BrokerError, RecordingError) as error:
         print(f"cannot record: {error}")
         return 2
     ended = [f"{name}: {one.end}" for name, one in recording.scenarios.items() if one.end]

@@ -14,7 +14,7 @@ Requests and answers are fields by name, as `tree.py` makes them.
 from __future__ import annotations
 
 import json
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -86,6 +86,16 @@ def record(
         side.served,
         {scenario.name: one["l"] for scenario, one in zip(chosen, played, strict=True)},
     )
+
+
+def merged(earlier: Recording, part: Recording) -> Recording:
+    """Return a recording with the scenarios of `part` added or replaced.
+
+    Raises RecordingError if the two are of different software.
+    """
+    if earlier.software != part.software:
+        raise RecordingError(f"the file has {earlier.software}, not {part.software}")
+    return replace(earlier, made=part.made, scenarios=earlier.scenarios | part.scenarios)
 
 
 def write(recording: Recording, path: Path) -> None:
