@@ -18,6 +18,8 @@ from kbroker.handlers import (
     alter_partition_reassignments,
     alter_replica_log_dirs,
     api_versions,
+    consumer_group_describe,
+    consumer_group_heartbeat,
     create_partitions,
     create_topics,
     delete_groups,
@@ -69,6 +71,8 @@ from kbroker.wire.messages.alter_configs import AlterConfigsRequest
 from kbroker.wire.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
 from kbroker.wire.messages.alter_replica_log_dirs import AlterReplicaLogDirsRequest
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
+from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
+from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.create_partitions import CreatePartitionsRequest
 from kbroker.wire.messages.create_topics import CreateTopicsRequest
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
@@ -203,6 +207,14 @@ APIS: tuple[Api, ...] = (
         describe_transactions.refuse,
     ),
     serve(ListTransactionsRequest, 0, 2, list_transactions.handle),
+    serve(ConsumerGroupHeartbeatRequest, 0, 1, consumer_group_heartbeat.handle),
+    serve(
+        ConsumerGroupDescribeRequest,
+        0,
+        1,
+        consumer_group_describe.handle,
+        consumer_group_describe.refuse,
+    ),
     # Kafka advertises these two only with a reporter of clients' metrics, and serves them anyway.
     serve(
         GetTelemetrySubscriptionsRequest,

@@ -22,16 +22,20 @@ VERSION_WITH_NULL_PROTOCOL: Final = 7
 def handle(
     request: JoinGroupRequest, ctx: RequestContext
 ) -> JoinGroupResponse | Coroutine[Any, Any, JoinGroupResponse]:
-    client = Client(
+    answer = ctx.services.groups.join_group(request, client_of(ctx))
+    if isinstance(answer, JoinGroupResponse):
+        return _fit(answer, ctx.api_version)
+    return _wait(answer, ctx.api_version)
+
+
+def client_of(ctx: RequestContext) -> Client:
+    """Return the client of a request as a group records it."""
+    return Client(
         # Kafka takes a null client id for an empty one (RequestHeader.parse).
         ctx.client_id or "",
         java_address(ctx.connection.peer_host),
         ctx.api_version,
     )
-    answer = ctx.services.groups.join_group(request, client)
-    if isinstance(answer, JoinGroupResponse):
-        return _fit(answer, ctx.api_version)
-    return _wait(answer, ctx.api_version)
 
 
 async def _wait(

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from kbroker.coordinators.runtime.deadlines import Deadline
 from kbroker.coordinators.runtime.replaced import LATEST
 from kbroker.coordinators.runtime.result import REST_AT_ONCE_MAX, Result
+from kbroker.text import count_text
 from kbroker.wire.errors import ErrorCode, refusal
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.delete_groups import DeletableGroupResult
@@ -434,7 +435,7 @@ class GroupShard:
     # --- life
 
     def summary(self) -> str:
-        return f"{len(self.groups) + len(self.modern.groups)} groups"
+        return count_text(len(self.groups) + len(self.modern.groups), "group")
 
     def on_loaded(self, now: Now) -> GroupResult[None]:
         """Start the sessions of all members, now that the whole log is replayed."""

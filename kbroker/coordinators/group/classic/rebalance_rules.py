@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.coordinators.group.deadlines import SyncDue
 from kbroker.coordinators.group.records import GroupStored
+from kbroker.text import count_text
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.sync_group import SyncGroupResponse
@@ -133,10 +134,10 @@ class RebalanceRules:
             result.records.append(group_record(group, {}))
             return
         log.info(
-            "group %s: generation %d has %d members",
+            "group %s: generation %d has %s",
             group.group_id,
             group.generation_id,
-            len(group.members),
+            count_text(len(group.members), "member"),
         )
         for member in group.members.values():
             is_leader = member.member_id == group.leader_id

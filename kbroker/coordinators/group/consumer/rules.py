@@ -10,6 +10,7 @@ from kbroker.coordinators.group.modern.change import Change
 from kbroker.coordinators.group.modern.group import JOIN_EPOCH, STATIC_LEAVE_EPOCH, replaced
 from kbroker.coordinators.group.modern.rules import ModernRules
 from kbroker.coordinators.group.records import WHOLE_GROUP
+from kbroker.text import count_text
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import (
     Assignment,
@@ -167,10 +168,10 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
                 change, changed_targets(group, assignor, self.image), change.now.wall_ms
             )
             log.info(
-                "group %s: epoch %d has %d members (%s assignor)",
+                "group %s: epoch %d has %s (%s assignor)",
                 group.group_id,
                 group.epoch,
-                len(group.members),
+                count_text(len(group.members), "member"),
                 assignor,
             )
         # Without records, the member's subscription has not changed.

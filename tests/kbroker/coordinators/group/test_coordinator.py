@@ -774,9 +774,9 @@ async def test_records_of_other_groups_do_not_disturb_loading(
     await commit(rig.coordinator, 5)
     partition = rig.partition_of()
     foreign = [
-        NewRecord(0, b"\x00\x03\x00\x01g", b"\x00\x00\x00\x00\x00\x01"),  # ConsumerGroupMetadata
-        NewRecord(0, b"\x00\x03\x00\x01h", b"\x00\x00\x00\x00\x00\x01"),
-        NewRecord(0, b"\x00\x0f\x00\x01g", None),
+        NewRecord(0, b"\x00\x63\x00\x01g", b"\x00\x00\x00\x00\x00\x01"),  # of a future Kafka
+        NewRecord(0, b"\x00\x63\x00\x01h", b"\x00\x00\x00\x00\x00\x01"),
+        NewRecord(0, b"\x00\x62\x00\x01g", None),
         NewRecord(0, b"\x00", b""),
         NewRecord(0, None, b""),
         NewRecord(0, b"\x00\x02\x00\x01g", b"\x00\x03 broken"),
@@ -789,8 +789,8 @@ async def test_records_of_other_groups_do_not_disturb_loading(
     assert await committed(coordinator) == 6
     (warning,) = [r.getMessage() for r in caplog.records if r.levelno == logging.WARNING]
     assert warning.startswith("__consumer_offsets: 7 records are kept but not used: ")
-    assert "record type 3 (3)" in warning
-    assert "record type 15 (1)" in warning
+    assert "record type 99 (3)" in warning
+    assert "record type 98 (1)" in warning
     for index, one in rig.partitions.items():
         coordinator.on_elected(index, one, 2)  # as happens at each start after another broker's
     await coordinator.wait_loaded()

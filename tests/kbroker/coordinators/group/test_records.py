@@ -97,7 +97,7 @@ def test_the_oldest_keys_are_read() -> None:
     assert decode(b"\x00\x00" + key[2:], value) == RECORDS[0]
 
 
-@pytest.mark.parametrize("record_type", [3, 8, 9, 15, 17, 99])
+@pytest.mark.parametrize("record_type", [9, 99])
 def test_records_of_other_groups_are_named(record_type: int) -> None:
     with pytest.raises(UnknownRecord, match=f"record type {record_type}"):
         decode(record_type.to_bytes(2, "big") + b"\x00\x01g", None)

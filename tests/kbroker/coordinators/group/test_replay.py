@@ -118,7 +118,7 @@ stored_groups = st.builds(
 removed_groups = groups.map(lambda group: encode(GroupRemoved(group)))
 foreign = st.sampled_from(
     [
-        (b"\x00\x03\x00\x01g", b"\x00\x00\x00\x00\x00\x01"),
+        (b"\x00\x63\x00\x01g", b"\x00\x00\x00\x00\x00\x01"),
         (b"\x00", b""),
         (None, b"x"),
     ]
