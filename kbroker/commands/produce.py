@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-import os
 import random
-import select
-import stat
 import sys
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.client.errors import ClientError
 from kbroker.client.producer import ALL_REPLICAS, Producer
+from kbroker.commands.shared.line_input import LineSplitter, Source
 from kbroker.commands.shared.output import count_text
 from kbroker.commands.shared.progress import meter
 from kbroker.commands.shared.record_json import GivenRecord, parse_record_line
-from kbroker.commands.shared.remote import add_bootstrap, with_cluster
-from kbroker.commands.shared.text_input import Transcoder, text_encoding
+from kbroker.commands.shared.remote import add_bootstrap, first_of, open_cluster, with_cluster
+from kbroker.commands.shared.text_input import text_encoding
 from kbroker.commands.shared.times import TIME_FORMS, now_ms, parse_time_ms
 from kbroker.local.inputs import UserError
 from kbroker.storage.compression import Codec
@@ -25,15 +25,14 @@ from .shared.arguments import at_least, parse_settings
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Iterator
+    from collections.abc import Callable
+    from contextlib import AbstractAsyncContextManager
 
     from kbroker.client.cluster import Cluster
     from kbroker.commands.shared.progress import Meter
 
-READ_BYTES = 256 * 1024
-LINE_BYTES_MAX = 64 * 1024 * 1024
 BUFFER_BYTES_MAX = 1024 * 1024
-START_PATIENCE_S = 6.0  # before a missing quorum is suspected
+STALLED_S = 6.0  # before a missing quorum is suspected
 ACKS = {"all": ALL_REPLICAS, "-1": ALL_REPLICAS, "1": 1, "0": 0}
 
 
@@ -124,57 +123,9 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.repartition and not arguments.json:
         raise UserError("--repartition requires --json.")
     lines = _Lines(arguments)
-    source = _Source(arguments.file)
+    source = Source(arguments.file)
     with_cluster(arguments, lambda cluster: _produce(cluster, arguments, lines, source))
     return 0
-
-
-class _Source:
-    """Where lines come from."""
-
-    def __init__(self, path: str | None) -> None:
-        """A file, or standard input. UserError."""
-        self._name = "Standard input" if path is None else f"--file {path}"
-        try:
-            self._descriptor = (
-                sys.stdin.fileno() if path is None else os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-            )
-        except OSError as error:
-            raise self._failure(error) from error
-        self.is_terminal = os.isatty(self._descriptor)
-
-    @property
-    def size_bytes(self) -> int | None:
-        """Of a regular file."""
-        found = os.fstat(self._descriptor)
-        return found.st_size if stat.S_ISREG(found.st_mode) else None
-
-    def read_some(self) -> bytes:
-        """What is there, waiting for at least a byte; empty at the end. UserError.
-
-        It is sent at once: a typed line, or of a pipe, which gives 64 KiB in one go, as much as
-        waits.
-        """
-        try:
-            data = os.read(self._descriptor, READ_BYTES)
-        except OSError as error:
-            raise self._failure(error) from error
-        if self.is_terminal:  # a second read there would wait again after Ctrl-D
-            return data
-        parts, size = [data], len(data)
-        while parts[-1] and size < READ_BYTES and self._has_more():
-            try:
-                parts.append(os.read(self._descriptor, READ_BYTES - size))
-            except OSError:  # the next call meets it too, when this much has been sent
-                break
-            size += len(parts[-1])
-        return b"".join(parts)
-
-    def _has_more(self) -> bool:
-        return bool(select.select([self._descriptor], [], [], 0)[0])
-
-    def _failure(self, error: OSError) -> UserError:
-        return UserError(f"{self._name}: {error.strerror}.")
 
 
 class _Lines:
@@ -253,63 +204,12 @@ def _encoded(text: str | None) -> bytes | None:
     return None if text is None else text.encode("utf-8", "surrogateescape")
 
 
-class _Splitter:
-    """From what a read gives to whole lines; keeps the beginning of a line for the next read."""
-
-    def __init__(self, arguments: argparse.Namespace) -> None:
-        self._transcoder = None if arguments.binary else Transcoder(arguments.encoding)
-        self._line_end = b"" if arguments.binary else b"\r"
-        self._expects_text = arguments.file is not None and not arguments.binary
-        self._pending = bytearray()
-        self._count = 0
-
-    def lines(self, data: bytes) -> Iterator[bytes]:
-        """Empty `data` is the end, where the last line may lack its own. UserError."""
-        if self._transcoder is None:
-            yield from self._split(data)
-            return
-        if converted := self._transcoder.convert(data):
-            yield from self._split(converted)
-        if not data:
-            yield from self._split(b"")
-
-    def _split(self, data: bytes) -> Iterator[bytes]:
-        whole, newline, rest = data.rpartition(b"\n")
-        if not newline:
-            self._pending += rest
-            if len(self._pending) > LINE_BYTES_MAX:
-                raise UserError(f"Line {self._count + 1} is longer than {LINE_BYTES_MAX} bytes.")
-            if data or not self._pending:
-                return
-            whole, rest = b"", b""
-        first = bytes(self._pending + whole)
-        self._pending = bytearray(rest)
-        if self._expects_text and not _is_text(first):
-            self._expects_text = False
-            print(
-                "The file is not UTF-8 text with LF or CRLF line ends, so its bytes are sent as "
-                "they are. --encoding cp1252 converts Windows text; --binary omits this warning.",
-                file=sys.stderr,
-            )
-        for line in first.split(b"\n"):
-            self._count += 1
-            yield line.removesuffix(self._line_end)
-
-
-def _is_text(lines: bytes) -> bool:
-    try:
-        lines.decode()
-    except UnicodeDecodeError:
-        return False
-    return b"\0" not in lines and lines.count(b"\r", 0, -1) == lines.count(b"\r\n")
-
-
 async def start_producer(cluster: Cluster, producer: Producer) -> None:
     """Start the producer. Raises ClientError if that fails, and early if the quorum is lost.
 
     A broker that gets no producer ids from a controller only reports a loading coordinator.
     """
-    with trio.move_on_after(START_PATIENCE_S):
+    with trio.move_on_after(STALLED_S):
         await producer.start()
         return
     from kbroker.client.liveness import check_quorum
@@ -318,8 +218,31 @@ async def start_producer(cluster: Cluster, producer: Producer) -> None:
     await producer.start()
 
 
+async def warn_of_lost_quorum(
+    producer: Producer, connect: Callable[[], AbstractAsyncContextManager[Cluster]]
+) -> None:
+    """Print one warning if records are stuck while there is no quorum; the producer keeps trying.
+
+    The check needs connections of its own, because the producer's are waiting for responses.
+    """
+    while True:
+        sent_count = producer.sent_count
+        await trio.sleep(STALLED_S)
+        if not producer.buffered_bytes or producer.sent_count != sent_count:
+            continue
+        from kbroker.client.liveness import check_quorum
+
+        with suppress(ClientError):  # if no broker responds, the producer's own error says so
+            async with connect() as cluster:
+                try:
+                    await check_quorum(cluster)
+                except ClientError as error:
+                    print(f"{error} Still trying.", file=sys.stderr)
+                    return
+
+
 async def _produce(
-    cluster: Cluster, arguments: argparse.Namespace, lines: _Lines, source: _Source
+    cluster: Cluster, arguments: argparse.Namespace, lines: _Lines, source: Source
 ) -> None:
     producer = Producer(
         cluster,
@@ -336,9 +259,21 @@ async def _produce(
             f"--partition {arguments.partition}: the partitions of {arguments.topic} are 0 to "
             f"{count - 1}."
         )
+    try:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(warn_of_lost_quorum, producer, lambda: open_cluster(arguments))
+            await _send_with_progress(producer, LineSplitter(arguments), lines, source)
+            nursery.cancel_scope.cancel()
+    except BaseExceptionGroup as group:
+        raise first_of(group) from None
+
+
+async def _send_with_progress(
+    producer: Producer, splitter: LineSplitter, lines: _Lines, source: Source
+) -> None:
     with meter("produce", source.size_bytes, other_is_terminal=source.is_terminal) as progress:
         try:
-            await _send_all(producer, _Splitter(arguments), lines, source, progress)
+            await _send_all(producer, splitter, lines, source, progress)
         except UserError as error:
             await producer.flush()
             sent = count_text(producer.sent_count, "record was", "records were")
@@ -346,7 +281,7 @@ async def _produce(
 
 
 async def _send_all(
-    producer: Producer, splitter: _Splitter, lines: _Lines, source: _Source, progress: Meter
+    producer: Producer, splitter: LineSplitter, lines: _Lines, source: Source, progress: Meter
 ) -> None:
     """UserError for what cannot be read, or is no record; what came before may wait in buffers."""
     read_bytes = 0

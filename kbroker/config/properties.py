@@ -41,6 +41,12 @@ def load_properties(path: str) -> dict[str, str]:
         raise ConfigError(f"Cannot read {path}: it is not valid {error.encoding}.") from error
     if encoding is None and not content.isascii():
         _warn_of_utf8(path, content, properties)
+    if quoted := [key for key, text in properties.items() if text[:1] == text[-1:] == '"']:
+        logging.getLogger("kbroker").warning(
+            "%s: as in Apache Kafka, the quotes are part of the value of %s",
+            path,
+            ", ".join(quoted),
+        )
     return properties
 
 

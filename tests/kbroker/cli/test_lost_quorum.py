@@ -8,7 +8,7 @@ import trio
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.producer import Producer
 from kbroker.commands.cluster.status import look
-from kbroker.commands.produce import start_producer
+from kbroker.commands.produce import start_producer, warn_of_lost_quorum
 from kbroker.commands.shared.remote import explaining_failure
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.node.replicated import TOPIC, create
@@ -22,7 +22,7 @@ async def time_out(_):
     raise BrokerError("Cannot create", ErrorCode.REQUEST_TIMED_OUT)
 
 
-def test_two_of_three_nodes_are_killed():
+def test_two_of_three_nodes_are_killed(capsys):
     async def story(cluster):
         await cluster.ready()
         await create(cluster)
@@ -42,6 +42,11 @@ def test_two_of_three_nodes_are_killed():
                 await start_producer(client, Producer(client, TOPIC, random.Random(1)))
             with pytest.raises(ClientError, match=r"no quorum.*Cannot create"):
                 await explaining_failure(client, time_out)
+            stuck = Producer(client, TOPIC, random.Random(1))
+            stuck.send(0, None, b"v")
+            with trio.fail_after(15):
+                await warn_of_lost_quorum(stuck, lambda: cluster.client(1))
+            assert "no quorum" in capsys.readouterr().err
 
     simulate(story, nodes=NODES, settings=settings, limit_s=100)
 

@@ -144,6 +144,11 @@ def test_utf8_properties_keep_kafkas_meaning_with_a_warning(saved, caplog):
     assert all(word in warning for word in ("log.dirs", "UTF-8", "ISO 8859-1"))
 
 
+def test_quotes_in_properties_are_kept_with_a_warning(saved, caplog):
+    assert load_properties(saved('log.dirs="data"')) == {"log.dirs": '"data"'}
+    assert "quotes are part of the value of log.dirs" in caplog.text
+
+
 def test_accents_in_an_ascii_locale(topic):
     words = ["groups", "reset-offsets", "josé😀", "--topic", topic, "--to-latest", "--json"]
     environment = {**os.environ, "LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONIOENCODING": "ascii"}
