@@ -71,6 +71,7 @@ class ActiveController:
         self.sessions = BrokerSessions(
             settings.broker_session_timeout_ms, settings.broker_suspect_ms, contacts, self.epoch
         )
+        self._mutation_buckets: dict[tuple[str, str, str], tuple[float, int]] = {}
         self._driver = driver
         self._settings = settings
         self._schema = schema
@@ -140,6 +141,7 @@ class ActiveController:
             next_offset=self._driver.end_offset,
             kraft_version=self._driver.node.kraft_version,
             caller=caller,
+            mutation_buckets=self._mutation_buckets,
         )
 
     def write(self, records: Sequence[Message]) -> None:

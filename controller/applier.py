@@ -64,6 +64,7 @@ class Applier:
         self._on_applied = on_applied
         self._listeners: list[Listener] = []
         self._committed_end = 0
+        self._first_committed_end = 0
         self._commit_moved = trio.Event()
         self._applied_end = image.offset + 1
         self._first_delta: ImageDelta | None = delta
@@ -84,6 +85,11 @@ class Applier:
     def applied_end(self) -> int:
         """The image and all listeners have everything below this offset."""
         return self._applied_end
+
+    @property
+    def has_loaded(self) -> bool:
+        """Whether the image has reached the first high watermark that this node learned."""
+        return 0 < self._first_committed_end <= self._applied_end
 
     async def wait_applied(self, offset: int) -> None:
         """Return when every record up to `offset` is committed and the listeners have it.
@@ -108,6 +114,7 @@ class Applier:
     def commit(self, end_offset: int) -> None:
         """The log has everything below this offset, and it is committed."""
         self._committed_end = end_offset
+        self._first_committed_end = self._first_committed_end or end_offset
         self._commit_moved.set()
 
     def start_over(self, image: MetadataImage) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DecisionContext:
-    """What the active controller knows when it decides. A decision changes nothing of it."""
+    """What the active controller knows when it decides. A decision changes only quota usage."""
 
     image: MetadataImage  # with what is not committed yet
     sessions: BrokerSessions
@@ -29,6 +29,8 @@ class DecisionContext:
     next_offset: int  # where the first record of the decision goes
     kraft_version: int  # the level of the quorum, which no record of the image says
     caller: Caller | None = None  # None if this node asks for itself
+    # By quota account: its tokens, and when they were counted. Only MutationQuota changes them.
+    mutation_buckets: dict[tuple[str, str, str], tuple[float, int]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -155,6 +155,11 @@ class Controller:
         return self._applier.applied_end - 1
 
     @property
+    def has_loaded(self) -> bool:
+        """Whether the image has caught up with the quorum since this node started."""
+        return self._applier.has_loaded
+
+    @property
     def is_active(self) -> bool:
         return self._active is not None
 

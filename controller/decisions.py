@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.wire.messages.add_raft_voter import AddRaftVoterRequest
 from kbroker.wire.messages.allocate_producer_ids import AllocateProducerIdsRequest
+from kbroker.wire.messages.alter_client_quotas import AlterClientQuotasRequest
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest
 from kbroker.wire.messages.alter_partition import AlterPartitionRequest, AlterPartitionResponse
 from kbroker.wire.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
@@ -33,8 +34,10 @@ from kbroker.wire.messages.broker_registration import (
     BrokerRegistrationResponse,
 )
 from kbroker.wire.messages.controller_registration import ControllerRegistrationRequest
+from kbroker.wire.messages.create_acls import CreateAclsRequest
 from kbroker.wire.messages.create_partitions import CreatePartitionsRequest
 from kbroker.wire.messages.create_topics import CreateTopicsRequest
+from kbroker.wire.messages.delete_acls import DeleteAclsRequest
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.describe_quorum import DescribeQuorumRequest
 from kbroker.wire.messages.elect_leaders import ElectLeadersRequest
@@ -112,12 +115,15 @@ def _function(name: str) -> Any:
 
 DECISIONS: Final[Mapping[type[Message], Decision | Question | Reconfiguration]] = {
     # Clients send these to any broker, which sends them on.
+    AlterClientQuotasRequest: Decision(function="state.client_quotas:decide_alter_client_quotas"),
     AlterConfigsRequest: Decision(function="state.configs:decide_alter_configs"),
     AlterPartitionReassignmentsRequest: Decision(
         function="state.reassignments:decide_alter_partition_reassignments"
     ),
+    CreateAclsRequest: Decision(function="state.acls:decide_create_acls"),
     CreatePartitionsRequest: Decision(function="state.create_partitions:decide_create_partitions"),
     CreateTopicsRequest: Decision(function="state.create_topics:decide_create_topics"),
+    DeleteAclsRequest: Decision(function="state.acls:decide_delete_acls"),
     DeleteTopicsRequest: Decision(function="state.delete_topics:decide_delete_topics"),
     ElectLeadersRequest: Decision(function="state.elect_leaders:decide_elect_leaders"),
     IncrementalAlterConfigsRequest: Decision(

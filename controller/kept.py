@@ -1,4 +1,4 @@
-"""Keeps the records of features that are not built, so that our snapshots still have them.
+"""The parts of the metadata that the image holds as plain records.
 
 These are ACLs, SCRAM credentials, client quotas, delegation tokens and the state of the ZooKeeper
 migration.
@@ -9,8 +9,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, TypeAlias
 
+from .acl_index import AclIndex
+
 if TYPE_CHECKING:
-    from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
     from kbroker.wire.records.client_quota_record import ClientQuotaRecord
     from kbroker.wire.records.delegation_token_record import DelegationTokenRecord
     from kbroker.wire.records.user_scram_credential_record import UserScramCredentialRecord
@@ -23,14 +24,18 @@ QuotaKey: TypeAlias = "tuple[tuple[tuple[str, str | None], ...], str]"
 class KeptRecords:
     """The latest record of each thing, by what identifies it."""
 
-    acls: dict[bytes, AccessControlEntryRecord] = field(default_factory=dict)
+    acls: AclIndex = field(default_factory=AclIndex)
     scram: dict[tuple[str, int], UserScramCredentialRecord] = field(default_factory=dict)
     quotas: dict[QuotaKey, ClientQuotaRecord] = field(default_factory=dict)
     tokens: dict[str, DelegationTokenRecord] = field(default_factory=dict)
     zk_migration: dict[int, ZkMigrationStateRecord] = field(default_factory=dict)
+    # Replaced by each change of `quotas`, so that caches can tell they are stale.
+    quota_revision: object = field(default_factory=object, compare=False)
 
     def copy(self) -> KeptRecords:
-        return KeptRecords(*(dict(getattr(self, each.name)) for each in fields(self)))
+        return KeptRecords(
+            *(getattr(self, each.name).copy() for each in fields(self) if each.compare)
+        )
 
 
 def quota_key(record: ClientQuotaRecord) -> QuotaKey:

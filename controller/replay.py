@@ -342,18 +342,18 @@ def unregister_controller(
     delta.other_changes = True
 
 
-# What is only kept
+# Security, quotas and the ZooKeeper migration
 
 
 def acl(image: MetadataImage, record: AccessControlEntryRecord, delta: ImageDelta) -> None:
-    image.kept.acls[record.id] = record
+    image.kept.acls.add(record)
     delta.other_changes = True
 
 
 def remove_acl(
     image: MetadataImage, record: RemoveAccessControlEntryRecord, delta: ImageDelta
 ) -> None:
-    image.kept.acls.pop(record.id, None)
+    image.kept.acls.remove(record.id)
     delta.other_changes = True
 
 
@@ -371,6 +371,7 @@ def remove_scram(
 
 def quota(image: MetadataImage, record: ClientQuotaRecord, delta: ImageDelta) -> None:
     key = quota_key(record)
+    image.kept.quota_revision = object()
     if record.remove:
         image.kept.quotas.pop(key, None)
     else:

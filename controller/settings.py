@@ -34,6 +34,8 @@ class ControllerSettings:
     num_partitions: int = 1
     default_replication_factor: int = 1
     min_insync_replicas: int = 1
+    has_authorizer: bool = False
+    mutation_burst_s: int = 11  # controller.quota.window.num times the size of a window
     delete_topic_enable: bool = True
     auto_leader_rebalance_enable: bool = True
     leader_imbalance_check_interval_seconds: int = 300

@@ -14,17 +14,22 @@ from kbroker.handlers import (
     add_offsets_to_txn,
     add_partitions_to_txn,
     add_raft_voter,
+    alter_client_quotas,
     alter_configs,
     alter_partition_reassignments,
     alter_replica_log_dirs,
     api_versions,
     consumer_group_describe,
     consumer_group_heartbeat,
+    create_acls,
     create_partitions,
     create_topics,
+    delete_acls,
     delete_groups,
     delete_records,
     delete_topics,
+    describe_acls,
+    describe_client_quotas,
     describe_cluster,
     describe_configs,
     describe_groups,
@@ -63,21 +68,26 @@ from kbroker.handlers import (
     update_features,
     write_txn_markers,
 )
-from kbroker.requests.api import Api, serve
+from kbroker.requests.api import IN_HANDLER, OPEN, Api, serve
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.add_raft_voter import AddRaftVoterRequest
+from kbroker.wire.messages.alter_client_quotas import AlterClientQuotasRequest
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest
 from kbroker.wire.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
 from kbroker.wire.messages.alter_replica_log_dirs import AlterReplicaLogDirsRequest
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from kbroker.wire.messages.create_acls import CreateAclsRequest
 from kbroker.wire.messages.create_partitions import CreatePartitionsRequest
 from kbroker.wire.messages.create_topics import CreateTopicsRequest
+from kbroker.wire.messages.delete_acls import DeleteAclsRequest
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.delete_records import DeleteRecordsRequest
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
+from kbroker.wire.messages.describe_acls import DescribeAclsRequest
+from kbroker.wire.messages.describe_client_quotas import DescribeClientQuotasRequest
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest
 from kbroker.wire.messages.describe_configs import DescribeConfigsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
@@ -123,61 +133,173 @@ if TYPE_CHECKING:
 APIS: tuple[Api, ...] = (
     # Kafka advertises Produce from v0, which it refuses: old librdkafka needs to see it
     # (KAFKA-18659).
-    serve(ProduceRequest, 3, 13, produce.handle, produce.refuse, advertised_min_version=0),
-    serve(FetchRequest, 4, 18, fetch.handle, fetch.refuse),
-    serve(ListOffsetsRequest, 1, 11, list_offsets.handle, list_offsets.refuse),
-    serve(MetadataRequest, 0, 13, metadata.handle, metadata.refuse),
-    serve(OffsetCommitRequest, 2, 10, offset_commit.handle, offset_commit.refuse),
-    serve(OffsetFetchRequest, 1, 10, offset_fetch.handle, offset_fetch.refuse),
-    serve(FindCoordinatorRequest, 0, 6, find_coordinator.handle, find_coordinator.refuse),
-    serve(JoinGroupRequest, 0, 9, join_group.handle),
-    serve(HeartbeatRequest, 0, 4, heartbeat.handle),
-    serve(LeaveGroupRequest, 0, 5, leave_group.handle),
-    serve(SyncGroupRequest, 0, 5, sync_group.handle),
-    serve(DescribeGroupsRequest, 0, 6, describe_groups.handle, describe_groups.refuse),
-    serve(ListGroupsRequest, 0, 5, list_groups.handle),
-    serve(ApiVersionsRequest, 0, 5, api_versions.handle),
-    serve(CreateTopicsRequest, 2, 7, create_topics.handle, create_topics.refuse),
-    serve(DeleteTopicsRequest, 1, 6, delete_topics.handle, delete_topics.refuse),
-    serve(DeleteRecordsRequest, 0, 2, delete_records.handle, delete_records.refuse),
-    serve(InitProducerIdRequest, 0, 5, init_producer_id.handle),
+    serve(
+        ProduceRequest,
+        3,
+        13,
+        produce.handle,
+        produce.refuse,
+        advertised_min_version=0,
+        rule="records:produce",
+    ),
+    serve(FetchRequest, 4, 18, fetch.handle, fetch.refuse, rule=IN_HANDLER),
+    serve(
+        ListOffsetsRequest,
+        1,
+        11,
+        list_offsets.handle,
+        list_offsets.refuse,
+        rule="records:list_offsets",
+    ),
+    serve(MetadataRequest, 0, 13, metadata.handle, metadata.refuse, rule="metadata:metadata"),
+    serve(
+        OffsetCommitRequest,
+        2,
+        10,
+        offset_commit.handle,
+        offset_commit.refuse,
+        rule="offsets:commit",
+    ),
+    serve(
+        OffsetFetchRequest, 1, 10, offset_fetch.handle, offset_fetch.refuse, rule="offsets:fetch"
+    ),
+    serve(
+        FindCoordinatorRequest,
+        0,
+        6,
+        find_coordinator.handle,
+        find_coordinator.refuse,
+        rule="groups:find_coordinator",
+    ),
+    serve(JoinGroupRequest, 0, 9, join_group.handle, join_group.refuse, rule="groups:read"),
+    serve(HeartbeatRequest, 0, 4, heartbeat.handle, rule="groups:read"),
+    serve(LeaveGroupRequest, 0, 5, leave_group.handle, rule="groups:read"),
+    serve(SyncGroupRequest, 0, 5, sync_group.handle, rule="groups:read"),
+    serve(
+        DescribeGroupsRequest,
+        0,
+        6,
+        describe_groups.handle,
+        describe_groups.refuse,
+        rule="groups:describe_groups",
+    ),
+    serve(ListGroupsRequest, 0, 5, list_groups.handle, rule="groups:list_groups"),
+    serve(ApiVersionsRequest, 0, 5, api_versions.handle, rule=OPEN),
+    serve(
+        CreateTopicsRequest,
+        2,
+        7,
+        create_topics.handle,
+        create_topics.refuse,
+        rule="topics:create_topics",
+    ),
+    serve(
+        DeleteTopicsRequest,
+        1,
+        6,
+        delete_topics.handle,
+        delete_topics.refuse,
+        rule="topics:delete_topics",
+    ),
+    serve(
+        DeleteRecordsRequest,
+        0,
+        2,
+        delete_records.handle,
+        delete_records.refuse,
+        rule="records:delete_records",
+    ),
+    serve(
+        InitProducerIdRequest,
+        0,
+        5,
+        init_producer_id.handle,
+        init_producer_id.refuse,
+        rule="transactions:init_producer_id",
+    ),
     serve(
         AddPartitionsToTxnRequest,
         0,
         5,
         add_partitions_to_txn.handle,
         add_partitions_to_txn.refuse,
+        rule="transactions:add_partitions",
     ),
-    serve(AddOffsetsToTxnRequest, 0, 4, add_offsets_to_txn.handle),
-    serve(EndTxnRequest, 0, 5, end_txn.handle),
-    serve(WriteTxnMarkersRequest, 1, 2, write_txn_markers.handle, write_txn_markers.refuse),
-    serve(TxnOffsetCommitRequest, 0, 6, txn_offset_commit.handle, txn_offset_commit.refuse),
+    serve(AddOffsetsToTxnRequest, 0, 4, add_offsets_to_txn.handle, rule="transactions:add_offsets"),
+    serve(EndTxnRequest, 0, 5, end_txn.handle, rule="transactions:write"),
+    serve(
+        WriteTxnMarkersRequest,
+        1,
+        2,
+        write_txn_markers.handle,
+        write_txn_markers.refuse,
+        rule="cluster:alter_or_action",
+    ),
+    serve(
+        TxnOffsetCommitRequest,
+        0,
+        6,
+        txn_offset_commit.handle,
+        txn_offset_commit.refuse,
+        rule="offsets:commit_in_transaction",
+    ),
     serve(
         OffsetForLeaderEpochRequest,
         2,
         4,
         offset_for_leader_epoch.handle,
         offset_for_leader_epoch.refuse,
+        rule="records:offset_for_leader_epoch",
     ),
-    serve(DescribeConfigsRequest, 1, 4, describe_configs.handle, describe_configs.refuse),
-    serve(AlterConfigsRequest, 0, 2, alter_configs.handle, alter_configs.refuse),
+    serve(DescribeAclsRequest, 1, 3, describe_acls.handle, rule="cluster:describe"),
+    serve(CreateAclsRequest, 1, 3, create_acls.handle, create_acls.refuse, rule="cluster:alter"),
+    serve(DeleteAclsRequest, 1, 3, delete_acls.handle, delete_acls.refuse, rule="cluster:alter"),
+    serve(
+        DescribeConfigsRequest,
+        1,
+        4,
+        describe_configs.handle,
+        describe_configs.refuse,
+        rule="configs:describe",
+    ),
+    serve(
+        AlterConfigsRequest, 0, 2, alter_configs.handle, alter_configs.refuse, rule="configs:alter"
+    ),
     serve(
         AlterReplicaLogDirsRequest,
         1,
         2,
         alter_replica_log_dirs.handle,
         alter_replica_log_dirs.refuse,
+        rule="cluster:alter",
     ),
-    serve(DescribeLogDirsRequest, 1, 5, describe_log_dirs.handle),
-    serve(CreatePartitionsRequest, 0, 3, create_partitions.handle, create_partitions.refuse),
-    serve(DeleteGroupsRequest, 0, 3, delete_groups.handle, delete_groups.refuse),
-    serve(ElectLeadersRequest, 0, 2, elect_leaders.handle, elect_leaders.refuse),
+    serve(DescribeLogDirsRequest, 1, 5, describe_log_dirs.handle, rule="cluster:describe"),
+    serve(
+        CreatePartitionsRequest,
+        0,
+        3,
+        create_partitions.handle,
+        create_partitions.refuse,
+        rule="topics:create_partitions",
+    ),
+    serve(
+        DeleteGroupsRequest,
+        0,
+        3,
+        delete_groups.handle,
+        delete_groups.refuse,
+        rule="groups:delete_groups",
+    ),
+    serve(
+        ElectLeadersRequest, 0, 2, elect_leaders.handle, elect_leaders.refuse, rule="cluster:alter"
+    ),
     serve(
         IncrementalAlterConfigsRequest,
         0,
         1,
         incremental_alter_configs.handle,
         incremental_alter_configs.refuse,
+        rule="configs:alter",
     ),
     serve(
         AlterPartitionReassignmentsRequest,
@@ -185,6 +307,7 @@ APIS: tuple[Api, ...] = (
         1,
         alter_partition_reassignments.handle,
         alter_partition_reassignments.refuse,
+        rule="cluster:alter",
     ),
     serve(
         ListPartitionReassignmentsRequest,
@@ -192,28 +315,66 @@ APIS: tuple[Api, ...] = (
         0,
         list_partition_reassignments.handle,
         list_partition_reassignments.refuse,
+        rule="cluster:describe",
     ),
-    serve(OffsetDeleteRequest, 0, 0, offset_delete.handle),
-    serve(DescribeQuorumRequest, 0, 2, describe_quorum.handle),
-    serve(UpdateFeaturesRequest, 0, 2, update_features.handle),
-    serve(DescribeClusterRequest, 0, 2, describe_cluster.handle),
-    serve(DescribeProducersRequest, 0, 0, describe_producers.handle, describe_producers.refuse),
-    serve(UnregisterBrokerRequest, 0, 0, unregister_broker.handle),
+    serve(OffsetDeleteRequest, 0, 0, offset_delete.handle, rule="offsets:delete"),
+    serve(
+        DescribeClientQuotasRequest,
+        0,
+        1,
+        describe_client_quotas.handle,
+        describe_client_quotas.refuse,
+        rule="cluster:describe_configs",
+    ),
+    serve(
+        AlterClientQuotasRequest,
+        0,
+        1,
+        alter_client_quotas.handle,
+        alter_client_quotas.refuse,
+        rule="cluster:alter_configs",
+    ),
+    serve(DescribeQuorumRequest, 0, 2, describe_quorum.handle, rule="cluster:describe"),
+    serve(UpdateFeaturesRequest, 0, 2, update_features.handle, rule="cluster:alter"),
+    serve(DescribeClusterRequest, 0, 2, describe_cluster.handle, rule="cluster:describe_cluster"),
+    serve(
+        DescribeProducersRequest,
+        0,
+        0,
+        describe_producers.handle,
+        describe_producers.refuse,
+        rule="records:describe_producers",
+    ),
+    serve(UnregisterBrokerRequest, 0, 0, unregister_broker.handle, rule="cluster:alter"),
     serve(
         DescribeTransactionsRequest,
         0,
         0,
         describe_transactions.handle,
         describe_transactions.refuse,
+        rule="transactions:describe",
     ),
-    serve(ListTransactionsRequest, 0, 2, list_transactions.handle),
-    serve(ConsumerGroupHeartbeatRequest, 0, 1, consumer_group_heartbeat.handle),
+    serve(
+        ListTransactionsRequest,
+        0,
+        2,
+        list_transactions.handle,
+        rule="transactions:list_transactions",
+    ),
+    serve(
+        ConsumerGroupHeartbeatRequest,
+        0,
+        1,
+        consumer_group_heartbeat.handle,
+        rule="consumer_groups:heartbeat",
+    ),
     serve(
         ConsumerGroupDescribeRequest,
         0,
         1,
         consumer_group_describe.handle,
         consumer_group_describe.refuse,
+        rule="consumer_groups:describe",
     ),
     # Kafka advertises these two only with a reporter of clients' metrics, and serves them anyway.
     serve(
@@ -222,19 +383,27 @@ APIS: tuple[Api, ...] = (
         0,
         get_telemetry_subscriptions.handle,
         is_advertised=False,
+        rule=OPEN,
     ),
-    serve(PushTelemetryRequest, 0, 0, push_telemetry.handle, is_advertised=False),
-    serve(ListConfigResourcesRequest, 0, 1, list_config_resources.handle),
+    serve(PushTelemetryRequest, 0, 0, push_telemetry.handle, is_advertised=False, rule=OPEN),
+    serve(
+        ListConfigResourcesRequest,
+        0,
+        1,
+        list_config_resources.handle,
+        rule="cluster:describe_configs",
+    ),
     serve(
         DescribeTopicPartitionsRequest,
         0,
         0,
         describe_topic_partitions.handle,
         describe_topic_partitions.refuse,
+        rule="metadata:topic_partitions",
     ),
-    serve(AddRaftVoterRequest, 0, 1, add_raft_voter.handle),
-    serve(RemoveRaftVoterRequest, 0, 0, remove_raft_voter.handle),
-    serve(UnregisterControllerRequest, 0, 0, unregister_controller.handle),
+    serve(AddRaftVoterRequest, 0, 1, add_raft_voter.handle, rule="cluster:alter"),
+    serve(RemoveRaftVoterRequest, 0, 0, remove_raft_voter.handle, rule="cluster:alter"),
+    serve(UnregisterControllerRequest, 0, 0, unregister_controller.handle, rule="cluster:alter"),
 )
 
 

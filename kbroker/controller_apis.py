@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 from kbroker.apis import APIS
 from kbroker.controller.decisions import DECISIONS
 from kbroker.handlers import api_versions, describe_cluster, envelope
-from kbroker.requests.api import Api, serve
+from kbroker.requests.api import OPEN, Api, serve
 from kbroker.requests.forward import forward
 from kbroker.requests.quorum import ask_quorum, fetch_metadata, forward_heartbeat
 from kbroker.wire.messages.allocate_producer_ids import AllocateProducerIdsRequest
@@ -24,7 +24,9 @@ from kbroker.wire.messages.begin_quorum_epoch import BeginQuorumEpochRequest
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest
 from kbroker.wire.messages.broker_registration import BrokerRegistrationRequest
 from kbroker.wire.messages.controller_registration import ControllerRegistrationRequest
+from kbroker.wire.messages.describe_acls import DescribeAclsRequest
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest
+from kbroker.wire.messages.describe_configs import DescribeConfigsRequest
 from kbroker.wire.messages.end_quorum_epoch import EndQuorumEpochRequest
 from kbroker.wire.messages.envelope import EnvelopeRequest
 from kbroker.wire.messages.fetch import FetchRequest
@@ -47,30 +49,39 @@ def _serve(
     min_version: int,
     max_version: int,
     handle: Callable[[RequestT, ControllerContext], Message | Coroutine[Any, Any, Message]],
+    *,
+    rule: str,
 ) -> Api:
     """A row. Dispatch gives its handler a ControllerContext."""
-    return serve(request, min_version, max_version, cast("Any", handle))
+    return serve(request, min_version, max_version, cast("Any", handle), rule=rule)
 
 
 CONTROLLER_APIS: tuple[Api, ...] = (
     *(api for api in APIS if api.request in DECISIONS),
-    _serve(ApiVersionsRequest, 0, 5, api_versions.handle),
-    _serve(DescribeClusterRequest, 0, 2, describe_cluster.handle_at_controller),
-    _serve(EnvelopeRequest, 0, 0, envelope.handle),
+    *(api for api in APIS if api.request in (DescribeAclsRequest, DescribeConfigsRequest)),
+    _serve(ApiVersionsRequest, 0, 5, api_versions.handle, rule=OPEN),
+    _serve(
+        DescribeClusterRequest,
+        0,
+        2,
+        describe_cluster.handle_at_controller,
+        rule="cluster:describe_cluster",
+    ),
+    _serve(EnvelopeRequest, 0, 0, envelope.handle, rule="cluster:action"),
     # From brokers and controllers, for themselves.
-    _serve(AllocateProducerIdsRequest, 0, 0, forward),
-    _serve(AlterPartitionRequest, 2, 3, forward),
-    _serve(AssignReplicasToDirsRequest, 0, 0, forward),
-    _serve(BrokerHeartbeatRequest, 0, 2, forward_heartbeat),
-    _serve(BrokerRegistrationRequest, 0, 5, forward),
-    _serve(ControllerRegistrationRequest, 0, 0, forward),
+    _serve(AllocateProducerIdsRequest, 0, 0, forward, rule="cluster:action"),
+    _serve(AlterPartitionRequest, 2, 3, forward, rule="cluster:action"),
+    _serve(AssignReplicasToDirsRequest, 0, 0, forward, rule="cluster:action"),
+    _serve(BrokerHeartbeatRequest, 0, 2, forward_heartbeat, rule="cluster:action"),
+    _serve(BrokerRegistrationRequest, 0, 5, forward, rule="cluster:action"),
+    _serve(ControllerRegistrationRequest, 0, 0, forward, rule="cluster:action"),
     # Within the quorum.
-    _serve(VoteRequest, 0, 2, ask_quorum),
-    _serve(BeginQuorumEpochRequest, 0, 1, ask_quorum),
-    _serve(EndQuorumEpochRequest, 0, 1, ask_quorum),
-    _serve(FetchRequest, 4, 18, fetch_metadata),
-    _serve(FetchSnapshotRequest, 0, 1, ask_quorum),
-    _serve(UpdateRaftVoterRequest, 0, 0, ask_quorum),
+    _serve(VoteRequest, 0, 2, ask_quorum, rule="cluster:action"),
+    _serve(BeginQuorumEpochRequest, 0, 1, ask_quorum, rule="cluster:action"),
+    _serve(EndQuorumEpochRequest, 0, 1, ask_quorum, rule="cluster:action"),
+    _serve(FetchRequest, 4, 18, fetch_metadata, rule="cluster:action"),
+    _serve(FetchSnapshotRequest, 0, 1, ask_quorum, rule="cluster:action"),
+    _serve(UpdateRaftVoterRequest, 0, 0, ask_quorum, rule="cluster:action"),
 )
 
 

@@ -20,6 +20,7 @@ from .assignments import (
     check_assignment,
     new_partition,
 )
+from .mutation_quotas import MutationQuota
 from .placement import PlacementError, place_replicas
 from .result import Result
 
@@ -51,16 +52,18 @@ def decide_create_partitions(
     twice = [name for name, count in times.items() if count > 1]
     results = [_result(name, ErrorCode.INVALID_REQUEST, "Duplicate topic name.") for name in twice]
     records: list[Message] = []
+    quota = MutationQuota(context, refuses_since=3)
     for topic in once:
         try:
             made = _grow(context, topic)
+            quota.charge(len(made))
             result = _result(topic.name, ErrorCode.NONE, None)
         except Exception as error:
             why = refusal(error, f"CreatePartitions of {topic.name!r}")
             made, result = [], _result(topic.name, why.code, why.message or None)
         records += made
         results.append(result)
-    response = CreatePartitionsResponse(results=results)
+    response = CreatePartitionsResponse(throttle_time_ms=quota.throttle_ms, results=results)
     return Result(() if request.validate_only else tuple(records), response)
 
 

@@ -31,6 +31,7 @@ from .assignments import (
     new_partition,
     placed,
 )
+from .mutation_quotas import MutationQuota
 from .result import Result
 
 if TYPE_CHECKING:
@@ -57,6 +58,7 @@ def decide_create_topics(
     results: list[CreatableTopicResult] = []
     refused: list[CreatableTopicResult] = []
     records: list[Message] = []
+    quota = MutationQuota(context, refuses_since=6)
     wanted, twice = _by_name(request)
     # A thousand topics in one request mostly set nothing, and their answers say the same.
     plain = cache(lambda: _described(context.schema, {}))
@@ -75,6 +77,7 @@ def decide_create_topics(
                 continue
             try:
                 made, result = _create(context, topic, plain)
+                quota.charge(result.num_partitions)
                 if spellings is not None:
                     _claim_spelling(spellings, topic.name)
             except Exception as error:
@@ -90,7 +93,7 @@ def decide_create_topics(
     refused[:0] = [
         _refusal(name, ErrorCode.INVALID_REQUEST, "Duplicate topic name.") for name in twice
     ]
-    response = CreateTopicsResponse(topics=results + refused)
+    response = CreateTopicsResponse(throttle_time_ms=quota.throttle_ms, topics=results + refused)
     return Result(() if request.validate_only else tuple(records), response)
 
 

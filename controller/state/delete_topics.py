@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.wire.errors import ErrorCode
+from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.delete_topics import DeletableTopicResult, DeleteTopicsResponse
 from kbroker.wire.records.remove_topic_record import RemoveTopicRecord
 
 from .assignments import RECORDS_A_REQUEST_MAX, TOO_MANY_RECORDS
+from .mutation_quotas import MutationQuota
 from .result import Result
 
 if TYPE_CHECKING:
@@ -41,13 +42,17 @@ def decide_delete_topics(
         code, message = ErrorCode.POLICY_VIOLATION, TOO_MANY_RECORDS
     if code is not ErrorCode.NONE:
         return Result((), DeleteTopicsResponse(responses=_refuse_all(request, code, message)))
+    quota = MutationQuota(context, refuses_since=5)
+    decision.charge(quota)
     results += [
         DeletableTopicResult(name=name, topic_id=topic_id, error_code=ErrorCode.NONE)
         for topic_id, name in doomed.items()
     ]
     context.rng.shuffle(results)
     records = tuple(RemoveTopicRecord(topic_id=topic_id) for topic_id in doomed)
-    return Result(records, DeleteTopicsResponse(responses=results))
+    return Result(
+        records, DeleteTopicsResponse(throttle_time_ms=quota.throttle_ms, responses=results)
+    )
 
 
 def _refuse_all(
@@ -107,6 +112,15 @@ class _Decision:
                 )
         self._read_ids(ids)
         self._read_names(names, ids)
+
+    def charge(self, quota: MutationQuota) -> None:
+        """Charge each deletion, and refuse those that exceed the quota."""
+        for topic_id, name in list(self.doomed.items()):
+            try:
+                quota.charge(len(self._image.topics[name].partitions))
+            except RequestError as error:
+                del self.doomed[topic_id]
+                self._refuse(name, topic_id, error.code)
 
     def _read_ids(self, ids: dict[bytes, int]) -> None:
         for topic_id, times in ids.items():

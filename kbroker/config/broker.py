@@ -20,6 +20,7 @@ from kbroker.config.keys.security import SecurityKeys
 from kbroker.config.keys.server import ServerKeys
 from kbroker.releases.release import find_release
 
+from .authorizer import authorizer_settings
 from .checks import check_broker
 from .errors import ConfigError
 from .key import READ_ONLY, Key, T, keys_of, known_keys
@@ -203,11 +204,7 @@ def _base_name(name: str) -> str:
 
 def _check_built(config: BrokerConfig) -> None:
     """What this broker cannot do yet, and where going on without it would be a lie."""
-    if config.authorizer_class_name:
-        raise ConfigError(
-            f"authorizer.class.name={config.authorizer_class_name} is not supported yet. "
-            "kbroker refuses to start rather than run without the security you asked for."
-        )
+    authorizer_settings(config)
     selector = config.replica_selector_class
     if selector not in (None, RACK_AWARE_SELECTOR):
         raise ConfigError(

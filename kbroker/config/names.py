@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from kbroker.config.keys.client import CLIENT_KEYS
 from kbroker.config.keys.former import FORMER_KEYS
 
+from .authorizer import ALLOW_WITHOUT_ACL, SUPER_USERS
 from .broker import BROKER_KEYS, OWN_KEYS, is_broker_key
 from .errors import invalid_value
 from .keys.quotas import QUOTA_KEYS
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
     from .broker import BrokerConfig
 
 # Keys that Kafka's own plugins, and those that are met most, read from a broker's configuration.
-_PLUGIN_KEYS = ("super.users", "allow.everyone.if.no.acl.found")
+_PLUGIN_KEYS = (SUPER_USERS, ALLOW_WITHOUT_ACL)
 _PLUGIN_PREFIXES = (
     *("config.providers.", "rsm.config.", "rlmm.config.", "listener.name."),
     *("confluent.", "cruise.control.", "strimzi.", "kafka.", "metrics.jmx.", "com.", "io.", "org."),
@@ -77,7 +78,8 @@ def notice(config: BrokerConfig) -> str | None:
 
 
 def _ignored(config: BrokerConfig) -> Iterator[tuple[str, list[str]]]:
-    unknown = config.unknown
+    used = _PLUGIN_KEYS if config.authorizer_class_name else ()
+    unknown = [name for name in config.unknown if name not in used]
     yield "keys that kbroker does not use", list(config.without_effect)
     yield "keys of older Kafka releases", [name for name in unknown if name in FORMER_KEYS]
     later = [name for name in unknown if is_broker_key(name)]

@@ -36,14 +36,14 @@ from kbroker.wire.messages.describe_configs import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterable, Mapping
 
-    from kbroker.requests.services import RequestContext, Services
+    from kbroker.requests.services import NodeContext, NodeServices
 
-    Describe = Callable[[str, Container[str], Services], Iterable[DescribedConfig]]
+    Describe = Callable[[str, Container[str], NodeServices], Iterable[DescribedConfig]]
 
 NO_EFFECT = "kbroker knows this key, but the key has no effect."
 
 
-def handle(request: DescribeConfigsRequest, ctx: RequestContext) -> DescribeConfigsResponse:
+def handle(request: DescribeConfigsRequest, ctx: NodeContext) -> DescribeConfigsResponse:
     for resource in request.resources:
         if resource.resource_type not in _DESCRIBE:
             raise RequestError(
@@ -73,7 +73,7 @@ def refuse(
 
 
 def _describe(
-    resource: DescribeConfigsResource, request: DescribeConfigsRequest, ctx: RequestContext
+    resource: DescribeConfigsResource, request: DescribeConfigsRequest, ctx: NodeContext
 ) -> DescribeConfigsResult:
     result = DescribeConfigsResult(
         resource_type=resource.resource_type,
@@ -92,7 +92,7 @@ def _describe(
     return result
 
 
-def _topic(name: str, wanted: Container[str], services: Services) -> Iterable[DescribedConfig]:
+def _topic(name: str, wanted: Container[str], services: NodeServices) -> Iterable[DescribedConfig]:
     problem = invalid_topic_name(name)
     if problem is not None:
         raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION, problem)
@@ -101,7 +101,7 @@ def _topic(name: str, wanted: Container[str], services: Services) -> Iterable[De
     return describe_topic(services.configs.topic(name), wanted)
 
 
-def _broker(name: str, wanted: Container[str], services: Services) -> Iterable[DescribedConfig]:
+def _broker(name: str, wanted: Container[str], services: NodeServices) -> Iterable[DescribedConfig]:
     if not name:
         return describe_cluster_default(services.config, wanted)
     if _node_id(name) != services.node_id:
@@ -113,7 +113,9 @@ def _broker(name: str, wanted: Container[str], services: Services) -> Iterable[D
     return describe_broker(services.config, wanted)
 
 
-def _loggers(name: str, wanted: Container[str], services: Services) -> Iterable[DescribedConfig]:
+def _loggers(
+    name: str, wanted: Container[str], services: NodeServices
+) -> Iterable[DescribedConfig]:
     if not name:
         raise RequestError(ErrorCode.INVALID_REQUEST, "Broker id must not be empty")
     if _node_id(name) != services.node_id:
@@ -138,7 +140,7 @@ def _loggers(name: str, wanted: Container[str], services: Services) -> Iterable[
 
 
 def _client_metrics(
-    name: str, wanted: Container[str], services: Services
+    name: str, wanted: Container[str], services: NodeServices
 ) -> Iterable[DescribedConfig]:
     if not name:
         raise RequestError(
@@ -148,7 +150,7 @@ def _client_metrics(
     return describe_client_metrics(ClientMetricsConfig(values), wanted)
 
 
-def _group(name: str, wanted: Container[str], services: Services) -> Iterable[DescribedConfig]:
+def _group(name: str, wanted: Container[str], services: NodeServices) -> Iterable[DescribedConfig]:
     if not name:
         raise RequestError(ErrorCode.INVALID_REQUEST, "Group name must not be empty")
     return describe_group(services.configs.group(name), wanted)

@@ -22,14 +22,16 @@ from kbroker.wire.messages.describe_topic_partitions import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable
 
     from kbroker.controller.image import PartitionImage, TopicImage
     from kbroker.requests.services import RequestContext
 
 
 def handle(
-    request: DescribeTopicPartitionsRequest, ctx: RequestContext
+    request: DescribeTopicPartitionsRequest,
+    ctx: RequestContext,
+    is_visible: Callable[[str], bool] | None = None,
 ) -> DescribeTopicPartitionsResponse:
     image = ctx.services.image
     cursor = request.cursor
@@ -50,6 +52,8 @@ def handle(
                 "DescribeTopicPartitionsRequest cursor partition must be valid: "
                 f"{cursor.topic_name}-{cursor.partition_index}",
             )
+    if is_visible is not None:
+        names = [name for name in names if is_visible(name)]
     limit = min(
         ctx.services.config.max_request_partition_size_limit, request.response_partition_limit
     )

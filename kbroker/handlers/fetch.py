@@ -39,6 +39,7 @@ from kbroker.wire.messages.fetch import (
 if TYPE_CHECKING:
     from collections.abc import Coroutine, Iterable
 
+    from kbroker.authorization.authorizer import Access
     from kbroker.partitions.fetch_sessions import Key
     from kbroker.partitions.partition import Partition
     from kbroker.requests.services import RequestContext
@@ -56,7 +57,12 @@ GATHER_S = 0.002
 _NOT_DIVERGING = EpochEndOffset()
 _NO_LEADER = LeaderIdAndEpoch()
 _NO_SNAPSHOT = SnapshotId()
-_UNKNOWN = (ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)  # in this order
+# Errors that Kafka finds before it reads, in the order of its response.
+_UNKNOWN = (
+    ErrorCode.UNKNOWN_TOPIC_ID,
+    ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+    ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+)
 
 
 def handle(
@@ -213,6 +219,8 @@ class _Reader:
         self.ctx = ctx
         self.context = context
         self.bytes_max = min(request.max_bytes, ctx.services.config.fetch_max_bytes)
+        if ctx.usage is not None:
+            self.bytes_max = ctx.usage.fetch_bytes_max(self.bytes_max)
         self.bytes_min = min(request.min_bytes, self.bytes_max)
         self.isolation_level = request.isolation_level
         self.replica_id = (
@@ -238,10 +246,16 @@ class _Reader:
         self.failed = False
         left = self.bytes_max
         session = self.context.session
+        authorizer = self.ctx.services.authorizer
+        access = None if authorizer is None else authorizer.access(self.ctx.connection)
+        if session is not None and session.access is not access:
+            session.recheck_all(access)
         for want in self.context.due():
             want.has_read_all = False
             partition = None
             try:
+                if access is not None:
+                    self._authorize(want, access)
                 partition = self._partition(want)
                 if session is None:
                     want.partition = partition
@@ -287,6 +301,17 @@ class _Reader:
         if unknown:
             for code in _UNKNOWN:
                 self.answers += unknown.get(code, ())
+
+    def _authorize(self, want: FetchPartition, access: Access) -> None:
+        """Raise RequestError unless the client may fetch the partition."""
+        name = want.topic
+        if not name and self.replica_id < 0 and self.ctx.api_version >= TOPIC_IDS_VERSION:
+            topic = self.ctx.services.image.topics_by_id.get(want.topic_id)
+            if topic is None:
+                raise RequestError(ErrorCode.UNKNOWN_TOPIC_ID)
+            name = topic.name
+        if not access.allows_fetch(name, self.replica_id):
+            raise RequestError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
 
     def _partition(self, want: FetchPartition) -> Partition:
         services = self.ctx.services
@@ -431,6 +456,8 @@ class _Reader:
                     error_code=ErrorCode.INVALID_FETCH_SESSION_EPOCH, session_id=session.session_id
                 )
             response.session_id = session.session_id
+        if self.ctx.usage is not None and not self.ctx.usage.admit_fetched(response):
+            return FetchResponse(session_id=response.session_id)  # its partitions stay due
         if self.replica_id >= 0:
             throttle = self.ctx.services.leader_throttle
             for want, answer in self.answers:

@@ -43,5 +43,11 @@ async def handle(request: InitProducerIdRequest, ctx: RequestContext) -> InitPro
     )
 
 
+def refuse(
+    request: InitProducerIdRequest, version: int, code: ErrorCode, message: str | None
+) -> InitProducerIdResponse:
+    return _failed(code)
+
+
 def _failed(code: ErrorCode) -> InitProducerIdResponse:
     return InitProducerIdResponse(error_code=code, producer_id=-1, producer_epoch=-1)

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Coroutine
 
     from kbroker.requests.services import RequestContext
+    from kbroker.wire.errors import ErrorCode
 
 VERSION_WITH_NULL_PROTOCOL: Final = 7
 
@@ -36,6 +37,12 @@ def client_of(ctx: RequestContext) -> Client:
         java_address(ctx.connection.peer_host),
         ctx.api_version,
     )
+
+
+def refuse(
+    request: JoinGroupRequest, version: int, code: ErrorCode, message: str | None
+) -> JoinGroupResponse:
+    return _fit(JoinGroupResponse(error_code=code), version)
 
 
 async def _wait(

@@ -43,6 +43,7 @@ from kbroker.server.server import Server
 from kbroker.telemetry import Telemetry
 
 from .addresses import broker_address
+from .authorization import with_authorizer
 from .broker_channel import BrokerChannel
 from .publisher import Publisher
 from .quorum_member import QuorumMember
@@ -107,9 +108,9 @@ def assemble(
     """The parts of a broker that serves these listeners. ConfigError."""
     controller, store = node.controller, node.store
     image = controller.image
-    member = QuorumMember(node, of_controllers, config, network)
+    configs = DynamicConfigs(config, node.controller.image.configs)
+    member = QuorumMember(node, of_controllers, configs, network)
     channel = member.channel
-    configs = DynamicConfigs(config, image.configs)
     table = PartitionTable(image)
     flusher = Flusher(clock)
     stopping = trio.Event()
@@ -186,13 +187,14 @@ def assemble(
     controller.add_listener(lambda delta, offset, epoch: registration.on_metadata(delta, image))
     controller.add_listener(lambda delta, offset, epoch: telemetry.on_metadata(delta))
     controller.add_listener(lambda delta, offset, epoch: isr_changes.on_metadata(delta))
-    apis = apis_of(config.release)
+    apis, authorizer = with_authorizer(apis_of(config.release), config, controller)
     services = Services(
         node_id=config.node_id,
         cluster_id=node.cluster_id,
         config=config,
         configs=configs,
         image=image,
+        authorizer=authorizer,
         controller=channel,
         partitions=table,
         log_store=store,
@@ -218,7 +220,9 @@ def assemble(
         telemetry=telemetry,
         stopping=stopping,
     )
-    dispatcher = Dispatcher(apis, config.socket_request_max_bytes, services, config.release.limits)
+    dispatcher = Dispatcher(
+        apis, config.socket_request_max_bytes, services, config.release.limits, enforces_quotas=True
+    )
     server: Server = Server(
         listeners,
         dispatcher,

@@ -18,8 +18,10 @@ from kbroker.server.limits import ConnectionLimits
 from kbroker.server.server import Server
 from kbroker.wire.errors import RequestError
 
+from .authorization import with_authorizer
+
 if TYPE_CHECKING:
-    from kbroker.config import BrokerConfig
+    from kbroker.config import DynamicConfigs
     from kbroker.controller.channel import Caller, ControllerChannel
     from kbroker.controller.controller import Controller
     from kbroker.network.transport import Network
@@ -50,15 +52,19 @@ class _Here:
 
 
 def controller_server(
-    node: Node, listeners: BoundListeners, config: BrokerConfig, network: Network
+    node: Node, listeners: BoundListeners, configs: DynamicConfigs, network: Network
 ) -> Server:
     """Serves other nodes, and the tools that are given --bootstrap-controller."""
     controller, peers = node.controller, node.peers
     assert peers is not None
-    apis = controller_apis_of(config.release)
+    config = configs.broker
+    apis, authorizer = with_authorizer(controller_apis_of(config.release), config, controller)
     services = ControllerServices(
         node_id=config.node_id,
         cluster_id=node.cluster_id,
+        config=config,
+        configs=configs,
+        authorizer=authorizer,
         image=controller.image,
         controller=_Here(controller),
         api_versions=api_versions.rows(

@@ -325,6 +325,9 @@ def _open_controller(
             num_partitions=config.num_partitions,
             default_replication_factor=config.default_replication_factor,
             min_insync_replicas=config.min_insync_replicas,
+            has_authorizer=bool(config.authorizer_class_name),
+            mutation_burst_s=config.controller_quota_window_num
+            * config.controller_quota_window_size_seconds,
             delete_topic_enable=config.delete_topic_enable,
             auto_leader_rebalance_enable=config.auto_leader_rebalance_enable,
             leader_imbalance_check_interval_seconds=config.leader_imbalance_check_interval_seconds,

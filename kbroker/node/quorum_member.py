@@ -16,7 +16,7 @@ from kbroker.config.roles import CONTROLLER
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from kbroker.config import BrokerConfig
+    from kbroker.config import DynamicConfigs
     from kbroker.controller.channel import ForwardingChannel
     from kbroker.network.transport import Network
     from kbroker.server.binding import BoundListeners
@@ -37,9 +37,10 @@ class QuorumMember:
     """One node's. `channel` leads to the active controller."""
 
     def __init__(
-        self, node: Node, listeners: BoundListeners, config: BrokerConfig, network: Network
+        self, node: Node, listeners: BoundListeners, configs: DynamicConfigs, network: Network
     ) -> None:
         """`listeners` are the controller's."""
+        config = configs.broker
         self._controller = node.controller
         self._peers = node.peers
         self._backlog = config.socket_listen_backlog_size
@@ -61,7 +62,7 @@ class QuorumMember:
             request_timeout_ms=config.controller_socket_timeout_ms,
         )
         if CONTROLLER in config.process_roles:
-            self._server = controller_server(node, listeners, config, network)
+            self._server = controller_server(node, listeners, configs, network)
             self._registrar = ControllerRegistrar(node.controller, self.channel)
 
     def limits_changed(self, keys: Iterable[str]) -> None:

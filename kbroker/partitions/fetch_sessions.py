@@ -106,6 +106,7 @@ class FetchSession:
         "_appends",
         "_appends_expected",
         "_next_place",
+        "access",
         "appends_missing",
         "created_ms",
         "due",
@@ -128,6 +129,7 @@ class FetchSession:
         now_ms: int,
     ) -> None:
         self.session_id = session_id
+        self.access: object = None  # the rights under which all partitions were last checked
         self.is_follower = is_follower
         self.uses_topic_ids = uses_topic_ids
         self.created_ms = self.last_used_ms = now_ms
@@ -187,6 +189,11 @@ class FetchSession:
             gone = partitions.pop(key, None)
             if gone is not None:
                 self._leave(gone)
+
+    def recheck_all(self, access: object) -> None:
+        """Make idle partitions due too, because the client's rights may have changed."""
+        self.access = access
+        self.due = dict.fromkeys(self.partitions.values())
 
     def watch(self, want: FetchPartition, partition: Partition) -> None:
         """Be told by the partition that is read for it."""

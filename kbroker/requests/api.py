@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from kbroker.requests.refusal import refuse as refuse_with_one_code
 from kbroker.wire.api_keys import API_TABLE, ApiKey
@@ -19,6 +19,10 @@ if TYPE_CHECKING:
     # The response, or who will have it: others while the connection goes on (Later), or a task
     # while it waits. None where the request has no response.
     Result = Message | Later[Any] | Coroutine[Any, Any, Message | Later[Any] | None] | None
+
+# Rules that are no function in `kbroker.authorization`.
+OPEN: Final = "open"  # every client that is connected may send the request
+IN_HANDLER: Final = "in handler"  # the handler asks `services.authorizer` itself
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +40,7 @@ class Api:
     refuse: Callable[[Any, int, ErrorCode, str | None], Message | None]
     advertised_min_version: int
     is_advertised: bool  # ApiVersions tells of it
+    rule: str  # who may send it: `module:function` in `kbroker.authorization`, OPEN or IN_HANDLER
 
     @property
     def versions(self) -> str:
@@ -54,6 +59,7 @@ def serve(
     handle: Callable[[RequestT, RequestContext], Result],
     refuse: Callable[[RequestT, int, ErrorCode, str | None], Message | None] = refuse_with_one_code,
     *,
+    rule: str,
     advertised_min_version: int | None = None,
     is_advertised: bool = True,
 ) -> Api:
@@ -74,4 +80,5 @@ def serve(
         refuse,
         min_version if advertised_min_version is None else advertised_min_version,
         is_advertised,
+        rule,
     )

@@ -1,5 +1,4 @@
-"""The operations that a client may do on a resource: all that there are, because kbroker has no
-authorizer.
+"""All operations on each type of resource. An API's rule removes those that a client lacks.
 
 Bit n stands for the code n of AclOperation (Kafka's AclEntry.supportedOperations).
 """

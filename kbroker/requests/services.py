@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
     import trio
 
+    from kbroker.authorization.authorizer import Authorizer
     from kbroker.clock import Clock
     from kbroker.config import BrokerConfig, DynamicConfigs
     from kbroker.controller.channel import ForwardingChannel
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     from kbroker.partitions.producer_ids import ProducerIdPool
     from kbroker.partitions.table import PartitionTable
     from kbroker.partitions.throttles import Throttle
+    from kbroker.server.quotas import Usage
     from kbroker.telemetry import Telemetry
     from kbroker.wire.message import Message
     from kbroker.wire.messages.api_versions import ApiVersion
@@ -49,11 +51,14 @@ class NodeServices:
 
     node_id: int
     cluster_id: str
+    config: BrokerConfig
+    configs: DynamicConfigs
     image: MetadataImage
     controller: ForwardingChannel
     api_versions: tuple[ApiVersion, ...]  # what ApiVersions answers, from the API table
     kraft_version: Callable[[], int]  # the quorum's level, which the image does not hold
     supported_features: Mapping[str, tuple[int, int]]  # name -> lowest and highest level (KIP-584)
+    authorizer: Authorizer | None = None
 
 
 @dataclass(slots=True, kw_only=True)
@@ -76,8 +81,6 @@ class ControllerServices(NodeServices):
 class Services(NodeServices):
     """The parts of one broker. Nothing here is shared between brokers of a process."""
 
-    config: BrokerConfig
-    configs: DynamicConfigs
     partitions: PartitionTable
     log_store: LogStore
     moves: Moves
@@ -123,6 +126,7 @@ class ConnectionInfo:
     peer_port: int = 0
     on_close: Callable[[], object] | None = None  # what to do, once, when its client is gone
     principal: Principal = ANONYMOUS  # set by the TLS handshake or the SASL login
+    throttled_until_s: float = 0.0  # Trio's time before which a quota lets no request be handled
 
     def lost(self) -> None:
         """The client is gone, though a request of it may still be under way."""
@@ -134,7 +138,15 @@ class ConnectionInfo:
 class RequestContext:
     """One request: its header fields, its connection and the broker's services."""
 
-    __slots__ = ("api_key", "api_version", "client_id", "connection", "correlation_id", "services")
+    __slots__ = (
+        "api_key",
+        "api_version",
+        "client_id",
+        "connection",
+        "correlation_id",
+        "services",
+        "usage",
+    )
 
     def __init__(
         self,
@@ -151,6 +163,7 @@ class RequestContext:
         self.api_version = api_version
         self.correlation_id = correlation_id
         self.client_id = client_id
+        self.usage: Usage | None = None  # set while quotas exist
 
 
 class NodeContext(Protocol):

@@ -134,6 +134,14 @@ async def _later(codes: Coroutine[Any, Any, Codes], told: Callable[[Codes], Admi
     return told(await codes)
 
 
+def has_transactional_batch(request: ProduceRequest) -> bool:
+    return any(
+        _transactional(each.records) is not None
+        for topic in request.topic_data
+        for each in topic.partition_data
+    )
+
+
 def _transactional(records: object) -> BatchHeader | None:
     """The header of a transactional batch; of others, and of damaged ones, the append speaks."""
     if not isinstance(records, memoryview) or len(records) < HEADER:

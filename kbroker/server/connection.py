@@ -88,6 +88,7 @@ class Connection:
         "_line",
         "_shared",
         "_taken_bytes",
+        "_throttling",
         "_transport",
         "_workers",
         "info",
@@ -109,6 +110,7 @@ class Connection:
         self._end = 0  # of that
         self._taken_bytes = 0  # of `memory`, for the request that is half received
         self._lacks_memory = False
+        self._throttling: trio.CancelScope | None = None  # of the wait that a quota imposes
         self._is_busy = False  # a task sees to an answer, and nothing is read
         self._is_muted = False  # `readiness` tells nothing of it
         self._line: Line | None = None  # while answers wait and reading goes on
@@ -118,6 +120,8 @@ class Connection:
     def stop(self) -> None:
         """Take no further request; requests in flight are still answered."""
         self.is_ending = True
+        if self._throttling is not None:
+            self._throttling.cancel()
         self._mute()
         self._settle()
 
@@ -224,6 +228,9 @@ class Connection:
                 break
             if stop > end:
                 is_done = True
+                break
+            if self.info.throttled_until_s:
+                last = Deferred(self._wait_out_throttle())
                 break
             if self._line is not None and view[start + 4 : start + 6] != _PRODUCE:
                 last = InTurn()
@@ -383,6 +390,13 @@ class Connection:
         elif isinstance(last, Deferred):
             self.close()
             self._begin(_awaited(last.coroutine))
+
+    async def _wait_out_throttle(self) -> None:
+        """Hold back the next request until the client's throttle time is over, or until `stop`."""
+        if not self.is_ending:
+            with trio.CancelScope() as self._throttling:
+                await trio.sleep_until(self.info.throttled_until_s)
+        self.info.throttled_until_s = 0.0
 
     async def _answer_later(self, coroutine: Awaitable[Answer | Pending | None]) -> None:
         answer = await coroutine

@@ -8,9 +8,12 @@ not know.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import cached_property
 from struct import Struct
 from types import CoroutineType
 from typing import TYPE_CHECKING, cast
+
+import trio
 
 from kbroker.controller.decisions import DECISIONS
 from kbroker.errors import refusal
@@ -29,6 +32,8 @@ if TYPE_CHECKING:
     from kbroker.requests.services import ConnectionInfo, ControllerServices, Services
     from kbroker.wire.limits import Limits
     from kbroker.wire.message import Blob, Message
+
+    from .quotas import ClientQuotas
 
     Answer = bytes | list[bytes | Blob]
 
@@ -101,15 +106,29 @@ class Dispatcher:
         request_bytes_max: int,
         services: Services | ControllerServices,
         limits: Limits = NO_LIMITS,
+        *,
+        enforces_quotas: bool = False,
     ) -> None:
         """`limits` of what is decoded of a request."""
         self._limits = limits
+        self._enforces_quotas = enforces_quotas
         # Each table's handlers take the context that its services make.
         self._services = cast("Services", services)
         self.request_bytes_max = request_bytes_max
         self._routes: dict[int, _Route] = {}
         self._apis: dict[int, Api] = {api.key: api for api in apis}
         self._intercepts: dict[int, Intercept] = {}
+
+    @property
+    def quotas(self) -> ClientQuotas | None:
+        """The usage of this broker's clients, or None while no quota exists."""
+        return self._quotas if self._enforces_quotas and self._services.image.kept.quotas else None
+
+    @cached_property
+    def _quotas(self) -> ClientQuotas:
+        from .quotas import ClientQuotas
+
+        return ClientQuotas(self._services)
 
     def intercept(self, key: ApiKey, hook: Intercept | None) -> None:
         """Let `hook(request, ctx, proceed)` answer every request of an API; None takes it away."""
@@ -136,6 +155,8 @@ class Dispatcher:
             if found is None:
                 return self._unsupported_api_versions(header.correlation_id)
             route = found
+        has_quotas = self._enforces_quotas and self._services.image.kept.quotas
+        started_s = trio.current_time() if has_quotas else 0.0
         try:
             request = route.decode(view, header.body_position)
         except ProtocolError as error:
@@ -150,11 +171,15 @@ class Dispatcher:
             header.correlation_id,
             header.client_id,
         )
+        if has_quotas:
+            ctx.usage = self._quotas.usage(request, ctx, len(view), started_s)
         try:
             if self._intercepts and header.api_key in self._intercepts:
                 result = self._intercepts[ApiKey(header.api_key)](request, ctx, route.api.handle)
             else:
                 result = route.api.handle(request, ctx)
+            if ctx.usage is not None:
+                result = ctx.usage.finish(result)
             if result is None:
                 return None
             if type(result) is CoroutineType:
@@ -278,6 +303,8 @@ def _failed(
         raise CloseConnection(
             f"{route.api.name} failed, and its response cannot carry an error"
         ) from error
+    if ctx.usage is not None:
+        ctx.usage.finish(response)
     return _frame(route, ctx.correlation_id, response)
 
 

@@ -105,6 +105,10 @@ class ConnectionLimits:
         self._total += 1
         return True
 
+    def is_protected(self, listener: str) -> bool:
+        """Return whether brokers have this listener to themselves, so that quotas spare it."""
+        return self._listeners[listener].is_protected
+
     def release(self, listener: str, host: str) -> None:
         """Count it out."""
         self._total -= 1

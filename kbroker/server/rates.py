@@ -14,7 +14,7 @@ from dataclasses import dataclass
 class _Window:
     started_s: float
     last_s: float
-    count: int = 0
+    count: float = 0
 
 
 class SampledRate:
@@ -25,13 +25,17 @@ class SampledRate:
         self._window_s = window_s
         self._samples: deque[_Window] = deque(maxlen=windows)
 
-    def record(self, now_s: float) -> None:
-        """Something has happened."""
+    def record(self, now_s: float, amount: float = 1) -> None:
+        """Count an event, or an amount such as bytes."""
         samples = self._samples
         if not samples or now_s - samples[-1].started_s >= self._window_s:
             samples.append(_Window(now_s, now_s))
-        samples[-1].count += 1
+        samples[-1].count += amount
         samples[-1].last_s = now_s
+
+    def take_back(self, amount: float) -> None:
+        """Undo the last `record`, because the event was refused."""
+        self._samples[-1].count -= amount
 
     def delay_s(self, bound: float, now_s: float, longest_s: float) -> float:
         """How long nothing may happen for the rate to come down to `bound` (QuotaUtils)."""
@@ -42,7 +46,7 @@ class SampledRate:
             return longest_s
         return min(count / bound - elapsed_s, longest_s)
 
-    def _measure(self, now_s: float) -> tuple[int, float]:
+    def _measure(self, now_s: float) -> tuple[float, float]:
         """What is counted, and the seconds it is counted over: all windows but one at the least."""
         expired_s = now_s - self._windows * self._window_s
         valid = [each for each in self._samples if each.last_s > expired_s]

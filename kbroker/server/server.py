@@ -112,7 +112,7 @@ class Server:
                     accepting.start_soon(self._limits.overrides.run)
                     accepting.start_soon(self._heap.run)
                     for settings, listener in self._listeners:
-                        accepting.start_soon(self._accept, settings, listener, shared)
+                        accepting.start_soon(self._accept, settings, listener, shared, accepting)
                     task_status.started()
                     await self._stopping.wait()
                     accepting.cancel_scope.cancel()
@@ -132,7 +132,9 @@ class Server:
             self._last_closed = trio.Event()
             await self._last_closed.wait()
 
-    async def _accept(self, settings: ListenerSettings, listener: Listener, shared: Shared) -> None:
+    async def _accept(
+        self, settings: ListenerSettings, listener: Listener, shared: Shared, nursery: trio.Nursery
+    ) -> None:
         limits = self._limits
         complaints = Complaints(trio.current_time)
         in_a_row = 0
@@ -152,7 +154,10 @@ class Server:
             except trio.Cancelled:
                 transport.close()
                 raise
-            if not self._is_suspended and limits.admit(settings.name, transport.peer_address[0]):
+            quotas = None if limits.is_protected(settings.name) else self._dispatcher.quotas
+            if quotas is not None and not quotas.addresses.admit(transport, nursery):
+                log.debug("a connection to %s exceeds connection_creation_rate", settings.name)
+            elif not self._is_suspended and limits.admit(settings.name, transport.peer_address[0]):
                 self._serve(settings, transport, shared)
                 limits.cut_excess(self._connections)
             else:

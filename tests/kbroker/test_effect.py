@@ -497,6 +497,8 @@ ELSEWHERE = {
     "controller.quorum.fetch.timeout.ms",
     "controller.quorum.request.timeout.ms",
     "controller.quorum.retry.backoff.ms",
+    "controller.quota.window.num",
+    "controller.quota.window.size.seconds",
     "controller.socket.timeout.ms",
     "initial.broker.registration.timeout.ms",
     "broker.heartbeat.interval.ms",

@@ -136,9 +136,19 @@ class ControllerKeys(Keyed):
         doc="The voters of the quorum, as ID@HOST:PORT entries; if not set, this node is a "
         "quorum of one.",
     )
-    controller_quota_window_num = Key("controller.quota.window.num", INT, 11, at_least(1))
+    controller_quota_window_num = Key(
+        "controller.quota.window.num",
+        INT,
+        11,
+        at_least(1),
+        doc="How many windows of its controller_mutation_rate a client may use in one burst.",
+    )
     controller_quota_window_size_seconds = Key(
-        "controller.quota.window.size.seconds", INT, 1, at_least(1)
+        "controller.quota.window.size.seconds",
+        INT,
+        1,
+        at_least(1),
+        doc="The length of one such window, in seconds.",
     )
     controller_socket_timeout_ms = Key(
         "controller.socket.timeout.ms",

@@ -28,7 +28,7 @@ class SecurityKeys(Keyed):
         STRING,
         "",
         non_null,
-        doc="The authorizer; it is not implemented yet, and kbroker refuses to start if it is set.",
+        doc="Set it to org.apache.kafka.metadata.authorizer.StandardAuthorizer to enforce ACLs.",
     )
     connections_max_reauth_ms = Key("connections.max.reauth.ms", LONG, 0)
     delegation_token_expiry_check_interval_ms = Key(

@@ -182,7 +182,7 @@ class ServerKeys(Keyed):
         INT,
         11,
         at_least(1),
-        doc="The number of windows over which the rate of connections is measured.",
+        doc="The number of windows over which quotas and connection rates are measured.",
     )
     quota_window_size_seconds = Key(
         "quota.window.size.seconds",

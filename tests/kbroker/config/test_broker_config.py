@@ -89,8 +89,8 @@ def test_settings_are_parsed() -> None:
         ),
         (
             {"authorizer.class.name": "Foo"},
-            "authorizer.class.name=Foo is not supported yet. "
-            "kbroker refuses to start rather than run without the security you asked for.",
+            "authorizer.class.name=Foo is a class that kbroker cannot run. It knows "
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer.",
         ),
         (
             {"replica.fetch.wait.max.ms": "40000"},

@@ -221,6 +221,10 @@ CASES = (
 
 # Requests that have lists, and yet one answer.
 WHOLE = {
+    "AlterClientQuotas": "its changes are written as one batch",
+    "DescribeClientQuotas": "a filter",
+    "CreateAcls": "its ACLs are written as one batch",
+    "DeleteAcls": "its removals are written as one batch",
     "JoinGroup": "the protocols of one member",
     "SyncGroup": "the assignment of one generation",
     "ListGroups": "filters",

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.handlers import api_versions
-from kbroker.requests.api import Api, serve
+from kbroker.requests.api import OPEN, Api, serve
 from kbroker.requests.later import Later
 from kbroker.server.buffers import BufferPool, RequestMemory
 from kbroker.server.connection import Connection, Shared
@@ -129,10 +129,10 @@ class Harness:
 
     def apis(self) -> tuple[Api, ...]:
         return (
-            serve(ApiVersionsRequest, 0, 4, api_versions.handle),
-            serve(HeartbeatRequest, 0, 4, self.heartbeat),
-            serve(ProduceRequest, 3, 13, self.produce),
-            serve(FetchRequest, 4, 18, self.fetch),
+            serve(ApiVersionsRequest, 0, 4, api_versions.handle, rule=OPEN),
+            serve(HeartbeatRequest, 0, 4, self.heartbeat, rule=OPEN),
+            serve(ProduceRequest, 3, 13, self.produce, rule=OPEN),
+            serve(FetchRequest, 4, 18, self.fetch, rule=OPEN),
         )
 
     def gate(self, name: str) -> Gate:

@@ -1,0 +1,75 @@
+"""The ACL records of a metadata image, by id and by resource pattern."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
+from kbroker.security.acl import WILDCARD, PatternType
+
+
+class AclIndex(Mapping[bytes, "AccessControlEntryRecord"]):
+    """A mapping from id to record. Changes and lookups do not slow down as ACLs are added."""
+
+    def __init__(self) -> None:
+        self.revision = object()  # replaced by each change, so that caches can tell they are stale
+        self._by_id: dict[bytes, AccessControlEntryRecord] = {}
+        self._by_pattern: dict[tuple[int, int, str], dict[bytes, AccessControlEntryRecord]] = {}
+        self._prefix_lengths: Counter[int] = Counter()
+
+    def __getitem__(self, acl_id: bytes) -> AccessControlEntryRecord:
+        return self._by_id[acl_id]
+
+    def __iter__(self) -> Iterator[bytes]:
+        return iter(self._by_id)
+
+    def __len__(self) -> int:
+        return len(self._by_id)
+
+    def add(self, record: AccessControlEntryRecord) -> None:
+        self.remove(record.id)
+        self.revision = object()
+        self._by_id[record.id] = record
+        self._by_pattern.setdefault(_pattern(record), {})[record.id] = record
+        if record.pattern_type == PatternType.PREFIXED:
+            self._prefix_lengths[len(record.resource_name)] += 1
+
+    def remove(self, acl_id: bytes) -> None:
+        """Remove the ACL with that id, if there is one."""
+        record = self._by_id.pop(acl_id, None)
+        if record is None:
+            return
+        self.revision = object()
+        siblings = self._by_pattern[_pattern(record)]
+        del siblings[acl_id]
+        if not siblings:
+            del self._by_pattern[_pattern(record)]
+        if record.pattern_type == PatternType.PREFIXED:
+            self._prefix_lengths -= Counter([len(record.resource_name)])
+
+    def copy(self) -> AclIndex:
+        other = AclIndex()
+        for record in self._by_id.values():
+            other.add(record)
+        return other
+
+    def with_pattern(
+        self, resource_type: int, pattern_type: int, name: str
+    ) -> Iterator[AccessControlEntryRecord]:
+        """Yield the ACLs that have exactly this pattern."""
+        yield from self._by_pattern.get((resource_type, pattern_type, name), {}).values()
+
+    def covering(self, resource_type: int, name: str) -> Iterator[AccessControlEntryRecord]:
+        """Yield the ACLs of a resource: those with its name, a prefix of it, or the wildcard."""
+        yield from self.with_pattern(resource_type, PatternType.LITERAL, name)
+        yield from self.with_pattern(resource_type, PatternType.LITERAL, WILDCARD)
+        for length in self._prefix_lengths:
+            if length <= len(name):
+                yield from self.with_pattern(resource_type, PatternType.PREFIXED, name[:length])
+
+
+def _pattern(record: AccessControlEntryRecord) -> tuple[int, int, str]:
+    return record.resource_type, record.pattern_type, record.resource_name

@@ -1,0 +1,172 @@
+"""Decides CreateAcls and DeleteAcls. Source: AclApis, AclControlManager."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.controller.features import CIDR_HOSTS_SINCE
+from kbroker.security.acl import (
+    CLUSTER_NAME,
+    Acl,
+    AclOperation,
+    AclResource,
+    PatternType,
+    Permission,
+    is_selected,
+)
+from kbroker.security.hosts import parse_range
+from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.messages.create_acls import (
+    AclCreation,
+    AclCreationResult,
+    CreateAclsRequest,
+    CreateAclsResponse,
+)
+from kbroker.wire.messages.delete_acls import (
+    DeleteAclsFilter,
+    DeleteAclsFilterResult,
+    DeleteAclsMatchingAcl,
+    DeleteAclsRequest,
+    DeleteAclsResponse,
+)
+from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
+from kbroker.wire.records.remove_access_control_entry_record import RemoveAccessControlEntryRecord
+from kbroker.wire.uuids import random_uuid
+
+from .assignments import RECORDS_A_REQUEST_MAX, TOO_MANY_RECORDS
+from .result import Result
+
+if TYPE_CHECKING:
+    from kbroker.controller.context import DecisionContext
+    from kbroker.wire.message import Message
+
+
+def decide_create_acls(
+    context: DecisionContext, request: CreateAclsRequest
+) -> Result[CreateAclsResponse]:
+    """Create each valid ACL that does not exist yet. Raises RequestError to refuse them all."""
+    _check_authorizer(context)
+    acls = [_acl(each) for each in request.creations]
+    index = context.image.kept.acls
+    patterns = dict.fromkeys((a.resource_type, a.pattern_type, a.resource_name) for a in acls)
+    present = {Acl.of(each) for pattern in patterns for each in index.with_pattern(*pattern)}
+    records: list[Message] = []
+    results: list[AclCreationResult] = []
+    for acl in acls:
+        try:
+            _check_acl(acl)
+            _check_host(acl.host, context)
+        except RequestError as error:
+            results.append(AclCreationResult(error_code=error.code, error_message=error.message))
+            continue
+        results.append(AclCreationResult())
+        if acl not in present:
+            present.add(acl)
+            records.append(AccessControlEntryRecord(id=random_uuid(context.rng), **acl._asdict()))
+        if len(records) > RECORDS_A_REQUEST_MAX:
+            raise RequestError(ErrorCode.POLICY_VIOLATION, TOO_MANY_RECORDS)
+    return Result(tuple(records), CreateAclsResponse(results=results))
+
+
+def decide_delete_acls(
+    context: DecisionContext, request: DeleteAclsRequest
+) -> Result[DeleteAclsResponse]:
+    """Remove the ACLs that each filter selects. Raises RequestError without an authorizer."""
+    _check_authorizer(context)
+    acls = {acl_id: Acl.of(record) for acl_id, record in context.image.kept.acls.items()}
+    removed: dict[bytes, Acl] = {}
+    results: list[DeleteAclsFilterResult] = []
+    for wanted in request.filters:
+        selected = {acl_id: acl for acl_id, acl in acls.items() if is_selected(acl, wanted)}
+        problem = _filter_problem(wanted)
+        if len(removed) + sum(each not in removed for each in selected) > RECORDS_A_REQUEST_MAX:
+            problem = (
+                f"Cannot remove more than {RECORDS_A_REQUEST_MAX} acls in a single delete "
+                "operation."
+            )
+        if problem is not None:
+            results.append(
+                DeleteAclsFilterResult(error_code=ErrorCode.INVALID_REQUEST, error_message=problem)
+            )
+            continue
+        removed.update(selected)
+        matching = [
+            DeleteAclsMatchingAcl(error_message=None, **acl._asdict()) for acl in selected.values()
+        ]
+        results.append(DeleteAclsFilterResult(error_message=None, matching_acls=matching))
+    records = tuple(RemoveAccessControlEntryRecord(id=acl_id) for acl_id in removed)
+    return Result(records, DeleteAclsResponse(filter_results=results))
+
+
+def _check_authorizer(context: DecisionContext) -> None:
+    if not context.settings.has_authorizer:
+        raise RequestError(ErrorCode.SECURITY_DISABLED, "No Authorizer is configured.")
+
+
+def _acl(creation: AclCreation) -> Acl:
+    """Convert a creation. Raises RequestError if it has a code that only filters may have."""
+    if (
+        creation.resource_type == AclResource.ANY
+        or creation.resource_pattern_type in (PatternType.ANY, PatternType.MATCH)
+        or creation.operation == AclOperation.ANY
+        or creation.permission_type == Permission.ANY
+    ):
+        raise RequestError(ErrorCode.UNKNOWN_SERVER_ERROR)  # Kafka's IllegalArgumentException
+    return Acl(
+        creation.resource_type,
+        creation.resource_name,
+        creation.resource_pattern_type,
+        creation.principal,
+        creation.host,
+        creation.operation,
+        creation.permission_type,
+    )
+
+
+def _check_acl(acl: Acl) -> None:
+    if acl.resource_type == AclResource.CLUSTER and acl.resource_name != CLUSTER_NAME:
+        raise _invalid(f"The only valid name for the CLUSTER resource is {CLUSTER_NAME}")
+    if not acl.resource_name:
+        raise _invalid("Invalid empty resource name")
+    for field, code in (
+        ("resourceType", AclResource(acl.resource_type)),
+        ("patternType", PatternType(acl.pattern_type)),
+        ("operation", AclOperation(acl.operation)),
+        ("permissionType", Permission(acl.permission_type)),
+    ):
+        if not code:
+            raise _invalid(f"Invalid {field} UNKNOWN")
+    if ":" not in acl.principal:
+        raise _invalid(
+            f"Could not parse principal from `{acl.principal}` (no colon is present separating "
+            "the principal type from the principal name)"
+        )
+
+
+def _check_host(host: str, context: DecisionContext) -> None:
+    if CIDR_HOSTS_SINCE not in context.settings.release.metadata_level_names:
+        return  # releases without ranges take any text
+    if not host:
+        raise _invalid("Host pattern cannot be null or empty")
+    if "/" not in host:
+        return
+    if context.image.metadata_version < CIDR_HOSTS_SINCE:
+        level = context.settings.release.metadata_level_names[CIDR_HOSTS_SINCE]
+        raise RequestError(
+            ErrorCode.UNSUPPORTED_VERSION,
+            f"CIDR-based ACL host patterns require metadata version {level} or higher.",
+        )
+    if parse_range(host) is None:
+        raise _invalid(f"Invalid CIDR notation '{host}': Could not parse [{host}]")
+
+
+def _filter_problem(wanted: DeleteAclsFilter) -> str | None:
+    if not (AclResource(wanted.resource_type_filter) and PatternType(wanted.pattern_type_filter)):
+        return "Unknown patternFilter."
+    if not (AclOperation(wanted.operation) and Permission(wanted.permission_type)):
+        return "Unknown entryFilter."
+    return None
+
+
+def _invalid(message: str) -> RequestError:
+    return RequestError(ErrorCode.INVALID_REQUEST, message)

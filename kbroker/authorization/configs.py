@@ -1,0 +1,77 @@
+"""Rules of the APIs that read and change configurations. Source: ConfigHelper, ControllerApis."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from kbroker.requests.parts import completed
+from kbroker.requests.results import amended
+from kbroker.security.acl import CLUSTER_NAME, AclOperation, AclResource
+from kbroker.wire.codes import ResourceType
+
+from .rules import (
+    CLUSTER,
+    DENIED,
+    GROUP,
+    TOPIC,
+    Call,
+    changed,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from kbroker.requests.api import Result
+    from kbroker.wire.message import Message
+    from kbroker.wire.messages.alter_configs import AlterConfigsRequest
+    from kbroker.wire.messages.describe_configs import (
+        DescribeConfigsRequest,
+        DescribeConfigsResponse,
+    )
+    from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
+
+# The handlers refuse every other type.
+_PROTECTED_AS: Final[Mapping[int, AclResource]] = {
+    ResourceType.TOPIC: TOPIC,
+    ResourceType.GROUP: GROUP,
+    ResourceType.BROKER: CLUSTER,
+    ResourceType.BROKER_LOGGER: CLUSTER,
+    ResourceType.CLIENT_METRICS: CLUSTER,
+}
+
+
+def describe(request: DescribeConfigsRequest, call: Call) -> Result:
+    """Require DescribeConfigs on each resource. Refusals come last in the response."""
+    allowed, refusals = _check(request, AclOperation.DESCRIBE_CONFIGS, call)
+
+    def add_refused(response: DescribeConfigsResponse) -> None:
+        response.results += [each.results[0] for each in refusals if each is not None]
+
+    return amended(call.proceed(allowed), add_refused)
+
+
+def alter(request: AlterConfigsRequest | IncrementalAlterConfigsRequest, call: Call) -> Result:
+    """Require AlterConfigs on each resource, before any of its values is validated."""
+    allowed, refusals = _check(request, AclOperation.ALTER_CONFIGS, call)
+
+    def add_refused(response: Any) -> None:
+        refused = [None if each is None else each.responses[0] for each in refusals]
+        response.responses = completed(refused, response.responses)
+
+    return amended(call.proceed(allowed), add_refused)
+
+
+def _check(request: Any, operation: AclOperation, call: Call) -> tuple[Message, list[Any]]:
+    """Return the request with its allowed resources, and for each resource a refusal or None."""
+    allowed = []
+    refusals: list[Any] = []
+    for resource in request.resources:
+        kind = _PROTECTED_AS.get(resource.resource_type)
+        name = CLUSTER_NAME if kind is CLUSTER else resource.resource_name
+        if kind is None or call.access.allows(operation, kind, name):
+            allowed.append(resource)
+            refusals.append(None)
+        else:
+            alone = changed(request, resources=[resource])
+            refusals.append(call.refusal(alone, kind, DENIED[kind].message))
+    return changed(request, resources=allowed), refusals

@@ -1,0 +1,84 @@
+"""Lists, creates and deletes ACLs. Each function raises ClientError if the broker refuses."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.client.errors import check
+from kbroker.security.acl import (
+    Acl,
+)
+from kbroker.wire.messages.create_acls import AclCreation, CreateAclsRequest, CreateAclsResponse
+from kbroker.wire.messages.delete_acls import (
+    DeleteAclsFilter,
+    DeleteAclsRequest,
+    DeleteAclsResponse,
+)
+from kbroker.wire.messages.describe_acls import DescribeAclsRequest, DescribeAclsResponse
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from kbroker.client.cluster import Cluster
+
+
+async def list_acls(cluster: Cluster, wanted: DeleteAclsFilter) -> list[Acl]:
+    """Return the ACLs that a filter selects."""
+    request = DescribeAclsRequest(**{name: getattr(wanted, name) for name in wanted.__slots__})
+    response = await cluster.ask_any(request, DescribeAclsResponse)
+    check(response.error_code, "Cannot list ACLs", response.error_message)
+    return [
+        Acl(
+            resource.resource_type,
+            resource.resource_name,
+            resource.pattern_type,
+            each.principal,
+            each.host,
+            each.operation,
+            each.permission_type,
+        )
+        for resource in response.resources
+        for each in resource.acls
+    ]
+
+
+async def create_acls(cluster: Cluster, acls: Sequence[Acl]) -> None:
+    """Create ACLs. One that exists already is no error."""
+    response = await cluster.ask_any(creation_request(acls), CreateAclsResponse)
+    added = sum(not result.error_code for result in response.results)
+    others = f" ({added} others were added)" if added else ""
+    for acl, result in zip(acls, response.results, strict=True):
+        check(
+            result.error_code,
+            f"Cannot add an ACL for {acl.resource_name!r}{others}",
+            result.error_message,
+        )
+
+
+def creation_request(acls: Iterable[Acl]) -> CreateAclsRequest:
+    return CreateAclsRequest(
+        creations=[
+            AclCreation(
+                resource_type=acl.resource_type,
+                resource_name=acl.resource_name,
+                resource_pattern_type=acl.pattern_type,
+                principal=acl.principal,
+                host=acl.host,
+                operation=acl.operation,
+                permission_type=acl.permission_type,
+            )
+            for acl in acls
+        ]
+    )
+
+
+async def delete_acls(cluster: Cluster, filters: list[DeleteAclsFilter]) -> list[Acl]:
+    """Delete the ACLs that any of the filters selects, and return them."""
+    response = await cluster.ask_any(DeleteAclsRequest(filters=filters), DeleteAclsResponse)
+    deleted: list[Acl] = []
+    for result in response.filter_results:
+        check(result.error_code, "Cannot remove ACLs", result.error_message)
+        for each in result.matching_acls:
+            check(each.error_code, "Cannot remove an ACL", each.error_message)
+            deleted.append(Acl.of(each))
+    return deleted

@@ -1,0 +1,27 @@
+"""Puts the authorizer, if one is configured, in front of the handlers of an API table."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.config.authorizer import authorizer_settings
+
+if TYPE_CHECKING:
+    from kbroker.authorization.authorizer import Authorizer
+    from kbroker.config import BrokerConfig
+    from kbroker.controller.controller import Controller
+    from kbroker.requests.api import Api
+
+
+def with_authorizer(
+    apis: tuple[Api, ...], config: BrokerConfig, controller: Controller
+) -> tuple[tuple[Api, ...], Authorizer | None]:
+    """Return rows that enforce their rules and the authorizer, or the same rows and None."""
+    settings = authorizer_settings(config)
+    if settings is None:
+        return apis, None
+    from kbroker.authorization.authorizer import Authorizer
+    from kbroker.authorization.rules import guarded
+
+    authorizer = Authorizer(controller.image, settings, lambda: controller.has_loaded)
+    return tuple(guarded(api, authorizer) for api in apis), authorizer
