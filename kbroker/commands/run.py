@@ -18,7 +18,7 @@ import trio
 from kbroker.commands.serve import serve_file
 from kbroker.local.cluster.layout import HOST, dialled_host
 from kbroker.local.inputs import UserError, address_text, parse_topic
-from kbroker.local.settings import DEFAULTS, broker_settings, listener
+from kbroker.local.settings import broker_settings, listener, with_test_defaults
 from kbroker.node.broker import Broker
 from kbroker.node.errors import BrokerStopped
 
@@ -62,7 +62,7 @@ def run(arguments: argparse.Namespace) -> int:
         command = command[1:]
     if not command:
         raise UserError("No command was given. Example: kbroker run -- pytest.")
-    keys = {**DEFAULTS, **file_keys(arguments), **parse_settings(arguments.set, "--set")}
+    keys = with_test_defaults({**file_keys(arguments), **parse_settings(arguments.set, "--set")})
     if arguments.nodes is not None:
         return _run_with_cluster(arguments, keys, command)
     start_logging(logging.WARNING)

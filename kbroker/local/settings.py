@@ -18,9 +18,22 @@ if TYPE_CHECKING:
 DEFAULTS = {
     # No wait for group members that will not come.
     "group.initial.rebalance.delay.ms": "0",
+    # Members of a consumer group learn of a new assignment only with their next heartbeat.
+    "group.consumer.heartbeat.interval.ms": "100",
+    "group.consumer.min.heartbeat.interval.ms": "1",
+    "group.consumer.assignment.interval.ms": "0",
     # A test may have set its clock ahead; a record from there is no mistake.
     "log.message.timestamp.after.max.ms": str(2**63 - 1),
 }
+
+
+def with_test_defaults(settings: Mapping[str, str]) -> dict[str, str]:
+    """Return the user's settings over DEFAULTS.
+
+    A key whose minimum the user sets keeps Kafka's default, because ours could be below it.
+    """
+    bounded = {key.replace(".min.", ".") for key in settings}
+    return {key: value for key, value in DEFAULTS.items() if key not in bounded} | dict(settings)
 
 
 def listener(host: str, port: int) -> str:

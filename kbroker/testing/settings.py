@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.local.settings import DEFAULTS, broker_settings, listener
+from kbroker.local.settings import broker_settings, listener, with_test_defaults
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -19,7 +19,7 @@ def settings_of(
 ) -> BrokerSettings:
     """`place`: in a cluster. UserError for what cannot be."""
     if place is None:
-        keys = {**DEFAULTS, "listeners": listener("127.0.0.1", 0), **settings}
+        keys = with_test_defaults({"listeners": listener("127.0.0.1", 0), **settings})
         return broker_settings(keys, None, topics)
-    keys = {**DEFAULTS, **settings, **place.keys}
+    keys = with_test_defaults({**settings, **place.keys})
     return broker_settings(keys, None, topics, cluster_id=place.cluster_id)

@@ -16,6 +16,7 @@ from kbroker.config.broker import BROKER_KEYS
 from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
 from kbroker.config.key import PER_BROKER, READ_ONLY
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
+from kbroker.coordinators.group.types import GROUP_TYPES
 from kbroker.node.settings import TopicSpec
 from kbroker.storage.batch import batches, records
 from kbroker.storage.builder import NewRecord, build_batch
@@ -367,9 +368,11 @@ def test_every_dynamic_key_with_an_effect_is_tried() -> None:
         for name, key in (*BROKER_KEYS.items(), *TOPIC_KEYS.items())
         if key.has_effect and (name in TOPIC_KEYS or key.scope is not READ_ONLY)
     }
-    assert tried == dynamic - NOT_HERE - AT_A_TIME - REFUSED
+    of_groups = {"group.consumer.assignment.interval.ms"}  # see the tests of its handler
+    assert tried == dynamic - of_groups - NOT_HERE - AT_A_TIME - REFUSED
 
 
-def test_keys_of_groups_and_subscriptions_are_said_to_have_none() -> None:
+def test_only_keys_of_served_group_types_are_said_to_have_an_effect() -> None:
     keys = (*GROUP_KEYS.values(), *CLIENT_METRICS_KEYS.values())
-    assert not [key.name for key in keys if key.has_effect]
+    prefixes = {key.name.partition(".")[0] for key in keys if key.has_effect}
+    assert prefixes == {row.name for row in GROUP_TYPES}

@@ -43,7 +43,12 @@ class CoordinatorKeys(Keyed):
         "errors.deadletterqueue.topic.name.prefix", STRING, "dlq.", scope=CLUSTER_WIDE
     )
     group_consumer_assignment_interval_ms = Key(
-        "group.consumer.assignment.interval.ms", INT, 1000, at_least(0), scope=CLUSTER_WIDE
+        "group.consumer.assignment.interval.ms",
+        INT,
+        1000,
+        at_least(0),
+        scope=CLUSTER_WIDE,
+        doc="The shortest time between two assignments of a consumer group.",
     )
     group_consumer_assignor_offload_enable = Key(
         "group.consumer.assignor.offload.enable", BOOLEAN, True, scope=CLUSTER_WIDE, internal=True
@@ -56,40 +61,85 @@ class CoordinatorKeys(Keyed):
             "range",
         ),
         list_of(),
+        doc="The assignors that consumer groups can use. The first is the default.",
     )
     group_consumer_heartbeat_interval_ms = Key(
-        "group.consumer.heartbeat.interval.ms", INT, 5000, at_least(1)
+        "group.consumer.heartbeat.interval.ms",
+        INT,
+        5000,
+        at_least(1),
+        doc="How often the members of a consumer group send heartbeats.",
     )
     group_consumer_max_assignment_interval_ms = Key(
-        "group.consumer.max.assignment.interval.ms", INT, 15_000, at_least(0)
+        "group.consumer.max.assignment.interval.ms",
+        INT,
+        15_000,
+        at_least(0),
+        doc="The largest consumer.assignment.interval.ms that a group can have.",
     )
     group_consumer_max_heartbeat_interval_ms = Key(
-        "group.consumer.max.heartbeat.interval.ms", INT, 15_000, at_least(1)
+        "group.consumer.max.heartbeat.interval.ms",
+        INT,
+        15_000,
+        at_least(1),
+        doc="The largest consumer.heartbeat.interval.ms that a group can have.",
     )
     group_consumer_max_session_timeout_ms = Key(
-        "group.consumer.max.session.timeout.ms", INT, 60_000, at_least(1)
+        "group.consumer.max.session.timeout.ms",
+        INT,
+        60_000,
+        at_least(1),
+        doc="The largest consumer.session.timeout.ms that a group can have.",
     )
-    group_consumer_max_size = Key("group.consumer.max.size", INT, INT_MAX, at_least(1))
+    group_consumer_max_size = Key(
+        "group.consumer.max.size",
+        INT,
+        INT_MAX,
+        at_least(1),
+        doc="The largest number of members of a consumer group.",
+    )
     group_consumer_migration_policy = Key(
         "group.consumer.migration.policy",
         STRING,
         "bidirectional",
         one_of_any_case("DISABLED", "DOWNGRADE", "UPGRADE", "BIDIRECTIONAL"),
+        doc="The directions in which a group with members can change its protocol.",
     )
     group_consumer_min_assignment_interval_ms = Key(
-        "group.consumer.min.assignment.interval.ms", INT, 0, at_least(0)
+        "group.consumer.min.assignment.interval.ms",
+        INT,
+        0,
+        at_least(0),
+        doc="The smallest consumer.assignment.interval.ms that a group can have.",
     )
     group_consumer_min_heartbeat_interval_ms = Key(
-        "group.consumer.min.heartbeat.interval.ms", INT, 5000, at_least(1)
+        "group.consumer.min.heartbeat.interval.ms",
+        INT,
+        5000,
+        at_least(1),
+        doc="The smallest consumer.heartbeat.interval.ms that a group can have.",
     )
     group_consumer_min_session_timeout_ms = Key(
-        "group.consumer.min.session.timeout.ms", INT, 45_000, at_least(1)
+        "group.consumer.min.session.timeout.ms",
+        INT,
+        45_000,
+        at_least(1),
+        doc="The smallest consumer.session.timeout.ms that a group can have.",
     )
     group_consumer_regex_refresh_interval_ms = Key(
-        "group.consumer.regex.refresh.interval.ms", INT, 600_000, at_least(10_000), internal=True
+        "group.consumer.regex.refresh.interval.ms",
+        INT,
+        600_000,
+        at_least(10_000),
+        internal=True,
+        doc="How often a subscribed regular expression is resolved if no topic is created.",
     )
     group_consumer_session_timeout_ms = Key(
-        "group.consumer.session.timeout.ms", INT, 45_000, at_least(1)
+        "group.consumer.session.timeout.ms",
+        INT,
+        45_000,
+        at_least(1),
+        doc="How long a member of a consumer group can go without a heartbeat.",
     )
     group_coordinator_append_linger_ms = Key(
         "group.coordinator.append.linger.ms", INT, -1, at_least(-1)
@@ -113,6 +163,7 @@ class CoordinatorKeys(Keyed):
             "streams",
         ),
         list_of("consumer", "classic", "share", "streams"),
+        doc="The group protocols that the broker serves. It must include classic.",
     )
     group_coordinator_threads = Key("group.coordinator.threads", INT, 4, at_least(1))
     group_initial_rebalance_delay_ms = Key(

@@ -15,6 +15,7 @@ class GroupKeys(Keyed):
         1000,
         at_least(0),
         synonyms=(Synonym("group.consumer.assignment.interval.ms"),),
+        doc="The shortest time between two assignments of a consumer group.",
     )
     consumer_assignor_offload_enable = Key(
         "consumer.assignor.offload.enable",
@@ -29,6 +30,7 @@ class GroupKeys(Keyed):
         5000,
         at_least(1),
         synonyms=(Synonym("group.consumer.heartbeat.interval.ms"),),
+        doc="How often the members of a consumer group send heartbeats.",
     )
     consumer_session_timeout_ms = Key(
         "consumer.session.timeout.ms",
@@ -36,6 +38,7 @@ class GroupKeys(Keyed):
         45_000,
         at_least(1),
         synonyms=(Synonym("group.consumer.session.timeout.ms"),),
+        doc="How long a member of a consumer group can go without a heartbeat.",
     )
     errors_deadletterqueue_copy_record_enable = Key(
         "errors.deadletterqueue.copy.record.enable", BOOLEAN, False

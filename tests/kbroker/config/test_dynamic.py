@@ -100,14 +100,14 @@ def test_what_is_set_without_effect_is_told_once_a_key(caplog: pytest.LogCapture
     }
     values[TOPIC, "same"] = {"local.retention.ms": "-2"}  # as by default
     values[BROKER, ""] = {"num.io.threads": "5", "log.retention.ms": "5", "of.a.plugin": "x"}
-    values[GROUP, "g"] = {"consumer.session.timeout.ms": "50000"}
+    values[GROUP, "g"] = {"consumer.assignor.offload.enable": "false"}
     configs.apply(values)
     configs.apply(values)
     assert caplog.messages == [
         "these keys have no effect (first set on topic old): remote.log.copy.disable",
         "these keys have no effect (first set on topic t): remote.log.delete.on.disable",
         "these keys have no effect (first set on all brokers): num.io.threads, of.a.plugin",
-        "these keys have no effect (first set on group g): consumer.session.timeout.ms",
+        "these keys have no effect (first set on group g): consumer.assignor.offload.enable",
     ]
 
 

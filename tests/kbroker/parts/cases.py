@@ -26,6 +26,7 @@ from tests.kbroker.parts.requests import (
     alter_configs_request,
     alter_replica_log_dirs_request,
     commit_request,
+    consumer_group_describe_request,
     create_partitions_request,
     create_topics_request,
     delete_groups_request,
@@ -59,6 +60,7 @@ from tests.kbroker.parts.world import (
     Parts,
     World,
     absent_topics,
+    consumer_groups,
     directories,
     group_names,
     groups,
@@ -139,6 +141,7 @@ CASES = (
     Case("LeaveGroup", 4, pending_members, leave_request, members_have_left),
     Case("DescribeGroups", 6, groups, describe_groups_request),
     Case("DescribeGroups", 6, groups_apart, describe_groups_request, settings=APART),
+    Case("ConsumerGroupDescribe", 1, consumer_groups, consumer_group_describe_request),
     Case("DeleteGroups", 2, groups, delete_groups_request, groups_are_gone),
     Case(
         "DeleteGroups",
@@ -221,6 +224,7 @@ CASES = (
 
 # Requests that have lists, and yet one answer.
 WHOLE = {
+    "ConsumerGroupHeartbeat": "the subscription and the partitions of one member",
     "AlterClientQuotas": "its changes are written as one batch",
     "DescribeClientQuotas": "a filter",
     "CreateAcls": "its ACLs are written as one batch",

@@ -10,6 +10,7 @@ from kbroker.wire.messages import (
     alter_configs,
     alter_partition_reassignments,
     alter_replica_log_dirs,
+    consumer_group_describe,
     create_partitions,
     create_topics,
     delete_groups,
@@ -196,6 +197,11 @@ def leave_request(parts: Parts) -> Message:
 
 def describe_groups_request(parts: Parts) -> Message:
     return describe_groups.DescribeGroupsRequest(groups=[str(name) for name in parts.names])
+
+
+def consumer_group_describe_request(parts: Parts) -> Message:
+    group_ids = [str(name) for name in parts.names]
+    return consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=group_ids)
 
 
 def delete_groups_request(parts: Parts) -> Message:

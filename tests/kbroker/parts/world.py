@@ -16,6 +16,7 @@ from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import Struct
 from kbroker.wire.messages import (
+    consumer_group_heartbeat,
     create_topics,
     find_coordinator,
     init_producer_id,
@@ -216,6 +217,20 @@ async def groups(world: World) -> Parts:
         answer = await commit(world, name, [(MANY, 0)])
         assert answer.topics[0].partitions[0].error_code == ErrorCode.NONE
     return Parts(names)
+
+
+async def consumer_groups(world: World) -> Parts:
+    """Create three consumer groups with a member each."""
+    parts = await groups(world)
+    for name in parts.names:
+        join = consumer_group_heartbeat.ConsumerGroupHeartbeatRequest(
+            group_id=str(name),
+            rebalance_timeout_ms=1000,
+            subscribed_topic_names=[],
+            topic_partitions=[],
+        )
+        assert (await world.ask(join, 0)).error_code == ErrorCode.NONE
+    return parts
 
 
 async def groups_apart(world: World) -> Parts:

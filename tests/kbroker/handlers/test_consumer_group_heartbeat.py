@@ -1,0 +1,97 @@
+"""ConsumerGroupHeartbeat and ConsumerGroupDescribe on a whole broker."""
+
+import pytest
+
+from kbroker.config import BrokerConfig
+from kbroker.local.settings import with_test_defaults
+from kbroker.node.settings import TopicSpec
+from kbroker.wire.codes import ResourceType
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.consumer_group_describe import (
+    ConsumerGroupDescribeRequest,
+    ConsumerGroupDescribeResponse,
+)
+from kbroker.wire.messages.consumer_group_heartbeat import (
+    ConsumerGroupHeartbeatRequest,
+    ConsumerGroupHeartbeatResponse,
+)
+from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
+from kbroker.wire.messages.incremental_alter_configs import (
+    AlterableConfig,
+    AlterConfigsResource,
+    IncrementalAlterConfigsRequest,
+    IncrementalAlterConfigsResponse,
+)
+from kbroker.wire.messages.update_features import (
+    FeatureUpdateKey,
+    UpdateFeaturesRequest,
+    UpdateFeaturesResponse,
+)
+from tests.kbroker.scene import TrioClock
+from tests.sim.broker import Machine
+
+pytestmark = pytest.mark.usefixtures("autojump_clock")
+SAFE_DOWNGRADE = 2
+
+
+def broker(settings=()):
+    settings = {"offsets.topic.num.partitions": "1", **dict(settings)}
+    return Machine().broker(TopicSpec("t", 2), settings=settings, clock=TrioClock())
+
+
+async def join(client):
+    await client.call(FindCoordinatorRequest(key="g"), FindCoordinatorResponse, 3)
+    request = ConsumerGroupHeartbeatRequest(
+        group_id="g", rebalance_timeout_ms=1000, subscribed_topic_names=["t"], topic_partitions=[]
+    )
+    return await client.call(request, ConsumerGroupHeartbeatResponse, 0)
+
+
+async def describe(client):
+    request = ConsumerGroupDescribeRequest(group_ids=["g"])
+    return (await client.call(request, ConsumerGroupDescribeResponse, 1)).groups[0]
+
+
+async def test_the_feature_level_turns_the_protocol_off():
+    async with broker() as client:
+        joined = await join(client)
+        assert [each.member_id for each in (await describe(client)).members] == [joined.member_id]
+        update = FeatureUpdateKey(feature="group.version", upgrade_type=SAFE_DOWNGRADE)
+        await client.call(
+            UpdateFeaturesRequest(feature_updates=[update]), UpdateFeaturesResponse, 2
+        )
+        assert (await join(client)).error_code == ErrorCode.UNSUPPORTED_VERSION
+        assert (await describe(client)).error_code == ErrorCode.UNSUPPORTED_VERSION
+
+
+async def test_the_brokers_list_of_protocols_turns_it_off():
+    async with broker({"group.coordinator.rebalance.protocols": "classic"}) as client:
+        assert (await join(client)).error_code == ErrorCode.UNSUPPORTED_VERSION
+
+
+async def test_the_assignment_interval_changes_at_run_time():
+    async with broker({"group.consumer.assignment.interval.ms": "15000"}) as client:
+        assert [(await join(client)).member_epoch for _ in range(2)] == [2, 2]
+        key = AlterableConfig(name="group.consumer.assignment.interval.ms", value="0")
+        resource = AlterConfigsResource(resource_type=ResourceType.BROKER, configs=[key])
+        await client.call(
+            IncrementalAlterConfigsRequest(resources=[resource]), IncrementalAlterConfigsResponse, 1
+        )
+        assert (await join(client)).member_epoch == 4
+
+
+@pytest.mark.parametrize(
+    ("settings", "intervals"),
+    [
+        ({}, (100, 0)),
+        ({"group.consumer.heartbeat.interval.ms": "20"}, (20, 0)),
+        ({"group.consumer.min.heartbeat.interval.ms": "1000"}, (5000, 0)),
+        ({"group.consumer.min.assignment.interval.ms": "500"}, (100, 1000)),
+    ],
+)
+def test_the_short_intervals_for_tests_yield_to_a_users_bounds(settings, intervals):
+    config = BrokerConfig(with_test_defaults(settings))
+    assert intervals == (
+        config.group_consumer_heartbeat_interval_ms,
+        config.group_consumer_assignment_interval_ms,
+    )
