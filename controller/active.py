@@ -24,7 +24,7 @@ from .own_registration import own_image
 from .raft.roles import NEVER
 from .raft.voters import Membership
 from .records import encode_records
-from .state.automatic_elections import AutomaticElections
+from .state.automatic_elections import START_MS, AutomaticElections
 from .state.brokers import decide_fence_silent_brokers
 from .state.sessions import BrokerSessions
 
@@ -78,7 +78,11 @@ class ActiveController:
         self._rng = rng
         self._incarnation_id = incarnation_id
         self._last_append_ms = driver.now_ms()
-        self._elections = AutomaticElections(settings, self._last_append_ms)
+        start_offset = driver.end_offset
+        if driver.initial_end_offset and driver.now_ms() < driver.started_ms + START_MS:
+            # Another controller may have registered the first brokers since this node restarted.
+            start_offset = min(start_offset, driver.initial_end_offset)
+        self._elections = AutomaticElections(settings, self._last_append_ms, start_offset)
         # A turn comes at least so often, and one that is as late again shows that this process did
         # not run.
         self._turn_ms_max = max(settings.broker_session_timeout_ms // 4, 1)

@@ -91,6 +91,8 @@ class Driver:
         must come at the latest.
         """
         self.node = node
+        self.initial_end_offset = log.end_offset
+        self.started_ms = 0
         self.applier = Applier(log, image, delta, wall_ms, on_applied)
         self._log = log
         self._wall_ms = wall_ms
@@ -215,7 +217,8 @@ class Driver:
             task_status.started()
 
     async def _pump(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        await self._take(self.node.start(self.now_ms()))
+        self.started_ms = self.now_ms()
+        await self._take(self.node.start(self.started_ms))
         task_status.started()
         while True:
             self._turns.unpark_all()

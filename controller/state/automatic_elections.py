@@ -58,11 +58,11 @@ class ClusterStart:
     """Spreads the leaders after a start of the whole cluster, when the first broker leads all.
 
     The cluster has just started if no broker was active, or if all active brokers have registered
-    with this controller.
+    at `first_offset` of the metadata log or later.
     """
 
-    def __init__(self) -> None:
-        self._first_offset: int | None = None  # brokers of this start have no lower epoch
+    def __init__(self, first_offset: int) -> None:
+        self._first_offset = first_offset
         self._until_ms: int | None = None
         self._seen_offset = -1
 
@@ -72,8 +72,6 @@ class ClusterStart:
         if image.offset == self._seen_offset:
             return []
         self._seen_offset = image.offset
-        if self._first_offset is None:
-            self._first_offset = context.next_offset
         epochs = [each.epoch for each in image.brokers.values() if each.is_active]
         if not epochs:
             self._first_offset, self._until_ms = 0, None
@@ -95,11 +93,13 @@ class ClusterStart:
 class AutomaticElections:
     """Those of one active controller."""
 
-    def __init__(self, settings: ControllerSettings, now_ms: int) -> None:
+    def __init__(
+        self, settings: ControllerSettings, now_ms: int, start_offset: int = NEVER
+    ) -> None:
         balance_ms = NEVER
         if settings.auto_leader_rebalance_enable:
             balance_ms = settings.leader_imbalance_check_interval_seconds * 1000
-        self._start = ClusterStart() if settings.auto_leader_rebalance_enable else None
+        self._start = ClusterStart(start_offset) if settings.auto_leader_rebalance_enable else None
         self._balance = Round(balance_ms, now_ms)
         self._unclean = Round(settings.unclean_leader_election_interval_ms, now_ms)
 

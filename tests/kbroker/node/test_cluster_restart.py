@@ -21,6 +21,8 @@ from .replicated import (
 )
 from .several import leader, settings
 
+pytestmark = pytest.mark.slow
+
 
 async def begin(cluster):
     await cluster.ready()
@@ -141,5 +143,24 @@ def test_an_emptied_voter_votes_in_the_end_if_the_quorum_needs_it():
         cluster.node(1).replace_disk()
         await start(cluster, 1, 2)
         assert await produce_in_the_end(cluster, 2, b"b") == 1
+
+    simulate(story, nodes=3, settings=settings, limit_s=60)
+
+
+def test_leaders_are_spread_although_the_controller_changes_during_the_start():
+    async def story(cluster):
+        await begin(cluster)
+        await stop(cluster, 1, 2, 3)
+        await start(cluster, 1, 2)
+        epoch = cluster.node(1).raft.epoch
+        follower = next(node for node in cluster.nodes[:2] if not node.raft.is_leader)
+        follower.pause()
+        await trio.sleep(3.5)
+        follower.resume()
+        await trio.sleep(2)
+        await start(cluster, 3)
+        await trio.sleep(0.5)
+        assert cluster.node(1).raft.epoch > epoch
+        assert not cluster.node(1).image.imbalanced
 
     simulate(story, nodes=3, settings=settings, limit_s=60)
