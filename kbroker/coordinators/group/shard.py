@@ -297,18 +297,17 @@ class GroupShard:
         result: GroupResult[list[DeletableGroupResult]] = Result(now)
         result.response = []
         for group_id in group_ids:
-            group = self.group(group_id)
             error = ErrorCode.NONE
-            if group is None:
-                error = ErrorCode.GROUP_ID_NOT_FOUND
-            elif not group.is_empty:
-                error = ErrorCode.NON_EMPTY_GROUP
-            else:
-                try:
-                    removals = self.offsets.removals(group_id)
-                    result.records += [*removals, *_tombstones(group)]
-                except Exception as failure:
-                    error = refusal(failure, f"DeleteGroups of {group_id!r}").code
+            try:
+                group = self.group(group_id)
+                if group is None:
+                    error = ErrorCode.GROUP_ID_NOT_FOUND
+                elif not group.is_empty:
+                    error = ErrorCode.NON_EMPTY_GROUP
+                else:
+                    result.records += [*self.offsets.removals(group_id), *_tombstones(group)]
+            except Exception as failure:
+                error = refusal(failure, f"DeleteGroups of {group_id!r}").code
             result.response.append(DeletableGroupResult(group_id=group_id, error_code=error))
         return result
 
