@@ -322,6 +322,7 @@ def _open_controller(
             static_voters=(
                 tuple(each.key.id for each in voters) if config.controller_quorum_voters else ()
             ),
+            disk_ignores_case=quorum.ignores_case,
             num_partitions=config.num_partitions,
             default_replication_factor=config.default_replication_factor,
             min_insync_replicas=config.min_insync_replicas,
