@@ -115,7 +115,8 @@ class OsFile:
 
     def read_resident(self, position: int, size: int) -> bytes | bytearray | None:
         if not _RWF_NOWAIT:
-            return self.read_at(position, size)
+            read = self.read_at(position, size)
+            return read if len(read) == size else None
         chunk = bytearray(size)
         try:
             got = os.preadv(self._fd, [chunk], position, _RWF_NOWAIT)

@@ -70,22 +70,28 @@ REPLACED = {
 def view_of(module, hidden, replaced):
     """Return a stand-in for a module. What a test patches in it is patched in the module."""
     absent = {name for name in dir(module) if re.fullmatch(hidden, name)} | set(replaced)
+    own = dict(replaced)
+
+    def namespace(name):
+        return own if name in absent else vars(module)
 
     class View:
+        @property
+        def __dict__(self):  # monkeypatch looks here for what to restore
+            return {name: each for name, each in vars(module).items() if name not in absent} | own
+
         def __getattr__(self, name):
-            if name in absent:
+            if name not in namespace(name):
                 raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
-            return getattr(module, name)
+            return namespace(name)[name]
 
         def __setattr__(self, name, value):
-            vars(self if name in absent else module)[name] = value
+            namespace(name)[name] = value
 
         def __delattr__(self, name):
-            del vars(self if name in absent else module)[name]
+            del namespace(name)[name]
 
-    view = View()
-    vars(view).update(replaced)
-    return view
+    return View()
 
 
 def simulate(system):
