@@ -1,0 +1,113 @@
+"""Records the data directories of a release: `python -m tests.kbroker.old_releases.record COMMIT`.
+
+COMMIT.tar.xz gets `killed/`, as a crash leaves it, `stopped/`, after a clean stop, and `seen.json`,
+which is what a stock client saw of that release.
+"""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+from pathlib import Path
+
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, ConfigResource
+
+TIMEOUT_S = 120
+SETTINGS = {
+    # As in Kafka, a crash forgets a DeleteRecords that came after the last checkpoint.
+    "log.initial.task.delay.ms": "0",
+    "log.flush.start.offset.checkpoint.interval.ms": "100",
+    "log.flush.offset.checkpoint.interval.ms": "100",
+    "log.index.size.max.bytes": "4096",
+    "offsets.topic.num.partitions": "2",
+    "transaction.state.log.num.partitions": "2",
+    "offsets.retention.minutes": str(2**31 - 1),
+}
+TOPICS = ("orders:2:retention.ms=-1", "latest:1:cleanup.policy=compact")
+PARTITIONS = (("orders", 0), ("orders", 1), ("latest", 0))
+WITHOUT_TRANSACTIONS = ("987d2f2",)
+
+
+def observe(bootstrap):
+    """Return the cluster id, topic overrides, committed offsets and committed records."""
+    client = {"bootstrap.servers": bootstrap}
+    admin = AdminClient(client)
+    seen = {"cluster": admin.list_topics(timeout=TIMEOUT_S).cluster_id}
+    resources = [ConfigResource("topic", name) for name in ("orders", "latest")]
+    for resource, entries in admin.describe_configs(resources).items():
+        seen[resource.name] = {k: v.value for k, v in entries.result().items() if v.source == 1}
+    options = {"enable.auto.commit": False, "enable.partition.eof": True, "fetch.wait.max.ms": 10}
+    consumer = Consumer({**client, **options, "group.id": "readers"})
+    partitions = [TopicPartition(*each, offset=-2) for each in PARTITIONS]  # from the beginning
+    consumer.assign(partitions)
+    records, ends = [], []
+    while len(ends) < len(partitions):
+        each = consumer.poll(TIMEOUT_S)
+        place = [each.topic(), each.partition(), each.offset()]
+        if each.error():
+            assert each.error().code() == KafkaError._PARTITION_EOF
+            ends.append(place)
+        else:
+            records.append(
+                [*place, repr((each.key(), each.value(), each.headers(), each.timestamp()))]
+            )
+    offsets = [each.offset for each in consumer.committed(partitions, TIMEOUT_S)]
+    consumer.close()
+    return seen | {"records": sorted(records), "ends": sorted(ends), "committed": offsets}
+
+
+def fill(bootstrap, commit):
+    client = {"bootstrap.servers": bootstrap}
+    for codec in ("none", "gzip", "snappy", "lz4", "zstd"):
+        producer = Producer({**client, "enable.idempotence": True, "compression.type": codec})
+        for topic, partition in PARTITIONS:
+            producer.produce(topic, codec * 40, codec, partition, headers={"by": "José"})
+        assert producer.flush(TIMEOUT_S) == 0
+    admin = AdminClient(client)
+    for each in admin.delete_records([TopicPartition("orders", 1, 2)]).values():
+        each.result()
+    consumer = Consumer({**client, "group.id": "readers"})
+    consumer.commit(offsets=[TopicPartition(*each, 3) for each in PARTITIONS], asynchronous=False)
+    consumer.close()
+    if commit not in WITHOUT_TRANSACTIONS:
+        producer = Producer({**client, "transactional.id": "writer"})
+        producer.init_transactions(TIMEOUT_S)
+        for end in (producer.abort_transaction, producer.commit_transaction):
+            producer.begin_transaction()
+            producer.produce("orders", end.__name__, partition=0)
+            producer.flush(TIMEOUT_S)
+            end(TIMEOUT_S)
+
+
+def record(commit, source, output):
+    archive = subprocess.check_output(["git", "archive", commit])
+    subprocess.run(["tar", "-xC", source], input=archive, check=True)
+    words = ["serve", "--listen=127.0.0.1:0", f"--data={output}/stopped"]
+    words += [f"--topic={each}" for each in TOPICS]
+    words += [f"--set={key}={value}" for key, value in SETTINGS.items()]
+    command = [sys.executable, "-m", "kbroker", *words]
+    with subprocess.Popen(command, cwd=source, stdout=subprocess.PIPE, text=True) as broker:
+        try:
+            bootstrap = broker.stdout.readline().split()[-1]
+            fill(bootstrap, commit)
+            Path(output, "seen.json").write_text(json.dumps(observe(bootstrap)))
+            time.sleep(2)  # for the checkpoints
+            broker.send_signal(signal.SIGSTOP)
+            shutil.copytree(f"{output}/stopped", f"{output}/killed")
+        finally:
+            broker.send_signal(signal.SIGCONT)
+            broker.terminate()
+    with tarfile.open(Path(__file__).with_name(f"{commit}.tar.xz"), "w:xz") as tar:
+        for name in sorted(os.listdir(output)):
+            tar.add(f"{output}/{name}", name)
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as source, tempfile.TemporaryDirectory() as output:
+        record(sys.argv[1], source, output)
