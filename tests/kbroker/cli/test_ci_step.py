@@ -53,6 +53,7 @@ def port():
         yield free.ports[0].clients
 
 
+@pytest.mark.slow
 def test_a_detached_broker_serves_at_once_and_until_it_is_stopped(shell, data):
     reader, writer = os.pipe()
     words = ("serve", "--detach", "--listen=127.0.0.1:0", f"--data={data}")
@@ -73,6 +74,7 @@ def test_a_detached_broker_serves_at_once_and_until_it_is_stopped(shell, data):
     assert "received SIGTERM" in (data / "kbroker.log").read_text()
 
 
+@pytest.mark.slow
 def test_a_detached_start_that_fails_says_why_and_leaves_nothing(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
@@ -84,6 +86,7 @@ def test_a_detached_start_that_fails_says_why_and_leaves_nothing(tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_a_detached_start_writes_nothing_into_a_foreign_directory(tmp_path):
     (tmp_path / "thesis").touch()
     done = run("serve", "--detach", "--listen=127.0.0.1:0", f"--data={tmp_path}")
@@ -91,6 +94,7 @@ def test_a_detached_start_writes_nothing_into_a_foreign_directory(tmp_path):
     assert os.listdir(tmp_path) == ["thesis"]
 
 
+@pytest.mark.slow
 def test_a_detached_cluster_is_stopped_node_by_node_or_whole(shell, data):
     bootstrap = bootstrap_of(run("cluster", "start", "--detach", "--port=0", f"--data={data}"))
     shell.run("wait", "ready", "--brokers=3", bootstrap)
@@ -100,6 +104,7 @@ def test_a_detached_cluster_is_stopped_node_by_node_or_whole(shell, data):
     assert list(data.rglob("*pid")) == []
 
 
+@pytest.mark.slow
 def test_without_a_data_directory_the_start_says_how_to_stop(shell, data, tmp_path):
     done = run("serve", "--detach", "--listen=127.0.0.1:0", env=os.environ | {"TMPDIR": tmp_path})
     assert shell.run(*done.stderr.removeprefix("To stop it: kbroker").split()) == "Stopped.\n"
@@ -126,6 +131,7 @@ def test_stop_refuses_a_directory_that_does_not_exist(shell, tmp_path):
     assert "There is no directory" in shell.run("stop", f"--data={tmp_path}/typo", status=1)
 
 
+@pytest.mark.slow
 def test_wait_and_stop_work_for_a_node_that_the_shell_put_in_the_background(shell, data, port):
     command = [*KBROKER, "serve", f"--listen=127.0.0.1:{port}", f"--data={data}/node1/data"]
     broker = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
@@ -135,6 +141,7 @@ def test_wait_and_stop_work_for_a_node_that_the_shell_put_in_the_background(shel
     assert broker.wait(120) == 0
 
 
+@pytest.mark.slow
 def test_wait_ready_says_what_is_missing(terminal, port):
     words = ("wait", "ready", "--timeout=0.1")
     assert f"127.0.0.1:{port}" in terminal.run(*words, f"--bootstrap=127.0.0.1:{port}", status=1)
@@ -148,6 +155,7 @@ def test_wait_ready_says_what_is_missing(terminal, port):
     ("options", "address"),
     [("--port={}", "127.0.0.1:{}"), ("--nodes=1 --listen=localhost:0", "localhost:")],
 )
+@pytest.mark.slow
 def test_run_takes_an_address_and_a_file(shell, tmp_path, port, options, address):
     config = tmp_path / "server.properties"
     config.write_text("num.partitions=4\nlisteners=PLAINTEXT://127.0.0.1:0\n")
