@@ -16,6 +16,7 @@ import pytest
 
 from kbroker.partitions.partition import Partition
 
+from .aimed_storm import AimedStorm
 from .faults import Fault
 from .model import Model, Violation
 from .quorum_storm import QuorumStorm
@@ -103,12 +104,18 @@ def test_storms_over_three_nodes(seed: int) -> None:
     assert failure(RecordStorm(seed, nodes=3)) is None
 
 
+@pytest.mark.slow
+def test_a_storm_with_faults_aimed_at_pending_writes() -> None:
+    assert failure(AimedStorm(34)) is None
+
+
 KINDS: dict[str, Callable[[int], Storm]] = {
     "of a quorum": QuorumStorm.of,
     "over one node": RecordStorm.of,
 }
 if "KBROKER_STORM_S" in os.environ:
     KINDS["over three nodes"] = partial(RecordStorm.of, nodes=3)
+    KINDS["with aimed faults"] = AimedStorm
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3])
