@@ -29,7 +29,7 @@ from .state.brokers import decide_fence_silent_brokers
 from .state.sessions import BrokerSessions
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
     from random import Random
 
     from kbroker.wire.message import Message, Request
@@ -65,6 +65,7 @@ class ActiveController:
         rng: Random,
         incarnation_id: bytes,
         contacts: Contacts,
+        wall_ms: Callable[[], int],
     ) -> None:
         self.epoch = driver.node.epoch
         self.image = driver.applier.image.copy()
@@ -76,6 +77,8 @@ class ActiveController:
         self._settings = settings
         self._schema = schema
         self._rng = rng
+        self._wall_ms = wall_ms
+        self._tokens_due_ms = driver.now_ms() if settings.delegation_token_secret_key else NEVER
         self._incarnation_id = incarnation_id
         self._last_append_ms = driver.now_ms()
         start_offset = driver.end_offset
@@ -142,6 +145,7 @@ class ActiveController:
             schema=self._schema,
             rng=self._rng,
             now_ms=now_ms,
+            wall_ms=self._wall_ms(),
             next_offset=self._driver.end_offset,
             kraft_version=self._driver.node.kraft_version,
             caller=caller,
@@ -230,8 +234,18 @@ class ActiveController:
         return min(
             NEVER if expiry_ms is None else expiry_ms,
             self._elections.due_ms,
+            self._remove_expired_tokens(now_ms),
             self._next_no_op_ms(now_ms),
         )
+
+    def _remove_expired_tokens(self, now_ms: int) -> int:
+        """Remove expired delegation tokens if that is due, and return when it is due again."""
+        if now_ms >= self._tokens_due_ms:
+            from .state.delegation_tokens import decide_remove_expired_tokens
+
+            self.write(decide_remove_expired_tokens(self._context(now_ms)))
+            self._tokens_due_ms = now_ms + self._settings.delegation_token_expiry_check_interval_ms
+        return self._tokens_due_ms
 
     def _next_no_op_ms(self, now_ms: int) -> int:
         """No-ops show those who follow the log that its leader lives (KIP-835)."""

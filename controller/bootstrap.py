@@ -58,16 +58,19 @@ def default_bootstrap(levels: FeatureLevels) -> list[Message]:
 
 
 def bootstrap_batches(
-    features: Mapping[str, int], timestamp_ms: int, voters: VoterSet | None = None
+    features: Mapping[str, int],
+    timestamp_ms: int,
+    voters: VoterSet | None = None,
+    credentials: Iterable[Message] = (),
 ) -> list[NewBatch]:
     """The contents of the file; `timestamp_ms` is what its header says. `voters`: the first ones of
-    a quorum whose voters can change.
+    a quorum whose voters can change. `credentials`: the records of the first SCRAM users.
     """
     from .snapshot import snapshot_batches
 
     return list(
         snapshot_batches(
-            bootstrap_records(features),
+            [*bootstrap_records(features), *credentials],
             metadata_version=features[METADATA_VERSION],
             epoch=0,
             control=() if voters is None else quorum_records(Membership(1, voters)),

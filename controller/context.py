@@ -26,6 +26,7 @@ class DecisionContext:
     schema: ConfigSchema
     rng: Random
     now_ms: int  # of the clock that the sessions have
+    wall_ms: int
     next_offset: int  # where the first record of the decision goes
     kraft_version: int  # the level of the quorum, which no record of the image says
     caller: Caller | None = None  # None if this node asks for itself

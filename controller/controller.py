@@ -370,6 +370,7 @@ class Controller:
                 self._rng,
                 self._incarnation_id,
                 self._contacts,
+                self._wall_ms,
             )
             try:
                 self._ready_offset = active.activate(

@@ -24,6 +24,7 @@ from kbroker.wire.messages.alter_client_quotas import AlterClientQuotasRequest
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest
 from kbroker.wire.messages.alter_partition import AlterPartitionRequest, AlterPartitionResponse
 from kbroker.wire.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
+from kbroker.wire.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
 from kbroker.wire.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequest,
     AssignReplicasToDirsResponse,
@@ -35,15 +36,18 @@ from kbroker.wire.messages.broker_registration import (
 )
 from kbroker.wire.messages.controller_registration import ControllerRegistrationRequest
 from kbroker.wire.messages.create_acls import CreateAclsRequest
+from kbroker.wire.messages.create_delegation_token import CreateDelegationTokenRequest
 from kbroker.wire.messages.create_partitions import CreatePartitionsRequest
 from kbroker.wire.messages.create_topics import CreateTopicsRequest
 from kbroker.wire.messages.delete_acls import DeleteAclsRequest
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.describe_quorum import DescribeQuorumRequest
 from kbroker.wire.messages.elect_leaders import ElectLeadersRequest
+from kbroker.wire.messages.expire_delegation_token import ExpireDelegationTokenRequest
 from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
 from kbroker.wire.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
 from kbroker.wire.messages.remove_raft_voter import RemoveRaftVoterRequest
+from kbroker.wire.messages.renew_delegation_token import RenewDelegationTokenRequest
 from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
 from kbroker.wire.messages.unregister_controller import UnregisterControllerRequest
 from kbroker.wire.messages.update_features import UpdateFeaturesRequest
@@ -137,6 +141,18 @@ DECISIONS: Final[Mapping[type[Message], Decision | Question | Reconfiguration]] 
         function="state.controllers:decide_unregister_controller"
     ),
     UpdateFeaturesRequest: Decision(function="state.features:decide_update_features"),
+    AlterUserScramCredentialsRequest: Decision(
+        function="state.scram:decide_alter_user_scram_credentials"
+    ),
+    CreateDelegationTokenRequest: Decision(
+        function="state.delegation_tokens:decide_create_delegation_token"
+    ),
+    RenewDelegationTokenRequest: Decision(
+        function="state.delegation_tokens:decide_renew_delegation_token"
+    ),
+    ExpireDelegationTokenRequest: Decision(
+        function="state.delegation_tokens:decide_expire_delegation_token"
+    ),
     # So they do with these, which are about the quorum.
     AddRaftVoterRequest: Reconfiguration(function="voter_changes:decide_add_raft_voter"),
     DescribeQuorumRequest: Question(function="describe_quorum:answer_describe_quorum"),

@@ -20,8 +20,10 @@ KRAFT_VERSION: Final = "kraft.version"
 # The metadata.version from which on a record may say more.
 CONTROLLED_SHUTDOWN_SINCE: Final = 7  # 3.3-IV3
 MIGRATION_SINCE: Final = 8  # 3.4-IV0
+SCRAM_SINCE: Final = 11  # 3.5-IV2
 ISR_SHRINKS_IN_ITS_EPOCH_SINCE: Final = 12  # 3.6-IV0
 METADATA_TRANSACTIONS_SINCE: Final = 13  # 3.6-IV1
+DELEGATION_TOKENS_SINCE: Final = 14  # 3.6-IV2
 CONTROLLER_REGISTRATION_SINCE: Final = 15  # 3.7-IV0
 DIRECTORY_ASSIGNMENT_SINCE: Final = 17  # 3.7-IV2
 ELR_SINCE: Final = 23  # 4.0-IV1

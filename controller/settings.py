@@ -45,6 +45,10 @@ class ControllerSettings:
     metadata_max_idle_interval_ms: int = 500
     metadata_log_max_record_bytes_between_snapshots: int = 20 << 20
     metadata_log_max_snapshot_interval_ms: int = 3_600_000
+    delegation_token_secret_key: str | None = field(default=None, repr=False)
+    delegation_token_max_lifetime_ms: int = 604_800_000
+    delegation_token_expiry_time_ms: int = 86_400_000
+    delegation_token_expiry_check_interval_ms: int = 3_600_000
     raft: RaftConfig = field(default_factory=RaftConfig)
 
     @property

@@ -18,10 +18,12 @@ from kbroker.handlers import (
     alter_configs,
     alter_partition_reassignments,
     alter_replica_log_dirs,
+    alter_user_scram_credentials,
     api_versions,
     consumer_group_describe,
     consumer_group_heartbeat,
     create_acls,
+    create_delegation_token,
     create_partitions,
     create_topics,
     delete_acls,
@@ -32,14 +34,17 @@ from kbroker.handlers import (
     describe_client_quotas,
     describe_cluster,
     describe_configs,
+    describe_delegation_token,
     describe_groups,
     describe_log_dirs,
     describe_producers,
     describe_quorum,
     describe_topic_partitions,
     describe_transactions,
+    describe_user_scram_credentials,
     elect_leaders,
     end_txn,
+    expire_delegation_token,
     fetch,
     find_coordinator,
     get_telemetry_subscriptions,
@@ -61,6 +66,9 @@ from kbroker.handlers import (
     produce,
     push_telemetry,
     remove_raft_voter,
+    renew_delegation_token,
+    sasl_authenticate,
+    sasl_handshake,
     sync_group,
     txn_offset_commit,
     unregister_broker,
@@ -76,10 +84,12 @@ from kbroker.wire.messages.alter_client_quotas import AlterClientQuotasRequest
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest
 from kbroker.wire.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
 from kbroker.wire.messages.alter_replica_log_dirs import AlterReplicaLogDirsRequest
+from kbroker.wire.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.create_acls import CreateAclsRequest
+from kbroker.wire.messages.create_delegation_token import CreateDelegationTokenRequest
 from kbroker.wire.messages.create_partitions import CreatePartitionsRequest
 from kbroker.wire.messages.create_topics import CreateTopicsRequest
 from kbroker.wire.messages.delete_acls import DeleteAclsRequest
@@ -90,14 +100,19 @@ from kbroker.wire.messages.describe_acls import DescribeAclsRequest
 from kbroker.wire.messages.describe_client_quotas import DescribeClientQuotasRequest
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest
 from kbroker.wire.messages.describe_configs import DescribeConfigsRequest
+from kbroker.wire.messages.describe_delegation_token import DescribeDelegationTokenRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsRequest
 from kbroker.wire.messages.describe_producers import DescribeProducersRequest
 from kbroker.wire.messages.describe_quorum import DescribeQuorumRequest
 from kbroker.wire.messages.describe_topic_partitions import DescribeTopicPartitionsRequest
 from kbroker.wire.messages.describe_transactions import DescribeTransactionsRequest
+from kbroker.wire.messages.describe_user_scram_credentials import (
+    DescribeUserScramCredentialsRequest,
+)
 from kbroker.wire.messages.elect_leaders import ElectLeadersRequest
 from kbroker.wire.messages.end_txn import EndTxnRequest
+from kbroker.wire.messages.expire_delegation_token import ExpireDelegationTokenRequest
 from kbroker.wire.messages.fetch import FetchRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.get_telemetry_subscriptions import GetTelemetrySubscriptionsRequest
@@ -119,6 +134,9 @@ from kbroker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRe
 from kbroker.wire.messages.produce import ProduceRequest
 from kbroker.wire.messages.push_telemetry import PushTelemetryRequest
 from kbroker.wire.messages.remove_raft_voter import RemoveRaftVoterRequest
+from kbroker.wire.messages.renew_delegation_token import RenewDelegationTokenRequest
+from kbroker.wire.messages.sasl_authenticate import SaslAuthenticateRequest
+from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest
 from kbroker.wire.messages.sync_group import SyncGroupRequest
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
@@ -184,6 +202,7 @@ APIS: tuple[Api, ...] = (
         rule="groups:describe_groups",
     ),
     serve(ListGroupsRequest, 0, 5, list_groups.handle, rule="groups:list_groups"),
+    serve(SaslHandshakeRequest, 0, 1, sasl_handshake.handle, rule=OPEN),
     serve(ApiVersionsRequest, 0, 5, api_versions.handle, rule=OPEN),
     serve(
         CreateTopicsRequest,
@@ -274,6 +293,7 @@ APIS: tuple[Api, ...] = (
         rule="cluster:alter",
     ),
     serve(DescribeLogDirsRequest, 1, 5, describe_log_dirs.handle, rule="cluster:describe"),
+    serve(SaslAuthenticateRequest, 0, 2, sasl_authenticate.handle, rule=OPEN),
     serve(
         CreatePartitionsRequest,
         0,
@@ -282,6 +302,10 @@ APIS: tuple[Api, ...] = (
         create_partitions.refuse,
         rule="topics:create_partitions",
     ),
+    serve(CreateDelegationTokenRequest, 1, 3, create_delegation_token.handle, rule=IN_HANDLER),
+    serve(RenewDelegationTokenRequest, 1, 2, renew_delegation_token.handle, rule=OPEN),
+    serve(ExpireDelegationTokenRequest, 1, 2, expire_delegation_token.handle, rule=OPEN),
+    serve(DescribeDelegationTokenRequest, 1, 3, describe_delegation_token.handle, rule=IN_HANDLER),
     serve(
         DeleteGroupsRequest,
         0,
@@ -333,6 +357,22 @@ APIS: tuple[Api, ...] = (
         alter_client_quotas.handle,
         alter_client_quotas.refuse,
         rule="cluster:alter_configs",
+    ),
+    serve(
+        DescribeUserScramCredentialsRequest,
+        0,
+        0,
+        describe_user_scram_credentials.handle,
+        describe_user_scram_credentials.refuse,
+        rule="cluster:describe",
+    ),
+    serve(
+        AlterUserScramCredentialsRequest,
+        0,
+        0,
+        alter_user_scram_credentials.handle,
+        alter_user_scram_credentials.refuse,
+        rule="cluster:alter",
     ),
     serve(DescribeQuorumRequest, 0, 2, describe_quorum.handle, rule="cluster:describe"),
     serve(UpdateFeaturesRequest, 0, 2, update_features.handle, rule="cluster:alter"),

@@ -16,6 +16,7 @@ from kbroker.handlers import api_versions, describe_cluster, envelope
 from kbroker.requests.api import OPEN, Api, serve
 from kbroker.requests.forward import forward
 from kbroker.requests.quorum import ask_quorum, fetch_metadata, forward_heartbeat
+from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.allocate_producer_ids import AllocateProducerIdsRequest
 from kbroker.wire.messages.alter_partition import AlterPartitionRequest
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
@@ -59,6 +60,7 @@ def _serve(
 CONTROLLER_APIS: tuple[Api, ...] = (
     *(api for api in APIS if api.request in DECISIONS),
     *(api for api in APIS if api.request in (DescribeAclsRequest, DescribeConfigsRequest)),
+    *(api for api in APIS if api.key in (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)),
     _serve(ApiVersionsRequest, 0, 5, api_versions.handle, rule=OPEN),
     _serve(
         DescribeClusterRequest,

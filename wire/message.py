@@ -22,6 +22,13 @@ UNSET: Final[Any] = object()
 
 ZERO_UUID: Final = bytes(16)
 
+_HIDDEN: Final = "[hidden]"
+_SECRET_FIELDS: Final = (
+    *("auth_bytes", "hmac", "salt", "salted_password", "server_key", "stored_key"),
+    *("request_data", "response_data"),  # an Envelope may carry any of the others
+)
+_SECRET_KEY_PARTS: Final = ("password", "passphrase", "secret", "jaas", "keystore.key", "scram")
+
 
 class Struct:
     """A group of fields. Not hashable: fields may change."""
@@ -37,8 +44,18 @@ class Struct:
         return all(getattr(self, name) == getattr(other, name) for name in self.__slots__)
 
     def __repr__(self) -> str:
-        fields = ", ".join(f"{name}={getattr(self, name)!r}" for name in self.__slots__)
+        fields = ", ".join(
+            f"{name}={_HIDDEN if _is_secret(self, name) else repr(getattr(self, name))}"
+            for name in self.__slots__
+        )
         return f"{type(self).__name__}({fields})"
+
+
+def _is_secret(struct: Struct, field: str) -> bool:
+    """Return whether a field may hold a secret, which no log may show."""
+    if field == "value":  # of a configuration key, if the struct has a name
+        return any(part in getattr(struct, "name", "") for part in _SECRET_KEY_PARTS)
+    return field in _SECRET_FIELDS
 
 
 class Message(Struct):

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import os
+from math import inf
 from struct import Struct
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
 import trio
 
@@ -29,6 +30,7 @@ CONNECT_TIMEOUT_S = 10.0  # Apache Kafka's socket.connection.setup.timeout.ms
 RESPONSE_BYTES_MAX = 256 * 1024 * 1024
 
 _SIZE = Struct(">i")
+_TLS_ALERT = b"\x15\x03"  # as a size, this is above RESPONSE_BYTES_MAX
 
 # The range this client speaks, where it is not all that the schemas have: above these versions
 # topics go by id, a transaction takes in partitions by itself and changes the producer's epoch at
@@ -58,6 +60,22 @@ COMMAND_VERSIONS: Mapping[int, tuple[int, int]] = {
 if TYPE_CHECKING:
     Connect = Callable[[str, int], Awaitable[Stream]]
 
+    class Ask(Protocol):
+        async def __call__(
+            self, request: Message, response_class: type[ResponseT]
+        ) -> ResponseT: ...
+
+
+class LoginStream:
+    """A stream on which a connection must log in with SASL after it has negotiated versions."""
+
+    def __init__(self, stream: Stream, log_in: Callable[[Ask], Awaitable[float]]) -> None:
+        """`log_in` returns the time on Trio's clock from which the login must be repeated."""
+        self.send_all = stream.send_all
+        self.receive_some = stream.receive_some
+        self.aclose = stream.aclose
+        self.log_in = log_in
+
 
 class Connection:
     """Made by `open`; `close` it. Any failure closes it: `is_open` tells."""
@@ -73,6 +91,7 @@ class Connection:
         self._versions: dict[int, tuple[int, int]] = {}
         self._correlation_id = 0
         self._turn = trio.Lock()
+        self._login_due_s = inf
 
     @classmethod
     async def open(
@@ -87,7 +106,8 @@ class Connection:
         """`spoken`: the versions of each API that the caller can use, if not all. `timeout_s`: for
         each request, and for the connection itself if it is less than CONNECT_TIMEOUT_S.
 
-        Disconnected where nobody answers, ClientError where it is no Kafka.
+        Raises Disconnected if no broker responds, AuthenticationFailed if TLS or the SASL login
+        fails, and another ClientError if the server is not a Kafka broker.
         """
         address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
         try:
@@ -102,7 +122,9 @@ class Connection:
         connection = cls(stream, address, spoken, timeout_s)
         try:
             await connection._negotiate()
-        except ClientError:
+            if isinstance(stream, LoginStream):
+                await connection._log_in()
+        except BaseException:
             await connection.close()
             raise
         return connection
@@ -120,12 +142,17 @@ class Connection:
         assert request.API_KEY is not None
         version = self.version(request.API_KEY)
         body = await self._exchange(request, request.API_KEY, version, timeout_s)
+        return await self._decode(body, request.API_KEY, version, response_class)
+
+    async def _decode(
+        self, body: memoryview, api_key: int, version: int, response_class: type[ResponseT]
+    ) -> ResponseT:
         try:
-            _, position = frame.parse_response_header(request.API_KEY, version, body)
+            _, position = frame.parse_response_header(api_key, version, body)
             return codec.decode(response_class, version, body, position)
         except ProtocolError as error:
             await self.close()
-            name = API_TABLE[request.API_KEY].name
+            name = API_TABLE[api_key].name
             raise ClientError(
                 f"{self.address} sent a malformed {name} response: {error}."
             ) from error
@@ -181,6 +208,23 @@ class Connection:
             }
             return
 
+    async def _log_in(self) -> None:
+        """Log in, or renew the login. No other request may be in flight."""
+        assert isinstance(self._stream, LoginStream)
+        with trio.move_on_after(self._timeout_s):
+            self._login_due_s = await self._stream.log_in(self._ask_during_login)
+            return
+        raise Disconnected(f"The login at {self.address} took over {self._timeout_s:g} s.")
+
+    async def _ask_during_login(
+        self, request: Message, response_class: type[ResponseT]
+    ) -> ResponseT:
+        api_key = request.API_KEY
+        assert api_key is not None
+        version = self.version(api_key)
+        await self._send(api_key, version, _encoded(request, api_key, version))
+        return await self._decode(await self._receive(), api_key, version, response_class)
+
     async def _exchange(
         self, request: Message, api_key: int, version: int, timeout_s: float | None = None
     ) -> memoryview:
@@ -204,7 +248,10 @@ class Connection:
         else:
             self._turn.acquire_nowait()  # without a pass of the event loop
         try:
-            with trio.CancelScope(deadline=trio.current_time() + timeout_s):
+            now_s = trio.current_time()
+            with trio.CancelScope(deadline=now_s + timeout_s):
+                if now_s >= self._login_due_s:
+                    await self._log_in()
                 await self._send(api_key, version, payload)
                 return await self._receive() if is_answered else None
             verb = "answered" if is_answered else "taken"
@@ -231,6 +278,8 @@ class Connection:
         while len(received) < _SIZE.size:
             received += await self._receive_some()
         (size,) = _SIZE.unpack_from(received)
+        if received.startswith(_TLS_ALERT):
+            raise ClientError(f"The broker at {self.address} needs TLS.")
         if not _SIZE.size <= size <= RESPONSE_BYTES_MAX:
             raise ClientError(f"{self.address} does not speak Kafka's protocol.")
         missing = _SIZE.size + size - len(received)  # nobody sends more than was asked for
@@ -257,7 +306,9 @@ class Connection:
         return data
 
     def _lost(self) -> Disconnected:
-        return Disconnected(f"The broker at {self.address} closed the connection.")
+        # A secure listener closes at the first request (TLS) or at the second (SASL).
+        hint = " Does it need TLS or a SASL login?" if self._correlation_id <= 2 else ""
+        return Disconnected(f"The broker at {self.address} closed the connection.{hint}")
 
 
 def _encoded(request: Message, api_key: int, version: int) -> bytes:

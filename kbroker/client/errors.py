@@ -17,6 +17,10 @@ class Refused(Disconnected):
     """The host is there, and nobody listens at the port."""
 
 
+class AuthenticationFailed(ClientError):
+    """The TLS handshake or the SASL login failed. Another try would fail too."""
+
+
 class Unsupported(ClientError):
     """The broker lacks the API, or all versions of it that this client speaks."""
 

@@ -11,9 +11,10 @@ import random
 import time
 from typing import TYPE_CHECKING
 
+from kbroker.authentication.scram_users import credential_of, parse_users
 from kbroker.commands.shared.configuration import add_configuration, configured_keys
 from kbroker.commands.shared.levels import named_level, parse_levels
-from kbroker.controller.features import KRAFT_VERSION, METADATA_VERSION, levels_of
+from kbroker.controller.features import KRAFT_VERSION, METADATA_VERSION, SCRAM_SINCE, levels_of
 from kbroker.controller.raft.voters import VoterSet
 from kbroker.local.inputs import UserError
 from kbroker.local.settings import broker_settings
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
     from kbroker.controller.features import FeatureLevels
     from kbroker.releases.release import Release
+    from kbroker.wire.message import Message
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -57,6 +59,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         help="begin with this level of a feature; can be repeated",
+    )
+    parser.add_argument(
+        "--add-scram",
+        metavar="CREDENTIAL",
+        action="append",
+        default=[],
+        help="begin with this SCRAM user, such as 'SCRAM-SHA-256=[name=alice,password=secret]'; "
+        "can be repeated",
     )
     quorum = parser.add_mutually_exclusive_group()
     quorum.add_argument(
@@ -100,6 +110,7 @@ def run(arguments: argparse.Namespace) -> int:
             config,
             cluster_id=arguments.cluster_id,
             features=features,
+            credentials=_credentials(arguments.add_scram, features[METADATA_VERSION]),
             initial=_initial(arguments, config, rng),
             skips_formatted=arguments.ignore_formatted,
             rng=rng,
@@ -117,6 +128,16 @@ def run(arguments: argparse.Namespace) -> int:
         what = "the metadata directory" if path == paths.metadata else "the data directory"
         print(f"Formatted {what} {path} with metadata.version {name}.")
     return 0
+
+
+def _credentials(entries: list[str], metadata_version: int) -> list[Message]:
+    """Return the records for --add-scram. Raises UserError if an entry is malformed."""
+    if entries and metadata_version < SCRAM_SINCE:
+        raise UserError("--add-scram needs metadata.version 3.5-IV2 or later.")
+    try:
+        return [credential_of(each) for text in entries for each in parse_users(text)]
+    except ValueError as error:
+        raise UserError(f"--add-scram: {error}.") from error
 
 
 def _initial(

@@ -45,6 +45,8 @@ class DynamicConfigs:
         values: Mapping[tuple[int, str], Mapping[str, str]] = {},
     ) -> None:
         self.broker = broker
+        # Each gets the name and the new values of a broker resource, and may raise ConfigError.
+        self.checks: list[Callable[[str, Mapping[str, str]], None]] = []
         self._values = values
         # With the image's own values, whose identity tells a topic from a later one of its name.
         self._topics: dict[str, tuple[Mapping[str, str], TopicConfig]] = {}

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.config.keys.former import FORMER_KEYS
 
+from .image_secrets import SECRET_VARIABLES, image_settings
 from .likeness import meant, nearest
 from .names import is_known, is_of_plugin
 from .properties import parse_properties
@@ -56,7 +57,7 @@ def read_environment(environment: Mapping[str, str]) -> Environment:
     for variable, text in sorted(environment.items()):
         if not variable.startswith(_PREFIX) or variable in _NOT_KEYS:
             continue
-        if variable.startswith(_NOT_KEYS_PREFIXES):
+        if variable.startswith(_NOT_KEYS_PREFIXES) or variable in SECRET_VARIABLES:
             continue
         prefix = _OTHER_PREFIX if variable.startswith(_OTHER_PREFIX) else _PREFIX
         key = _key(variable.removeprefix(prefix))
@@ -66,6 +67,8 @@ def read_environment(environment: Mapping[str, str]) -> Environment:
             continue
         question = meant(tuple(prefix + _variable(near) for near in nearest(key)))
         ignored.append(f"{variable} ({question})" if question else variable)
+    for variable, key, value in image_settings(environment):
+        settings[key], variables[key] = value, variable
     listeners = None
     if not settings.get("listeners", "").strip():
         listeners = derived_listeners(settings.get("advertised.listeners", ""))

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
     from .broker import BrokerConfig
 
-SERVED_PROTOCOLS = ("PLAINTEXT",)
-_PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
+# In the order of their codes in the protocol.
+PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _EVERY_INTERFACE = ("0.0.0.0", "::")
 _MAP = "listener.security.protocol.map"
 
@@ -47,17 +47,13 @@ def client_listeners(config: BrokerConfig) -> tuple[Endpoint, ...]:
         raise ConfigError(
             f"Each listener must have a different port, listeners: {','.join(config.listeners)}"
         )
-    clients = _of_clients(config, endpoints)
-    _check_protocols(clients)
-    return clients
+    return _of_clients(config, endpoints)
 
 
 def controller_listeners(config: BrokerConfig) -> tuple[Endpoint, ...]:
     """The listeners that serve brokers and other controllers; ConfigError."""
     endpoints = _endpoints(config, "listeners", config.listeners)
-    found = tuple(each for each in endpoints if each.name in config.controller_listener_names)
-    _check_protocols(found)
-    return found
+    return tuple(each for each in endpoints if each.name in config.controller_listener_names)
 
 
 def controller_addresses(config: BrokerConfig) -> tuple[Endpoint, ...]:
@@ -81,13 +77,32 @@ def has_client_listener(config: BrokerConfig) -> bool:
     return len(controller_listeners(config)) < len(config.listeners)
 
 
-def _check_protocols(endpoints: tuple[Endpoint, ...]) -> None:
-    for endpoint in endpoints:
-        if endpoint.protocol not in SERVED_PROTOCOLS:
-            raise ConfigError(
-                f"Listener {endpoint.name} uses {endpoint.protocol}, which is not supported yet: "
-                "only PLAINTEXT is."
-            )
+def listener_names(config: BrokerConfig) -> list[str]:
+    """Return the names of the node's own listeners, for clients and for controllers."""
+    return [entry.partition("://")[0].upper() for entry in config.listeners]
+
+
+def secure_listeners(config: BrokerConfig) -> dict[str, str]:
+    """Return the protocol of each listener with TLS or SASL that the node has or connects to.
+
+    Raises ConfigError if the listeners are malformed or lack a protocol.
+    """
+    protocols = _protocols(config)
+    names = listener_names(config)
+    if "controller" not in config.process_roles:
+        names.append(config.controller_listener_names[0])
+        if names[-1].upper() in protocols:  # the map's names are in upper case
+            protocols[names[-1]] = protocols[names[-1].upper()]
+    secure = {name: protocols[name] for name in names if protocols.get(name) in PROTOCOLS[1:]}
+    for name in names:
+        if secure and name not in protocols:
+            raise ConfigError(f"No security protocol defined for listener {name} in {_MAP}")
+    return secure
+
+
+def protocol_code(config: BrokerConfig, listener: str) -> int:
+    """Return the code of a listener's security protocol, as a registration carries it."""
+    return PROTOCOLS.index(_protocols(config)[listener])
 
 
 def advertised_listeners(config: BrokerConfig) -> dict[str, Endpoint]:
@@ -180,18 +195,21 @@ def _endpoint(entry: str, key: str, protocols: Mapping[str, str]) -> Endpoint:
 
 
 def _protocols(config: BrokerConfig) -> dict[str, str]:
-    """By listener name; the controllers' are PLAINTEXT where the map is not set."""
+    """Return the security protocol of each listener name."""
     mapped: dict[str, str] = {}
     text = config.listener_security_protocol_map
     for pair in filter(None, (part.strip() for part in text.split(","))):
         listener, colon, protocol = (part.strip() for part in pair.rpartition(":"))
-        if not (listener and colon and protocol.upper() in _PROTOCOLS):
+        if not (listener and colon and protocol.upper() in PROTOCOLS):
             raise ConfigError(
                 f"Invalid value {text} for configuration {_MAP}: {pair} is not a pair of the form "
                 "listener:protocol"
             )
         mapped[listener.upper()] = protocol.upper()
-    if _MAP not in config.static:
+    # As in Kafka, a node with a secure listener must say if its controllers' is to be open.
+    if _MAP not in config.static and not any(
+        name in PROTOCOLS[1:] for name in listener_names(config)
+    ):
         for name in config.controller_listener_names:
             mapped.setdefault(name, "PLAINTEXT")
     return mapped

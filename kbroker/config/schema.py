@@ -44,7 +44,7 @@ _TAGS = "streams.rack.aware.assignment.tags"
 # Kafka opens and closes listeners while it runs; here they are those of the start.
 _FIXED_AT_START = ("listeners", "listener.security.protocol.map")
 # What SslConfigs calls reconfigurable: a listener's stores, which the whole broker does not have.
-_PER_LISTENER = (
+STORE_KEYS = (
     *("ssl.key.password", "ssl.keystore.certificate.chain", "ssl.keystore.key"),
     *("ssl.keystore.location", "ssl.keystore.password", "ssl.keystore.type"),
     *("ssl.truststore.certificates", "ssl.truststore.location", "ssl.truststore.password"),
@@ -164,7 +164,7 @@ class ConfigSchema:
         fixed = [key for key in known if keys[key].scope is READ_ONLY]
         if fixed:
             return _not_dynamic(fixed)
-        security = [key for key in known if key in _PER_LISTENER]
+        security = [key for key in known if key in STORE_KEYS]
         if security:
             return _invalid_request(
                 "These security configs can be dynamically updated only per-listener using the "

@@ -13,7 +13,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final
 
-from kbroker.config import ConfigSchema
+from kbroker.config import ConfigError, ConfigSchema
 from kbroker.config.values import java_integer
 from kbroker.controller.state.configs import (
     altered,
@@ -140,9 +140,15 @@ def check_broker(
     if name:
         check_node(name, services.node_id, UNEXPECTED_BROKER)
     schema = ConfigSchema(services.config)
-    problem = schema.check(resource_type, name, values(schema))
+    wanted = values(schema)
+    problem = schema.check(resource_type, name, wanted)
     if problem is not None:
         raise RequestError(*problem)
+    try:
+        for check in services.configs.checks:
+            check(name, wanted)
+    except ConfigError as error:
+        raise RequestError(ErrorCode.INVALID_REQUEST, str(error)) from error
 
 
 def check_node(name: str, node_id: int, unexpected: str) -> None:

@@ -29,7 +29,7 @@ from .log import PARTITION
 from .snapshots import read_checkpoint, snapshot_name
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
     from random import Random
 
     from kbroker.controller.features import FeatureLevels
@@ -61,6 +61,7 @@ def format_log_dir(
     now_ms: int,
     features: Mapping[str, int] | None = None,
     initial: InitialVoters | None = None,
+    credentials: Sequence[Message] = (),
 ) -> MetaProperties:
     """Make a fresh directory this node's, as the release's `kafka-storage format` does.
 
@@ -73,9 +74,11 @@ def format_log_dir(
     metadata = f"{log_dir.path}/{CLUSTER_METADATA}-{PARTITION}"
     snapshot = f"{metadata}/{snapshot_name(BOOTSTRAP_SNAPSHOT)}"
     if release.behaviour.formats_with_snapshot:
-        files = {snapshot: bootstrap_batches(levels, now_ms, voters)}
+        files = {snapshot: bootstrap_batches(levels, now_ms, voters, credentials)}
     else:
-        files = {f"{log_dir.path}/{BOOTSTRAP_FILE}": bootstrap_batches(levels, 0)}
+        files = {
+            f"{log_dir.path}/{BOOTSTRAP_FILE}": bootstrap_batches(levels, 0, None, credentials)
+        }
         if voters is not None:
             # The quorum reads its voters only from a snapshot. Level 0 writes no feature record.
             files[snapshot] = bootstrap_batches({METADATA_VERSION: 0}, now_ms, voters)

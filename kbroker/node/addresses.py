@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from kbroker.config import ConfigError
@@ -18,6 +19,8 @@ if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
     from kbroker.server.binding import BoundListeners
+
+    from .authentication import NodeAuthentication
 
 
 def listeners(config: BrokerConfig) -> list[ListenerSettings]:
@@ -50,8 +53,12 @@ def controller_listener_settings(config: BrokerConfig) -> list[ListenerSettings]
         raise StartupError(str(error)) from error
 
 
-def bind(bound: BoundListeners, listener: ListenerSettings) -> tuple[str, int]:
-    """The host and port that it got. StartupError."""
+def bind(
+    bound: BoundListeners, listener: ListenerSettings, authentication: NodeAuthentication | None
+) -> tuple[str, int]:
+    """Bind a listener and return its host and port. Raises StartupError if that fails."""
+    if authentication is not None:
+        listener = replace(listener, security=authentication.listeners.get(listener.name))
     try:
         return bound.bind(listener)
     except OSError as error:

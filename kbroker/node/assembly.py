@@ -53,6 +53,7 @@ from .topics import create_topic
 if TYPE_CHECKING:
     import random
 
+    from kbroker.client.connection import Connect
     from kbroker.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.controller.controller import Controller
@@ -61,6 +62,7 @@ if TYPE_CHECKING:
     from kbroker.server.binding import BoundListeners
     from kbroker.storage.disk import Disk
 
+    from .authentication import NodeAuthentication
     from .opening import Node
 
 GRACE_S = 0.75  # for requests in flight when the broker stops
@@ -103,6 +105,7 @@ def assemble(
     clock: Clock,
     disk: Disk,
     network: Network,
+    authentication: NodeAuthentication | None,
     rng: random.Random,
 ) -> Parts:
     """The parts of a broker that serves these listeners. ConfigError."""
@@ -114,6 +117,11 @@ def assemble(
     table = PartitionTable(image)
     flusher = Flusher(clock)
     stopping = trio.Event()
+
+    def to_brokers(connect: Connect) -> Connect:
+        if authentication is None:
+            return connect
+        return authentication.secure(connect, inter_broker_listener(config))
 
     async def ensure_topic(name: str) -> None:
         await create_topic(channel, internal_topic(name, config))
@@ -138,7 +146,7 @@ def assemble(
         set_suspended=lambda is_suspended: server.set_suspended(is_suspended),
     )
     address_of = partial(broker_address, image, inter_broker_listener(config))
-    peers = BrokerChannel(config, network.open_stream, address_of)
+    peers = BrokerChannel(config, to_brokers(network.open_stream), address_of)
     producer_ids = ProducerIdPool(channel, config.node_id, lambda: registration.broker_epoch)
     marker_writer = MarkerWriter(table, groups, clock, config)
     transactions = TransactionCoordinator(
@@ -158,7 +166,9 @@ def assemble(
         Surroundings(
             config=config,
             clock=clock,
-            connect=partial(network.open_stream, receive_buffer=_follower_buffer(config)),
+            connect=to_brokers(
+                partial(network.open_stream, receive_buffer=_follower_buffer(config))
+            ),
             store=store,
             moves=moves,
             throttle=follower_throttle(configs),
@@ -187,6 +197,9 @@ def assemble(
     controller.add_listener(lambda delta, offset, epoch: registration.on_metadata(delta, image))
     controller.add_listener(lambda delta, offset, epoch: telemetry.on_metadata(delta))
     controller.add_listener(lambda delta, offset, epoch: isr_changes.on_metadata(delta))
+    if authentication is not None:
+        controller.add_listener(lambda delta, offset, epoch: authentication.on_metadata(delta))
+        configs.checks.append(authentication.check_update)
     apis, authorizer = with_authorizer(apis_of(config.release), config, controller)
     services = Services(
         node_id=config.node_id,

@@ -22,6 +22,7 @@ import trio
 
 from kbroker.clock import SystemClock
 from kbroker.config import ConfigError
+from kbroker.config.listeners import secure_listeners
 from kbroker.config.names import check_names, notice
 from kbroker.config.roles import BROKER
 from kbroker.controller.features import UnsupportedLevel
@@ -44,6 +45,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Iterator, Mapping
     from types import TracebackType
 
+    from kbroker.client.connection import Connect
     from kbroker.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
@@ -53,6 +55,7 @@ if TYPE_CHECKING:
     from kbroker.storage.disk import Disk
     from kbroker.wire.api_keys import ApiKey
 
+    from .authentication import NodeAuthentication
     from .settings import BrokerSettings
 
 # For the controlled shutdown: of a broker alone, and of one whose partitions others can lead.
@@ -93,6 +96,7 @@ class Broker:
         self._is_abandoned = False
         self._rng = rng or random.SystemRandom()
         self._parts: Parts | None = None  # once the node is open
+        self._authentication: NodeAuthentication | None = None
         self._lifetime: contextlib.AbstractAsyncContextManager[None] | None = None
         self.addresses: list[tuple[str, int]] = []
 
@@ -155,17 +159,18 @@ class Broker:
     async def _run(self) -> AsyncIterator[None]:
         config = self._config
         _check_names(config)
+        authentication = self._authentication = self._load_authentication()
         with contextlib.ExitStack() as stack:
             bound = BoundListeners(self._network)
             stack.callback(bound.close)
             if BROKER in config.process_roles:
-                self.addresses += [bind(bound, each) for each in listeners(config)]
+                self.addresses += [bind(bound, each, authentication) for each in listeners(config)]
             of_controllers = BoundListeners(self._network)
             stack.callback(of_controllers.close)
             endpoints = controller_endpoints(
                 config,
                 {
-                    each.name: bind(of_controllers, each)
+                    each.name: bind(of_controllers, each, authentication)
                     for each in controller_listener_settings(config)
                 },
             )
@@ -182,6 +187,7 @@ class Broker:
                     clock=self._clock,
                     disk=self._disk,
                     network=self._network,
+                    authentication=authentication,
                     rng=self._rng,
                 )
                 if self._on_assembled is not None:
@@ -196,6 +202,22 @@ class Broker:
                 raise
             await self._close(node)
 
+    def _load_authentication(self) -> NodeAuthentication | None:
+        """Return None if all listeners are PLAINTEXT. Raises StartupError for invalid settings."""
+
+        def image() -> MetadataImage:
+            assert self._parts is not None
+            return self._parts.controller.image
+
+        try:
+            if not secure_listeners(self._config):
+                return None
+            from .authentication import NodeAuthentication
+
+            return NodeAuthentication(self._config, image, self._clock)
+        except ConfigError as error:
+            raise StartupError(str(error)) from error
+
     def _open_node(
         self, stack: contextlib.ExitStack, endpoints: Mapping[str, EndpointImage]
     ) -> Node:
@@ -207,12 +229,15 @@ class Broker:
             path = make_data_directory(self._rng.randbytes(6))
             stack.callback(self._disk.remove_tree, path)
             paths = LogPaths([path], config.metadata_log_dir or path)
+        connect: Connect = self._network.open_stream
+        if self._authentication is not None:
+            connect = self._authentication.secure(connect, config.controller_listener_names[0])
         try:
             return open_node(
                 self._disk,
                 paths,
                 config,
-                connect=self._network.open_stream,
+                connect=connect,
                 endpoints=endpoints,
                 rng=self._rng,
                 clock=self._clock,
@@ -237,6 +262,8 @@ class Broker:
         """In the nurseries of this method everything runs that outlives the clients."""
         async with trio.open_nursery() as logs:
             await logs.start(parts.flusher.run)
+            if self._authentication is not None:
+                await self._authentication.start(logs)
             async with trio.open_nursery() as state:
                 if BROKER in self._config.process_roles:
                     async with self._serve_as_broker(node, parts, state, logs):
@@ -283,6 +310,10 @@ class Broker:
         await state.start(parts.fetchers.run)
         parts.store.set_strays_aside(partial(_has_replica, controller.image, self._config.node_id))
         await self._create_topics(parts)
+        if users := self._config.kbroker_scram_users:
+            from .users import set_users
+
+            await set_users(users, parts.member.channel, controller.image)
         await groups.wait_loaded(LOADED_AT_START_BYTES)
         await parts.transactions.wait_loaded(LOADED_AT_START_BYTES)
         await logs.start(parts.maintenance.run)

@@ -19,12 +19,13 @@ from .quorum import check_implicit_format
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Mapping, Sequence
 
     from kbroker.config import BrokerConfig
     from kbroker.metadata_log.format import InitialVoters
     from kbroker.storage.disk import Disk
     from kbroker.storage.log_dir import LogDir
+    from kbroker.wire.message import Message
 
     from .log_paths import LogPaths
 
@@ -40,6 +41,7 @@ def format_node(
     skips_formatted: bool,
     rng: random.Random,
     now_ms: int,
+    credentials: Sequence[Message] = (),
 ) -> list[str]:
     """Format the directories that are new; their paths, none if all were formatted before.
 
@@ -77,6 +79,7 @@ def format_node(
                 now_ms=now_ms,
                 features=features,
                 initial=initial,
+                credentials=credentials,
             ).cluster_id
         assert cluster_id is not None or not new
         if cluster_id is not None:

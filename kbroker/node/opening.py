@@ -329,6 +329,10 @@ def _open_controller(
             has_authorizer=bool(config.authorizer_class_name),
             mutation_burst_s=config.controller_quota_window_num
             * config.controller_quota_window_size_seconds,
+            delegation_token_secret_key=config.delegation_token_secret_key,
+            delegation_token_max_lifetime_ms=config.delegation_token_max_lifetime_ms,
+            delegation_token_expiry_time_ms=config.delegation_token_expiry_time_ms,
+            delegation_token_expiry_check_interval_ms=config.delegation_token_expiry_check_interval_ms,
             delete_topic_enable=config.delete_topic_enable,
             auto_leader_rebalance_enable=config.auto_leader_rebalance_enable,
             leader_imbalance_check_interval_seconds=config.leader_imbalance_check_interval_seconds,

@@ -66,7 +66,7 @@ class Peers:
         request_timeout_ms: int,
         fetch_max_wait_ms: int,
     ) -> None:
-        self._connect = connect
+        self.connect = connect  # to the listeners of controllers
         self._cluster_id = cluster_id
         self._node_id = node_id
         self._listener = listener
@@ -142,7 +142,7 @@ class Peers:
     async def _look(self, addresses: Sequence[Endpoint], refused: Callable[[], None]) -> None:
         with trio.move_on_after(LOOK_S):
             for each in addresses:
-                while await is_served(*each, self._connect):  # noqa: ASYNC110 (nobody tells)
+                while await is_served(*each, self.connect):  # noqa: ASYNC110 (nobody tells)
                     await trio.sleep(LOOK_AGAIN_S)
             refused()
 
@@ -176,7 +176,7 @@ class Peers:
         connection = self._idle.pop(lane, None)
         if connection is None or not connection.is_open:
             connection = await Connection.open(
-                ask.to.host, ask.to.port, self._connect, spoken={}, timeout_s=self._timeout_s
+                ask.to.host, ask.to.port, self.connect, spoken={}, timeout_s=self._timeout_s
             )
         rpc = BY_QUESTION[type(ask.message)]
         request = rpc.request_of(ask.message, self._cluster_id)

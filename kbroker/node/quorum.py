@@ -10,6 +10,7 @@ from kbroker.config.listeners import (
     advertised_listeners,
     controller_addresses,
     controller_listeners,
+    protocol_code,
     reachable,
 )
 from kbroker.config.roles import BROKER, CONTROLLER
@@ -141,7 +142,9 @@ def controller_endpoints(
     except ConfigError as error:
         raise StartupError(str(error)) from error
     return {
-        each.name: EndpointImage(reachable(each.host), each.port or bound[each.name][1], 0)
+        each.name: EndpointImage(
+            reachable(each.host), each.port or bound[each.name][1], protocol_code(config, each.name)
+        )
         for each in addresses
     }
 

@@ -58,7 +58,7 @@ class QuorumMember:
 
         self.channel = self._to_quorum = QuorumChannel(
             node.controller,
-            network.open_stream,
+            node.peers.connect,
             request_timeout_ms=config.controller_socket_timeout_ms,
         )
         if CONTROLLER in config.process_roles:

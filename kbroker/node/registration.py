@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.complaints import Complaints
-from kbroker.config.listeners import reachable
+from kbroker.config.listeners import protocol_code, reachable
 from kbroker.config.roles import meets_others
 from kbroker.controller.features import (
     DIRECTORY_ASSIGNMENT_SINCE,
@@ -329,4 +329,9 @@ def _listener(config: BrokerConfig, listener: ListenerSettings, bound: tuple[str
     host, port = listener.address_of(bound)
     if meets_others(config):
         host = reachable(host)
-    return Listener(name=listener.name, host=host, port=port)
+    return Listener(
+        name=listener.name,
+        host=host,
+        port=port,
+        security_protocol=protocol_code(config, listener.name),
+    )

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from kbroker.authentication.sides import ListenerSecurity
     from kbroker.network.transport import Listener, Network
 
 
@@ -19,6 +20,7 @@ class ListenerSettings:
     host: str
     port: int
     advertised: tuple[str, int] | None  # None: the address that each client dialled
+    security: ListenerSecurity | None = None  # None: PLAINTEXT
 
     def address_of(self, bound: tuple[str, int]) -> tuple[str, int]:
         """Where clients find a listener that is bound there. Port 0 stands for the port it got."""

@@ -35,7 +35,8 @@ if TYPE_CHECKING:
 
     from .buffers import BufferPool, RequestMemory
     from .dispatch import Answer, Dispatcher
-    from .readiness import Readiness
+    from .readiness import ReadinessSource
+    from .sasl_session import SaslSession
     from .workers import Worker, Workers
 
     _Last = Answer | Deferred | Pending | CloseConnection | InTurn
@@ -58,6 +59,7 @@ REQUESTS_A_TURN_MAX = 64
 ANSWERED_BYTES_MAX = 64 * 1024
 _REQUEST_SHARE = ANSWERED_BYTES_MAX // REQUESTS_A_TURN_MAX
 _PRODUCE = ApiKey.PRODUCE.to_bytes(2, "big")  # as a request begins
+_TLS_HANDSHAKE = 0x1603  # as a ClientHello begins
 CLOSED = (trio.BrokenResourceError, trio.ClosedResourceError, OSError)
 
 log = logging.getLogger("kbroker.connection")
@@ -65,13 +67,13 @@ log = logging.getLogger("kbroker.connection")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shared:
-    """What the connections of one server have in common."""
+    """The parts that a server's connections share. `securing.py` replaces some for one of them."""
 
-    dispatcher: Dispatcher
+    dispatcher: Dispatcher | SaslSession
     buffers: BufferPool
     memory: RequestMemory
     disk_threads: trio.CapacityLimiter  # of those that read what is to be sent from the disk
-    readiness: Readiness
+    readiness: ReadinessSource
     workers: Workers  # who wait for answers
     closed: Callable[[Connection], None]  # told when one has ended
 
@@ -518,6 +520,8 @@ async def _awaited(coroutine: Awaitable[object]) -> None:
 
 
 def _bad_size(size: int, request_bytes_max: int) -> str:
+    if size >> 16 == _TLS_HANDSHAKE:
+        return "the client uses TLS, and this listener does not"
     return (
         f"the request has an invalid size of {size} bytes "
         f"(socket.request.max.bytes={request_bytes_max})"

@@ -110,7 +110,7 @@ class Dispatcher:
         enforces_quotas: bool = False,
     ) -> None:
         """`limits` of what is decoded of a request."""
-        self._limits = limits
+        self.limits = limits
         self._enforces_quotas = enforces_quotas
         # Each table's handlers take the context that its services make.
         self._services = cast("Services", services)
@@ -146,7 +146,7 @@ class Dispatcher:
         Raises CloseConnection.
         """
         try:
-            header = frame.parse_request_header(view, self._limits)
+            header = frame.parse_request_header(view, self.limits)
         except ProtocolError as error:
             raise CloseConnection(f"malformed request header: {error}") from error
         route = self._routes.get(header.api_key << 16 | header.api_version)
@@ -198,7 +198,7 @@ class Dispatcher:
         RequestError NOT_CONTROLLER or INVALID_REQUEST: the whole envelope is refused.
         """
         try:
-            header = frame.parse_request_header(view, self._limits)
+            header = frame.parse_request_header(view, self.limits)
             route = self._route(header.api_key, header.api_version)
             if route is None or not _is_for_clients(route.api):
                 raise RequestError(ErrorCode.INVALID_REQUEST)
@@ -255,7 +255,7 @@ class Dispatcher:
             raise CloseConnection(
                 f"{api.name} is supported in versions {api.versions}, not {version}"
             )
-        route = self._routes[key << 16 | version] = _Route(api, version, self._limits)
+        route = self._routes[key << 16 | version] = _Route(api, version, self.limits)
         return route
 
     def _unsupported_api_versions(self, correlation_id: int) -> Answer:

@@ -69,6 +69,14 @@ def _open_poller() -> tuple[_Poller | None, int]:
     return None, 0
 
 
+class ReadinessSource(Protocol):
+    """`Readiness`, or the stand-in for it that a TLS connection has."""
+
+    def add(self, transport: Transport, reader: Reader) -> None: ...
+
+    def remove(self, transport: Transport) -> None: ...
+
+
 class Readiness:
     """Of one server, whose tasks are in `nursery`."""
 

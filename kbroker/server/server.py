@@ -20,11 +20,13 @@ from .workers import Workers
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from kbroker.authentication.sides import ListenerSecurity
     from kbroker.network.transport import Listener, Transport
 
     from .binding import BoundListeners, ListenerSettings
     from .dispatch import Dispatcher
     from .limits import ConnectionLimits
+    from .securing import Securing
 
 log = logging.getLogger("kbroker.server")
 
@@ -69,6 +71,7 @@ class Server:
         self._heap = heap or HeapTrimmer()
         self._stopping = trio.Event()
         self._accepted = 0
+        self._securing: Securing  # once it runs, if a listener has TLS or SASL
         self._is_suspended = False
         for settings, _ in listeners:
             limits.add_listener(settings.name)
@@ -107,6 +110,10 @@ class Server:
                     workers=Workers(serving),
                     closed=self._closed,
                 )
+                if any(settings.security for settings, _ in self._listeners):
+                    from .securing import Securing
+
+                    self._securing = Securing(self._dispatcher, shared, serving)
                 async with trio.open_nursery() as accepting:
                     accepting.start_soon(self._limits.close_idle, self._connections)
                     accepting.start_soon(self._limits.overrides.run)
@@ -158,7 +165,7 @@ class Server:
             if quotas is not None and not quotas.addresses.admit(transport, nursery):
                 log.debug("a connection to %s exceeds connection_creation_rate", settings.name)
             elif not self._is_suspended and limits.admit(settings.name, transport.peer_address[0]):
-                self._serve(settings, transport, shared)
+                self._serve(settings, transport, shared, nursery)
                 limits.cut_excess(self._connections)
             else:
                 transport.close()
@@ -167,7 +174,13 @@ class Server:
                 in_a_row = 0
                 await trio.lowlevel.checkpoint()
 
-    def _serve(self, settings: ListenerSettings, transport: Transport, shared: Shared) -> None:
+    def _serve(
+        self,
+        settings: ListenerSettings,
+        transport: Transport,
+        shared: Shared,
+        nursery: trio.Nursery,
+    ) -> None:
         host, port = transport.local_address
         peer_host, peer_port = transport.peer_address
         self._accepted += 1
@@ -180,6 +193,26 @@ class Server:
             advertised=settings.address_of((host, port)),
             peer_port=peer_port,
         )
+        if settings.security is None:
+            self._add(transport, info, shared)
+        else:
+            nursery.start_soon(self._secure, settings.security, transport, info)
+
+    async def _secure(
+        self, security: ListenerSecurity, transport: Transport, info: ConnectionInfo
+    ) -> None:
+        """Serve a connection after its TLS handshake, during which it counts toward the limits."""
+        secured = None
+        try:
+            secured = await self._securing.secure(security, transport, info)
+        finally:
+            if secured is None or self._is_suspended:
+                transport.close()
+                self._limits.release(info.listener, info.peer_host)
+            else:
+                self._add(secured[0], info, secured[1])
+
+    def _add(self, transport: Transport, info: ConnectionInfo, shared: Shared) -> None:
         self._connections[Connection(transport, info, shared)] = None
         self._heap.count(len(self._connections))
 

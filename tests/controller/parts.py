@@ -119,6 +119,7 @@ class Cluster:
     def context(self, **changes: object) -> DecisionContext:
         """What a decision knows at this moment, but for the changes."""
         known = DecisionContext(
+            wall_ms=0,
             image=self.image,
             sessions=self.sessions,
             settings=SETTINGS,

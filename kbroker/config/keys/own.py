@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kbroker.config.errors import invalid_value
-from kbroker.config.key import BOOLEAN, INT, STRING, Key, Keyed
+from kbroker.config.key import BOOLEAN, INT, LIST, PASSWORD, STRING, Key, Keyed, Strings
 from kbroker.config.validators import at_least, rule
 from kbroker.config.values import Value, shown_in_error
 from kbroker.releases.release import DEFAULT, NAMES, UnknownRelease, find_release
@@ -59,4 +59,25 @@ class OwnKeys(Keyed):
         "it gives the broker's partitions to others. It does not wait if nobody listens at the "
         "broker's addresses any more. broker.session.timeout.ms applies to a broker that is "
         "silent.",
+    )
+    kbroker_jaas_file = Key[str | None](
+        "kbroker.jaas.file",
+        STRING,
+        None,
+        doc="The JAAS file for listeners without sasl.jaas.config. "
+        "-Djava.security.auth.login.config in KAFKA_OPTS sets it too.",
+    )
+    kbroker_oauthbearer_allowed_urls = Key[Strings](
+        "kbroker.oauthbearer.allowed.urls",
+        LIST,
+        (),
+        doc="The JWKS and token URLs that may be read. "
+        "-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls in KAFKA_OPTS sets it too.",
+    )
+    kbroker_scram_users = Key[str | None](
+        "kbroker.scram.users",
+        PASSWORD,
+        None,
+        doc="SCRAM credentials that the broker sets at each start, written as for "
+        "`kbroker format --add-scram` and separated by commas.",
     )

@@ -41,7 +41,11 @@ class ServerKeys(Keyed):
         "config.providers", LIST, (), list_of(empty=True), scope=CLUSTER_WIDE
     )
     connection_failed_authentication_delay_ms = Key(
-        "connection.failed.authentication.delay.ms", INT, 100, at_least(0)
+        "connection.failed.authentication.delay.ms",
+        INT,
+        100,
+        at_least(0),
+        doc="How long the response to a failed SASL login is delayed.",
     )
     connections_max_idle_ms = Key(
         "connections.max.idle.ms",
@@ -81,7 +85,7 @@ class ServerKeys(Keyed):
         STRING,
         "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
         scope=PER_BROKER,
-        doc="The security protocol of each listener; only PLAINTEXT is supported so far.",
+        doc="The security protocol of each listener.",
     )
     listeners = Key[Strings](
         "listeners",

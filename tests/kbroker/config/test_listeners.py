@@ -39,7 +39,6 @@ def test_client_listeners(settings: dict[str, str], endpoints: list[tuple[str, s
         ({"listeners": "PLAINTEXT://a"}, "Unable to parse PLAINTEXT://a to a broker endpoint"),
         ({"listeners": "a:9092"}, "Unable to parse a:9092 to a broker endpoint"),
         ({"listeners": "FOO://a:1"}, "No security protocol defined for listener FOO"),
-        ({"listeners": "SSL://a:1"}, "Listener SSL uses SSL, which is not supported yet"),
         ({"listeners": "CONTROLLER://a:1"}, "There must be at least one broker advertised"),
         (
             {"listeners": "PLAINTEXT://a:1,PLAINTEXT://a:2"},

@@ -1,0 +1,11 @@
+"""The error of a failed login."""
+
+from __future__ import annotations
+
+
+class AuthenticationError(Exception):
+    """A login failed. The text goes to the log, so it never contains a secret."""
+
+
+class PublicAuthenticationError(AuthenticationError):
+    """A login failed, and the client is sent the text too. It is Kafka's text."""

@@ -1,0 +1,1 @@
+"""The SASL mechanisms, on the side of the server and of the client."""

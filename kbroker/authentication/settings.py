@@ -1,0 +1,95 @@
+"""Looks up the security keys of one listener or client, and reads the files that they name."""
+
+from __future__ import annotations
+
+import os
+import stat
+from importlib.util import find_spec
+from typing import TYPE_CHECKING, Any, Final
+
+from kbroker.config import ConfigError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from kbroker.config import BrokerConfig
+    from kbroker.config.key import Key, T
+
+FILE_BYTES_MAX: Final = 4 << 20
+
+
+class SecuritySettings:
+    """A view of configuration texts in which a key with a prefix overrides the plain key."""
+
+    def __init__(self, texts: Mapping[str, str], prefixes: tuple[str, ...] = ("",)) -> None:
+        """`prefixes` are tried in their order."""
+        self._texts = texts
+        self._prefixes = prefixes
+
+    @classmethod
+    def of_listener(cls, config: BrokerConfig, listener: str) -> SecuritySettings:
+        """Return the current settings of a listener. Later dynamic changes do not affect them."""
+        texts = {name: config.text(name) or "" for name in config.set_names}
+        return cls(texts, (f"listener.name.{listener.lower()}.", ""))
+
+    def of_mechanism(self, mechanism: str) -> SecuritySettings:
+        """Return the settings of one SASL mechanism of this listener."""
+        prefix = f"{self._prefixes[0]}{mechanism.lower()}."
+        return SecuritySettings(self._texts, (prefix, *self._prefixes))
+
+    def only_prefixed(self) -> SecuritySettings:
+        """Return a view that sees only the keys with the longest prefix."""
+        return SecuritySettings(self._texts, self._prefixes[:1])
+
+    def __getitem__(self, key: Key[T]) -> T:
+        """Return the key's value. Raises ConfigError if its text is invalid."""
+        text = self._texts.get(self.name(key))
+        return key.default if text is None else key.parse(text)
+
+    def name(self, key: Key[Any]) -> str:
+        """Return the name under which the key is set, or its shortest name if it is not set."""
+        names = [prefix + key.name for prefix in self._prefixes]
+        return next((name for name in names if name in self._texts), names[-1])
+
+    def error(self, key: Key[Any], reason: object) -> ConfigError:
+        """Return an error that names the key, but not its value, which may be a secret."""
+        return ConfigError(f"Invalid configuration {self.name(key)}: {reason}.")
+
+    def read(self, key: Key[str | None]) -> bytes:
+        """Read the file that the key names. Raises ConfigError if that fails."""
+        path = self[key] or ""
+        try:
+            return read_file(path)
+        except (OSError, ValueError) as error:
+            reason = getattr(error, "strerror", None) or error
+            raise self.error(key, f"cannot read {path}: {reason}") from error
+
+    def class_name(self, key: Key[Any], *known: str) -> str | None:
+        """Return the Java class that the key names. No class is ever loaded.
+
+        Raises ConfigError unless it is the key's default or one of `known`.
+        """
+        name: str | None = self[key] or key.default
+        if name != key.default and name not in known:
+            hint = f". It knows {', '.join(known)}" if known else ""
+            raise self.error(key, f"kbroker cannot run the Java class {name}{hint}")
+        return name
+
+
+def read_file(path: str) -> bytes:
+    """Read a regular file of at most FILE_BYTES_MAX. Raises OSError for any other."""
+    if not stat.S_ISREG(os.stat(path).st_mode):  # opening a pipe would block the broker
+        raise OSError("it is not a regular file")
+    with open(path, "rb") as file:
+        content = file.read(FILE_BYTES_MAX + 1)
+    if len(content) > FILE_BYTES_MAX:
+        raise OSError(f"it is larger than {FILE_BYTES_MAX} bytes")
+    return content
+
+
+def require_extra(feature: str, *modules: str) -> None:
+    """Raise ConfigError with the install command unless the modules are installed."""
+    if not all(map(find_spec, modules)):
+        raise ConfigError(
+            f"{feature} needs packages that are not installed. Run: pip install 'kbroker[security]'"
+        )

@@ -1,0 +1,81 @@
+"""The security of each side of a connection: a listener's, and a client's."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from kbroker.config.key import STRING, Key
+from kbroker.config.listeners import PROTOCOLS
+from kbroker.config.validators import one_of_any_case
+
+from .sasl.clients import sasl_client
+from .sasl.modules import CLIENT_SECTIONS, check_mechanism
+from .settings import SecuritySettings, require_extra
+
+if TYPE_CHECKING:
+    import ssl
+    from collections.abc import Mapping
+
+    from kbroker.clock import Clock
+
+    from .sasl.clients import SaslClient
+    from .sasl.servers import SaslServer
+    from .tls.server import TlsServer
+
+_PROTOCOL: Final = Key("security.protocol", STRING, "PLAINTEXT", one_of_any_case(*PROTOCOLS))
+_MECHANISM: Final = Key("sasl.mechanism", STRING, "GSSAPI")
+
+
+@dataclass(slots=True)
+class ListenerSecurity:
+    """How a listener authenticates clients. `tls` is replaced when its stores are reloaded."""
+
+    tls: TlsServer | None
+    sasl: SaslServer | None
+
+
+@dataclass(slots=True)
+class ClientSecurity:
+    """How a client connects. A node replaces `tls` when its stores are reloaded."""
+
+    tls: ssl.SSLContext | None
+    sasl: SaslClient | None
+
+
+def uses_sasl(protocol: str) -> bool:
+    return protocol.startswith("SASL_")
+
+
+def server_tls(settings: SecuritySettings, protocol: str) -> TlsServer | None:
+    """Load a listener's stores, if its protocol has TLS. Raises ConfigError if that fails."""
+    if not protocol.endswith("SSL"):
+        return None
+    require_extra("TLS", "cryptography")
+    from .tls.server import TlsServer
+
+    return TlsServer(settings, protocol)
+
+
+def client_tls(settings: SecuritySettings, protocol: str) -> ssl.SSLContext | None:
+    """Load a client's stores, if its protocol has TLS. Raises ConfigError if that fails."""
+    if not protocol.endswith("SSL"):
+        return None
+    require_extra("TLS", "cryptography")
+    from .tls.contexts import client_context
+
+    return client_context(settings)
+
+
+def client_security(properties: Mapping[str, str], clock: Clock) -> ClientSecurity:
+    """Read the properties of a Java client. Raises ConfigError for invalid settings."""
+    settings = SecuritySettings(properties)
+    if _PROTOCOL.name not in properties and any(
+        name.startswith(("ssl.", "sasl.")) for name in properties
+    ):
+        raise settings.error(_PROTOCOL, "it must be set for ssl.* and sasl.* keys to take effect")
+    protocol, sasl = settings[_PROTOCOL].upper(), None
+    if uses_sasl(protocol):
+        check_mechanism(settings, _MECHANISM, settings[_MECHANISM])
+        sasl = sasl_client(settings[_MECHANISM], settings, CLIENT_SECTIONS, clock)
+    return ClientSecurity(client_tls(settings, protocol), sasl)

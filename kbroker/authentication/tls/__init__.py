@@ -1,0 +1,1 @@
+"""Key stores, trust stores, TLS contexts and the principals of certificates."""

@@ -1,0 +1,148 @@
+"""The client's side of TLS and SASL: turns a plain `Connect` into one that authenticates.
+
+The handshake and the login begin with the first request. So `is_served`, which only connects, stays
+plain TCP.
+"""
+
+from __future__ import annotations
+
+import ssl
+from math import inf
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.authentication.errors import AuthenticationError
+from kbroker.network.tls import PIECE_BYTES, describe_tls_error
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.sasl_authenticate import (
+    SaslAuthenticateRequest,
+    SaslAuthenticateResponse,
+)
+from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
+
+from .connection import LoginStream
+from .errors import AuthenticationFailed, error_code
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.authentication.sasl.clients import SaslClient
+    from kbroker.authentication.sides import ClientSecurity
+    from kbroker.network.transport import Stream
+
+    from .connection import Ask, Connect
+
+    Failure = Callable[[str], AuthenticationFailed]
+
+# The share of a session's lifetime after which it is renewed, as in Java's client.
+RENEWAL_SHARE: Final = 0.85
+_RECORD_BYTES: Final = 16 * 1024
+
+
+def secured(
+    connect: Connect,
+    security: ClientSecurity,
+    on_failure: Callable[[AuthenticationFailed], None] | None = None,
+) -> Connect:
+    """Return a `Connect` whose connections use TLS and SASL as `security` says."""
+
+    async def connect_securely(host: str, port: int) -> Stream:
+        def failure(reason: str) -> AuthenticationFailed:
+            error = AuthenticationFailed(f"Cannot authenticate with {host}:{port}: {reason}.")
+            if on_failure is not None:
+                on_failure(error)
+            return error
+
+        stream, sasl = await connect(host, port), security.sasl
+        if security.tls is not None:
+            stream = _TlsStream(stream, security.tls, host, failure)
+        if sasl is not None:
+            stream = LoginStream(stream, lambda ask: _log_in(sasl, ask, failure))
+        return stream
+
+    return connect_securely
+
+
+async def _log_in(sasl: SaslClient, ask: Ask, failure: Failure) -> float:
+    """Log in, and return the time at which to do it again. Raises AuthenticationFailed."""
+    began_s = trio.current_time()
+    try:
+        exchange = await sasl.begin()
+        handshake = await ask(SaslHandshakeRequest(mechanism=sasl.mechanism), SaslHandshakeResponse)
+        if handshake.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
+            raise failure(f"it offers {', '.join(handshake.mechanisms)}, not {sasl.mechanism}")
+        if handshake.error_code:
+            raise failure("it does not expect a SASL login; check security.protocol")
+        token = next(exchange)
+        while True:  # each mechanism yields two tokens at most
+            response = await ask(
+                SaslAuthenticateRequest(auth_bytes=token), SaslAuthenticateResponse
+            )
+            if response.error_code:
+                raise failure(response.error_message or error_code(response.error_code).name)
+            try:
+                token = exchange.send(bytes(response.auth_bytes))
+            except StopIteration:
+                return began_s + (response.session_lifetime_ms or inf) / 1000 * RENEWAL_SHARE
+    except AuthenticationError as error:
+        raise failure(str(error)) from error
+
+
+class _TlsStream:
+    """A stream with TLS, for one task at a time.
+
+    Unlike `trio.SSLStream`, it does not spend a pass of the event loop on each TLS record.
+    """
+
+    def __init__(self, inner: Stream, context: ssl.SSLContext, host: str, failure: Failure) -> None:
+        self._inner = inner
+        self._failure = failure
+        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        # An empty host name would turn its verification off.
+        name = host or "localhost"
+        self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=name)
+
+    async def send_all(self, data: bytes) -> None:
+        rest = memoryview(data)
+        while rest:
+            try:
+                rest = rest[self._tls.write(rest[:PIECE_BYTES]) :]
+            except ssl.SSLWantReadError:  # the first write does the handshake
+                await self._flush()
+                await self._fill()
+            except ssl.SSLError as error:
+                raise self._translated(error) from error
+            await self._flush()
+
+    async def receive_some(self) -> bytes:
+        parts = []
+        while True:
+            try:
+                while part := self._tls.read(_RECORD_BYTES):
+                    parts.append(part)
+            except ssl.SSLWantReadError:
+                if not parts:
+                    await self._fill()
+                    continue
+            except ssl.SSLError as error:
+                raise self._translated(error) from error
+            return b"".join(parts)
+
+    async def aclose(self) -> None:
+        await self._inner.aclose()
+
+    async def _flush(self) -> None:
+        if self._outgoing.pending:
+            await self._inner.send_all(self._outgoing.read())
+
+    async def _fill(self) -> None:
+        received = await self._inner.receive_some()
+        if not received:
+            raise trio.BrokenResourceError
+        self._incoming.write(received)
+
+    def _translated(self, error: ssl.SSLError) -> Exception:
+        if isinstance(error, ssl.SSLZeroReturnError | ssl.SSLEOFError):
+            return trio.BrokenResourceError()
+        return self._failure(f"TLS failed: {describe_tls_error(error)}")
