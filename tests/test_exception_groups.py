@@ -29,6 +29,7 @@ def what_may_raise(handler: ast.ExceptHandler) -> list[str]:
     return found
 
 
+@pytest.mark.slow
 def test_nothing_is_raised_in_an_except_star() -> None:
     sources = {
         path.relative_to(ROOT): path.read_text()

@@ -99,6 +99,7 @@ def test_what_is_borrowed_from_a_test_is_found(source: str, found: list[str]) ->
     assert list(borrowed(ast.parse(source))) == found
 
 
+@pytest.mark.slow
 def test_no_test_does_either() -> None:
     found = {}
     for path in FILES:

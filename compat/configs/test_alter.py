@@ -115,6 +115,7 @@ def differs(key: str, is_class: bool, ours: Answer, theirs: Answer) -> bool:
     return ours != (code, message)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("resource", "name"),
     [

@@ -137,6 +137,7 @@ def lists(struct: type[Struct], version: int, path: str = "") -> Iterator[str]:
             yield from lists(field.element, version, f"{path}{field.name}.")
 
 
+@pytest.mark.full
 def test_kbroker_answers_as_apache_kafka_does(live: Run) -> None:
     report = live.report
     assert not report.differences, as_text(report)
@@ -149,6 +150,7 @@ def only_silent(report: Report) -> bool:
     return all(map(is_known_silence, report.differences))
 
 
+@pytest.mark.full
 def test_apache_kafka_answers_as_it_was_recorded(live: Run) -> None:
     """In the run beside kbroker: what kbroker does not serve is `full`'s to compare."""
     report = compare_played(read(recorded(chosen())), "Apache Kafka", live.left).report

@@ -35,6 +35,7 @@ def test_a_crowd_that_behaves_badly(
     assert broker.stop() == 0, broker.log_tail()
 
 
+@pytest.mark.full
 def test_full_speed_for_a_moment(new_broker: NewBroker) -> None:
     """Too short for anything but memory to be flat: retention has only begun."""
     broker = new_broker(soak.SETTINGS)

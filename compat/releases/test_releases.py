@@ -10,6 +10,7 @@ from compat.releases.module import module_name, module_text
 from kbroker.releases.release import RELEASES, Release
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("release", RELEASES.values(), ids=str)
 def test_the_facts_are_what_the_release_says(release: Release) -> None:
     version = release.version

@@ -346,6 +346,7 @@ def ways(case: Case) -> list[tuple[ResourceType, str, str]]:
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", TOPIC_CASES + BROKER_CASES, ids=lambda case: case.key)
 async def test_a_dynamic_key_takes_effect(
     case: Case, autojump_clock: trio.testing.MockClock

@@ -565,6 +565,7 @@ async def seen(case: Case, *, is_set: bool) -> object:
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.key)
 async def test_a_key_takes_effect(case: Case, autojump_clock: trio.testing.MockClock) -> None:
     without = await seen(case, is_set=False)

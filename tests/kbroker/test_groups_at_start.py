@@ -112,6 +112,7 @@ async def fill(machine: Machine, groups: Sequence[str], *, large: str | None = N
             await commit(client, large, 1_234)
 
 
+@pytest.mark.slow
 async def test_little_is_there_when_clients_come(ticking: TickingClock) -> None:
     machine = Machine()
     await fill(machine, SMALL_GROUPS)
@@ -123,6 +124,7 @@ async def test_little_is_there_when_clients_come(ticking: TickingClock) -> None:
         machine.disk.power_loss(machine.rng)
 
 
+@pytest.mark.slow
 async def test_much_is_loaded_while_clients_are_served(ticking: TickingClock) -> None:
     machine = Machine()
     await fill(machine, SMALL_GROUPS, large="large")
@@ -162,6 +164,7 @@ async def test_a_stop_while_it_loads_loses_nothing(
         assert found == 1_234
 
 
+@pytest.mark.slow
 async def test_the_commands_wait_for_groups_that_load(ticking: TickingClock) -> None:
     machine = Machine()
     await fill(machine, [], large="large")

@@ -150,6 +150,7 @@ async def refuses_all_and_does_nothing(world: World, case: Case, asked: Asked) -
     assert codes(again, asked.parts) == dict.fromkeys(asked.parts.names, case.expected)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", CASES, ids=str)
 async def test_an_unexpected_failure_costs_one_part(
     case: Case, clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture

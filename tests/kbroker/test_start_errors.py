@@ -512,6 +512,7 @@ async def test_a_disk_without_room_for_a_new_directory_is_one_sentence() -> None
         pass
 
 
+@pytest.mark.slow
 async def test_a_disk_that_fills_up_at_any_point_of_a_start_is_one_sentence() -> None:
     settings = {"initial.broker.registration.timeout.ms": "1"}
     said = []

@@ -55,6 +55,7 @@ def run(story: Callable[[SimCluster], Awaitable[None]], *, nodes: int = 1, seed:
     return trace.digest
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("seed", "storm"), [(6, "--nodes=1"), (3004, "--nodes=3"), (2, "--quorum")]
 )

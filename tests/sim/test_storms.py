@@ -94,11 +94,13 @@ KEPT = {
 }
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("storm", KEPT.values(), ids=KEPT.keys())
 def test_what_failed_once_does_not_fail_again(storm: RecordStorm) -> None:
     assert failure(storm) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [3001, 3002])
 def test_storms_over_three_nodes(seed: int) -> None:
     assert failure(RecordStorm(seed, nodes=3)) is None

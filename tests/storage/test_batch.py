@@ -237,6 +237,7 @@ def test_header_keys_that_are_not_utf8_survive() -> None:
     assert bytes.fromhex("02ff") in rebuilt[HEADER:]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("codec", Codec)
 @given(data=st.data())
 def test_damaged_batches_end_in_named_errors(codec: Codec, data: st.DataObject) -> None:

@@ -59,6 +59,7 @@ new_records = st.builds(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("codec", Codec)
 @given(news=st.lists(new_records, min_size=1, max_size=20), base_offset=st.integers(0, 2**60))
 def test_what_is_built_is_read_back(codec: Codec, news: list[NewRecord], base_offset: int) -> None:

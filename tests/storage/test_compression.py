@@ -33,6 +33,7 @@ def test_decompress_gives_back_what_was_compressed(codec: Codec, data: bytes) ->
     assert decompress(codec, memoryview(compress(codec, memoryview(data)))) == data
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("codec", "level"),
     [
@@ -131,6 +132,7 @@ def test_a_cut_off_stream_is_refused_at_every_byte(codec: Codec) -> None:
             decompress(codec, stream[:size])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("codec", COMPRESSED)
 @given(data=st.data())
 def test_damage_ends_in_the_named_error_or_in_bounded_data(

@@ -8,6 +8,7 @@ import struct
 from functools import partial
 from typing import TYPE_CHECKING
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -139,6 +140,7 @@ def hostile_batches(draw: st.DrawFn) -> bytes:
     return sealed(bytes(header), payload)
 
 
+@pytest.mark.slow
 def test_only_errors_of_storage_come_out_of_the_checks_of_a_batch() -> None:
     outcomes: set[str] = set()
 
@@ -163,6 +165,7 @@ def test_only_errors_of_storage_come_out_of_the_checks_of_a_batch() -> None:
     assert outcomes >= {"taken", "unreadable", "InvalidRecord"}
 
 
+@pytest.mark.slow
 def test_a_log_takes_or_refuses_any_batch_and_goes_on() -> None:
     """What was taken is looked up, read and recovered."""
     outcomes: set[str] = set()

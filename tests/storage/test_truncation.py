@@ -181,6 +181,7 @@ def test_a_cut_takes_the_descriptor_that_another_log_gives_back(
     assert len(list(log.batches(0))) == kept.get(7, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_power_lost", [True, False])
 @pytest.mark.parametrize("cut", CUTS)
 def test_a_crash_at_any_call_of_a_cut_leaves_a_log_that_goes_on(

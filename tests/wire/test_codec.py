@@ -37,6 +37,7 @@ def test_a_message_comes_back_and_the_codecs_agree(
     assert reference.decode(cls, version, encoded) == message
 
 
+@pytest.mark.slow
 @EVERY_VERSION
 def test_a_message_cut_short_is_malformed(cls: type[Message], version: int) -> None:
     rng = random.Random(1)
@@ -58,6 +59,7 @@ def test_bytes_that_follow_are_malformed(cls: type[Message], version: int) -> No
             decode(cls, version, encoded + b"\0")
 
 
+@pytest.mark.slow
 @EVERY_VERSION
 def test_damaged_bytes_are_malformed_or_another_message(cls: type[Message], version: int) -> None:
     """Never another exception, and both codecs say the same."""

@@ -15,6 +15,7 @@ FIRST_SEED = int(os.environ.get("KBROKER_RAFT_SEED", "0"))
 SEEDS = int(os.environ.get("KBROKER_RAFT_SEEDS", "60"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tens", range(SEEDS // 10))
 def test_acknowledged_records_survive_any_faults_and_all_logs_agree(tens: int) -> None:
     acknowledged = 0
@@ -26,6 +27,7 @@ def test_acknowledged_records_survive_any_faults_and_all_logs_agree(tens: int) -
     assert acknowledged > 10
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS[:-1], ids=lambda mutant: mutant.name)
 def test_storms_find_what_is_wrong(mutant: Mutant) -> None:
     """The last one takes more of them."""

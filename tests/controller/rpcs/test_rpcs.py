@@ -83,6 +83,7 @@ replies: dict[type[Request], st.SearchStrategy[Reply]] = {
 }
 
 
+@pytest.mark.slow
 @given(requests)
 def test_a_request_arrives_as_it_was_sent(message: Request) -> None:
     rpc = BY_QUESTION[type(message)]

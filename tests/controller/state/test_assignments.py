@@ -61,6 +61,7 @@ def reassign(count: int) -> Result[object]:
     return decide_alter_partition_reassignments(a_cluster().context(), request)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ask", [elect, reassign])
 def test_a_request_that_would_make_more_records_is_refused(
     ask: Callable[[int], Result[object]],

@@ -7,6 +7,7 @@ from collections import Counter
 from contextlib import suppress
 from typing import TYPE_CHECKING, ClassVar
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import (
@@ -235,6 +236,7 @@ class Controller(RuleBasedStateMachine):
         assert all(topic_id in image.topics_by_id for topic_id, _ in indexed)
 
 
+@pytest.mark.slow
 def test_any_sequence_of_requests_keeps_the_metadata_sound() -> None:
     Controller.seen.clear()
     expected = {"with a leader", "without a leader", "topics in snapshots"}

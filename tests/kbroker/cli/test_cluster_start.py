@@ -86,6 +86,7 @@ def folder(tmp_path: Path) -> Iterator[Path]:
             os.kill(each.pid, signal.SIGKILL)
 
 
+@pytest.mark.slow
 def test_a_cluster_goes_on_without_a_node_until_somebody_starts_it_again(folder: Path) -> None:
     cluster = Launcher(folder, "--rack=a,b", "--topic=orders:6", "--set=num.partitions=2")
     status = cluster.ask("cluster", "status")
@@ -125,6 +126,7 @@ def test_a_cluster_goes_on_without_a_node_until_somebody_starts_it_again(folder:
     assert list(folder.glob("*/pid")) == []
 
 
+@pytest.mark.slow
 def test_a_cluster_starts_again_where_it_was_with_other_settings(folder: Path) -> None:
     cluster = Launcher(folder, "--topic=orders", nodes=2)
     first = cluster.ask("cluster", "status")
@@ -144,6 +146,7 @@ def test_a_cluster_starts_again_where_it_was_with_other_settings(folder: Path) -
     assert "holds a cluster of 2 nodes, and their number cannot change yet" in done.stderr
 
 
+@pytest.mark.slow
 def test_a_node_that_cannot_start_is_one_sentence_and_leaves_nothing_running(folder: Path) -> None:
     data = folder / "node2" / "data"
     data.parent.mkdir(parents=True)
@@ -177,6 +180,7 @@ def test_no_node_outlives_a_launcher_that_was_killed(folder: Path) -> None:
     os.close(node)
 
 
+@pytest.mark.slow
 def test_run_gives_the_command_a_cluster(tmp_path: Path) -> None:
     script = "echo $KAFKA_BOOTSTRAP_SERVERS; exec $0 -m kbroker topics describe t --json"
     done = run(

@@ -155,6 +155,7 @@ def test_what_a_node_that_is_cut_off_says_is_not_what_is_shown() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_log_directories_are_shown_though_a_broker_does_not_answer(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -51,6 +51,7 @@ def command(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) 
     return Consume(monkeypatch, capfd)
 
 
+@pytest.mark.slow
 def test_a_leader_is_waited_for_as_apache_kafkas_console_consumer_does(command: Consume) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -109,6 +110,7 @@ def test_a_member_of_a_group_goes_on_after_all_nodes_were_down(command: Consume)
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("group", [(), ("--group", "g")])
 def test_partitions_that_are_added_are_read_from_their_beginning(
     command: Consume, group: tuple[str, ...]

@@ -129,6 +129,7 @@ def test_serve_imports_nothing_of_the_client() -> None:
         assert heavy not in out
 
 
+@pytest.mark.slow
 def test_a_reader_that_goes_away_ends_the_command_without_a_traceback(tmp_path: Path) -> None:
     with broker(topics=("t:1",)) as kafka:
         lines = "".join(f"{number}\n" for number in range(50_000))
@@ -153,6 +154,7 @@ def test_a_reader_that_goes_away_ends_the_command_without_a_traceback(tmp_path: 
         process.stderr.close()
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not os.path.exists("/dev/full"), reason="no /dev/full on this system")
 @pytest.mark.parametrize("unbuffered", ["", "1"])
 def test_output_that_finds_no_room_is_one_sentence(unbuffered: str, tmp_path: Path) -> None:

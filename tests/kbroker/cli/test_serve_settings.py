@@ -43,6 +43,7 @@ def served(
         process.communicate()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("file", "variable", "words", "partitions"),
     [
@@ -111,6 +112,7 @@ def listed(port: int) -> str:
     return f"{broker['host']}:{broker['port']}"
 
 
+@pytest.mark.slow
 def test_it_listens_where_the_environment_says_that_it_is(tmp_path: Path) -> None:
     """The quickstart of the images: what is advertised is all there is."""
     inside, outside = free_ports(2)
@@ -136,6 +138,7 @@ def test_it_listens_where_the_environment_says_that_it_is(tmp_path: Path) -> Non
         process.communicate(timeout=TIMEOUT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "host"),
     [
@@ -154,6 +157,7 @@ def test_what_says_where_to_listen_is_over_what_the_environment_advertises(
     assert not out.endswith(f":{port}\n")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "word", ["--set=advertised.listeners=PLAINTEXT://localhost:1", "--advertise=localhost:1"]
 )
@@ -164,6 +168,7 @@ def test_where_something_else_is_advertised_nothing_is_derived(tmp_path: Path, w
     assert out.startswith("ready: 127.0.0.1:9092") or "cannot listen on 127.0.0.1:9092" in errors
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "variables", "sentence"),
     [

@@ -262,6 +262,7 @@ def expected(fine: Ended, streams: Streams) -> Ended:
     return Ended(status, out, "" if streams.stderr else err)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("leaf", COMMON)
 def test_every_command_over_every_stream(leaf: str, table: Table) -> None:
     fine = table.ended(leaf, None, FINE)
@@ -323,6 +324,7 @@ def script(tmp_path_factory: pytest.TempPathFactory) -> str:
     return str(path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("program", "unbuffered"), [("python -m kbroker", ""), ("kbroker", "1")])
 def test_processes_of_their_own(
     program: str, unbuffered: str, script: str, served: dict[str, str]
@@ -451,6 +453,7 @@ def serving(tmp_path: Path) -> Iterator[list[Serving]]:
             each.process.wait()
 
 
+@pytest.mark.slow
 def test_a_broker_serves_whatever_its_streams_are(serving: list[Serving], tmp_path: Path) -> None:
     lines = tmp_path / "lines"
     lines.write_text("a record\n")

@@ -124,6 +124,7 @@ def test_no_color_is_obeyed(screen: Callable[..., Screen]) -> None:
     assert not COLOUR.search(screen(*words, NO_COLOR="1").finish())
 
 
+@pytest.mark.slow
 def test_what_does_not_fit_goes_on_in_the_next_line(screen: Callable[..., Screen]) -> None:
     words = ("configs", "describe", "--topic", "orders", "--all")
     for columns in (40, 100, 250):

@@ -240,6 +240,7 @@ def test_a_group_is_found_though_another_broker_cannot_be_reached() -> None:
     simulate(story, nodes=NODES, settings=few_logs, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_a_broker_that_is_cut_off_from_the_others_does_not_hide_what_they_know() -> None:
     """It goes on to say that it leads, and that there is no topic that is newer."""
 

@@ -94,6 +94,7 @@ async def run(
     return await spread.spread(cluster, plan, random.Random(1), warn=warn, report=lambda _: None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by_key", [False, True])
 @pytest.mark.parametrize("codec", [Codec.NONE, Codec.LZ4])
 async def test_every_record_is_there_once_and_as_it_was(by_key: bool, codec: Codec) -> None:
@@ -105,6 +106,7 @@ async def test_every_record_is_there_once_and_as_it_was(by_key: bool, codec: Cod
         assert contents(read) == contents(await read_all(cluster, "orders"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("batch_bytes", [200, 60_000])
 async def test_all_partitions_get_as_much(batch_bytes: int) -> None:
     """Whether the source has small batches, which are copied, or large ones, which are divided."""
@@ -396,6 +398,7 @@ async def process(machine: Machine, messages: int = 1 << 60) -> AsyncIterator[Cl
         yield cluster
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by_key", [False, True])
 async def test_killed_at_any_message_it_goes_on(
     by_key: bool, monkeypatch: pytest.MonkeyPatch, autojump_clock: object

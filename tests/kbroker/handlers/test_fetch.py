@@ -368,6 +368,7 @@ def test_a_partition_that_goes_is_an_error_until_another_takes_its_name(path: Da
     assert offsets(only(send(path, request(session=(session, 6)), 12))) == [(0, 1)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["forgotten", "final", "started anew"])
 def test_a_session_that_ends_leaves_nothing_behind(path: DataPath, how: str) -> None:
     path.add("t")

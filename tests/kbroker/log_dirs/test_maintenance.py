@@ -117,6 +117,7 @@ async def test_checkpoints_are_written_when_something_moved(
     assert rig.disk.calls == calls
 
 
+@pytest.mark.slow
 async def test_a_large_checkpoint_lets_others_have_their_turn(
     nursery: trio.Nursery, monkeypatch: pytest.MonkeyPatch
 ) -> None:

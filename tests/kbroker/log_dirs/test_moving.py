@@ -179,6 +179,7 @@ async def test_a_move_goes_on_after_a_restart(clean: bool) -> None:
         assert machine.holders("t", mark="-future") == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", ["delete", "compact"])
 async def test_what_a_power_loss_took_from_the_middle_of_a_copy_is_copied_again(
     policy: str,

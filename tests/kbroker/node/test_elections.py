@@ -139,6 +139,7 @@ def test_any_replica_leads_on_request_at_the_price_of_records(seed: int) -> None
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_preferred_leader_that_is_back_leads_again(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -164,6 +165,7 @@ def test_a_preferred_leader_that_is_back_leads_again(seed: int) -> None:
     simulate(story, nodes=NODES, settings=balanced, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_topic_without_a_leader_gets_any_once_it_may_lose_records(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:

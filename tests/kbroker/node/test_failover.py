@@ -45,6 +45,7 @@ SESSION_S = 9.0
 LIMIT_S = 200.0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("fault", ["controller", "followers", "both", "paused"])
 def test_a_deposed_leader_acknowledges_nothing(fault: str, seed: int) -> None:
@@ -79,6 +80,7 @@ def test_a_deposed_leader_acknowledges_nothing(fault: str, seed: int) -> None:
     simulate(story, nodes=CONTROLLER, settings=apart, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_who_has_lost_its_unsynced_tail_does_not_lead(seed: int) -> None:
     """It is back within its session, and the only one that lives."""
@@ -111,6 +113,7 @@ def test_who_has_lost_its_unsynced_tail_does_not_lead(seed: int) -> None:
     simulate(story, nodes=CONTROLLER, settings=apart, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 5))
 def test_leader_and_controller_die_while_the_isr_changes(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -187,6 +190,7 @@ async def read(cluster: SimCluster, *node_ids: int) -> dict[int, bytes]:
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("order", list(permutations(range(NODES))))
 def test_below_min_isr_nothing_is_promised_and_nothing_lost(order: tuple[int, ...]) -> None:
     """Killed down to one, written to with acks=1, killed as well, and revived in every order."""
@@ -222,6 +226,7 @@ def test_below_min_isr_nothing_is_promised_and_nothing_lost(order: tuple[int, ..
     simulate(story, nodes=CONTROLLER, settings=apart, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_the_end_never_goes_back_for_a_consumer(seed: int) -> None:
     """Followers learn late of the last high watermark. A new leader waits until it knows."""

@@ -38,6 +38,7 @@ WHERE = (TOPIC, 0)
 LIMIT_S = 300.0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_an_idempotent_producer_writes_once_and_in_order_over_three_failovers(seed: int) -> None:
     """It has five batches in flight, some of which are truncated."""
@@ -83,6 +84,7 @@ async def prefer(cluster: SimCluster, leader: int) -> None:
     await led(cluster, by=leader)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_who_leads_everything_is_succeeded_within_a_second(seed: int) -> None:
     """The node that is leader and active controller at once, killed again and again."""
@@ -111,6 +113,7 @@ def test_who_leads_everything_is_succeeded_within_a_second(seed: int) -> None:
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_clocks_that_are_minutes_apart_change_nothing(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:

@@ -75,6 +75,7 @@ def lives(cluster: SimCluster) -> dict[int, int]:
     return {each.broker_id: each.epoch for each in image.brokers.values() if each.is_active}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 4))
 def test_every_request_may_come_again_later(seed: int) -> None:
     """In any order, after a kill and a stop of the active controller, while records are written."""
@@ -117,6 +118,7 @@ def test_every_request_may_come_again_later(seed: int) -> None:
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_reset", [False, True], ids=["connected", "between two connections"])
 def test_a_late_registration_of_a_killed_life_does_not_displace_the_new_one(is_reset: bool) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -141,6 +143,7 @@ def test_a_late_registration_of_a_killed_life_does_not_displace_the_new_one(is_r
     simulate(story, nodes=CONTROLLER, settings=apart, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 4))
 def test_a_new_controller_takes_no_late_registration_before_the_first_heartbeats(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:

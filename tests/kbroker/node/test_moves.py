@@ -68,6 +68,7 @@ def directories_of(node: Node) -> list[str]:
     return [name for name in node.disk.list_dir(DATA) if name.startswith(f"{TOPIC}-")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_partition_moves_while_it_is_written_to(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -93,6 +94,7 @@ def test_a_partition_moves_while_it_is_written_to(seed: int) -> None:
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_a_move_that_cannot_end_is_listed_and_cancelled() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -150,6 +152,7 @@ def test_a_replica_that_moved_away_while_its_node_was_gone_begins_anew_there() -
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_a_partition_moves_while_all_nodes_are_restarted_in_turn() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -236,6 +239,7 @@ def test_a_broker_is_emptied_and_leaves_for_good() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_the_controller_knows_in_which_directory_each_replica_is() -> None:
     """For when one fails, the broker is still alive."""
 

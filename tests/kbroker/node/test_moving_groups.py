@@ -252,6 +252,7 @@ def test_a_coordinator_that_stops_in_order_sends_everybody_to_the_next(seed: int
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_what_a_coordinator_wrote_alone_is_neither_promised_nor_remembered(seed: int) -> None:
     """It is cut off, succeeded, and elected again while a commit still waits for its answer."""
@@ -290,6 +291,7 @@ def test_what_a_coordinator_wrote_alone_is_neither_promised_nor_remembered(seed:
     simulate(story, nodes=NODES, settings=patient, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_too_few_replicas_keep_members_and_take_no_commits() -> None:
     async def story(cluster: SimCluster) -> None:
         node_id, member = await group_of_one(cluster)
@@ -312,6 +314,7 @@ def test_too_few_replicas_keep_members_and_take_no_commits() -> None:
     simulate(story, nodes=NODES, settings=strict, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 def test_a_topic_made_anew_has_no_offsets_of_one_deleted_while_nobody_coordinated() -> None:
     """Its consumers would skip records."""
 
@@ -338,6 +341,7 @@ def test_a_topic_made_anew_has_no_offsets_of_one_deleted_while_nobody_coordinate
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_group_rebalances_and_commits_while_its_coordinator_moves(seed: int) -> None:
     """No commit is lost, no offset goes back, no partition has two owners: the model says so."""

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import errno
 
+import pytest
+
 from kbroker.controller.delta import ImageDelta
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
 from kbroker.controller.model import LOST_DIRECTORY
@@ -50,6 +52,7 @@ async def test_groups_go_with_the_topic_that_holds_them_and_with_no_other() -> N
         assert offsets(await fetch(client)) == []
 
 
+@pytest.mark.slow
 async def test_many_topics_are_deleted_beside_many_groups() -> None:
     """Nobody is served while a turn of the event loop lasts: `tests/turns.py` finds a long one."""
     names = [f"t{number}" for number in range(500)]

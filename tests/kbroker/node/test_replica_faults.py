@@ -51,6 +51,7 @@ RETENTION_S = 5
 SMALL_SEGMENTS = {"internal.segment.bytes": "500", "file.delete.delay.ms": "0"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_within_a_batch", [True, False])
 def test_a_follower_below_the_leaders_start_starts_over(is_within_a_batch: bool) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -93,6 +94,7 @@ def test_a_follower_below_the_leaders_start_starts_over(is_within_a_batch: bool)
     simulate(story, nodes=CONTROLLER, settings=often, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trouble", ["full", "broken"])
 @pytest.mark.parametrize("is_leader", [True, False])
 def test_a_replica_whose_disk_is_in_trouble_is_out_alone(trouble: str, is_leader: bool) -> None:
@@ -129,6 +131,7 @@ def test_a_replica_whose_disk_is_in_trouble_is_out_alone(trouble: str, is_leader
     simulate(story, nodes=CONTROLLER, settings=apart, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("order", list(permutations(BROKERS)))
 def test_all_killed_at_once_and_started_in_any_order(order: tuple[int, ...]) -> None:
     """The last of them comes late."""

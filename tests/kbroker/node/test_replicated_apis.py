@@ -249,6 +249,7 @@ def test_the_controller_gets_requests_as_clients_have_sent_them() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", range(MetadataRequest.MAX_VERSION + 1))
 def test_who_asks_for_a_topic_gets_it_whoever_is_the_controller(version: int) -> None:
     """The controller gets another request, which lacks some of these versions."""

@@ -98,6 +98,7 @@ async def end(cluster: SimCluster, producer: Producer, version: int, *, is_commi
     return where
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("version", [11, 12])
 @pytest.mark.parametrize("is_commit", [True, False])
 def test_markers_come_to_the_leaders_on_other_nodes(version: int, is_commit: bool) -> None:
@@ -465,6 +466,7 @@ async def send_old(producer: Producer) -> ErrorCode:
     return ErrorCode((await producer.send(TOPIC, b"value", version=11)).error_code)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ask", [add, Producer.end, init_again, send_old])
 def test_nobody_is_fenced_by_what_is_never_committed(
     ask: Callable[[Producer], Awaitable[ErrorCode]],

@@ -63,6 +63,7 @@ def test_what_all_acknowledge_is_with_all_and_survives_the_leader(seed: int) -> 
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_leader_that_was_cut_off_gives_up_what_nobody_else_has(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:

@@ -209,6 +209,7 @@ def by_servers(node_id: int) -> dict[str, str]:
     return {"process.roles": "broker", "controller.quorum.bootstrap.servers": servers}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("of_node", [apart, by_servers])
 def test_brokers_follow_controllers_that_are_nodes_of_their_own(
     of_node: Callable[[int], dict[str, str]],
@@ -230,6 +231,7 @@ def test_brokers_follow_controllers_that_are_nodes_of_their_own(
     simulate(story, nodes=5, settings=of_node)
 
 
+@pytest.mark.slow
 def test_a_broker_serves_what_it_has_while_there_is_no_controller() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

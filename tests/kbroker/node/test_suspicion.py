@@ -93,6 +93,7 @@ def test_a_broker_that_lost_its_connections_may_open_new_ones() -> None:
     simulate(story, nodes=NODES, settings=settings)
 
 
+@pytest.mark.slow
 def test_a_broker_that_only_stands_still_has_its_whole_session() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

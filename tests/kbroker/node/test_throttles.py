@@ -39,6 +39,7 @@ async def throttle(cluster: SimCluster, side: str, rate: int, through: int) -> N
             await configs.alter_configs(client, resource, [change], validate_only=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("side", SIDES)
 def test_a_replica_that_is_behind_keeps_the_rate_and_the_others_do_not_wait(side: str) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -71,6 +72,7 @@ def test_a_replica_that_is_behind_keeps_the_rate_and_the_others_do_not_wait(side
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("side", SIDES)
 def test_replicas_in_sync_do_not_wait_for_any_rate_nor_for_a_new_leader(side: str) -> None:
     async def story(cluster: SimCluster) -> None:

@@ -11,6 +11,7 @@ import random
 from collections import Counter
 from typing import TYPE_CHECKING, ClassVar
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import (
@@ -438,6 +439,7 @@ class Replicas(RuleBasedStateMachine):
         assert self.read.items() <= contents[0].items()
 
 
+@pytest.mark.slow
 def test_any_order_of_events_loses_nothing() -> None:
     Replicas.seen_in_all.clear()
     expected = {"acknowledged", "truncated", "lost", "ISR of 1", "ISR of 2", "ISR of 3"}

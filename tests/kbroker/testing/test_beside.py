@@ -179,6 +179,7 @@ def test_busy_threads(kafka):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "plugins", "count"),
     [

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
 PROVIDERS = "org.apache.kafka.common.config.provider"
 
 
+@pytest.mark.slow
 def test_two_brokers_live_side_by_side_and_end_on_their_own(
     is_thread: bool, temporary: Path
 ) -> None:
@@ -53,6 +54,7 @@ def test_two_brokers_live_side_by_side_and_end_on_their_own(
     assert [thread for thread in threading.enumerate() if thread.name == "kbroker"] == []
 
 
+@pytest.mark.slow
 def test_the_older_of_two_brokers_may_end_first(
     is_thread: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -64,6 +66,7 @@ def test_the_older_of_two_brokers_may_end_first(
         assert answers(second)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "topics", "sentence"),
     [
@@ -109,6 +112,7 @@ def test_a_name_instead_of_a_list_of_topics(start: Any) -> None:
         raise AssertionError("it has started")
 
 
+@pytest.mark.slow
 def test_a_directory_that_another_broker_has_is_not_taken(tmp_path: Path, is_thread: bool) -> None:
     settings = {"log.dirs": str(tmp_path / "data")}
     with (
@@ -136,6 +140,7 @@ def test_an_error_of_the_test_is_the_one_that_is_raised(is_thread: bool) -> None
         raise ZeroDivisionError
 
 
+@pytest.mark.slow
 def test_settings_may_name_the_files_and_the_environment_of_the_test(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_thread: bool
 ) -> None:
@@ -178,6 +183,7 @@ def descriptors() -> int:
     return len(os.listdir("/dev/fd"))
 
 
+@pytest.mark.slow
 def test_it_holds_nothing_of_the_test_s_process(is_thread: bool) -> None:
     with broker(in_process=is_thread):
         pass
@@ -217,6 +223,7 @@ def test_a_broker_that_crashes_says_where(temporary: Path) -> None:
     assert list(temporary.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_a_broker_that_hangs_does_not_hang_the_test(monkeypatch: pytest.MonkeyPatch) -> None:
     with broker():  # what makes processes is there before
         pass
@@ -247,6 +254,7 @@ def test_a_start_that_hangs_is_ended_and_says_where_it_was(
     assert list(temporary.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_the_template_may_be_killed(temporary: Path) -> None:
     with broker() as first:
         (template,) = templates_of(os.getpid())
@@ -262,6 +270,7 @@ def test_the_template_may_be_killed(temporary: Path) -> None:
     assert template not in templates_of(os.getpid())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("executable", "home", "sentence", "note"),
     [
@@ -331,6 +340,7 @@ os.kill(held, signal.SIGKILL)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("how", "last"), [("end", "gone"), ("die", "dead")])
 def test_a_test_may_fork(temporary: Path, tmp_path: Path, how: str, last: str) -> None:
     """What is forked may have brokers too, and stops none of the test's, nor keeps them running."""
@@ -351,6 +361,7 @@ def test_a_test_may_fork(temporary: Path, tmp_path: Path, how: str, last: str) -
             os.kill(int(held), signal.SIGKILL)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("streams", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-"])
 def test_standard_streams_may_be_closed(streams: str, temporary: Path, tmp_path: Path) -> None:
     script = tmp_path / "script.py"

@@ -50,6 +50,7 @@ def new_controller(kafka: KafkaCluster, before: int, through: int) -> int:
     return now
 
 
+@pytest.mark.slow
 def test_a_node_comes_back_with_its_data(is_thread: bool, temporary: Path) -> None:
     with cluster(3, ["orders:6"], in_process=is_thread) as kafka:
         assert kafka.bootstrap == ",".join(node.bootstrap for node in kafka.nodes)
@@ -78,6 +79,7 @@ def test_a_node_comes_back_with_its_data(is_thread: bool, temporary: Path) -> No
     assert [thread for thread in threading.enumerate() if thread.name == "kbroker"] == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [1, 2, 3])
 def test_transactions_work_on_any_number_of_nodes(nodes: int) -> None:
     with cluster(nodes, ["orders"]) as kafka:
@@ -90,6 +92,7 @@ def test_transactions_work_on_any_number_of_nodes(nodes: int) -> None:
         producer.commit_transaction(30)
 
 
+@pytest.mark.slow
 def test_a_paused_controller_is_succeeded(is_thread: bool) -> None:
     with cluster(3, in_process=is_thread) as kafka:
         before = new_controller(kafka, before=0, through=0)
@@ -103,6 +106,7 @@ def test_a_paused_controller_is_succeeded(is_thread: bool) -> None:
         kafka.nodes[other].pause()  # and is ended so
 
 
+@pytest.mark.slow
 def test_a_cluster_that_cannot_start_says_why(is_thread: bool, temporary: Path) -> None:
     for topics, settings, sentence in (
         (["t:x"], {}, "t:x: 'x' is not a valid number of partitions"),
@@ -148,6 +152,7 @@ def test_it(kafka_cluster):
 """
 
 
+@pytest.mark.slow
 def test_nothing_is_left_of_a_session_that_was_killed(tmp_path: Path) -> None:
     session = Session(tmp_path, KILLED)
     session.run()

@@ -532,6 +532,7 @@ def told(shard: GroupShard, committed_end: int) -> dict[tuple[str, str, int], in
     return found
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.lists(changes, min_size=1, max_size=3), st.integers(0, 4))))
 def test_clients_are_told_what_is_committed(steps: list[tuple[list[Record], int]]) -> None:
     """After each decision, and after the high watermark has moved on by so much."""

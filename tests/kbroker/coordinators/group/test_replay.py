@@ -226,6 +226,7 @@ def seen(shard: GroupShard) -> object:
     )
 
 
+@pytest.mark.slow
 @settings(max_examples=400)
 @given(st.lists(logs(readable), max_size=30), st.frozensets(st.integers(0, 29), max_size=3))
 def test_the_state_is_that_of_a_whole_replay(

@@ -12,6 +12,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar
 
+import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import (
@@ -348,6 +349,7 @@ def stored_view(shard: GroupShard) -> object:
     )
 
 
+@pytest.mark.slow
 def test_whatever_clients_do_a_group_stays_sound() -> None:
     GroupMachine.seen.clear()
     run_state_machine_as_test(
