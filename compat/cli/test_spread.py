@@ -68,7 +68,7 @@ def test_killed_at_random_it_loses_nothing_and_writes_nothing_twice(
         writer.kill()
     assert killed == kills
     assert not writer.errors
-    ours(*words)
+    ours(*words, "--by-key")
     read = Counter(int(value) for _, value in read_committed(broker.bootstrap, target, WIDE, 10))
     assert writer.sent > 10_000
     wanted = Counter(range(writer.sent))

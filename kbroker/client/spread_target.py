@@ -64,6 +64,10 @@ async def create_target(cluster: Cluster, source: str, target: str, partitions: 
         configs[MIN_ISR] = min_isr.value
     replicas = len((await cluster.topic(source)).partitions[0].replicas)
     await create_topic(cluster, target, partitions, replicas, configs)
+    # Apache Kafka responds before its brokers know the topic.
+    with trio.move_on_after(CONFIG_PATIENCE_S):
+        while not await cluster.has_topic(target):  # noqa: ASYNC110
+            await trio.sleep(CONFIG_POLL_S)
 
 
 async def adjust_target(cluster: Cluster, target: str, warn: Callable[[str], None]) -> int:
