@@ -370,6 +370,7 @@ def test_every_dynamic_key_with_an_effect_is_tried() -> None:
         if key.has_effect and (name in TOPIC_KEYS or key.scope is not READ_ONLY)
     }
     of_groups = {"group.consumer.assignment.interval.ms"}  # see the tests of its handler
+    dynamic -= {name for name in dynamic if name.startswith(("ssl.", "sasl."))}  # authentication/
     assert tried == dynamic - of_groups - NOT_HERE - AT_A_TIME - REFUSED
 
 

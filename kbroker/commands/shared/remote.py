@@ -11,6 +11,7 @@ import trio
 from kbroker.client.cluster import connect, lost_partition
 from kbroker.client.errors import ClientError, is_retriable
 from kbroker.client.groups import find_groups, list_groups
+from kbroker.local.command_config import connect_with
 from kbroker.local.inputs import UserError, parse_address
 
 from .standard_streams import OutputError
@@ -28,6 +29,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
+COMMAND_CONFIG_VARIABLE = "KBROKER_COMMAND_CONFIG"
 BOOTSTRAP_DEFAULT = "127.0.0.1:9092"
 
 
@@ -40,6 +42,13 @@ def add_bootstrap(parser: argparse.ArgumentParser) -> None:
         "--bootstrap-servers",
         metavar="HOST:PORT[,HOST:PORT...]",
         help=f"the addresses of brokers (default: ${BOOTSTRAP_VARIABLE}, else {BOOTSTRAP_DEFAULT})",
+    )
+    parser.add_argument(
+        "--command-config",
+        type=str,
+        metavar="FILE",
+        help="connect with the TLS and SASL settings in this properties file of a Java client "
+        f"(default: ${COMMAND_CONFIG_VARIABLE})",
     )
 
 
@@ -56,7 +65,10 @@ def open_cluster(arguments: argparse.Namespace) -> AbstractAsyncContextManager[C
     # Like Kafka's Java client, ignore a listener name such as PLAINTEXT_HOST://.
     entries = [each.strip().rpartition("://")[2] for each in text.strip(", ").split(",")]
     addresses = [parse_address(each, "--bootstrap") for each in entries]
-    return connect(addresses)
+    path = arguments.command_config
+    if path is None:
+        path = os.environ.get(COMMAND_CONFIG_VARIABLE) or None
+    return connect(addresses, connect_with(path))
 
 
 def with_cluster(arguments: argparse.Namespace, task: Callable[[Cluster], Awaitable[T]]) -> T:

@@ -123,7 +123,7 @@ def test_advertise() -> None:
         ),
         (["serve", "--config", "/nope"], "Cannot read /nope: No such file or directory."),
         (["serve", "--topic", "a:b"], "'b' is not a valid number of partitions."),
-        (["serve", "--set", "listeners=SSL://:1"], "Listener SSL uses SSL"),
+        (["serve", "--set", "listeners=SSL://:1"], "ssl.keystore.location"),
         (["run"], "No command was given"),
         (["run", "--"], "No command was given"),
         (["topics"], "The following arguments are required: ACTION"),
