@@ -44,7 +44,7 @@ Found = tuple[int | str, str] | None  # after how many seeds, and what was seen
 class Mutant(NamedTuple):
     """`old` stands once in the file, and becomes `new`; storms over so many nodes find it, or those
     of the quorum, where `nodes` is None. `scenario`: a directed test that finds it too.
-    `is_aimed`: it takes the storms of `aimed_storm.py`.
+    `storm`: the option of `tests.sim.storm` that selects another kind of storm, such as "aimed".
     """
 
     name: str
@@ -53,10 +53,42 @@ class Mutant(NamedTuple):
     new: str
     nodes: int | None = 1
     scenario: str | None = None
-    is_aimed: bool = False
+    storm: str | None = None
 
 
 MUTANTS = [
+    Mutant(
+        "a consumer group assigns a partition before its revocation is confirmed",
+        "kbroker/coordinators/group/consumer/group.py",
+        "(*value.assigned_partitions, *value.partitions_pending_revocation)",
+        "value.assigned_partitions",
+        nodes=3,
+        storm="consumers",
+    ),
+    Mutant(
+        "the next coordinator of a consumer group starts no sessions",
+        "kbroker/coordinators/group/shard.py",
+        "        self.modern.on_loaded(now)\n",
+        "",
+        nodes=3,
+        storm="consumers",
+    ),
+    Mutant(
+        "a consumer group tells an epoch before its record is committed",
+        "kbroker/coordinators/group/coordinator.py",
+        "self._when_committed(partition, result.response, failed)",
+        "result.response",
+        nodes=3,
+        storm="consumers",
+    ),
+    Mutant(
+        "a consumer group loses its offsets when it is loaded",
+        "kbroker/coordinators/group/shard.py",
+        "        self.modern.on_loaded(now)\n",
+        "        self.modern.on_loaded(now)\n        self.offsets._groups.clear()\n",
+        nodes=3,
+        storm="consumers",
+    ),
     Mutant(
         "the offset of a marker is compared with the high watermark of a later epoch",
         "kbroker/coordinators/transaction/marker_writer.py",
@@ -69,7 +101,7 @@ MUTANTS = [
         "                        return await late.result(deadline_s)\n"
         "                written.waiting[key] = Bare()\n",
         nodes=4,
-        is_aimed=True,
+        storm="aimed",
     ),
     Mutant(
         "a produce with acks=all is acknowledged before its record is on disk",
@@ -349,8 +381,8 @@ def storms(mutant: Mutant, seeds: int) -> Found:
     with broken(mutant) as directory:
         command = [sys.executable, "-m", "tests.sim.storm", f"--seeds={seeds}", "--first"]
         command.append("--quorum" if mutant.nodes is None else f"--nodes={mutant.nodes}")
-        if mutant.is_aimed:
-            command.append("--aimed")
+        if mutant.storm:
+            command.append(f"--{mutant.storm}")
         said = subprocess.run(command, cwd=directory, capture_output=True, text=True)
     found = FOUND.search(said.stdout)
     if found is None and said.returncode:

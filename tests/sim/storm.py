@@ -3,6 +3,7 @@
     python -m tests.sim.storm --seeds 1000 --from 1 --nodes 3    # records, groups, topic changes
     python -m tests.sim.storm --seeds 1000 --quorum              # who controls, and who may vote
     python -m tests.sim.storm --seeds 1000 --aimed               # faults while writes are pending
+    python -m tests.sim.storm --seeds 1000 --consumers           # a consumer group of KIP-848
 
 A run that fails is repeated with fewer and fewer faults. What is left of them is printed as a
 storm that a test can keep (`tests/sim/test_storms.py`).
@@ -172,6 +173,7 @@ def shrunk(storm: StormT, fails: Callable[[StormT], object] = failure) -> StormT
 def main() -> int:
     """0 where nothing fails."""
     from .aimed_storm import AimedStorm
+    from .consumer_storm import ConsumerStorm
     from .quorum_storm import QuorumStorm
     from .record_storm import RecordStorm
 
@@ -184,6 +186,7 @@ def main() -> int:
     parser.add_argument("--nodes", type=int, default=1, help="how many share a quorum; 1")
     parser.add_argument("--quorum", action="store_true", help="the seed says how many nodes")
     parser.add_argument("--aimed", action="store_true", help="aim faults at pending writes")
+    parser.add_argument("--consumers", action="store_true", help="run a KIP-848 consumer group")
     parser.add_argument("--first", action="store_true", help="end with the first that fails")
     options = parser.parse_args()
     began, failed, done = time.monotonic(), 0, 0
@@ -206,6 +209,8 @@ def main() -> int:
         storm: Storm
         if options.aimed:
             storm = AimedStorm(seed)
+        elif options.consumers:
+            storm = ConsumerStorm(seed)
         elif options.quorum:
             storm = QuorumStorm.of(seed)
         else:

@@ -17,6 +17,7 @@ import pytest
 from kbroker.partitions.partition import Partition
 
 from .aimed_storm import AimedStorm
+from .consumer_storm import ConsumerStorm
 from .faults import Fault
 from .model import Model, Violation
 from .quorum_storm import QuorumStorm
@@ -111,9 +112,16 @@ def test_a_storm_with_faults_aimed_at_pending_writes() -> None:
     assert failure(AimedStorm(34)) is None
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_storms_of_a_consumer_group(seed):
+    assert failure(ConsumerStorm(seed)) is None
+
+
 KINDS: dict[str, Callable[[int], Storm]] = {
     "of a quorum": QuorumStorm.of,
     "over one node": RecordStorm.of,
+    "of a consumer group": ConsumerStorm,
 }
 if "KBROKER_STORM_S" in os.environ:
     KINDS["over three nodes"] = partial(RecordStorm.of, nodes=3)

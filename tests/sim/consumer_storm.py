@@ -1,0 +1,237 @@
+"""Random faults under a consumer group (KIP-848) whose members join, leave and die.
+
+It checks that no partition has two owners, that no commit is lost, and that all partitions are
+assigned evenly once the faults end. The faults move the coordinator between the nodes.
+
+A member that the coordinator has removed may not know it yet. So two members may believe that they
+own a partition, but the earlier owner must never get another commit accepted.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from itertools import count
+from typing import TYPE_CHECKING, Any
+
+import trio
+
+from kbroker.client.errors import ClientError
+from kbroker.client.groups import committed_offsets
+from kbroker.wire.api_keys import API_TABLE
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.consumer_group_heartbeat import (
+    ConsumerGroupHeartbeatRequest,
+    ConsumerGroupHeartbeatRequestTopicPartitions,
+)
+from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
+from kbroker.wire.messages.offset_commit import (
+    OffsetCommitRequest,
+    OffsetCommitRequestPartition,
+    OffsetCommitRequestTopic,
+)
+
+from .clients import AGAIN_S, ANSWER_S, MAY_PASS, Scene, TryAgain
+from .model import Violation
+from .record_storm import RecordStorm
+
+if TYPE_CHECKING:
+    from random import Random
+
+    from .broker import Caller
+    from .faults import Losses
+
+GROUP = TOPIC = "shared"
+PARTITIONS = 6
+MEMBERS = 3
+HEARTBEAT_S = 0.3
+SESSION_MS = 4000
+ASSIGNED_S = 60.0  # within which the group must be stable after the last fault
+
+
+@dataclass(frozen=True)
+class ConsumerStorm(RecordStorm):
+    nodes: int = 3
+    clients: tuple[str, ...] = ()
+
+    def settings_of(self, node_id: int) -> dict[str, str]:
+        return super().settings_of(node_id) | {
+            "group.consumer.min.heartbeat.interval.ms": "1",
+            "group.consumer.heartbeat.interval.ms": str(round(HEARTBEAT_S * 1000)),
+            "group.consumer.min.session.timeout.ms": "1",
+            "group.consumer.session.timeout.ms": str(SESSION_MS),
+            "group.consumer.assignment.interval.ms": str(self.seed % 3 * 250),
+            "group.consumer.assignors": "range" if self.seed % 5 == 0 else "uniform",
+        }
+
+    async def disturb(self, scene: Scene, clients: trio.Nursery, losses: Losses) -> None:
+        await self.create(scene, TOPIC, PARTITIONS, {})
+        group = Group(scene)
+        clients.start_soon(group.run)
+        await super().disturb(scene, clients, losses)
+
+
+class Removed(Exception):
+    """The coordinator no longer knows the member."""
+
+
+class Group:
+    """The members that are alive, and the checks across them."""
+
+    def __init__(self, scene: Scene) -> None:
+        self.scene = scene
+        self.members: dict[int, Member] = {}
+        self.offsets = count(1)
+
+    async def run(self) -> None:
+        async with trio.open_nursery() as nursery:
+            for slot in range(MEMBERS):
+                nursery.start_soon(self._run_members, slot)
+            await self.scene.finish.wait()
+            deadline_s = trio.current_time() + ASSIGNED_S
+            while not (self._is_assigned() and await self.check_offsets()):
+                if trio.current_time() > deadline_s:
+                    owned = [sorted(each.owned) for each in self.members.values()]
+                    raise Violation(f"{ASSIGNED_S:g} s after the last fault, members own {owned}")
+                await trio.sleep(HEARTBEAT_S)
+            nursery.cancel_scope.cancel()
+
+    async def _run_members(self, slot: int) -> None:
+        rng = self.scene.cluster.world.rng(f"consumer {slot}")
+        for life in count():
+            member = self.members[slot] = Member(self, f"m{slot}.{life}", rng)
+            await member.run()
+            member.owned.clear()
+            await trio.sleep(rng.uniform(AGAIN_S, 1))
+
+    def _is_assigned(self) -> bool:
+        shares = [each.owned for each in self.members.values()]
+        is_even = all(len(share) == PARTITIONS // MEMBERS for share in shares)
+        return is_even and len({index for share in shares for index in share}) == PARTITIONS
+
+    def note_owner(self, index: int) -> None:
+        """Mark all owners of a partition but the one that got it in the latest epoch."""
+        owners = [each for each in self.members.values() if index in each.owned]
+        *earlier, latest = sorted(owners, key=lambda each: each.owned[index])
+        for member in earlier:
+            member.conflict = f"partition {index} belongs to {member.name} and {latest.name}"
+            if member.owned[index] == latest.owned[index]:
+                raise Violation(member.conflict)
+
+    async def check_offsets(self) -> bool:
+        """Check that every accepted commit is there. Return False if nobody can tell now."""
+        least = self.scene.model.commits_of(GROUP)
+        if self.scene.has_deposed_coordinator:
+            return False
+        try:
+            async with self.scene.client() as client:
+                found = await committed_offsets(client, GROUP, is_stable=True)
+        except ClientError:
+            return False
+        for where, offset in least.items():
+            if found.get(where, -1) < offset:
+                raise Violation(f"{where} is at {found.get(where)}, and {offset} was committed")
+        return True
+
+
+class Member:
+    """One member id, from its join until it leaves, dies or is removed."""
+
+    def __init__(self, group: Group, name: str, rng: Random) -> None:
+        self.name = name
+        self.owned: dict[int, int] = {}  # partition -> the epoch in which it came
+        self.conflict = ""
+        self._group, self._scene, self._rng = group, group.scene, rng
+        self._epoch = 0
+        self._topic_id = bytes(16)
+        self._ends_s = trio.current_time() + rng.uniform(1, 10)
+
+    async def run(self) -> None:
+        while True:
+            try:
+                async with self._scene.any_node() as node:
+                    found = await _call(node, FindCoordinatorRequest(key=GROUP), 3)
+                self._check(found.error_code)
+                async with self._scene.caller(found.host, found.port) as coordinator:
+                    await self._live(coordinator)
+                    return
+            except Removed:
+                return
+            except MAY_PASS:
+                if self._epoch <= 0:
+                    return  # a late copy of its join would tell that it owns nothing
+                await trio.sleep(HEARTBEAT_S)
+
+    async def _live(self, coordinator: Caller) -> None:
+        if self._epoch:
+            await self._group.check_offsets()  # before its next commit hides a loss
+        while trio.current_time() < self._ends_s or self._scene.finish.is_set():
+            assigned = await self._heartbeat(coordinator)
+            for index in assigned:
+                if index not in self.owned:
+                    self.owned[index] = self._epoch
+                    self._group.note_owner(index)
+            await trio.sleep(HEARTBEAT_S)
+            if self.owned and (self.conflict or self._rng.random() < 0.3):
+                await self._commit(coordinator)
+            self.owned = {index: self.owned[index] for index in assigned}
+        if self._rng.random() < 0.6:
+            self.owned, self._epoch = {}, -1
+            await self._heartbeat(coordinator)
+
+    async def _heartbeat(self, coordinator: Caller) -> list[int]:
+        owned = ConsumerGroupHeartbeatRequestTopicPartitions(
+            topic_id=self._topic_id, partitions=list(self.owned)
+        )
+        request = ConsumerGroupHeartbeatRequest(
+            group_id=GROUP,
+            member_id=self.name,
+            member_epoch=self._epoch,
+            rebalance_timeout_ms=SESSION_MS,
+            subscribed_topic_names=[TOPIC],
+            topic_partitions=[owned] if self.owned else [],
+        )
+        response = await _call(coordinator, request, 1)
+        if (
+            response.error_code == ErrorCode.FENCED_MEMBER_EPOCH
+            and "greater" in response.error_message
+            and not self._scene.has_deposed_coordinator
+        ):
+            raise Violation(f"the coordinator has lost epoch {self._epoch} of {self.name}")
+        self._check(response.error_code)
+        self._epoch = response.member_epoch
+        for topic in response.assignment.topic_partitions if response.assignment else ():
+            self._topic_id = topic.topic_id
+            return list(topic.partitions)
+        return []
+
+    async def _commit(self, coordinator: Caller) -> None:
+        offset, conflict = next(self._group.offsets), self.conflict
+        partitions = [
+            OffsetCommitRequestPartition(partition_index=index, committed_offset=offset)
+            for index in self.owned
+        ]
+        request = OffsetCommitRequest(
+            group_id=GROUP,
+            member_id=self.name,
+            generation_id_or_member_epoch=self._epoch,
+            topics=[OffsetCommitRequestTopic(name=TOPIC, partitions=partitions)],
+        )
+        for partition in (await _call(coordinator, request, 9)).topics[0].partitions:
+            self._check(partition.error_code)
+        if conflict:
+            raise Violation(conflict)
+        self._scene.model.committed(GROUP, {(TOPIC, index): offset for index in self.owned})
+
+    def _check(self, number: int) -> None:
+        code = ErrorCode(number)
+        if code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH):
+            raise Removed
+        if code.retriable or code is ErrorCode.STALE_MEMBER_EPOCH:
+            raise TryAgain
+        if code is not ErrorCode.NONE:
+            raise Violation(f"{self.name} is refused: {code.name}")
+
+
+async def _call(node: Caller, request: Any, version: int) -> Any:
+    with trio.fail_after(ANSWER_S):
+        return await node.call(request, API_TABLE[request.API_KEY].response, version)
