@@ -6,13 +6,26 @@ text, and refuses a pattern that needs more than 8 MiB.
 
 from __future__ import annotations
 
+# Kafka's error messages have the words of RE2/J, where they differ from RE2's.
+_JAVA_REASONS = {
+    "missing )": "missing closing )",
+    "missing ]": "missing closing ]",
+    "no argument for repetition operator": "missing argument to repetition operator",
+    "bad repetition operator": "invalid nested repetition operator",
+    "invalid repetition size": "invalid repeat count",
+    "invalid perl operator": "invalid or unsupported Perl syntax",
+    "trailing \\": "trailing backslash at end of expression",
+    "invalid named capture group": "invalid named capture",
+}
+
 
 class PatternError(ValueError):
     """RE2 cannot compile the expression. `reason` is the message without the offending part."""
 
     def __init__(self, message: str) -> None:
         super().__init__(message)
-        self.reason = message.partition(": ")[0]
+        reason = message.partition(": ")[0]
+        self.reason = _JAVA_REASONS.get(reason, reason)
 
 
 class Pattern:

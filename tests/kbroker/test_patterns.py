@@ -17,4 +17,4 @@ def test_a_client_metrics_pattern_does_not_backtrack():
 def test_an_invalid_expression_is_explained_as_text():
     with pytest.raises(PatternError, match=r"^missing \): \(é$") as raised:
         Pattern("(é")
-    assert raised.value.reason == "missing )"
+    assert raised.value.reason == "missing closing )"
