@@ -239,6 +239,25 @@ ROWS = (
     _seconds("create-1000.one", "create-1000", "create 1,000 topics, one request", 3),
     _seconds("group-100.join", "group-100", "rebalance 100 members: one more", 1),
     _seconds("group-100.leave", "group-100", "rebalance 100 members: one less", 1),
+    *(
+        Row(
+            name=f"consumer-group.{name}",
+            group="consumer-group",
+            title=f"KIP-848, {title}",
+            unit=unit,
+            limit=limit,
+            ratio=ratio,
+        )
+        for name, title, unit, limit, ratio in (
+            ("time", "100 members: one joins, one leaves", "ms", None, 1),
+            ("cpu", "100 members: one joins, one leaves: CPU", "ms", None, 0.5),
+            ("idle-cpu", "1,000 idle members: CPU", "% of a core", 3, None),
+            ("idle-rss", "1,000 idle members: added memory", "MB", 20, None),
+            ("assign", "assign 2,000 partitions to 200 members", "ms", 20, None),
+            ("assign-growth", "assign ten times both", "x", 15, None),
+            ("fixture", "a second consumer joins in the fixture", "s", 0.5, None),
+        )
+    ),
     *_p99("cold", "append", "another reads cold data"),
     *_p99("cold", "fetch", "another reads cold data"),
     Row(

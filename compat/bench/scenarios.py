@@ -6,6 +6,7 @@ import time
 from typing import TYPE_CHECKING, NamedTuple
 
 from compat.bench import cleaning, cold, group, growth, load, many, transactions
+from compat.bench.consumer_group import consumer_groups
 from compat.bench.exchanges import small_requests
 from compat.bench.findings import Findings, at
 from compat.bench.process_stats import RssOverTime, rss_bytes
@@ -116,6 +117,7 @@ SCENARIOS = (
     Scenario(frozenset({"start-10k"}), many.start, is_long=True),
     Scenario(frozenset({"create-1000"}), many.create),
     Scenario(frozenset({"group-100"}), group.rebalance),
+    Scenario(frozenset({"consumer-group"}), consumer_groups, is_long=True),
     Scenario(frozenset({"cold"}), cold.cold, is_long=True),
     Scenario(frozenset({"requests"}), small_requests, is_long=True),
     Scenario(frozenset({"transactions"}), transactions.transactions, is_long=True),
