@@ -15,7 +15,13 @@ from typing import TYPE_CHECKING
 
 from kbroker.storage.assigned_batches import append_assigned
 from kbroker.storage.batch import INT64_MAX
-from kbroker.storage.errors import DiskError, DiskFull, OffsetOutOfRange, OutOfDescriptors
+from kbroker.storage.errors import (
+    DecompressedBatchTooLarge,
+    DiskError,
+    DiskFull,
+    OffsetOutOfRange,
+    OutOfDescriptors,
+)
 from kbroker.storage.origin import Origin
 from kbroker.storage.truncation import increment_log_start_offset
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -243,6 +249,10 @@ class Partition:
             )
         except DiskError as error:
             self._note_failure(error)
+            raise
+        except DecompressedBatchTooLarge as error:
+            # librdkafka does not show the message in the response.
+            self._store.report_trouble(f"{self} refuses a batch", error)
             raise
         if not info.duplicate:
             flush_messages = log.config.flush_messages

@@ -40,7 +40,7 @@ async def produce(client, codec, size):
     return (await client.call(request, ProduceResponse, 12)).responses[0].partition_responses[0]
 
 
-async def test_a_produce_beyond_the_limit_names_it(autojump_clock):
+async def test_a_produce_beyond_the_limit_names_it(autojump_clock, caplog):
     async with broker(Machine(), 5000) as client:
         for codec in (Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD):
             assert (await produce(client, codec, 4900)).error_code == ErrorCode.NONE
@@ -49,6 +49,7 @@ async def test_a_produce_beyond_the_limit_names_it(autojump_clock):
             assert "5000 bytes" in refused.error_message
             assert KEY in refused.error_message
         assert (await produce(client, Codec.NONE, 5000)).error_code == ErrorCode.NONE
+    assert caplog.text.count(KEY) == 1
 
 
 @pytest.mark.parametrize(("limit", "fits"), [(5000, False), (6000, True)])
