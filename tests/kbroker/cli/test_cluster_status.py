@@ -17,8 +17,6 @@ from kbroker.client.cluster_state import update_features
 from kbroker.commands import groups, log_dirs, transactions
 from kbroker.commands import topics as topics_command
 from kbroker.commands.cluster.replication import SHOWN_MAX
-from kbroker.commands.cluster.status import look
-from kbroker.commands.shared.output import table_lines
 from kbroker.local.inputs import UserError
 from kbroker.wire.codes import UpgradeType
 from kbroker.wire.errors import ErrorCode
@@ -32,21 +30,13 @@ from tests.kbroker.node.replicated import TOPIC, create, in_sync, led, others, p
 from tests.kbroker.node.several import NODES, few_logs, settings
 from tests.sim.cluster import HERE, simulate
 
+from .status_report import status
+
 if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster
     from tests.sim.cluster import SimCluster
 
 LIMIT_S = 100.0
-
-
-async def status(client: Cluster) -> tuple[dict[str, Any], str]:
-    """As programs and as people see it."""
-    report = await look(client)
-    lines: list[str] = []
-    for section in report.sections:
-        lines += [section.title or "", *table_lines(section.columns, section.rows)]
-    assert isinstance(report.shape, dict)
-    return report.shape, "\n".join(lines)
 
 
 class TopicsCommand:

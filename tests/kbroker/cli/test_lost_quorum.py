@@ -15,7 +15,7 @@ from tests.kbroker.node.replicated import TOPIC, create
 from tests.kbroker.node.several import NODES, settings
 from tests.sim.cluster import simulate
 
-from .test_cluster_status import status
+from .status_report import status
 
 
 async def time_out(_):

@@ -1,0 +1,17 @@
+"""The report of `kbroker cluster status` on a simulated cluster."""
+
+from typing import Any
+
+from kbroker.client.cluster import Cluster
+from kbroker.commands.cluster.status import look
+from kbroker.commands.shared.output import table_lines
+
+
+async def status(client: Cluster) -> tuple[dict[str, Any], str]:
+    """As programs and as people see it."""
+    report = await look(client)
+    lines: list[str] = []
+    for section in report.sections:
+        lines += [section.title or "", *table_lines(section.columns, section.rows)]
+    assert isinstance(report.shape, dict)
+    return report.shape, "\n".join(lines)
