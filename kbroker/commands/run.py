@@ -11,7 +11,7 @@ import logging
 import os
 import signal
 import sys
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import trio
 
@@ -26,6 +26,7 @@ from .shared.arguments import at_least, parse_settings
 from .shared.configuration import add_configuration, file_keys
 from .shared.listening import add_listening, chosen_address, cluster_ports, move_listener
 from .shared.local import add_broker_options, start_logging
+from .shared.secure import add_secure, client_environment, temporary_secure_setting
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -50,6 +51,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     add_listening(parser, FREE_PORT)
     add_configuration(parser)
+    add_secure(parser, "a temporary directory")
     add_broker_options(parser)
     parser.add_argument(
         "command", nargs=argparse.REMAINDER, help="the command to run, with its arguments"
@@ -63,8 +65,18 @@ def run(arguments: argparse.Namespace) -> int:
     if not command:
         raise UserError("No command was given. Example: kbroker run -- pytest.")
     keys = with_test_defaults({**file_keys(arguments), **parse_settings(arguments.set, "--set")})
-    if arguments.nodes is not None:
-        return _run_with_cluster(arguments, keys, command)
+    start = _run_with_broker if arguments.nodes is None else _run_with_cluster
+    with temporary_secure_setting(arguments) as secure:
+        keys |= secure
+        return start(arguments, keys, _Command(command, client_environment(keys)))
+
+
+class _Command(NamedTuple):
+    words: list[str]
+    variables: dict[str, str]
+
+
+def _run_with_broker(arguments: argparse.Namespace, keys: dict[str, str], command: _Command) -> int:
     start_logging(logging.WARNING)
     address = chosen_address(arguments)
     if address is not None:
@@ -78,7 +90,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _run_with_cluster(
-    arguments: argparse.Namespace, settings: dict[str, str], command: list[str]
+    arguments: argparse.Namespace, settings: dict[str, str], command: _Command
 ) -> int:
     from kbroker.local.cluster.running import run_cluster
 
@@ -96,19 +108,19 @@ def _run_with_cluster(
     return INTERRUPTED_STATUS if status is None else status
 
 
-async def _run(settings: BrokerSettings, command: list[str]) -> int:
+async def _run(settings: BrokerSettings, command: _Command) -> int:
     with trio.open_signal_receiver(*PASSED_ON) as signals:
         async with Broker(settings) as broker:
             host, port = broker.addresses[0]
             return await _run_command(command, address_text(dialled_host(host), port), signals)
 
 
-async def _run_command(command: list[str], bootstrap: str, signals: AsyncIterator[int]) -> int:
-    environment = {**os.environ, BOOTSTRAP_VARIABLE: bootstrap}
+async def _run_command(command: _Command, bootstrap: str, signals: AsyncIterator[int]) -> int:
+    environment = {**os.environ, **command.variables, BOOTSTRAP_VARIABLE: bootstrap}
     try:
-        process = await trio.lowlevel.open_process(command, env=environment)
+        process = await trio.lowlevel.open_process(command.words, env=environment)
     except OSError as error:
-        print(f"kbroker: Cannot run {command[0]}: {error.strerror}.", file=sys.stderr)
+        print(f"kbroker: Cannot run {command.words[0]}: {error.strerror}.", file=sys.stderr)
         not_found = isinstance(error, FileNotFoundError)
         return NOT_FOUND_STATUS if not_found else NOT_EXECUTABLE_STATUS
     try:

@@ -32,6 +32,7 @@ from kbroker.storage.os_disk import OsDisk
 
 from .shared.arguments import parse_settings
 from .shared.local import add_broker_options, start_logging
+from .shared.secure import add_secure, print_login_hint, secure_setting
 from .shared.service import add_detach, run_service
 
 if TYPE_CHECKING:
@@ -61,6 +62,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--data", metavar="DIR", help="store the data here (default: a temporary directory)"
     )
+    add_secure(parser)
     add_detach(parser)
     add_broker_options(parser)
 
@@ -69,6 +71,7 @@ def run(arguments: argparse.Namespace) -> int:
     start_logging(logging.INFO)
     raise_limit()
     settings = _settings(arguments)
+    print_login_hint(secure_setting(arguments))
     return run_service(arguments, _main_directory(settings), lambda: _run_broker(settings))
 
 
@@ -145,7 +148,7 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
     if arguments.data is not None:
         keys["log.dirs"] = arguments.data
     return broker_settings(
-        keys,
+        keys | secure_setting(arguments),
         arguments.data,
         arguments.topic,
         cluster_id=cluster_id_from(os.environ),

@@ -10,6 +10,7 @@ from kbroker.config.providers import resolve
 from kbroker.node.settings import BrokerSettings, TopicSpec
 
 from .inputs import UserError, address_text, parse_topic
+from .secure import SECURE_DIR
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -52,7 +53,12 @@ def broker_settings(
     """`release`: that of --as. UserError for a setting that cannot be."""
     own = {} if release is None else {"kbroker.release": release}
     try:
-        config = BrokerConfig({**resolve(settings, os.environ), **own})
+        keys = {**resolve(settings, os.environ), **own}
+        if SECURE_DIR in keys:
+            from .secure.keys import secure_keys
+
+            keys = secure_keys(keys)
+        config = BrokerConfig(keys)
     except ConfigError as error:
         raise UserError(str(error)) from error
     specs = tuple(TopicSpec(*parse_topic(text)) for text in topics)

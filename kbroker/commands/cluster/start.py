@@ -17,6 +17,7 @@ from kbroker.commands.shared.arguments import at_least
 from kbroker.commands.shared.configuration import add_configuration, configured_keys
 from kbroker.commands.shared.listening import add_listening, cluster_ports
 from kbroker.commands.shared.local import add_broker_options
+from kbroker.commands.shared.secure import add_secure, print_login_hint, secure_setting
 from kbroker.commands.shared.service import add_detach, run_service
 from kbroker.commands.shared.standard_streams import OutputError
 from kbroker.local.inputs import UserError, parse_topic
@@ -51,6 +52,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="the racks of the nodes; if there are fewer racks than nodes, they are used in turn",
     )
     add_configuration(parser)
+    add_secure(parser)
     add_detach(parser)
     add_broker_options(parser)
 
@@ -66,6 +68,8 @@ def run(arguments: argparse.Namespace) -> int:
     settings, _ = configured_keys(arguments)
     if arguments.release is not None:
         settings["kbroker.release"] = arguments.release
+    settings |= secure_setting(arguments)
+    print_login_hint(settings)
     stopping = [signal.SIGTERM, signal.SIGINT]
     if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # as nohup has it
         stopping.append(signal.SIGHUP)

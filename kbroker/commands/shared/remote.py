@@ -13,6 +13,7 @@ from kbroker.client.errors import ClientError, is_retriable
 from kbroker.client.groups import find_groups, list_groups
 from kbroker.local.command_config import connect_with
 from kbroker.local.inputs import UserError, parse_address
+from kbroker.local.secure.clients import COMMAND_CONFIG_VARIABLE
 
 from .standard_streams import OutputError
 
@@ -29,7 +30,6 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
-COMMAND_CONFIG_VARIABLE = "KBROKER_COMMAND_CONFIG"
 BOOTSTRAP_DEFAULT = "127.0.0.1:9092"
 
 

@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING, Final
 from kbroker.config import ConfigError
 from kbroker.config.properties import load_properties, properties_text
 from kbroker.local.inputs import UserError
+from kbroker.local.secure import SECURE_DIR
+from kbroker.local.secure.clients import command_config
 from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
 from kbroker.text import count_text
@@ -38,6 +40,7 @@ class NodeFiles:
     id: int
     directory: str
     ports: Ports
+    command_config: str | None = None  # the file with which to log in, if the node is secure
 
     @property
     def config(self) -> str:
@@ -65,8 +68,9 @@ def write_nodes(
     """
     directory = os.path.abspath(directory)
     _check_path(directory)
+    login = command_config(settings[SECURE_DIR]) if SECURE_DIR in settings else None
     nodes = [
-        NodeFiles(node_id, f"{directory}/node{node_id}", each)
+        NodeFiles(node_id, f"{directory}/node{node_id}", each, login)
         for node_id, each in enumerate(ports, 1)
     ]
     for node in nodes:

@@ -78,14 +78,14 @@ async def _run(
     topics: Sequence[TopicArgument],
     last: signal.Signals,
 ) -> int | None:
-    watch = Watch(nodes)
+    watch, login = Watch(nodes), nodes[0].files.command_config
     addresses = [node.files.ports.client_address for node in nodes]
     bootstrap = ",".join(starmap(address_text, addresses))
     with trio.open_signal_receiver(*numbers) as signals:
         signal.pthread_sigmask(signal.SIG_UNBLOCK, HELD_BACK)
         async with trio.open_nursery() as ends:
             try:
-                if not await _start(watch, ends, signals, addresses, topics):
+                if not await _start(watch, ends, signals, addresses, topics, login):
                     return None
                 return await task(nodes, bootstrap, signals)
             finally:
@@ -100,12 +100,13 @@ async def _start(
     signals: AsyncIterator[int],
     addresses: Sequence[tuple[str, int]],
     topics: Sequence[TopicArgument],
+    command_config: str | None,
 ) -> bool:
     """Whether all serve clients, with the topics there; False: a signal came first. UserError."""
     async with trio.open_nursery() as nursery:
         nursery.start_soon(_give_up, signals, nursery.cancel_scope)
         await watch.start(ends)
-        await create_topics(addresses, topics)
+        await create_topics(addresses, topics, command_config)
         nursery.cancel_scope.cancel()
         return True
     return False

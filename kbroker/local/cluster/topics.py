@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from kbroker.client.cluster import connect
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.topics import create_topic
+from kbroker.local.command_config import connect_with
 from kbroker.local.inputs import UserError
 from kbroker.wire.errors import ErrorCode
 
@@ -18,13 +19,15 @@ if TYPE_CHECKING:
 
 
 async def create_topics(
-    addresses: Sequence[tuple[str, int]], wanted: Sequence[TopicArgument]
+    addresses: Sequence[tuple[str, int]],
+    wanted: Sequence[TopicArgument],
+    command_config: str | None = None,
 ) -> None:
-    """Those that do not exist. UserError."""
+    """Create the topics that do not exist. Raises UserError if that fails."""
     if not wanted:
         return
     try:
-        async with connect(addresses) as cluster:
+        async with connect(addresses, connect_with(command_config)) as cluster:
             await create_missing(cluster, wanted)
     except ClientError as error:
         raise UserError(str(error)) from error

@@ -12,7 +12,8 @@ import trio
 
 from kbroker.client.connection import Connection
 from kbroker.client.errors import ClientError
-from kbroker.network.transport import open_stream
+from kbroker.local.command_config import connect_with
+from kbroker.local.inputs import UserError
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
@@ -44,9 +45,11 @@ def say(sentence: str) -> None:
 
 async def is_served_by(node: NodeProcess) -> bool:
     """Whether clients are."""
+    address = node.files.ports.client_address
     try:
-        await (await _connect(node.files.ports.client_address)).close()
-    except ClientError:
+        connect = connect_with(node.files.command_config)
+        await (await Connection.open(*address, connect, timeout_s=PATIENCE_S)).close()
+    except (ClientError, UserError):  # the latter if someone has removed the secrets
         return False
     return True
 
@@ -89,6 +92,7 @@ class _View:
     def __init__(self, nodes: Sequence[NodeProcess]) -> None:
         self._nodes = list(nodes)  # those that answer come first
         self._connections: dict[tuple[str, int], Connection] = {}
+        self._connect = connect_with(nodes[0].files.command_config)
         self._seen = State()
 
     async def look(self) -> State:
@@ -136,9 +140,7 @@ class _View:
     async def _connection(self, address: tuple[str, int]) -> Connection:
         connection = self._connections.get(address)
         if connection is None or not connection.is_open:
-            connection = self._connections[address] = await _connect(address)
+            connection = self._connections[address] = await Connection.open(
+                *address, self._connect, timeout_s=PATIENCE_S
+            )
         return connection
-
-
-async def _connect(address: tuple[str, int]) -> Connection:
-    return await Connection.open(*address, open_stream, timeout_s=PATIENCE_S)

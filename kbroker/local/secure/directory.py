@@ -1,0 +1,132 @@
+"""Creates and reads the directory of a secure local broker. Only its owner can read the files.
+
+`secrets.json` is written once, and all other files are derived from it. So the nodes of a cluster
+may open the directory at the same time, and a start that was interrupted leaves nothing broken.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import secrets
+import socket
+import tempfile
+from contextlib import suppress
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from kbroker.config.properties import properties_text
+from kbroker.local.inputs import UserError
+
+from . import SECRETS_FILE, USERS
+from .clients import CA_FILE, command_config, login_settings
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+
+_LOCAL_HOSTS: Final = ("localhost", "127.0.0.1", "::1", "host.docker.internal")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True, repr=False)
+class Secrets:
+    """The content of `secrets.json`. The CA's key is not kept: it can sign nothing else."""
+
+    ca: str
+    broker: str  # the private key and the certificate, in PEM
+    hosts: list[str]  # those that the certificate names
+    passwords: dict[str, str]
+    salt: str
+    token_key: str
+
+
+def open_directory(directory: str, hosts: Sequence[str] = ()) -> Secrets:
+    """Return the directory's secrets, after creating whatever is missing.
+
+    Raises UserError if that fails, or if an existing certificate lacks one of `hosts`.
+    """
+    path = f"{directory}/{SECRETS_FILE}"
+    try:
+        os.makedirs(directory, mode=0o700, exist_ok=True)
+        if not os.path.exists(path):
+            _create(directory, hosts)
+        found = _read(path)
+        for name, text in _client_files(directory, found):
+            if not os.path.exists(name) or Path(name).read_bytes() != os.fsencode(text):
+                _write(name, text, os.replace)
+    except OSError as error:
+        raise UserError(f"Cannot keep secrets in {directory}: {error.strerror}.") from error
+    for host in hosts:
+        if host not in found.hosts:
+            raise UserError(
+                f"The certificate in {directory} is not valid for {host}. Delete the directory to "
+                "get a new certificate and new passwords."
+            )
+    return found
+
+
+def _create(directory: str, hosts: Sequence[str]) -> None:
+    from kbroker.authentication.tls.authority import Authority
+
+    present = [name for name in os.listdir(directory) if not name.startswith(".")]
+    if present and not os.path.exists(f"{directory}/{SECRETS_FILE}"):
+        raise UserError(f"{directory} has other files. Secrets need a directory of their own.")
+    authority = Authority()
+    names = list(dict.fromkeys((*_LOCAL_HOSTS, socket.gethostname(), *hosts)))
+    try:
+        identity = authority.issue("CN=kbroker", names)
+    except ValueError as error:
+        raise UserError(f"Cannot create a certificate for {', '.join(names)}: {error}.") from error
+    created = Secrets(
+        ca=authority.certificate,
+        broker=identity,
+        hosts=names,
+        passwords={user: secrets.token_hex(16) for user in USERS},
+        salt=secrets.token_hex(16),
+        token_key=secrets.token_hex(32),
+    )
+    for name, text in (
+        (".gitignore", "*\n"),
+        (SECRETS_FILE, json.dumps(asdict(created), indent=2)),
+    ):
+        with suppress(FileExistsError):  # another node was first
+            _write(f"{directory}/{name}", text, os.link)
+
+
+def _read(path: str) -> Secrets:
+    with open(path, "rb") as file:
+        if os.fstat(file.fileno()).st_mode & 0o077:
+            raise UserError(f"Other users have access to {path}. Use chmod 600 on it.")
+        try:
+            found = Secrets(**json.load(file))
+            texts = [found.ca, found.broker, found.salt, found.token_key, *found.hosts]
+            if all(isinstance(each, str) for each in texts) and all(
+                found.passwords[user].isalnum() for user in USERS
+            ):
+                return found
+        except (ValueError, TypeError, KeyError, AttributeError):
+            pass  # reported below, without the content
+    raise UserError(f"{path} is damaged. Delete its directory to get new secrets.")
+
+
+def _client_files(directory: str, found: Secrets) -> Iterator[tuple[str, str]]:
+    yield f"{directory}/{CA_FILE}", found.ca
+    for user in USERS:
+        settings = login_settings(directory, user, found.passwords[user])
+        lines = (f"{key}={value}\n" for key, value in settings["librdkafka"].items())
+        yield command_config(directory, user), properties_text(settings["java"])
+        yield f"{directory}/{user}.librdkafka.conf", "".join(lines)
+        yield (
+            f"{directory}/{user}.kafka-python.json",
+            json.dumps(settings["kafka-python"], indent=2),
+        )
+
+
+def _write(path: str, text: str, publish: Callable[[str, str], None]) -> None:
+    descriptor, temporary = tempfile.mkstemp(prefix=".", dir=os.path.dirname(path))
+    try:
+        with open(descriptor, "wb") as file:
+            file.write(os.fsencode(text))
+        publish(temporary, path)
+    finally:
+        Path(temporary).unlink(missing_ok=True)
