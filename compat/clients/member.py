@@ -16,12 +16,20 @@ from typing import TYPE_CHECKING, Any
 
 from compat import apache
 from compat.brokers import REPOSITORY
+from compat.clients.member_program import REMOTE
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
 SESSION_TIMEOUT_MS = 6_000  # the least that a broker allows by default
+# With group.protocol=consumer, the broker sets these times.
+CONSUMER_PROTOCOL_SETTINGS = {
+    "group.consumer.min.session.timeout.ms": "1",
+    "group.consumer.session.timeout.ms": str(SESSION_TIMEOUT_MS),
+    "group.consumer.min.heartbeat.interval.ms": "1",
+    "group.consumer.heartbeat.interval.ms": "300",
+}
 _EXIT_TIMEOUT_S = 120
 _JAVA_PACKAGE = "org.apache.kafka.clients.consumer"
 _JAVA_ASSIGNORS = {
@@ -70,11 +78,15 @@ class Member:
         self.events: list[dict[str, Any]] = []
         self.assignment: frozenset[int] = frozenset()
         if client == "java":
-            config = [
-                f"partition.assignment.strategy={_JAVA_ASSIGNORS[assignor]}",
-                f"session.timeout.ms={session_timeout_ms}",
-                "heartbeat.interval.ms=300",
-            ]
+            if assignor.startswith(REMOTE):
+                remote = assignor.removeprefix(REMOTE)
+                config = ["group.protocol=consumer", f"group.remote.assignor={remote}"]
+            else:
+                config = [
+                    f"partition.assignment.strategy={_JAVA_ASSIGNORS[assignor]}",
+                    f"session.timeout.ms={session_timeout_ms}",
+                    "heartbeat.interval.ms=300",
+                ]
             if instance is not None:
                 config.append(f"group.instance.id={instance}")
             command = apache.java_command(

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
 _HEARTBEAT_MS = 300
+REMOTE = "remote-"  # before the name of an assignor of the broker: use group.protocol=consumer
 
 
 @dataclass(frozen=True, slots=True)
@@ -221,12 +222,18 @@ def _librdkafka(options: Options) -> None:
     config: dict[str, Any] = {
         "bootstrap.servers": options.bootstrap,
         "group.id": options.group,
-        "partition.assignment.strategy": options.assignor,
-        "session.timeout.ms": options.session_timeout_ms,
-        "heartbeat.interval.ms": _HEARTBEAT_MS,
         "auto.offset.reset": "earliest",
         "enable.auto.commit": False,
     }
+    if options.assignor.startswith(REMOTE):
+        config["group.protocol"] = "consumer"
+        config["group.remote.assignor"] = options.assignor.removeprefix(REMOTE)
+    else:
+        config |= {
+            "partition.assignment.strategy": options.assignor,
+            "session.timeout.ms": options.session_timeout_ms,
+            "heartbeat.interval.ms": _HEARTBEAT_MS,
+        }
     if options.instance is not None:
         config["group.instance.id"] = options.instance
     consumer = Consumer(config)
@@ -245,6 +252,7 @@ def _librdkafka(options: Options) -> None:
         KafkaError.REQUEST_TIMED_OUT,
         KafkaError.REBALANCE_IN_PROGRESS,
         KafkaError.ILLEGAL_GENERATION,
+        KafkaError.STALE_MEMBER_EPOCH,
         KafkaError.UNKNOWN_MEMBER_ID,
         KafkaError._NO_OFFSET,
         KafkaError._ASSIGNMENT_LOST,

@@ -6,8 +6,15 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.clients.conftest import create_topic
 from compat.clients.librdkafka import Librdkafka
-from compat.clients.member import ASSIGNORS, Member, await_that, shared_out
+from compat.clients.member import (
+    ASSIGNORS,
+    CONSUMER_PROTOCOL_SETTINGS,
+    Member,
+    await_that,
+    shared_out,
+)
 from compat.clients.records import Record, now_ms
 
 if TYPE_CHECKING:
@@ -199,8 +206,6 @@ def test_a_second_holder_of_an_instance_id_fences_the_first(
 def test_a_group_goes_on_after_a_restart_of_the_broker(
     new_broker: NewBroker, new_member: NewMember, client: str
 ) -> None:
-    from compat.clients.conftest import create_topic
-
     broker = new_broker()
 
     def crash() -> None:
@@ -222,3 +227,52 @@ def test_a_group_goes_on_after_a_restart_of_the_broker(
         # A commit may have failed meanwhile, and its records come again; older ones may not.
         for member, seen in zip(members, before, strict=True):
             assert all(offset >= committed for _, offset in member.offsets[seen:])
+
+
+@pytest.mark.parametrize(
+    "names",
+    [
+        pytest.param(("java", "librdkafka", "librdkafka")),
+        pytest.param(("librdkafka", "java", "java"), marks=pytest.mark.full),
+    ],
+    ids="-".join,
+)
+def test_members_of_the_consumer_protocol_join_leave_and_die(new_broker, new_member, names):
+    broker = new_broker(CONSUMER_PROTOCOL_SETTINGS)
+    place = (broker.bootstrap, "group", create_topic(broker.bootstrap, "t", PARTITIONS))
+    members = [new_member(client, *place, assignor="remote-uniform") for client in names]
+    await_that(lambda: shared_out(members, PARTITIONS), members)
+    produce(broker.bootstrap, "t")
+    members[2].stop()
+    await_that(lambda: shared_out(members[:2], PARTITIONS), members)
+    members[1].kill()
+    broker.restart()
+    produce(broker.bootstrap, "t")
+    await_that(lambda: shared_out(members[:1], PARTITIONS), members)
+    assert_all_consumed_and_committed(*place, members, rounds=2)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("client", "assignor"),
+    [
+        ("java", "cooperative-sticky"),
+        ("librdkafka", "range"),
+        ("kafka-python", "range"),
+        ("aiokafka", "range"),
+    ],
+)
+def test_a_classic_member_reads_on_while_its_group_migrates(
+    new_broker, new_member, client, assignor
+):
+    broker = new_broker(CONSUMER_PROTOCOL_SETTINGS)
+    place = (broker.bootstrap, "group", create_topic(broker.bootstrap, "t", PARTITIONS))
+    members = [new_member(client, *place, assignor=assignor)]
+    await_that(lambda: shared_out(members, PARTITIONS), members)
+    members.append(new_member("librdkafka", *place, assignor="remote-range"))
+    await_that(lambda: shared_out(members, PARTITIONS), members)
+    produce(broker.bootstrap, "t")
+    assert_all_consumed_and_committed(*place, members, rounds=1)
+    members[1].stop()
+    produce(broker.bootstrap, "t")
+    assert_all_consumed_and_committed(*place, members, rounds=2)

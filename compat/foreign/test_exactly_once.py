@@ -18,12 +18,15 @@ from typing import TYPE_CHECKING
 import pytest
 
 from compat import apache
+from compat.behaviour.consumer_groups import describe
 from compat.brokers import REPOSITORY
 from compat.chance import seeded
 from compat.clients.committed import read_committed
 from compat.clients.conftest import create_topic
+from compat.clients.member import CONSUMER_PROTOCOL_SETTINGS
 from compat.clients.writer import Writer
 from compat.foreign.environments import CACHE, GO_MODULE, EnvironmentMissing, go
+from compat.raw import RawClient
 from compat.replication import asking
 
 if TYPE_CHECKING:
@@ -198,3 +201,19 @@ def test_it_does_with_three_nodes_too(command: list[str], kills: int, tmp_path: 
             node.start()
 
         assert_copied_once(command, asking.bootstrap(cluster), kills, kill)
+
+
+@pytest.mark.parametrize("client", ["java", "librdkafka", "franz-go"])
+def test_it_does_with_the_consumer_protocol(command, kills, new_broker, monkeypatch):
+    monkeypatch.setenv("GROUP_PROTOCOL", "consumer")
+    broker = new_broker(CONSUMER_PROTOCOL_SETTINGS)
+    for topic in ("in", "out"):
+        create_topic(broker.bootstrap, topic, PARTITIONS)
+
+    def kill(_):
+        broker.kill()
+        broker.start()
+
+    assert_copied_once(command, broker.bootstrap, kills, kill)
+    with RawClient(broker.host, broker.port) as raw:
+        assert describe(raw, "out").assignor_name == "uniform"

@@ -22,10 +22,12 @@ public class Loop {
     }
 
     private static void copy(String bootstrap, String source, String target) {
+        boolean isClassic = !"consumer".equals(System.getenv("GROUP_PROTOCOL"));
         var consumer = new KafkaConsumer<>(
             Map.<String, Object>of(
                 "bootstrap.servers", bootstrap, "group.id", target, "auto.offset.reset", "earliest",
-                "enable.auto.commit", false, "isolation.level", "read_committed", "session.timeout.ms", 6000),
+                "enable.auto.commit", false, "isolation.level", "read_committed",
+                isClassic ? "session.timeout.ms" : "group.protocol", isClassic ? "6000" : "consumer"),
             new ByteArrayDeserializer(), new ByteArrayDeserializer());
         var producer = new KafkaProducer<>(
             Map.<String, Object>of("bootstrap.servers", bootstrap, "transactional.id", target),

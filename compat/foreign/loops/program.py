@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import sys
 
 SESSION_MS = 6000
@@ -42,13 +43,16 @@ def kafka_python(bootstrap: str, source: str, target: str) -> None:
 def librdkafka(bootstrap: str, source: str, target: str) -> None:
     from confluent_kafka import Consumer, Producer, TopicPartition
 
+    is_classic = os.environ.get("GROUP_PROTOCOL") != "consumer"
     consumer = Consumer(
         {
             "bootstrap.servers": bootstrap,
             "group.id": target,
             "auto.offset.reset": "earliest",
             "enable.auto.commit": False,
-            "session.timeout.ms": SESSION_MS,
+            **(
+                {"session.timeout.ms": SESSION_MS} if is_classic else {"group.protocol": "consumer"}
+            ),
         }
     )
     producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": target})

@@ -20,16 +20,20 @@ func must(err error) {
 
 func main() {
 	bootstrap, source, target := strings.Split(os.Args[1], ","), os.Args[2], os.Args[3]
-	session, err := kgo.NewGroupTransactSession(
+	options := []kgo.Opt{
 		kgo.SeedBrokers(bootstrap...),
 		kgo.TransactionalID(target),
 		kgo.ConsumerGroup(target),
 		kgo.ConsumeTopics(source),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.SessionTimeout(6*time.Second),
+		kgo.SessionTimeout(6 * time.Second),
 		kgo.RequireStableFetchOffsets(),
-	)
+	}
+	if os.Getenv("GROUP_PROTOCOL") == "consumer" {
+		options = append(options, kgo.ServerSideBalancer())
+	}
+	session, err := kgo.NewGroupTransactSession(options...)
 	must(err)
 	ctx := context.Background()
 	for {
