@@ -86,10 +86,11 @@ def consume(
     partitions: int,
     records: int,
     isolation: str = "read_committed",  # librdkafka's default
+    settings: Sequence[str] = (),  # KEY=VALUE
 ) -> Work:
     """librdkafka in a process of its own, from the beginning of the topic."""
     before_s = cpu_s(broker.pid)
-    arguments = (broker.bootstrap, topic, partitions, records, isolation)
+    arguments = (broker.bootstrap, topic, partitions, records, isolation, *settings)
     report = _python("compat.bench.consume", *arguments)
     used_s = cpu_s(broker.pid) - before_s
     return Work(int(report["records"]), int(report["bytes"]), report["seconds"], used_s)

@@ -289,6 +289,24 @@ ROWS = (
     Row(name="cleaning.cpu", group="cleaning", title="clean 1 GB: CPU", unit="s", ratio=1),
     *_p99("cleaning", "append", "it is cleaned"),
     *_p99("cleaning", "fetch", "it is cleaned"),
+    *_rate_and_cpu("tls", "tls.produce", "produce 1 KB over TLS", rate=1, cpu=1),
+    *_rate_and_cpu("tls", "tls.consume", "consume 1 KB over TLS", rate=1, cpu=1),
+    Row(name="tls.rss", group="tls", title="resident, peak over TLS", unit="MB", limit=90),
+    Row(name="handshakes.time", group="handshakes", title="1,000 TLS handshakes", unit="s"),
+    Row(
+        name="handshakes.p99",
+        group="handshakes",
+        title="another client during the handshakes: p99",
+        unit="ms",
+        limit=50,
+    ),
+    Row(
+        name="secure-fixture",
+        group="secure-fixture",
+        title="a fixture with secure=True",
+        unit="s",
+        limit=0.3,
+    ),
 )
 GROUPS = tuple(dict.fromkeys(row.group for row in ROWS))
 
