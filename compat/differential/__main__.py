@@ -13,7 +13,7 @@ from compat.brokers import Address, BrokerError
 from .recording import SETTINGS, RecordingError, merged, read, record, recorded, write
 from .report import as_html, as_json, as_text
 from .run import AT_ONCE, compare_brokers, compare_with_recording, new_seed
-from .scenarios import all_scenarios
+from .scenarios import all_scenarios, secured_scenarios
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -45,7 +45,7 @@ def main() -> int:
     arguments = parser.parse_args(words)
     judge = arguments.judge or str(recorded(arguments.kafka))
 
-    scenarios = _chosen(arguments.only)
+    scenarios = _chosen(all_scenarios(), arguments.only)
     if arguments.list:
         print("\n".join(s.name for s in scenarios))
         return 0
@@ -83,22 +83,28 @@ def _record(words: Sequence[str]) -> int:
         "--to", type=Path, metavar="FILE", help="left out, the recording that tests go by"
     )
     parser.add_argument("--name", help="what the recording calls it; needed with HOST:PORT")
+    parser.add_argument(
+        "--secured", action="store_true", help="record the scenarios that need an authorizer"
+    )
     _common(parser)
     arguments = parser.parse_args(words)
     if arguments.broker and not arguments.name:
         parser.error("HOST:PORT needs a --name, such as 'Apache Kafka 4.1.0'")
     from .own import apache_kafka
+    from .secured import AUTHORIZING, recorded_secured
 
     apache.choose(arguments.kafka)
-    path = arguments.to or recorded(arguments.kafka)
+    path = arguments.to or (recorded_secured if arguments.secured else recorded)(arguments.kafka)
     try:
         earlier = read(path) if arguments.only and path.exists() else None
-        with apache_kafka(arguments.broker) as side:
+        with apache_kafka(arguments.broker, is_secured=arguments.secured) as side:
             recording = record(
                 side,
-                _chosen(arguments.only),
+                _chosen(
+                    secured_scenarios() if arguments.secured else all_scenarios(), arguments.only
+                ),
                 software=arguments.name or f"Apache Kafka {arguments.kafka.version}",
-                settings=SETTINGS,
+                settings=AUTHORIZING if arguments.secured else SETTINGS,
                 seed=earlier.seed if earlier else arguments.seed or new_seed(),
                 at_once=arguments.at_once,
             )
@@ -130,9 +136,8 @@ def _common(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--seed", default="", help="for the names of topics and groups")
 
 
-def _chosen(only: str | None) -> list[Scenario]:
+def _chosen(scenarios: list[Scenario], only: str | None) -> list[Scenario]:
     """The scenarios that words name."""
-    scenarios = all_scenarios()
     if not only:
         return scenarios
     wanted = [word.lower() for word in only.split(",")]

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import TYPE_CHECKING
 
+from kbroker.security.acl import Acl
 from kbroker.storage.batch import CODEC_MASK, TIMESTAMP_TYPE_MASK
 
 if TYPE_CHECKING:
@@ -243,6 +244,15 @@ UNORDERED: Mapping[tuple[str, str], tuple[str, ...]] = {
     ("ApiVersions", "api_keys"): ("api_key",),
     ("ApiVersions", "supported_features"): ("name",),
     ("ApiVersions", "finalized_features"): ("name",),
+    ("DescribeAcls", "resources"): ("resource_type", "resource_name", "pattern_type"),
+    ("DescribeAcls", "acls"): ("principal", "host", "operation", "permission_type"),
+    ("DeleteAcls", "matching_acls"): Acl._fields,
+    ("DescribeClientQuotas", "entries"): ("entity",),
+    ("DescribeClientQuotas", "entity"): ("entity_type",),
+    ("DescribeClientQuotas", "values"): ("key",),
+    ("AlterClientQuotas", "entries"): ("entity",),
+    ("AlterClientQuotas", "entity"): ("entity_type",),
+    ("ConsumerGroupDescribe", "groups"): ("group_id",),
     ("ListGroups", "groups"): ("group_id",),
     ("CreatePartitions", "results"): ("name",),
     ("DescribeConfigs", "configs"): ("name",),

@@ -11,20 +11,25 @@ from compat.brokers import Address, ApacheKafka
 
 from .playing import Side
 from .recording import SETTINGS
+from .secured import secured_broker
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
 @contextmanager
-def apache_kafka(address: str | None) -> Iterator[Side]:
+def apache_kafka(address: str | None, *, is_secured: bool = False) -> Iterator[Side]:
     """The broker of that address; without one, an Apache Kafka that is gone afterwards."""
     if address:
         broker = Address.parse(address)
         yield Side.of(broker.host, broker.port)
         return
     with tempfile.TemporaryDirectory(prefix="kafka-") as folder:
-        process = ApacheKafka(Path(folder), SETTINGS)
+        process = (
+            secured_broker(ApacheKafka, Path(folder))
+            if is_secured
+            else ApacheKafka(Path(folder), SETTINGS)
+        )
         process.start()
         try:
             yield Side.of(process.host, process.port)

@@ -6,9 +6,9 @@ from copy import copy
 from dataclasses import replace
 from enum import Enum, auto
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 
-from kbroker.requests.api import IN_HANDLER, OPEN, Api, Result
+from kbroker.requests.api import IN_HANDLER, OPEN, Api
 from kbroker.requests.authorized_operations import NOT_ASKED
 from kbroker.requests.results import amended
 from kbroker.security.acl import CLUSTER_NAME, AclOperation, AclResource
@@ -18,12 +18,14 @@ from kbroker.wire.message import ZERO_UUID, Message
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
+    from kbroker.requests.api import Result
     from kbroker.requests.services import RequestContext
 
     from .authorizer import Access, Authorizer
 
     T = TypeVar("T")
-    Rule = Callable[[Any, "Call"], Result]
+
+Rule: TypeAlias = "Callable[[Any, Call], Result]"
 
 TOPIC: Final = AclResource.TOPIC
 GROUP: Final = AclResource.GROUP

@@ -53,6 +53,11 @@ def cluster_scenarios() -> list[Scenario]:
     return _scenarios_of(f"{__name__}.clusters")
 
 
+def secured_scenarios() -> list[Scenario]:
+    """Return the scenarios that need a broker from `secured.secured_broker`."""
+    return _scenarios_of(f"{__name__}.secured")
+
+
 def _scenarios_of(package: str) -> list[Scenario]:
     import pkgutil
     from importlib import import_module

@@ -69,6 +69,13 @@ BY_FIELD = (
     ApiKey.DESCRIBE_TRANSACTIONS,
     ApiKey.LIST_TRANSACTIONS,
     ApiKey.WRITE_TXN_MARKERS,
+    ApiKey.CONSUMER_GROUP_HEARTBEAT,
+    ApiKey.CONSUMER_GROUP_DESCRIBE,
+    ApiKey.DESCRIBE_ACLS,
+    ApiKey.CREATE_ACLS,
+    ApiKey.DELETE_ACLS,
+    ApiKey.DESCRIBE_CLIENT_QUOTAS,
+    ApiKey.ALTER_CLIENT_QUOTAS,
     ApiKey.DELETE_TOPICS,  # the last, as the others ask for the topic
 )
 # (API, field=value as in the step's name): why it is not asked.
@@ -88,6 +95,7 @@ LEFT_OUT = {
     ("AddPartitionsToTxn", "transactions=[]"): "is not answered",
     ("ListTransactions", "state_filters=[]"): "all transactions of all scenarios",
     ("ListTransactions", "producer_id_filters=[]"): "all transactions of all scenarios",
+    ("DescribeClientQuotas", "components=[]"): "all quotas of all scenarios",
     ("UnregisterBroker", "broker_id=1"): "the broker itself",
     ("ElectLeaders", "topic_partitions=None"): "all topics of all scenarios",
     ("ElectLeaders", "topic_partitions=[]"): "all topics of all scenarios",
@@ -116,6 +124,11 @@ WHOLE: dict[int, dict[str, object]] = {
     ApiKey.API_VERSIONS: {"client_software_name": "a", "client_software_version": "1"},
     ApiKey.INIT_PRODUCER_ID: {"transactional_id": None},
 }
+# Fields in which the default, 0, makes a request malformed, or any name is refused.
+CODES: dict[str, object] = {
+    **dict.fromkeys(("resource_type_filter", "permission_type", "operation"), 2),
+    "entity_type": "user",
+}
 # Without a name these ask for everything, or speak of the one group that has none.
 NAMED = ("group_id", "groups", "groups_names", "topics")
 SIGNED = {"int8": 7, "int16": 15, "int32": 31, "int64": 63}
@@ -124,7 +137,9 @@ SIGNED = {"int8": 7, "int16": 15, "int32": 31, "int64": 63}
 def filled(peer: Peer, struct: Struct, version: int) -> None:
     """Give each list one element and each string a name that does not exist."""
     for field in fields(struct, version):
-        if field.is_array:
+        if field.name in CODES:
+            setattr(struct, field.name, CODES[field.name])
+        elif field.is_array:
             setattr(struct, field.name, [sample(peer, field, version)])
         elif field.element in ("string", "records") or not isinstance(field.element, str):
             setattr(struct, field.name, sample(peer, field, version))
@@ -138,6 +153,8 @@ def whole(peer: Peer, key: int, version: int) -> Message:
     for name, value in WHOLE.get(key, {}).items():
         if name in there:
             setattr(request, name, value)
+    if key == ApiKey.CREATE_ACLS:
+        request.creations[0].resource_type = 2  # type: ignore[attr-defined]
     if key == ApiKey.METADATA and "allow_auto_topic_creation" not in there:
         request.topics[0].name = "a b"  # type: ignore[attr-defined]  # else the topic is created
     return request

@@ -31,6 +31,7 @@ OTHER_ID = b"\x02" * 16
 # What is not asked (patterns), and why.
 LEFT_OUT = {
     "AddPartitionsToTxn transactions [ta]*": "a hash map's last stands for both",
+    "AlterClientQuotas entries.ops * another key": "a hash map's first is refused",
     "AlterConfigs resources [ta]*": "not answered: twice_admin.altered_configs asks it once",
     "CreateTopics topics.configs * another name": "a hash map's first is refused",
     "UpdateFeatures * another feature": "a hash map's first is refused",
@@ -154,5 +155,5 @@ def _another(field: Field, value: object, topic: Named) -> object:
             return b"other"
         case "bool":
             return not value
-    assert isinstance(value, int), field.element
+    assert isinstance(value, int | float), field.element
     return value - 1 if value in (2**31 - 1, 2**63 - 1) else value + 1

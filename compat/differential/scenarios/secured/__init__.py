@@ -1,0 +1,1 @@
+"""Scenarios for a broker with an authorizer, as `secured.secured_broker` configures it."""

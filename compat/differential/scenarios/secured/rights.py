@@ -1,0 +1,201 @@
+"""Every API of the broker and of the controller, sent by users with no rights or with some.
+
+The responses to the requests of `rights_requests` are compared whole. Every other API gets a
+generated request, and its response is compared only if it is a refusal. At the end a super user
+looks at what has changed.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import closing
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from compat.differential.asking import batch, fill, make_topic
+from compat.differential.group_asking import await_coordinator
+from compat.differential.rights_requests import Names, requests
+from compat.differential.scenarios import Scenario
+from compat.differential.scenarios.boundaries import whole
+from compat.differential.secured import (
+    CONTROLLER_LOGIN,
+    USERS,
+    User,
+    add_acls,
+    await_metadata,
+    build,
+)
+from compat.differential.transaction_asking import await_transactions
+from kbroker.security.acl import (
+    CLUSTER_NAME,
+    Acl,
+    AclOperation,
+    AclResource,
+    PatternType,
+    Permission,
+)
+from kbroker.wire.api_keys import API_TABLE, ApiKey
+from kbroker.wire.messages.add_partitions_to_txn import (
+    AddPartitionsToTxnRequest,
+    AddPartitionsToTxnResponse,
+)
+from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from kbroker.wire.messages.create_acls import CreateAclsRequest
+from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
+from kbroker.wire.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
+
+if TYPE_CHECKING:
+    from compat.differential.peer import Peer
+
+Rights = list[tuple[AclResource, AclOperation]]
+NAMED = (AclResource.TOPIC, AclResource.GROUP, AclResource.TRANSACTIONAL_ID)
+ON_BOTH = ("CREATE", "DELETE", "ALTER", "DESCRIBE", "DESCRIBE_CONFIGS", "ALTER_CONFIGS")
+PROFILES: dict[str, Rights] = {
+    "nothing": [],
+    "everything": [(kind, AclOperation.ALL) for kind in NAMED],
+    **{f"only_{kind.name.lower()}": [(kind, AclOperation.ALL)] for kind in NAMED},
+    **{
+        name.lower(): [(kind, AclOperation[name]) for kind in NAMED]
+        for name in ("READ", "WRITE", *ON_BOTH)
+    },
+    **{
+        f"cluster_{name.lower()}": [(AclResource.CLUSTER, AclOperation[name])]
+        for name in ("CLUSTER_ACTION", "IDEMPOTENT_WRITE", *ON_BOTH)
+    },
+}
+# The other users send the first and the last version of each API.
+AT_EVERY_VERSION = ("nothing", "everything")
+LOGINS = (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
+# Kafka prints the whole request there, with its connection and its buffers.
+REQUEST_TEXT = re.compile(r"Request .* (needs \w+ permission\.)", re.DOTALL)
+
+
+def _play(profile: str, user_name: str, peer: Peer) -> None:
+    names = _prepare(peer)
+    patterns = dict.fromkeys(NAMED, (peer.name("mine"), PatternType.PREFIXED))
+    patterns[AclResource.CLUSTER] = (CLUSTER_NAME, PatternType.LITERAL)
+    add_acls(
+        peer,
+        [
+            Acl(kind, *patterns[kind], f"User:{user_name}", "*", operation, Permission.ALLOW)
+            for kind, operation in PROFILES[profile]
+        ],
+    )
+    table = requests(names)
+    with closing(User.of(peer, user_name)) as user:
+        for key in {**table, **peer.versions}:
+            versions = list(reversed(peer.versions.get(key, ())))
+            if profile not in AT_EVERY_VERSION:
+                del versions[1:-1]
+            for version in versions:
+                _send(user, peer, key, version, table.get(ApiKey(key)), "")
+    await_metadata(peer)
+    with closing(User.of(peer, user_name, CONTROLLER_LOGIN)) as user:
+        del table[ApiKey.FETCH], table[ApiKey.DESCRIBE_CLUSTER]  # other APIs at a controller
+        for api in user.quietly(ApiVersionsRequest(), 0, ApiVersionsResponse).api_keys:
+            _send(
+                user,
+                peer,
+                api.api_key,
+                api.max_version,
+                table.get(ApiKey(api.api_key)),
+                "controller ",
+            )
+    _look_at_changes(peer, names)
+
+
+def _prepare(peer: Peer) -> Names:
+    """Create topics with a record, groups with offsets, and open transactions."""
+    texts = [owner + use for owner in ("theirs", "mine") for use in ("", "-spare", "-doomed")]
+    topics = {text: make_topic(peer, text) for text in texts}
+    names = Names(peer, topics)
+    await_coordinator(peer, *names.ids)
+    await_transactions(peer)
+    for text, name in zip(("theirs", "mine"), names.ids, strict=True):
+        fill(peer, topics[text], batch(peer, b"first"))
+        commit = {"group_id": name, "topics": names.topics(partitions=[{"committed_offset": 1}])}
+        peer.quietly(build(OffsetCommitRequest, 8, commit), 8, OffsetCommitResponse)
+        init = InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=900_000)
+        producer = peer.until(init, 4, InitProducerIdResponse, lambda found: not found.error_code)
+        addition = {
+            "v3_and_below_transactional_id": name,
+            "v3_and_below_producer_id": producer.producer_id,
+            "v3_and_below_topics": names.topics(partitions=[0])[:2],
+        }
+        peer.quietly(build(AddPartitionsToTxnRequest, 3, addition), 3, AddPartitionsToTxnResponse)
+    return names
+
+
+def _send(
+    user: User, peer: Peer, key: int, version: int, table: list[dict[str, Any]] | None, where: str
+) -> None:
+    if key in LOGINS:
+        return
+    api = API_TABLE[key]
+    if table is None:
+        sent = [whole(replace(peer, prefix=peer.name("mine")), key, version)]
+    else:
+        sent = [
+            build(api.request, version, each) for each in table if version >= each.get("since", 0)
+        ]
+    for number, request in enumerate(sent):
+        user.probe(f"{where}{api.name} v{version} #{number}", request, version)
+        answer = _comparable(peer.transcript[-1].answer, user, peer)
+        if key == ApiKey.LIST_GROUPS and user.user == USER_OF["cluster_describe"]:
+            answer["groups"] = [
+                each
+                for each in answer["groups"]
+                if each["group_id"] in (peer.name("mine"), peer.name("theirs"))
+            ]
+        if table is None and isinstance(answer, dict) and "AUTHORIZATION_FAILED" not in str(answer):
+            answer = "not refused"
+        peer.transcript[-1] = replace(peer.transcript[-1], answer=answer)
+
+
+def _comparable(value: Any, user: User, peer: Peer) -> Any:
+    """Replace the port of the user's listener, and the text of a request in a message."""
+    if isinstance(value, dict):
+        return {
+            name: peer.port
+            if (name, each) == ("port", user.port)
+            else _comparable(each, user, peer)
+            for name, each in value.items()
+        }
+    if isinstance(value, list):
+        return [_comparable(each, user, peer) for each in value]
+    return REQUEST_TEXT.sub(r"Request \1", value) if isinstance(value, str) else value
+
+
+def _look_at_changes(peer: Peer, names: Names) -> None:
+    await_metadata(peer)
+    table = requests(names)
+    table[ApiKey.LIST_OFFSETS].append(
+        {"replica_id": -1, "topics": names.topics(partitions=[{"timestamp": -2}])}
+    )
+    for key in (
+        ApiKey.LIST_OFFSETS,
+        ApiKey.OFFSET_FETCH,
+        ApiKey.DESCRIBE_CONFIGS,
+        ApiKey.DESCRIBE_TRANSACTIONS,
+    ):
+        request = API_TABLE[key].request
+        for each in table[key]:
+            peer.probe(
+                f"afterwards {key.name}",
+                build(request, peer.last(request), each),
+                peer.last(request),
+            )
+    peer.ask_own(
+        "afterwards topics", MetadataRequest(topics=None), 9, MetadataResponse, "topics", "name"
+    )
+
+
+USER_OF = dict(zip(PROFILES, USERS, strict=False))
+globals().update(
+    {
+        profile: Scenario(f"rights.{profile}", (CreateAclsRequest,), partial(_play, profile, user))
+        for profile, user in USER_OF.items()
+    }
+)
