@@ -1,0 +1,1 @@
+"""Checks of kbroker as users install it; `.ci/installs` runs them."""
