@@ -21,12 +21,14 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 # Now, before any test or conftest.py puts others in the place of what the system gives.
+from kbroker.local.systems import why_unsupported
 from kbroker.testing import BrokerFailed, broker, cluster
 from kbroker.testing.launcher import prepare
 from kbroker.testing.process import pass_on_logs
+from kbroker.testing.report import sections
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Generator, Iterator
 
     from kbroker.testing import Kafka, KafkaCluster
 
@@ -78,6 +80,15 @@ def pytest_runtest_call() -> Iterator[None]:
         pass_on_logs()
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Add the last errors and the groups of each running broker to the report of a failure."""
+    report = yield
+    if report.failed:
+        report.sections.extend(sections())
+    return report
+
+
 @pytest.fixture(name="kafka")
 def _kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
     """A broker of this test's own; `kafka.bootstrap` is its HOST:PORT. Gone after the test."""
@@ -94,6 +105,8 @@ def _kafka_cluster(request: pytest.FixtureRequest) -> Iterator[KafkaCluster]:
 
 def _options(request: pytest.FixtureRequest, start: Callable[..., object]) -> dict[str, Any]:
     """Collect the arguments for `start`. The nearest marker wins, and settings are merged."""
+    if (sentence := why_unsupported()) is not None:
+        pytest.fail(sentence, pytrace=False)
     release = request.config.getini(RELEASE)
     settings = {"kbroker.release": release} if release else {}
     options: dict[str, Any] = {"in_process": request.config.getini(IN_PROCESS)}

@@ -19,7 +19,9 @@ FOLDERS = ("kbroker", "wire", "storage", "controller")
 # Nothing of these is simulated: they run once, for a person or for a test.
 NOT_SIMULATED = (
     "kbroker/commands/",
+    "kbroker/control/",
     "kbroker/local/",
+    "kbroker/web/",
     "kbroker/testing/",
     "kbroker/docs.py",
     "wire/generate.py",

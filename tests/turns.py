@@ -40,7 +40,10 @@ OFF = os.environ.get("KBROKER_TURNS") == "off"
 ROOT = str(Path(__file__).parent.parent)
 OURS = tuple(f"{ROOT}/{folder}/" for folder in ("kbroker", "wire", "storage", "controller"))
 # Tasks that hold up nobody but themselves: a command's, and that in which a broker starts and ends.
-ALONE = tuple(f"{ROOT}/kbroker/{name}" for name in ("client/", "commands/", "testing/"))
+ALONE = tuple(
+    f"{ROOT}/kbroker/{name}"
+    for name in ("client/", "commands/", "testing/", "control/node/agent.py")
+)
 # Events of sys.addaudithook.
 WAITING_EVENTS = frozenset(
     (
@@ -71,6 +74,8 @@ MAY_WAIT = frozenset(
         *("kbroker/metadata_log/log.py:MetadataLog.truncate_to", START_OVER),
         # Trio looks up numbers at once, which waits for nothing, and names in a thread.
         "kbroker/network/transport.py:SocketNetwork.open_stream",
+        # It binds the numeric address that it had before.
+        "kbroker/control/node/network.py:_Listener._bind",
     )
 )
 

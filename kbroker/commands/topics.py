@@ -40,9 +40,9 @@ from kbroker.commands.shared.remote import (
     partitions_of,
     with_cluster,
 )
-from kbroker.commands.shared.text_input import read_text
 from kbroker.commands.shared.times import TIME_FORMS, parse_time_ms
 from kbroker.local.inputs import UserError, parse_topic
+from kbroker.local.text_files import read_text
 from kbroker.wire.codes import ConfigSource, ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.uuids import uuid_text

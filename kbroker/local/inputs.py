@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from typing import NamedTuple
 
 PORT_MAX = 65535
@@ -81,3 +82,14 @@ def parse_address(text: str, option: str) -> tuple[str, int]:
 
 def address_text(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def setting_text(key: str, value: object) -> str:
+    """Return a value as a properties file has it. Raises UserError for other types."""
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if isinstance(value, str | int | float):
+        return str(value)
+    if isinstance(value, os.PathLike):
+        return os.fsdecode(value)
+    raise UserError(f"{key}={value!r}: use a string, a number, True, False or a path.")

@@ -12,23 +12,46 @@ thread of the test's process, and shares all of that.
 
 from __future__ import annotations
 
-from contextlib import contextmanager
+import os
+from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING
 
+from kbroker.control.errors import ControlError, InvalidArgument, WaitTimeout
 from kbroker.local.cluster.layout import HOST
 from kbroker.local.inputs import UserError
 
 from .arguments import check_port, setting_texts, topic_texts
+from .faults import Fault, Rule
 from .kafka import BrokerFailed, Kafka, starting
+from .launcher import check_system
 from .nodes import KafkaCluster, KafkaNode
 from .process import BrokerProcess
+from .remote import Remote
+from .report import reporting
+from .results import Group, Member, Record, Request
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from .arguments import Settings, Topics
 
-__all__ = ["BrokerFailed", "Kafka", "KafkaCluster", "KafkaNode", "broker", "cluster"]
+__all__ = [
+    "BrokerFailed",
+    "ControlError",
+    "Fault",
+    "Group",
+    "InvalidArgument",
+    "Kafka",
+    "KafkaCluster",
+    "KafkaNode",
+    "Member",
+    "Record",
+    "Request",
+    "Rule",
+    "WaitTimeout",
+    "broker",
+    "cluster",
+]
 
 
 @contextmanager
@@ -37,16 +60,18 @@ def broker(
     settings: Settings | None = None,
     *,
     port: int = 0,
+    seed: str | os.PathLike[str] | None = None,
     in_process: bool = False,
 ) -> Iterator[Kafka]:
     """Run a fresh broker, on a free port unless `port` is given.
 
     `topics` is a list of NAME[:PARTITIONS[:KEY=VALUE,...]], or the number of partitions by name.
-    `settings` are keys of server.properties. Its log messages are logged in the test's process: at
-    once with `in_process`, else when a phase of the test ends.
+    `settings` are keys of server.properties, and `seed` is a file of topics and records. Log
+    messages are logged in the test's process: at once with `in_process`, else after each phase.
 
     Raises BrokerFailed if it cannot start, and at the end of the block if it has failed.
     """
+    check_system()
     with starting():
         topics, keys = topic_texts(topics), setting_texts(settings)
         check_port(port)
@@ -58,13 +83,16 @@ def broker(
         # Imported here: it brings Trio, which a process with gevent's patches cannot import.
         from .thread import BrokerThread
 
-        running: BrokerThread | BrokerProcess = BrokerThread(topics, keys)
+        running: BrokerThread | BrokerProcess = BrokerThread(topics, keys, seed=_path(seed))
     else:
-        running = BrokerProcess(topics, keys)
+        running = BrokerProcess(topics, keys, seed=_path(seed))
     running.begin()
-    kafka = running.wait()
+    started = running.wait()
     try:
-        yield kafka
+        with closing(Remote(started.hub)) as remote:
+            kafka = Kafka(started.host, started.port, remote)
+            with reporting(remote, kafka.bootstrap):
+                yield kafka
     finally:
         running.stop()
 
@@ -76,6 +104,7 @@ def cluster(
     settings: Settings | None = None,
     *,
     port: int = 0,
+    seed: str | os.PathLike[str] | None = None,
     in_process: bool = False,
 ) -> Iterator[KafkaCluster]:
     """Run a fresh cluster, each node of which is broker and controller. See `broker`.
@@ -86,12 +115,20 @@ def cluster(
     With `port`, node i listens for clients on port + 10*(i-1), and for nodes on the next port.
     With `in_process`, each node is a thread of the test's process.
     """
+    check_system()
     with starting():
         topics = topic_texts(topics)
         check_port(port)
         running = KafkaCluster(nodes, setting_texts(settings), port=port, in_process=in_process)
     try:
-        running.start(topics)
-        yield running
+        running.start()
+        with starting():
+            running.remote.call("plant", {"topics": topics, "seed": _path(seed)})
+        with reporting(running.remote, running.bootstrap):
+            yield running
     finally:
         running.end()
+
+
+def _path(seed: str | os.PathLike[str] | None) -> str | None:
+    return None if seed is None else os.path.abspath(seed)

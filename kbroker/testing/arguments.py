@@ -1,27 +1,33 @@
-"""Checks the topics, settings and port that a test asks for, and converts them to text."""
+"""Checks and converts the arguments that a test gives."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
-from typing import TypeAlias
+from collections.abc import Callable, Mapping, Sequence
+from datetime import timedelta
+from functools import wraps
+from typing import Any, ParamSpec, TypeAlias, TypeVar
 
-from kbroker.local.cluster.layout import Ports
-from kbroker.local.inputs import PORT_MAX, UserError
+from kbroker.control.errors import ControlError, InvalidArgument, unknown
+from kbroker.local.inputs import PORT_MAX, UserError, setting_text
 
 # A list of NAME[:PARTITIONS[:KEY=VALUE,...]], or the number of partitions by name.
 Topics: TypeAlias = Sequence[str] | Mapping[str, int]
 Settings: TypeAlias = Mapping[str, str | int | float | bool | os.PathLike[str]]
+Duration: TypeAlias = timedelta | float  # a number is seconds
+
+P = ParamSpec("P")
+T = TypeVar("T")
 
 
 def topic_texts(topics: Topics) -> list[str]:
-    """Return each topic as NAME[:PARTITIONS[:KEY=VALUE,...]]. Raises UserError for other types."""
+    """Return each topic as NAME[:PARTITIONS[:KEY=VALUE,...]]. Raises InvalidArgument."""
     if isinstance(topics, str):  # a sequence too, whose letters would be the topics
-        raise UserError(f"topics={topics!r} is not a list. Use [{topics!r}].")
+        raise InvalidArgument(f"topics={topics!r} is not a list. Use [{topics!r}].")
     names = list(topics)
     for name in names:
         if not isinstance(name, str):
-            raise UserError(f"{name!r} is not a topic. Use ['orders:3'] or {{'orders': 3}}.")
+            raise InvalidArgument(f"{name!r} is not a topic. Use ['orders:3'] or {{'orders': 3}}.")
     if isinstance(topics, Mapping):
         return [f"{name}:{partitions}" for name, partitions in topics.items()]
     return names
@@ -29,7 +35,7 @@ def topic_texts(topics: Topics) -> list[str]:
 
 def setting_texts(settings: Settings | None) -> dict[str, str]:
     """Return the values as a properties file has them. Raises UserError for other types."""
-    return {key: _text(key, value) for key, value in (settings or {}).items()}
+    return {key: setting_text(key, value) for key, value in (settings or {}).items()}
 
 
 def check_port(port: int) -> None:
@@ -38,19 +44,25 @@ def check_port(port: int) -> None:
         raise UserError(f"port={port!r} is not a whole number from 0 to {PORT_MAX}.")
 
 
-def fixed_ports(first: int, nodes: int) -> list[Ports]:
-    """Return the ports of nodes that begin at `first`. Raises UserError if they do not all fit."""
-    ports = [Ports(each, each + 1) for each in range(first, first + nodes * 10, 10)]
-    if ports[-1].controllers > PORT_MAX:
-        raise UserError(f"port {first}: the last node would need port {ports[-1].controllers}.")
-    return ports
+def given(variables: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the arguments of a method, from its `locals()` before it has set any other."""
+    return {name: value for name, value in variables.items() if name != "self"}
 
 
-def _text(key: str, value: object) -> str:
-    if isinstance(value, bool):
-        return "true" if value else "false"
-    if isinstance(value, str | int | float):
-        return str(value)
-    if isinstance(value, os.PathLike):
-        return os.fsdecode(value)
-    raise UserError(f"{key}={value!r}: use a string, a number, True, False or a path.")
+def suggesting(method: Callable[P, T]) -> Callable[P, T]:
+    """Make a method refuse an unknown keyword with InvalidArgument and a suggestion."""
+    code = method.__code__
+    known = code.co_varnames[1 : code.co_argcount + code.co_kwonlyargcount]
+
+    @wraps(method)
+    def checked(*arguments: P.args, **keywords: P.kwargs) -> T:
+        __tracebackhide__ = True  # pytest shows the test's line and the message, not our frames
+        for name in keywords:
+            if name not in known:
+                raise unknown("field", name, known)
+        try:
+            return method(*arguments, **keywords)
+        except ControlError as error:
+            raise error.with_traceback(None) from None
+
+    return checked

@@ -8,11 +8,10 @@ from __future__ import annotations
 
 import json
 import struct
-from typing import TYPE_CHECKING, Any, Self, TypeAlias
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from typing import IO
 
 Message: TypeAlias = "dict[str, Any]"
 
@@ -26,16 +25,6 @@ class Channel:
         self._read = read
         self._write = write
 
-    @classmethod
-    def over(cls, reader: IO[bytes], writer: IO[bytes]) -> Self:
-        """Over two pipes."""
-
-        def write(data: bytes) -> None:
-            writer.write(data)
-            writer.flush()
-
-        return cls(reader.read, write)
-
     def send(self, message: Message) -> None:
         """OSError where nobody reads any more."""
         data = json.dumps(message).encode()
@@ -43,16 +32,18 @@ class Channel:
 
     def receive(self) -> Message | None:
         """The next one; None at the end, be it in the middle of a message. OSError."""
-        length = self._exactly(_LENGTH.size)
-        data = None if length is None else self._exactly(*_LENGTH.unpack(length))
+        length = read_exactly(self._read, _LENGTH.size)
+        data = None if length is None else read_exactly(self._read, *_LENGTH.unpack(length))
         return None if data is None else json.loads(data)
 
-    def _exactly(self, count: int) -> bytes | None:
-        pieces = []
-        while count:
-            piece = self._read(count)
-            if not piece:
-                return None
-            pieces.append(piece)
-            count -= len(piece)
-        return b"".join(pieces)
+
+def read_exactly(read: Callable[[int], bytes], count: int) -> bytes | None:
+    """Read `count` bytes, or return None if the stream ends before."""
+    pieces = []
+    while count:
+        piece = read(count)
+        if not piece:
+            return None
+        pieces.append(piece)
+        count -= len(piece)
+    return b"".join(pieces)

@@ -2,13 +2,13 @@
 
 The first message says what the test wants:
 
-    {"topics": [TEXT], "settings": {KEY: VALUE}, "environment": {NAME: VALUE},
+    {"topics": [TEXT], "settings": {KEY: VALUE}, "environment": {NAME: VALUE}, "seed": PATH or null,
      "place": a NodePlace or null, "directory": the test's working directory or null,
      "log_level": NUMBER, "start_timeout_s": NUMBER, "stop_timeout_s": NUMBER}
 
-The first answer is {"pid": NUMBER}, the next one, when clients are served, {"address": [HOST,
-PORT]}. Later, {"topics": [TEXT]} creates topics and is answered with {"refusal": a sentence or
-null}, and {} with {}. When the channel ends, the broker stops. The last message, also from a broker
+The first response is {"pid": NUMBER}. The next one, when clients are served, is {"address": [HOST,
+PORT], "hub": a HubAddress}. Later, {} asks for the log; operations go to the hub instead.
+When the channel ends, the broker stops. The last message, also from a broker
 that did not start, is {"failed": a sentence or null, "trace": where}. Each message has, as "log",
 what was logged since the one before.
 """
@@ -29,11 +29,11 @@ from typing import TYPE_CHECKING, Any
 import trio
 
 from kbroker.local.inputs import UserError
-from kbroker.node.broker import Broker
 from kbroker.node.errors import BrokerStopped
 
 from .directory import keep
 from .kafka import NodePlace, cannot_start, has_failed
+from .serving import serving
 from .settings import settings_of
 
 if TYPE_CHECKING:
@@ -73,7 +73,6 @@ class _Work:
         self._records = records
         self._lock = threading.Lock()
         self._is_up = False
-        self._address = ("", 0)
 
     def run(self, request: Message, directory: str) -> tuple[str | None, str]:
         """Until the end: what failed, as a sentence, and where if that is for us to mend."""
@@ -81,7 +80,7 @@ class _Work:
             _move(request, directory)
             place = None if request["place"] is None else NodePlace(**request["place"])
             settings = settings_of(request["topics"], request["settings"], place)
-            trio.run(self._serve, settings)
+            trio.run(self._serve, settings, place, request["seed"])
         except BaseException as error:  # the process's edge: the test raises it
             sentence = has_failed(error) if self._is_up else cannot_start(error)
             is_plain = isinstance(error, UserError | BrokerStopped)
@@ -93,12 +92,13 @@ class _Work:
         with self._lock, suppress(OSError):  # the test's process has ended: nobody is to be told
             self._channel.send({**message, "log": self._records.take()})
 
-    async def _serve(self, settings: BrokerSettings) -> None:
-        async with Broker(settings) as running:
+    async def _serve(
+        self, settings: BrokerSettings, place: NodePlace | None, seed: str | None
+    ) -> None:
+        async with serving(settings, place, seed) as started:
             faulthandler.cancel_dump_traceback_later()
             self._is_up = True
-            self._address = running.addresses[0]
-            self.send({"address": self._address})
+            self.send({"address": (started.host, started.port), "hub": started.hub})
             # A thread of its own, so that a loop that hangs can be told to stop; not one of the
             # broker's, which it would have one less of.
             await trio.to_thread.run_sync(
@@ -107,17 +107,9 @@ class _Work:
 
     def _answer(self) -> None:
         with suppress(OSError):  # as the end: the test's process has gone, and was not read to
-            while (message := self._channel.receive()) is not None:
-                self.send(self._answer_to(message))
+            while self._channel.receive() is not None:
+                self.send({})
         faulthandler.dump_traceback_later(self._stop_timeout_s, exit=True, file=sys.stderr)
-
-    def _answer_to(self, message: Message) -> Message:
-        if "topics" not in message:
-            return {}
-        # Not at the top: it brings the client, and few tests ask for it.
-        from .topics import refusal
-
-        return {"refusal": refusal(self._address, message["topics"])}
 
 
 def _move(request: Message, directory: str) -> None:

@@ -1,6 +1,6 @@
-"""Keeps a directory for the nodes of a cluster, whose processes come and go, until the test ends.
+"""Keeps the directory and the hub of a cluster, whose nodes come and go, until the test ends.
 
-The first message is {"path": TEXT, "cluster_id": TEXT}. Then the end of the channel is waited for.
+It sends {"path": TEXT, "cluster_id": TEXT, "hub": a HubAddress}, and waits for the channel to end.
 """
 
 from __future__ import annotations
@@ -12,11 +12,13 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from kbroker.control.hosting import HubPort
 from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
 from kbroker.wire.uuids import random_uuid, uuid_text
 
 from .kafka import STOP_TIMEOUT_S
+from .serving import run_hub
 
 if TYPE_CHECKING:
     from .channel import Channel
@@ -27,10 +29,15 @@ POLL_S = 0.02
 def keep(channel: Channel, directory: str) -> None:
     """Returns when the directory is gone."""
     cluster_id = uuid_text(random_uuid(random.SystemRandom()))
-    with suppress(OSError):  # the test's process has gone
-        channel.send({"path": directory, "cluster_id": cluster_id})
-        while channel.receive() is not None:
-            pass
+    port = HubPort()
+
+    def wait_for_end() -> None:
+        with suppress(OSError):  # the test's process has gone
+            channel.send({"path": directory, "cluster_id": cluster_id, "hub": port.address})
+            while channel.receive() is not None:
+                pass
+
+    run_hub(port, wait_for_end)
     # The nodes of a test that was killed are still at it.
     deadline = time.monotonic() + STOP_TIMEOUT_S
     for name in os.listdir(directory):

@@ -7,25 +7,59 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.local.inputs import UserError
 
+from .operations import Operations
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
+
+    from kbroker.control.messages import HubAddress
+
+    from .remote import Remote
 
 START_TIMEOUT_S = 30.0
 STOP_TIMEOUT_S = 10.0
 
 
-class Kafka:
+class Kafka(Operations):
     """A running broker, as a test sees it."""
 
     __slots__ = ("bootstrap", "host", "port")
 
-    def __init__(self, host: str, port: int) -> None:
+    def __init__(self, host: str, port: int, remote: Remote | None = None) -> None:
+        super().__init__(remote)
         self.host = host
         self.port = port
         self.bootstrap = f"{host}:{port}"  # what clients call bootstrap.servers
 
     def __repr__(self) -> str:
         return f"Kafka({self.bootstrap!r})"
+
+    def stop(self) -> None:
+        """Shut the broker down cleanly. Its data and its address stay."""
+        self._remote.call("stop", {})
+
+    def kill(self) -> None:
+        """Crash the broker: connections break, and the next start has to recover the logs."""
+        self._remote.call("kill", {})
+
+    def start(self) -> None:
+        """Start the broker again, and wait until it serves clients."""
+        self._remote.call("start", {})
+
+    def pause(self) -> None:
+        """Make the broker hang: it keeps its connections, and does not respond."""
+        self._remote.call("pause", {})
+
+    def resume(self) -> None:
+        self._remote.call("resume", {})
+
+
+class Started(NamedTuple):
+    """Where clients find a broker that has started, and where a test finds its hub."""
+
+    host: str
+    port: int
+    hub: HubAddress
 
 
 class NodePlace(NamedTuple):
@@ -36,6 +70,7 @@ class NodePlace(NamedTuple):
     cluster_id: str
     directory: str
     keys: dict[str, str]
+    hub: tuple[int, str]  # a HubAddress
 
 
 class BrokerFailed(Exception):

@@ -12,24 +12,31 @@ from kbroker.local.cluster.layout import (
     HOST,
     FreePorts,
     cluster_keys,
+    fixed_ports,
     node_keys,
     refusal,
 )
 
-from .arguments import fixed_ports
-from .kafka import BrokerFailed, Kafka, NodePlace, cannot_start
+from .kafka import BrokerFailed, Kafka, NodePlace, cannot_start, starting
+from .operations import Operations
 from .process import BrokerProcess, KeptDirectory
+from .remote import Remote
+from .waits import Waits, wait_blocking
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
+
+    from kbroker.control.messages import HubAddress
+
+    from .arguments import Topics
+    from .kafka import Started
 
 
 class _Running(Protocol):
     """BrokerProcess or BrokerThread."""
 
     def begin(self) -> None: ...
-    def wait(self) -> Kafka: ...
-    def create_topics(self, topics: Sequence[str]) -> None: ...
+    def wait(self) -> Started: ...
     def stop(self) -> None: ...
     def kill(self) -> None: ...
     def pause(self) -> None: ...
@@ -42,19 +49,38 @@ class _Directory(Protocol):
 
     path: str
     cluster_id: str
+    hub: HubAddress
 
     def remove(self) -> None: ...
 
 
+class _NodeWaits(Waits[None]):
+    """The usual waits. Calling it waits until the node serves clients, or raises BrokerFailed."""
+
+    def __init__(self, remote: Remote, wait_started: Callable[[], None]) -> None:
+        super().__init__(partial(wait_blocking, remote))
+        self._wait_started = wait_started
+
+    def __call__(self) -> None:
+        self._wait_started()
+
+
 class KafkaNode(Kafka):
-    """One node: `bootstrap` is its own address."""
+    """One node, with its own address as `bootstrap`.
 
-    __slots__ = ("_launch", "_running", "id")
+    `stop`, `kill`, `start`, `pause` and `resume` act on its process, and all other operations on
+    the whole cluster.
+    """
 
-    def __init__(self, node_id: int, port: int, launch: Callable[[], _Running]) -> None:
-        super().__init__(HOST, port)
+    __slots__ = ("_has_started", "_launch", "_running", "id")
+
+    def __init__(
+        self, node_id: int, port: int, launch: Callable[[], _Running], remote: Remote
+    ) -> None:
+        super().__init__(HOST, port, remote)
         self.id = node_id
         self._launch = launch
+        self._has_started = False
         self._running: _Running | None = None
 
     @property
@@ -69,15 +95,21 @@ class KafkaNode(Kafka):
         assert self._running is None, f"node {self.id} runs already"
         running = self._launch()
         running.begin()
-        self._running = running
+        self._running, self._has_started = running, False
         if wait:
             self.wait()
 
-    def wait(self) -> None:
-        """Until it serves clients. BrokerFailed where it cannot start."""
+    @property
+    def wait(self) -> _NodeWaits:
+        return _NodeWaits(self._remote, self._wait_started)
+
+    def _wait_started(self) -> None:
         running = self._there
+        if self._has_started:
+            return
         try:
             running.wait()
+            self._has_started = True
         except BrokerFailed:
             self._running = None
             raise
@@ -85,23 +117,31 @@ class KafkaNode(Kafka):
     def stop(self) -> None:
         """As SIGTERM does: its leaders move away, and its data is in order."""
         running, self._running = self._there, None
+        self._tell_hub("freeze")
         running.stop()
 
     def kill(self) -> None:
         """As SIGKILL does."""
         running, self._running = self._there, None
+        self._tell_hub("freeze")
         running.kill()
 
     def pause(self) -> None:
         """As SIGSTOP does: it keeps its connections, and answers nobody."""
+        self._tell_hub("freeze")
         self._there.pause()
 
     def resume(self) -> None:
         self._there.resume()
+        self._tell_hub("thaw")
 
-    def create_topics(self, topics: Sequence[str]) -> None:
-        """With NAME[:PARTITIONS[:KEY=VALUE,...]]. BrokerFailed."""
-        self._there.create_topics(topics)
+    def create_topics(self, topics: Topics) -> None:
+        """Create the topics that do not exist. Raises BrokerFailed."""
+        with starting():
+            super().create_topics(topics)
+
+    def _tell_hub(self, what: str) -> None:
+        self._remote.call(what, {"node": self.id})
 
     def end(self) -> None:
         """At the end of the test. BrokerFailed where the node has failed."""
@@ -115,7 +155,7 @@ class KafkaNode(Kafka):
         return self._running
 
 
-class KafkaCluster:
+class KafkaCluster(Operations):
     """A running cluster: `bootstrap` has the addresses of all nodes."""
 
     def __init__(
@@ -127,17 +167,19 @@ class KafkaCluster:
         except OSError as error:
             raise BrokerFailed(cannot_start(error)) from error
         try:
-            self._ports = fixed_ports(port, nodes) if port else self._free.ports
+            self._ports = fixed_ports(port, nodes, f"port={port}") if port else self._free.ports
             if (sentence := refusal(settings, node_keys(1, self._ports, ""))) is not None:
                 raise BrokerFailed(cannot_start(sentence))
             self._directory = _directory(in_process)
         except BaseException:
             self._free.close()
             raise
+        self.remote = Remote(self._directory.hub)
+        super().__init__(self.remote)
         self._settings = {**cluster_keys(nodes), **settings}
         self._in_process = in_process
         self.nodes = [
-            KafkaNode(node_id, ports.clients, partial(self._node, node_id))
+            KafkaNode(node_id, ports.clients, partial(self._node, node_id), self.remote)
             for node_id, ports in enumerate(self._ports, 1)
         ]
         self.bootstrap = ",".join(node.bootstrap for node in self.nodes)
@@ -147,10 +189,10 @@ class KafkaCluster:
 
     def start(self, topics: Sequence[str] = ()) -> None:
         """All nodes that do not run, at once. BrokerFailed."""
-        starting = [node for node in self.nodes if not node.is_running]
-        for node in starting:
+        stopped = [node for node in self.nodes if not node.is_running]
+        for node in stopped:
             node.start(wait=False)
-        for node in starting:
+        for node in stopped:
             node.wait()
         if topics:
             self.nodes[0].create_topics(topics)
@@ -163,16 +205,26 @@ class KafkaCluster:
                 node.end()
             except BrokerFailed as error:
                 failure = failure or error
+        self.remote.close()
         self._directory.remove()
         self._free.close()
         if failure is not None:
             raise failure
 
+    def _revive(self) -> None:
+        self.faults.clear()  # a node cannot start while it is cut off
+        for node in self.nodes:
+            if node.is_running:
+                node.resume()
+        self.start()
+        for node in self.nodes:
+            node.wait()
+
     def _node(self, node_id: int) -> _Running:
         directory = self._directory
         ports = self._ports
         keys = node_keys(node_id, ports, f"{directory.path}/node{node_id}")
-        place = NodePlace(directory.cluster_id, directory.path, keys)
+        place = NodePlace(directory.cluster_id, directory.path, keys, directory.hub)
         if self._in_process:
             from .thread import BrokerThread
 

@@ -9,7 +9,9 @@ import threading
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed, Kafka, cannot_start
+from kbroker.control.messages import HubAddress
+
+from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed, Started
 from .launcher import gone, launch, working_directory
 
 if TYPE_CHECKING:
@@ -57,6 +59,7 @@ class KeptDirectory:
             raise BrokerFailed(answer["failed"])
         self.path: str = answer["path"]
         self.cluster_id: str = answer["cluster_id"]
+        self.hub = HubAddress(*answer["hub"])
 
     def remove(self) -> None:
         """Once no node has it any more."""
@@ -71,13 +74,18 @@ class BrokerProcess:
     """Started from this process, and stopped by no other that is forked from it."""
 
     def __init__(
-        self, topics: Sequence[str], settings: Mapping[str, str], place: NodePlace | None = None
+        self,
+        topics: Sequence[str],
+        settings: Mapping[str, str],
+        place: NodePlace | None = None,
+        seed: str | None = None,
     ) -> None:
-        """`place`: in a cluster."""
+        """`place` is for a node of a cluster, and the path of a `seed` for a single broker."""
         self._request = {
             **_where(None if place is None else place.directory),
             "topics": list(topics),
             "settings": dict(settings),
+            "seed": seed,
             "place": None if place is None else place._asdict(),
             "start_timeout_s": START_TIMEOUT_S,
             "stop_timeout_s": STOP_TIMEOUT_S,
@@ -85,6 +93,7 @@ class BrokerProcess:
         }
         self._owner = os.getpid()
         self._pid = 0
+        self._is_paused = False
         self._lock = threading.Lock()
         self._end: Message | None = None  # what the process said last
         self._link: Link
@@ -98,7 +107,7 @@ class BrokerProcess:
             self._link.close()  # the process sees it and ends
             raise
 
-    def wait(self) -> Kafka:
+    def wait(self) -> Started:
         """Until it serves clients."""
         try:
             answer = self._receive() if self._end is None else self._end
@@ -108,15 +117,8 @@ class BrokerProcess:
         if self._end is not None:
             self._finish()
         _live.append(self)
-        return Kafka(*answer["address"])
-
-    def create_topics(self, topics: Sequence[str]) -> None:
-        """Once all nodes of the cluster serve clients."""
-        with self._lock:
-            self._ask({"topics": list(topics)})
-            refusal = self._receive().get("refusal")
-        if refusal is not None:
-            raise BrokerFailed(cannot_start(refusal))
+        host, port = answer["address"]
+        return Started(host, port, HubAddress(*answer["hub"]))
 
     def pass_on_log(self) -> None:
         with self._lock:
@@ -155,10 +157,12 @@ class BrokerProcess:
     def pause(self) -> None:
         if self in _live:
             _live.remove(self)  # it could not answer
+            self._is_paused = True
             _kill(self._pid, signal.SIGSTOP)
 
     def resume(self) -> None:
-        if self not in _live:
+        if self._is_paused:
+            self._is_paused = False
             _kill(self._pid, signal.SIGCONT)
             _live.append(self)
 

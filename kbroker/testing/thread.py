@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.control.hosting import HubPort
 from kbroker.local.inputs import UserError
-from kbroker.node.broker import Broker
 from kbroker.wire.uuids import random_uuid, uuid_text
 
-from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed, Kafka, cannot_start, has_failed
+from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed, Started, cannot_start, has_failed
+from .serving import run_hub, serving
 from .settings import settings_of
 
 if TYPE_CHECKING:
@@ -28,15 +29,21 @@ class BrokerThread:
     """The thread and the broker in it."""
 
     def __init__(
-        self, topics: Sequence[str], settings: Mapping[str, str], place: NodePlace | None = None
+        self,
+        topics: Sequence[str],
+        settings: Mapping[str, str],
+        place: NodePlace | None = None,
+        seed: str | None = None,
     ) -> None:
-        """`place`: in a cluster."""
+        """`place` is for a node of a cluster, and the path of a `seed` for a single broker."""
         try:
             self._settings = settings_of(topics, settings, place)
         except UserError as error:
             raise BrokerFailed(cannot_start(error)) from error
+        self._place = place
+        self._seed = seed
         self._is_up = threading.Event()
-        self._kafka: Kafka | None = None
+        self._started: Started | None = None
         self._error: BaseException | None = None
         self._stop: trio.Event | None = None
         self._scope = trio.CancelScope()
@@ -49,14 +56,14 @@ class BrokerThread:
     def begin(self) -> None:
         self._thread.start()
 
-    def wait(self) -> Kafka:
+    def wait(self) -> Started:
         """Until it serves clients."""
         if not self._is_up.wait(START_TIMEOUT_S):
             raise BrokerFailed(f"The broker did not start within {START_TIMEOUT_S:.0f} s.")
-        if self._kafka is None:
+        if self._started is None:
             self._thread.join(STOP_TIMEOUT_S)
             raise BrokerFailed(cannot_start(self._error)) from self._error
-        return self._kafka
+        return self._started
 
     def stop(self) -> None:
         assert self._token is not None
@@ -68,20 +75,6 @@ class BrokerThread:
             raise BrokerFailed(f"The broker did not stop within {STOP_TIMEOUT_S:.0f} s.")
         if self._error is not None:
             raise BrokerFailed(has_failed(self._error)) from self._error
-
-    def create_topics(self, topics: Sequence[str]) -> None:
-        """Once all nodes of the cluster serve clients."""
-        from .topics import refusal
-
-        assert self._kafka is not None
-        address = (self._kafka.host, self._kafka.port)
-        found: list[str | None] = []
-        # Whoever asks may be in an event loop.
-        thread = threading.Thread(target=lambda: found.append(refusal(address, topics)))
-        thread.start()
-        thread.join()
-        if found != [None]:
-            raise BrokerFailed(cannot_start(found[0]))
 
     def kill(self) -> None:
         """As near to it as a thread comes: it ends without a word to the other nodes."""
@@ -118,18 +111,26 @@ class BrokerThread:
         self._token = trio.lowlevel.current_trio_token()
         self._stop = trio.Event()
         with self._scope:
-            async with Broker(self._settings) as running:
-                self._kafka = Kafka(*running.addresses[0])
+            async with serving(self._settings, self._place, self._seed) as self._started:
                 self._is_up.set()
                 await self._stop.wait()
 
 
 class OwnDirectory:
-    """Where the nodes of a cluster in this process have their data."""
+    """Where the nodes of a cluster in this process have their data, and their hub."""
 
     def __init__(self) -> None:
         self.path = tempfile.mkdtemp(prefix="kbroker-")
         self.cluster_id = uuid_text(random_uuid(random.SystemRandom()))
+        port = HubPort()
+        self.hub = port.address
+        self._ended = threading.Event()
+        self._thread = threading.Thread(
+            target=run_hub, args=(port, self._ended.wait), name="kbroker", daemon=True
+        )
+        self._thread.start()
 
     def remove(self) -> None:
+        self._ended.set()
+        self._thread.join(STOP_TIMEOUT_S)
         shutil.rmtree(self.path, ignore_errors=True)

@@ -7,8 +7,8 @@ import io
 from typing import TYPE_CHECKING, Final
 
 from kbroker.commands.shared.arguments import PARTITION_MAX
-from kbroker.commands.shared.text_input import read_text
 from kbroker.local.inputs import UserError, whole_number
+from kbroker.local.text_files import read_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

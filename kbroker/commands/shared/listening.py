@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from kbroker.local.cluster.layout import HOST, FreePorts, Ports
+from kbroker.local.cluster.layout import HOST, STEP, FreePorts, Ports, fixed_ports
 from kbroker.local.inputs import PORT_MAX, UserError, address_text, parse_address
 
 from .arguments import at_least
@@ -13,8 +13,6 @@ from .arguments import at_least
 if TYPE_CHECKING:
     import argparse
     from collections.abc import Iterator, Mapping, Sequence
-
-STEP: Final = 10  # from the ports of one node to those of the next
 
 
 def add_listening(parser: argparse.ArgumentParser, default_port: int) -> None:
@@ -48,11 +46,8 @@ def cluster_ports(arguments: argparse.Namespace, default_port: int) -> Iterator[
         with FreePorts(arguments.nodes) as free:
             yield [each._replace(host=host) for each in free.ports]
         return
-    last = first + (arguments.nodes - 1) * STEP + 1
-    if last > PORT_MAX:
-        option = f"--port {first}" if arguments.listen is None else f"--listen {arguments.listen}"
-        raise UserError(f"{option}: the last node would need port {last}.")
-    yield [Ports(each, each + 1, host) for each in range(first, last, STEP)]
+    option = f"--port {first}" if arguments.listen is None else f"--listen {arguments.listen}"
+    yield fixed_ports(first, arguments.nodes, option, host)
 
 
 def move_listener(keys: Mapping[str, str], host: str, port: int) -> dict[str, str]:

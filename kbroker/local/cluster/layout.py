@@ -10,7 +10,7 @@ import _socket
 import sys
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
-from kbroker.local.inputs import address_text
+from kbroker.local.inputs import PORT_MAX, UserError, address_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -19,6 +19,7 @@ HOST: Final = "127.0.0.1"
 ROLES: Final = "broker,controller"
 LISTENER: Final = "CONTROLLER"
 REPLICAS_MAX: Final = 3
+STEP: Final = 10  # from the ports of one node to those of the next
 PID_FILE: Final = "kbroker.pid.file"
 # Besides those that `node_keys` sets: nodes that share one of these are no cluster.
 _OF_ONE_NODE: Final = (
@@ -38,6 +39,14 @@ class Ports(NamedTuple):
     def client_address(self) -> tuple[str, int]:
         """The address at which a client on this machine reaches the node."""
         return dialled_host(self.host), self.clients
+
+
+def fixed_ports(first: int, nodes: int, option: str, host: str = HOST) -> list[Ports]:
+    """Return the ports of nodes from `first` on. Raises UserError about `option` if too high."""
+    last = first + (nodes - 1) * STEP + 1
+    if last > PORT_MAX:
+        raise UserError(f"{option}: the last node would need port {last}.")
+    return [Ports(each, each + 1, host) for each in range(first, last, STEP)]
 
 
 def dialled_host(host: str) -> str:

@@ -96,14 +96,9 @@ def test_the_broker_answers_as_the_release_in_the_configuration(
 def test_the_plugin_itself_imports_nothing_of_the_broker() -> None:
     script = "import sys, pytest, kbroker.pytest_plugin; print(*sys.modules)"
     out = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
-    loaded = {name for name in out.stdout.split() if name.startswith("kbroker")}
-    light = {"channel", "kafka", "launcher", "nodes", "process"}
-    layout = "kbroker.local.cluster.layout"  # the ports and keys of a cluster's nodes
-    packages = {"kbroker", "kbroker.testing", "kbroker.local", "kbroker.local.cluster"}
-    assert loaded == {"kbroker.pytest_plugin", layout} | packages | {
-        f"kbroker.testing.{name}" for name in light
-    }
-    assert "trio" not in out.stdout.split()
+    heavy = ("kbroker.wire", "kbroker.storage", "kbroker.config", "kbroker.node", "trio")
+    assert "kbroker.testing" in out.stdout.split()
+    assert [name for name in out.stdout.split() if name.startswith(heavy)] == []
 
 
 CHILDREN = """

@@ -1,0 +1,44 @@
+"""The errors of operations. The test's process imports this module, so it must not import Trio."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.local.inputs import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+LISTED_MAX = 20
+
+
+class ControlError(UserError):
+    """An operation could not be carried out."""
+
+
+class InvalidArgument(ControlError, ValueError):
+    """An operation was refused because of its arguments. Nothing has changed."""
+
+
+class WaitTimeout(ControlError, TimeoutError):
+    """A condition was not met in time. The message says what is missing."""
+
+
+BY_NAME = {each.__name__: each for each in (ControlError, InvalidArgument, WaitTimeout)}
+
+
+def unknown(kind: str, name: str, known: Collection[str]) -> InvalidArgument:
+    """Build the error for a name that is not among `known`, with a suggestion if one is close."""
+    from difflib import get_close_matches
+
+    by_letters = {_letters(each): each for each in known}
+    sentence = f"Unknown {kind} {name[:200]!r}."
+    for close in get_close_matches(_letters(name[:200]), by_letters, n=1):
+        return InvalidArgument(f"{sentence} Did you mean {by_letters[close]}?")
+    if 0 < len(known) <= LISTED_MAX:
+        return InvalidArgument(f"{sentence} Use one of: {', '.join(known)}.")
+    return InvalidArgument(sentence)
+
+
+def _letters(name: str) -> str:
+    return name.lower().replace("_", "")

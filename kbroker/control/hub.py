@@ -1,0 +1,230 @@
+"""What the operations work on: the nodes, the fault rules, the clock and the snapshots."""
+
+from __future__ import annotations
+
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final
+
+import trio
+
+from kbroker.client.cluster import connect
+from kbroker.client.errors import Disconnected
+
+from .errors import ControlError, InvalidArgument, WaitTimeout
+from .journal import Journal
+from .link import LinkClosed, plain_nursery
+from .rules import ISOLATE, Rules
+from .seed import Seed
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+
+    from kbroker.client.cluster import Cluster
+
+    from .link import Call
+    from .messages import Fields
+    from .node.files import Files
+
+CALL_TIMEOUT_S: Final = 60.0
+SETTLE_S: Final = 30.0  # for a change to reach all nodes
+LOOK_S: Final = 3.0  # the first look at a condition may take so long, whatever the timeout
+POLL_MIN_S: Final = 0.002
+POLL_MAX_S: Final = 0.05
+
+
+@dataclass(slots=True, eq=False)
+class Node:
+    """A node as the hub knows it."""
+
+    id: int
+    call: Call | None = None  # None while its process is gone
+    is_frozen: bool = False  # its process is suspended, so its agent cannot respond
+    is_paused: bool = False
+    ports: list[int] = field(default_factory=list)
+
+    async def ask(self, name: str, **arguments: Any) -> Any:
+        """Call the node's agent. Raises ControlError."""
+        if self.call is None or self.is_frozen:
+            raise LinkClosed(f"The process of node {self.id} is not running.")
+        with trio.move_on_after(CALL_TIMEOUT_S):
+            return await self.call(name, arguments)
+        raise ControlError(f"Node {self.id} has not finished {name} in {CALL_TIMEOUT_S:g} s.")
+
+
+@dataclass(frozen=True, slots=True)
+class Clock:
+    """How far the clock was advanced, and `Log.ageing` by topic id and partition."""
+
+    advanced_ms: int = 0
+    ageing: dict[tuple[bytes, int], list[tuple[int, int]]] = field(default_factory=dict)
+    steps: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    files: dict[int, Files]  # by node
+    clock: Clock
+    size_bytes: int
+
+
+class Hub:
+    """One for a broker or a cluster."""
+
+    def __init__(self) -> None:
+        self.nodes: dict[int, Node] = {}
+        self.rules = Rules()
+        self.clock = Clock()
+        self.snapshots: dict[str, Snapshot] = {}
+        self.snapshots_taken = 0
+        self.empty: Snapshot | None = None  # for a reset; None if there was data before the start
+        self.seed = Seed()
+        self.journal = Journal()  # handed over by nodes whose processes were ended or suspended
+        self.resets = 0
+        self.lock = trio.Lock()  # of operations that must not overlap
+        self.nursery: trio.Nursery  # for operations that must outlast their caller
+        self._version = 0
+
+    async def serve_agent(self, call: Call, name: str, arguments: Fields) -> Any:
+        """Serve "join" or "take" for the agent that `call` leads to."""
+        if name == "take":
+            rule = self.rules.by_id.get(arguments["rule"])
+            return (False, False) if rule is None else (rule.take(), rule.is_active)
+        node_id = arguments["node"]
+        node = self.nodes.setdefault(node_id, Node(node_id))
+        node.call, node.is_frozen = call, False
+        self.nodes = dict(sorted(self.nodes.items()))
+        return self._state_for(node)
+
+    def select(self, node_id: int | None) -> list[Node]:
+        """Return one node, or all for None. Raises InvalidArgument if there is no such node."""
+        if node_id is None:
+            return list(self.nodes.values())
+        if node_id not in self.nodes:
+            known = ", ".join(map(str, self.nodes))
+            raise InvalidArgument(f"There is no node {node_id}. The nodes are: {known}.")
+        return [self.nodes[node_id]]
+
+    def cut_off(self) -> list[Node]:
+        """Return the nodes that are isolated or paused."""
+        isolated = [r.rule.filter.node for r in self.rules.active() if r.rule.kind == ISOLATE]
+        return [each for each in self.nodes.values() if each.is_paused or each.id in isolated]
+
+    async def publish(self) -> None:
+        """Send the rules and the clock to all nodes. One that is away gets them when it is back."""
+        self._version += 1
+        for node in self.select(None):
+            with suppress(LinkClosed):
+                await node.ask("set_state", state=self._state_for(node))
+
+    def _state_for(self, node: Node) -> Fields:
+        cut_off = self.cut_off()
+        unreachable = self.nodes.values() if node in cut_off else cut_off
+        return {
+            "version": self._version,
+            "rules": [each.fields() for each in self.rules.active()],
+            "is_paused": node.is_paused,
+            "cut_ports": [port for each in unreachable if each is not node for port in each.ports],
+            "clock": {"advanced_ms": self.clock.advanced_ms, "ageing": self.clock.ageing},
+            "resets": self.resets,
+        }
+
+    async def statuses(self) -> dict[Node, Fields]:
+        """Ask each node for its state, and if it runs, for its addresses and metadata offset."""
+        found = {}
+        for node in self.select(None):
+            try:
+                status = await node.ask("status")
+                node.ports = status["ports"] or node.ports
+            except LinkClosed:
+                status = {"state": "stopped" if node.call is None else "paused"}
+            if status["state"] == "running" and node in self.cut_off():
+                status["state"] = "paused" if node.is_paused else "isolated"
+            found[node] = status
+        return found
+
+    async def running(self) -> dict[Node, Fields]:
+        """Return the status of the nodes that run and are not cut off. Raises Disconnected."""
+        statuses = await self.statuses()
+        found = {node: each for node, each in statuses.items() if each["state"] == "running"}
+        if not found:
+            states = (f"node {node.id} is {each['state']}" for node, each in statuses.items())
+            raise Disconnected(f"No broker is running: {', '.join(states)}.")
+        return found
+
+    @asynccontextmanager
+    async def client(self) -> AsyncIterator[Cluster]:
+        """Connect a Kafka client through the agents. Raises ClientError."""
+        running = await self.running()
+        newest_first = sorted(running, key=lambda node: -running[node]["metadata_offset"])
+        nodes = {running[n]["address"] or running[n]["listening"]: n for n in newest_first}
+
+        async def open_tunnel(host: str, port: int) -> _Tunnel:
+            if (host, port) not in nodes:
+                raise ConnectionRefusedError("the node is stopped, paused or isolated")
+            return _Tunnel(nodes[host, port], (host, port))
+
+        async with connect(list(nodes), open_tunnel) as cluster:
+            yield cluster
+
+    async def spread_metadata(self) -> None:
+        """Wait until every running node knows the metadata that any of them knows now."""
+        newest = max(each["metadata_offset"] for each in (await self.running()).values())
+
+        async def missing() -> str | None:
+            for node, status in (await self.running()).items():
+                if status["metadata_offset"] < newest:
+                    return f"node {node.id} lacks the latest metadata"
+            return None
+
+        await wait_until(missing, SETTLE_S)
+
+
+async def ask_all(nodes: Iterable[Node], name: str, **arguments: Any) -> dict[int, Any]:
+    """Make the same call to several agents at once, and return the results by node id."""
+    results = {}
+
+    async def ask(node: Node) -> None:
+        results[node.id] = await node.ask(name, **arguments)
+
+    async with plain_nursery() as nursery:
+        for node in nodes:
+            nursery.start_soon(ask, node)
+    return results
+
+
+async def wait_until(missing: Callable[[], Awaitable[str | None]], limit_s: float) -> None:
+    """Poll until `missing` returns None. Raises WaitTimeout with the last thing that it said."""
+    deadline = trio.current_time() + limit_s
+    pause_s = POLL_MIN_S
+    reason: str | None = "no leader or coordinator has responded"
+    with trio.move_on_after(max(limit_s, LOOK_S)) as scope:
+        while (reason := await missing()) is not None:
+            scope.deadline = deadline
+            await trio.sleep(pause_s)
+            pause_s = min(2 * pause_s, POLL_MAX_S)
+        return
+    raise WaitTimeout(f"Timed out after {limit_s:g} s: {reason}.")
+
+
+class _Tunnel:
+    """A stream to a broker through its agent, for one request at a time."""
+
+    def __init__(self, node: Node, address: tuple[str, int]) -> None:
+        self._node = node
+        self._address = address
+        self._sent = b""
+
+    async def send_all(self, data: bytes) -> None:
+        self._sent += data
+
+    async def receive_some(self) -> bytes:
+        frame, self._sent = self._sent, b""
+        try:
+            response: bytes = await self._node.ask("exchange", frame=frame, address=self._address)
+        except ControlError as error:
+            raise trio.BrokenResourceError from error
+        return response
+
+    async def aclose(self) -> None:
+        self._sent = b""

@@ -1,0 +1,127 @@
+"""The most recent requests of clients, decoded, with the error codes of their responses.
+
+No secret gets in. Byte strings (records, SASL exchanges, SCRAM credentials, token HMACs) are kept
+only as their size, and the value of a config only if its key is known not to be a password.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from functools import cache, partial
+from itertools import chain
+from typing import TYPE_CHECKING, Any, Final
+
+from kbroker.config.broker import BROKER_KEYS
+from kbroker.config.key import PASSWORD
+from kbroker.config.topic import TOPIC_KEYS
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.message import Struct
+from kbroker.wire.uuids import uuid_text
+
+from .targets import Target
+
+if TYPE_CHECKING:
+    from .messages import Fields
+    from .targets import Filter
+
+# For each API, so that polls and heartbeats do not push out the rare requests.
+ENTRIES_MAX: Final = 5000
+ITEMS_MAX: Final = 100  # of all lists of one request together
+TEXT_MAX: Final = 256
+HIDDEN: Final = "[hidden]"
+
+
+class Journal:
+    """Entries are the fields that the operation `requests` returns, and "targets"."""
+
+    def __init__(self) -> None:
+        self._by_api: dict[str, deque[Fields]] = defaultdict(partial(deque, maxlen=ENTRIES_MAX))
+
+    def add(self, entry: Fields) -> None:
+        self._by_api[entry["api"]].append(entry)
+
+    def find(self, wanted: Filter, failed: bool | None) -> list[Fields]:
+        """Return the entries that match, in no particular order."""
+        return [
+            entry
+            for entry in chain.from_iterable(self._by_api.values())
+            if wanted.accepts(entry["api"], entry["node"], entry["client_id"])
+            and failed in (None, _has_failed(entry))
+            and wanted.among(map(Target._make, entry["targets"]))
+        ]
+
+    def clear(self) -> None:
+        self._by_api.clear()
+
+
+def _has_failed(entry: Fields) -> bool:
+    return bool(entry["errors"]) or entry["outcome"] in ("disconnected", "no_response")
+
+
+def body_of(request: Struct) -> Fields:
+    """Convert a request to plain values of a bounded size, without its secrets."""
+    return _Body().of_struct(request)
+
+
+class _Body:
+    def __init__(self) -> None:
+        self._items_left = ITEMS_MAX
+
+    def of_struct(self, struct: Any) -> Fields:
+        fields: Fields = {}
+        for name, is_uuid in _fields(struct.__class__):
+            value = getattr(struct, name)
+            fields[name] = value if type(value) is int else self._of_value(value, is_uuid)
+        if isinstance(fields.get("value"), str) and not _is_public(fields.get("name", "")):
+            fields["value"] = HIDDEN
+        return fields
+
+    def _of_value(self, value: Any, is_uuid: bool) -> Any:
+        if isinstance(value, str):
+            return value if len(value) <= TEXT_MAX else f"{value[:TEXT_MAX]}..."
+        if isinstance(value, Struct):
+            return self.of_struct(value)
+        if isinstance(value, list):
+            kept = value[: self._items_left]
+            self._items_left -= len(kept)
+            items = [self._of_value(each, is_uuid) for each in kept]
+            return items if len(kept) == len(value) else [*items, {"more": len(value) - len(kept)}]
+        if isinstance(value, bytes | bytearray | memoryview):
+            return uuid_text(bytes(value)) if is_uuid else {"bytes": len(value)}
+        return value
+
+
+def _is_public(config: str) -> bool:
+    key = TOPIC_KEYS.get(config) or BROKER_KEYS.get(config)
+    return key is not None and key.type is not PASSWORD
+
+
+@cache
+def _fields(kind: Any) -> list[tuple[str, bool]]:
+    return [(name, of_type in ("uuid", ("uuid",))) for name, of_type, *_ in kind.FIELDS]
+
+
+def note_errors(response: Any, names: list[str]) -> None:
+    """Add the name of each error code in a response to `names`, unless it is there already."""
+    codes, lists = _error_fields(response.__class__)
+    for field in codes:
+        code = getattr(response, field)
+        if code and (name := ErrorCode(code).name) not in names:
+            names.append(name)
+    for field in lists:
+        for item in getattr(response, field) or ():
+            note_errors(item, names)
+
+
+@cache
+def _error_fields(kind: Any) -> tuple[list[str], list[str]]:
+    """Return the fields that are error codes, and the lists whose items contain some."""
+    codes = [name for name, *_ in kind.FIELDS if name.endswith("error_code")]
+    lists = [
+        name
+        for name, of_type, *_ in kind.FIELDS
+        if isinstance(of_type, tuple)
+        and isinstance(of_type[0], type)
+        and any(_error_fields(of_type[0]))
+    ]
+    return codes, lists

@@ -1,0 +1,118 @@
+"""Calls in both directions over one connection, in the format of `messages.py`."""
+
+from __future__ import annotations
+
+import itertools
+import logging
+from contextlib import asynccontextmanager, suppress
+from typing import TYPE_CHECKING, Any
+
+import trio
+
+from .errors import BY_NAME, ControlError
+from .messages import CALL, ERROR, LENGTH, RESULT, decode, encode, result_of
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Awaitable, Callable
+
+    from .messages import Fields, Message
+
+    # Calls the other side, be it over a link or in the same event loop.
+    Call = Callable[[str, Fields], Awaitable[Any]]
+
+CLOSED = (trio.BrokenResourceError, trio.ClosedResourceError)
+RECEIVE_BYTES_MAX = 1 << 20
+UNSENT_MAX = 1000  # messages
+
+log = logging.getLogger("kbroker.control")
+
+
+class LinkClosed(ControlError):
+    """The process at the other end has gone."""
+
+
+class Link:
+    """One end of a connection. Calls work while `run` runs, and may overlap."""
+
+    def __init__(self, stream: trio.abc.Stream) -> None:
+        self._stream = stream
+        self._ids = itertools.count()
+        self._waiting: dict[int, trio.MemorySendChannel[Message]] = {}
+        # One task writes, so that a caller that is cancelled cannot leave half a message.
+        self._outbox, self._unsent = trio.open_memory_channel[bytes](UNSENT_MAX)
+
+    async def call(self, name: str, arguments: Fields) -> Any:
+        """Call the other side. Raises its ControlError, or LinkClosed."""
+        call_id = next(self._ids)
+        self._waiting[call_id], response = trio.open_memory_channel["Message"](1)
+        try:
+            await self._outbox.send(encode((CALL, call_id, name, arguments)))
+            return result_of(await response.receive())
+        except (*CLOSED, trio.EndOfChannel):
+            raise LinkClosed("A node has ended during the operation.") from None
+        finally:
+            del self._waiting[call_id]
+
+    async def run(self, handle: Call) -> None:
+        """Serve the other side's calls with `handle` until it closes the connection."""
+        try:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._write)
+                while (message := await self._read()) is not None:
+                    if message[0] == CALL:
+                        nursery.start_soon(self._respond, handle, message)
+                    elif message[1] in self._waiting:
+                        self._waiting[message[1]].send_nowait(message)
+                nursery.cancel_scope.cancel()
+        finally:
+            self._unsent.close()
+            for waiting in self._waiting.values():
+                waiting.close()
+
+    async def _read(self) -> Message | None:
+        try:
+            (size,) = LENGTH.unpack(await receive_exactly(self._stream, LENGTH.size))
+            return decode(await receive_exactly(self._stream, size))
+        except CLOSED:
+            return None
+
+    async def _write(self) -> None:
+        with suppress(*CLOSED):  # `_read` notices it too, and ends the link
+            async for encoded in self._unsent:
+                await self._stream.send_all(encoded)
+
+    async def _respond(self, handle: Call, call: Message) -> None:
+        _, call_id, name, arguments = call
+        try:
+            encoded = encode((RESULT, call_id, "", await handle(name, arguments)))
+        except ControlError as error:
+            kind = type(error) if type(error).__name__ in BY_NAME else ControlError
+            encoded = encode((ERROR, call_id, kind.__name__, str(error)))
+        except Exception as error:
+            log.exception("the operation %s failed", name)
+            encoded = encode((ERROR, call_id, ControlError.__name__, f"{name} failed: {error!r}"))
+        await self._outbox.send(encoded)
+
+
+async def receive_exactly(stream: trio.abc.Stream, size: int) -> bytearray:
+    """Receive `size` bytes. Raises trio.BrokenResourceError if the stream ends before."""
+    received = bytearray()
+    while len(received) < size:
+        piece = await stream.receive_some(min(size - len(received), RECEIVE_BYTES_MAX))
+        if not piece:
+            raise trio.BrokenResourceError
+        received += piece
+    return received
+
+
+@asynccontextmanager
+async def plain_nursery() -> AsyncIterator[trio.Nursery]:
+    """Open a nursery that raises the first of its errors, and no group, if all are of one type."""
+    try:
+        async with trio.open_nursery() as nursery:
+            yield nursery
+    except BaseExceptionGroup as group:
+        first = group.exceptions[0]
+        if all(type(each) is type(first) for each in group.exceptions):
+            raise first from first.__cause__
+        raise

@@ -1,0 +1,1 @@
+"""The part of the test operations that runs beside each broker."""

@@ -1,0 +1,272 @@
+"""Runs one broker, stops and starts it in the same process, and serves the calls of the hub."""
+
+from __future__ import annotations
+
+import os
+from contextlib import ExitStack, asynccontextmanager
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final
+
+import trio
+
+from kbroker.config import BrokerConfig
+from kbroker.config.listeners import inter_broker_listener
+from kbroker.control.errors import ControlError
+from kbroker.control.link import LinkClosed, plain_nursery
+from kbroker.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST, Rule
+from kbroker.control.targets import Filter
+from kbroker.node.addresses import broker_address
+from kbroker.node.broker import Broker, make_data_directory, socket_network
+from kbroker.node.log_paths import log_paths
+from kbroker.storage.checkpoints import META_PROPERTIES
+
+from . import ageing
+from .disk import ControlledDisk
+from .exchange import exchange
+from .files import read_files, was_used, write_files
+from .network import ControlledNetwork
+from .tap import Tap
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator
+
+    from kbroker.control.link import Call
+    from kbroker.control.messages import Fields
+    from kbroker.node.assembly import Parts
+    from kbroker.node.settings import BrokerSettings
+
+    from .files import Files
+
+# A producer that outlives a reset must not share its id with a new one, or the broker would drop
+# the batches of one as duplicates of the other's. So each reset begins a new range of ids.
+PRODUCER_IDS_A_RESET: Final = 1_000_000_000
+FORMATTED_BYTES_MAX: Final = 64 << 20
+
+
+class _Run:
+    """One life of the broker."""
+
+    def __init__(self, broker: Broker) -> None:
+        self.broker = broker
+        self.scope = trio.CancelScope()
+        self.started = trio.Event()
+        self.stop = trio.Event()
+        self.ended = trio.Event()
+
+
+class Agent:
+    """The methods whose names begin with `do_` are the calls that the hub can make."""
+
+    def __init__(self, settings: BrokerSettings, call_hub: Call, *, is_temporary: bool) -> None:
+        """`is_temporary`: the data will be deleted, even though the settings name a directory."""
+        self.addresses: list[tuple[str, int]] = []
+        self._settings = settings
+        self._node_id = settings.config.node_id
+        self._call_hub = call_hub
+        self._disk = ControlledDisk(is_temporary=is_temporary)
+        self._network = ControlledNetwork(socket_network(settings.config))
+        self._tap = Tap(self._network, self._take)
+        self._state: Fields = {"version": -1}
+        self._log_dirs: list[str] = []
+        self._is_new = False
+        self._formatted: Files | None = None  # the data before the first run wrote anything
+        self._run: _Run | None = None
+        self._parts: Parts | None = None
+        self._nursery: trio.Nursery
+
+    @asynccontextmanager
+    async def running(self) -> AsyncIterator[None]:
+        """Join the hub, and serve clients during the block. Raises what `Broker` raises."""
+        with ExitStack() as stack:
+            stack.callback(self._network.close)
+            is_own = self._find_directories(stack)
+            self._is_new = not any(map(was_used, self._log_dirs))
+            joined = {"node": self._node_id}
+            await self.do_set_state(await self._call_hub("join", joined))
+            async with plain_nursery() as self._nursery:
+                await self.do_start()
+                yield
+                await (self.do_kill() if is_own else self.do_stop())
+
+    async def wait_loaded(self) -> None:
+        """Wait until all groups and transactions are loaded."""
+        if self._run is not None and self._parts is not None:
+            await self._run.broker.wait_loaded()
+
+    async def handle(self, name: str, arguments: Fields) -> Any:
+        return await getattr(self, f"do_{name}")(**arguments)
+
+    def _find_directories(self, stack: ExitStack) -> bool:
+        """Return True if the settings name none, so that a temporary one was made."""
+        paths = log_paths(self._settings.config, self._settings.data_dir)
+        is_own = paths is None
+        if paths is None:
+            path = make_data_directory(os.urandom(6))
+            stack.callback(self._disk.remove_tree, path)
+            self._disk.is_temporary = True
+            self._settings = replace(self._settings, data_dir=path)
+            paths = log_paths(self._settings.config, path)
+            assert paths is not None
+        self._log_dirs = list(dict.fromkeys([*paths.directories, paths.metadata]))
+        return is_own
+
+    @property
+    def _serving(self) -> Parts:
+        if self._parts is None or self._run is None or not self._run.started.is_set():
+            raise ControlError(f"Node {self._node_id} is not running.")
+        return self._parts
+
+    async def _live(self, run: _Run) -> None:
+        self._network.begin_run()
+        try:
+            with run.scope:
+                async with run.broker:
+                    self.addresses = run.broker.addresses
+                    self._apply_state()
+                    run.started.set()
+                    await run.stop.wait()
+        finally:
+            if self._parts is not None:
+                self._parts.store.release_files()
+            self._disk.release_locks()
+            self._run = self._parts = None
+            run.ended.set()
+
+    def _on_assembled(self, parts: Parts) -> None:
+        self._parts = parts
+        self._settings = replace(self._settings, topics=(), cluster_id=parts.services.cluster_id)
+        if self._is_new and self._formatted is None:
+            self._formatted = read_files(self._log_dirs, FORMATTED_BYTES_MAX)
+        self._tap.install(parts)
+        self._apply_state()
+
+    def _apply_state(self) -> None:
+        state = self._state
+        rules = {
+            each["id"]: Rule.from_fields(each)
+            for each in state["rules"]
+            if each["node"] in (None, self._node_id)
+        }
+        kinds = [rule.kind for rule in rules.values()]
+        self._tap.rules = {key: rule for key, rule in rules.items() if rule.kind == REQUEST}
+        self._tap.is_refusing = REFUSE_CONNECTIONS in kinds
+        self._tap.set_paused(state["is_paused"])
+        self._disk.is_full = FILL_DISK in kinds
+        self._network.refuse([port for _, port in self.addresses if self._tap.is_refusing])
+        self._network.cut(state["cut_ports"])
+        if self._parts is not None:
+            ageing.set_clock(self._parts, state["clock"])
+            self._parts.services.producer_ids.base = state["resets"] * PRODUCER_IDS_A_RESET
+
+    async def _take(self, rule_id: int) -> bool:
+        try:
+            is_hit, is_active = await self._call_hub("take", {"rule": rule_id})
+        except LinkClosed:  # the rules end with their hub
+            is_hit = is_active = False
+        if not is_active:
+            self._tap.rules.pop(rule_id, None)
+        return bool(is_hit)
+
+    async def do_set_state(self, state: Fields) -> None:
+        """Take over the rules and the clock, unless a newer state has overtaken this one."""
+        if state["version"] > self._state["version"]:
+            self._state = state
+            self._apply_state()
+
+    async def do_begin(self) -> None:
+        """Start the broker, unless it runs."""
+        if self._run is None:
+            # A running broker writes its dynamic configs into the object that it is given.
+            settings = replace(self._settings, config=BrokerConfig(self._settings.config.static))
+            broker = Broker(
+                settings, disk=self._disk, network=self._network, on_assembled=self._on_assembled
+            )
+            self._run = _Run(broker)
+            self._nursery.start_soon(self._live, self._run)
+
+    async def do_start(self) -> None:
+        """Start the broker, unless it runs, and wait until it serves clients."""
+        await self.do_begin()
+        assert self._run is not None
+        await self._run.started.wait()
+
+    async def do_stop(self) -> None:
+        """Shut down in a controlled way, as on SIGTERM."""
+        if (run := self._run) is not None and run.started.is_set():
+            run.stop.set()
+            await run.ended.wait()
+        else:
+            await self.do_halt()
+
+    async def do_halt(self) -> None:
+        """Close the logs cleanly, without handing partitions to other nodes first."""
+        if (run := self._run) is not None:
+            run.scope.cancel()
+            await run.ended.wait()
+
+    async def do_kill(self) -> None:
+        """End the broker without closing its logs, so that the next start has to recover them."""
+        if self._run is not None:
+            self._run.broker.abandon()
+        await self.do_halt()
+
+    async def do_status(self) -> Fields:
+        status: Fields = {"ports": self._network.ports}
+        if self._run is None or not self._run.started.is_set():
+            return status | {"state": "stopped" if self._run is None else "starting"}
+        controller = self._serving.controller
+        listener = inter_broker_listener(self._settings.config)
+        return status | {
+            "state": "running",
+            "listening": self.addresses[0],
+            "address": broker_address(controller.image, listener, self._node_id),
+            "metadata_offset": controller.applied_offset,
+        }
+
+    async def do_exchange(self, frame: bytes, address: tuple[str, int]) -> bytes:
+        return await exchange(self._serving, frame, address)
+
+    async def do_formatted(self) -> Files | None:
+        """Return the data as it was formatted, or None if it was in use before this process."""
+        return self._formatted
+
+    async def do_read_files(self, bytes_max: int) -> Files:
+        try:
+            return await trio.to_thread.run_sync(read_files, self._log_dirs, bytes_max)
+        except OSError as error:
+            raise ControlError(f"Cannot read the data of node {self._node_id}: {error}.") from error
+
+    async def do_write_files(self, files: Files) -> None:
+        self._tap.journal.clear()
+        try:
+            await trio.to_thread.run_sync(write_files, self._log_dirs, files)
+        except OSError as error:
+            raise ControlError(
+                f"Cannot write the data of node {self._node_id}: {error}."
+            ) from error
+
+    async def do_requests(self, wanted: tuple[Any, ...], failed: bool | None) -> list[Fields]:
+        return self._tap.journal.find(Filter(*wanted), failed)
+
+    async def do_hand_over_requests(self) -> list[Fields]:
+        entries = self._tap.journal.find(Filter(), None)
+        self._tap.journal.clear()
+        return entries
+
+    async def do_coordinator_partition(self, key: str, is_group: bool) -> int:
+        return (self._serving.groups if is_group else self._serving.transactions).partition_for(key)
+
+    async def do_expire_sessions(self, by_ms: int) -> None:
+        await ageing.expire_sessions(self._serving, self._tap.members, by_ms)
+
+    async def do_expire_state(self) -> None:
+        await ageing.expire_state(self._serving)
+
+    async def do_end_offsets(self) -> dict[tuple[bytes, int], int]:
+        return ageing.end_offsets(self._serving)
+
+    async def do_age_logs(self) -> None:
+        await ageing.age_logs(self._serving)
+
+    async def do_compact(self, topic: str) -> None:
+        await ageing.compact(self._serving, topic)

@@ -1,0 +1,70 @@
+"""The disk of a broker under control: it can be full, and it does not sync temporary data."""
+
+from __future__ import annotations
+
+import errno
+import os
+from typing import TYPE_CHECKING
+
+from kbroker.controller.topic_names import CLUSTER_METADATA
+from kbroker.storage import names
+from kbroker.storage.disk import disk_error
+from kbroker.storage.os_disk import OsDisk, OsFile
+
+if TYPE_CHECKING:
+    from _typeshed import ReadableBuffer
+
+    from kbroker.storage.os_disk import OsDirectoryLock
+
+
+class ControlledDisk(OsDisk):
+    """While `is_full`, appends to the segments of partitions fail as on a full disk."""
+
+    def __init__(self, *, is_temporary: bool) -> None:
+        self.is_temporary = is_temporary
+        self.is_full = False
+        self._locks: list[OsDirectoryLock] = []
+
+    def open(self, path: str, *, create: bool = False) -> OsFile:
+        return _File(super().open(path, create=create), self)
+
+    def fsync_dir(self, path: str) -> None:
+        if not self.is_temporary:
+            super().fsync_dir(path)
+
+    def space(self, path: str) -> tuple[int, int]:
+        total, usable = super().space(path)
+        return total, 0 if self.is_full else usable
+
+    def lock(self, path: str) -> OsDirectoryLock:
+        self._locks.append(super().lock(path))
+        return self._locks[-1]
+
+    def release_locks(self) -> None:
+        """Unlock all directories, as the system does when a process is killed."""
+        while self._locks:
+            self._locks.pop().release()
+
+
+class _File(OsFile):
+    __slots__ = ("_disk",)
+
+    def __init__(self, opened: OsFile, disk: ControlledDisk) -> None:
+        """Take over the descriptor of `opened`."""
+        super().__init__(opened.path, opened.fileno(), opened.size)
+        opened._fd = -1
+        self._disk = disk
+
+    def append(self, chunk: ReadableBuffer) -> int:
+        # The metadata log is spared, as if on its own disk, so that the quorum stays out of it.
+        if (
+            self._disk.is_full
+            and self.path.endswith(names.LOG)
+            and CLUSTER_METADATA not in self.path
+        ):
+            raise disk_error(self.path, OSError(errno.ENOSPC, os.strerror(errno.ENOSPC)))
+        return super().append(chunk)
+
+    def fsync(self) -> None:
+        if not self._disk.is_temporary:
+            super().fsync()

@@ -1,0 +1,52 @@
+"""Tells the members of groups that are alive from those that are gone, by their connections."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from kbroker.controller.topic_names import CONSUMER_OFFSETS
+
+if TYPE_CHECKING:
+    from kbroker.requests.services import ConnectionInfo, RequestContext, Services
+    from kbroker.wire.message import Message
+
+    from .network import ControlledNetwork
+
+MEMBERS_MAX: Final = 10_000  # the one that has been silent for longest is forgotten first
+
+
+class Members:
+    """The connection on which each member last spoke to its coordinator."""
+
+    def __init__(self, network: ControlledNetwork) -> None:
+        self._network = network
+        self._heard: dict[tuple[str, str], tuple[ConnectionInfo, int]] = {}
+
+    def heard(self, request: Message, ctx: RequestContext) -> None:
+        group_id, member_id = getattr(request, "group_id", ""), getattr(request, "member_id", "")
+        # A TxnOffsetCommit names a member too, but it comes from a producer.
+        if not group_id or not member_id or hasattr(request, "transactional_id"):
+            return
+        self._heard.pop((group_id, member_id), None)
+        self._heard[group_id, member_id] = (ctx.connection, _epoch(ctx.services, group_id))
+        if len(self._heard) > MEMBERS_MAX:
+            del self._heard[next(iter(self._heard))]
+
+    def disturb(self, connection: ConnectionInfo) -> None:
+        """Note that a fault hit a connection, whose end then says nothing about its client."""
+        self._heard = {key: each for key, each in self._heard.items() if each[0] is not connection}
+
+    def is_alive(self, services: Services, group_id: str, member_id: str) -> bool | None:
+        """Return None if only its next heartbeat can tell, as after a restart or a fault."""
+        if (group_id, member_id) not in self._heard:
+            return None
+        connection, epoch = self._heard[group_id, member_id]
+        if self._network.is_connected(connection):
+            return True
+        return False if epoch == _epoch(services, group_id) else None
+
+
+def _epoch(services: Services, group_id: str) -> int:
+    """Return a number that changes when the group's coordinator does."""
+    partition = services.partitions.get(CONSUMER_OFFSETS, services.groups.partition_for(group_id))
+    return -1 if partition is None else partition.leader_epoch

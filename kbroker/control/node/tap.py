@@ -1,0 +1,258 @@
+"""Sees every request of a broker before its handler: journals it, and applies the fault rules."""
+
+from __future__ import annotations
+
+import time
+from contextlib import contextmanager
+from functools import partial
+from types import CoroutineType
+from typing import TYPE_CHECKING, Any, Final, NoReturn
+
+import trio
+
+from kbroker.apis import apis_of
+from kbroker.client.connection import CLIENT_ID
+from kbroker.control.journal import ITEMS_MAX, Journal, body_of, note_errors
+from kbroker.control.targets import targets_of
+from kbroker.requests.later import Later
+from kbroker.requests.services import CloseConnection
+from kbroker.security.principal import CONTROL
+from kbroker.wire.api_keys import ApiKey
+from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.message import Message
+from kbroker.wire.messages.fetch import FetchRequest
+from kbroker.wire.messages.produce import ProduceRequest
+
+from .members import Members
+from .refusals import Refusals
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Iterator
+
+    from kbroker.control.messages import Fields
+    from kbroker.control.rules import Rule
+    from kbroker.control.targets import TopicName
+    from kbroker.node.assembly import Parts
+    from kbroker.requests.api import Api, Result
+    from kbroker.requests.services import RequestContext
+    from kbroker.server.dispatch import Handler
+
+    from .network import ControlledNetwork
+
+GONE_POLL_S: Final = 0.5
+_HANDSHAKE: Final = (ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
+_VERIFY_TRANSACTION_VERSION: Final = 4  # of AddPartitionsToTxn: only brokers send it (KIP-890)
+
+
+class Tap:
+    """One for all runs of a broker."""
+
+    def __init__(self, network: ControlledNetwork, take: Callable[[int], Awaitable[bool]]) -> None:
+        """`take(id)` asks the hub whether a rule hits the request that matches it."""
+        self.journal = Journal()
+        self.members = Members(network)
+        self.rules: dict[int, Rule] = {}
+        self.is_refusing = False
+        self._network = network
+        self._take = take
+        self._resumed: trio.Event | None = None  # None unless the broker is paused
+
+    def install(self, parts: Parts) -> None:
+        """Intercept all APIs of a broker that is about to start."""
+        image = parts.controller.image
+
+        def topic_name(topic_id: bytes) -> str | None:
+            topic = image.topics_by_id.get(topic_id)
+            return None if topic is None else topic.name
+
+        self.members = Members(self._network)
+        for api in apis_of(parts.services.config.release):
+            parts.dispatcher.intercept(api.key, partial(self._intercept, api, topic_name))
+
+    def set_paused(self, is_paused: bool) -> None:
+        if is_paused:
+            self._resumed = self._resumed or trio.Event()
+        elif self._resumed is not None:
+            self._resumed.set()
+            self._resumed = None
+
+    def _intercept(
+        self,
+        api: Api,
+        topic_name: TopicName,
+        request: Message,
+        ctx: RequestContext,
+        proceed: Handler,
+    ) -> Result:
+        if ctx.connection.principal is CONTROL:
+            return proceed(request, ctx)
+        is_internal = _is_between_nodes(request, ctx)
+        rules = [
+            (rule_id, rule)
+            for rule_id, rule in self.rules.items()
+            if (rule.internal or not is_internal)
+            and rule.filter.accepts(api.name, ctx.services.node_id, ctx.client_id)
+        ]
+        if is_internal and not rules and self._resumed is None:
+            return proceed(request, ctx)
+        entry = _entry(api, request, ctx, topic_name)
+        if not is_internal:
+            self.journal.add(entry)
+            self.members.heard(request, ctx)
+        with _noting_failure(entry):
+            if self.is_refusing and not is_internal:
+                self._disconnect(ctx)
+            if rules or self._resumed is not None:
+                refusals = Refusals(request, ctx, topic_name)
+                rules = [each for each in rules if each[1].filter.among(refusals.served)]
+                if rules or self._resumed is not None:
+                    _copy_records(request)
+                    proceed = partial(self._with_faults, api, rules, refusals, entry, proceed)
+            result = proceed(request, ctx)
+        if isinstance(result, CoroutineType):
+            return self._wait_and_note(result, entry)
+        return _noted(result, entry)
+
+    async def _wait_and_note(
+        self, result: Awaitable[Any], entry: Fields
+    ) -> Message | Later[Any] | None:
+        with _noting_failure(entry):
+            response = await result
+            await self._wait_resumed()
+        return _noted(response, entry)
+
+    async def _with_faults(
+        self,
+        api: Api,
+        rules: list[tuple[int, Rule]],
+        refusals: Refusals,
+        entry: Fields,
+        proceed: Handler,
+        request: Message,
+        ctx: RequestContext,
+    ) -> Message | None:
+        """Apply the rules in order. A part that one of them refuses is not offered to the next."""
+        await self._wait_resumed()
+        for rule_id, (_, wanted, effect, _) in rules:
+            targets = wanted.among(refusals.served)
+            if not targets or not await self._take(rule_id):
+                continue
+            entry["faults"].append(rule_id)
+            if effect.delay:
+                self.members.disturb(ctx.connection)
+                await trio.sleep(effect.delay)
+            if effect.error is not None:
+                is_by_topic = wanted.topic is not None or wanted.partition is not None
+                refusals.add(targets, ErrorCode[effect.error], is_by_topic=is_by_topic)
+                self.members.disturb(ctx.connection)
+            if effect.no_response:
+                entry["outcome"] = "no_response"
+                await self._wait_gone(ctx)
+            if effect.disconnect == "after":
+                try:
+                    await refusals.respond(api, proceed)
+                except RequestError as error:
+                    entry["errors"].append(error.code.name)
+            if effect.no_response or effect.disconnect:
+                self._disconnect(ctx)
+        return await refusals.respond(api, proceed)
+
+    async def _wait_resumed(self) -> None:
+        while self._resumed is not None:
+            await self._resumed.wait()
+
+    async def _wait_gone(self, ctx: RequestContext) -> None:
+        self.members.disturb(ctx.connection)
+        # Nothing is read from a connection while a request waits, so nothing reports its end.
+        while self._network.is_connected(ctx.connection) and not ctx.services.stopping.is_set():
+            with trio.move_on_after(GONE_POLL_S):
+                await ctx.services.stopping.wait()
+
+    def _disconnect(self, ctx: RequestContext) -> NoReturn:
+        self.members.disturb(ctx.connection)
+        raise CloseConnection("a fault rule says so")
+
+
+def _is_between_nodes(request: Message, ctx: RequestContext) -> bool:
+    """Tell other nodes from kbroker's commands, which have the same client id and listener."""
+    if ctx.client_id != CLIENT_ID:
+        return False
+    if isinstance(request, FetchRequest):
+        return max(request.replica_id, request.replica_state.replica_id) >= 0
+    if ctx.api_key == ApiKey.ADD_PARTITIONS_TO_TXN:
+        return ctx.api_version >= _VERIFY_TRANSACTION_VERSION
+    if ctx.api_key == ApiKey.WRITE_TXN_MARKERS or ctx.api_key in _HANDSHAKE:
+        return True
+    return getattr(request, "replica_id", -1) >= 0
+
+
+def _copy_records(request: Message) -> None:
+    """Detach records from the connection's buffer, which is used again while the request waits."""
+    if isinstance(request, ProduceRequest):
+        for topic in request.topic_data:
+            for each in topic.partition_data:
+                if isinstance(each.records, memoryview):
+                    each.records = memoryview(bytearray(each.records))
+
+
+def _entry(api: Api, request: Message, ctx: RequestContext, topic_name: TopicName) -> Fields:
+    return {
+        "time": time.time(),
+        "node": ctx.services.node_id,
+        "api": api.name,
+        "version": ctx.api_version,
+        "client_id": ctx.client_id,
+        "principal": str(ctx.connection.principal),
+        "outcome": "pending",
+        "errors": [],
+        "faults": [],
+        "body": body_of(request),
+        "targets": [tuple(each) for each in targets_of(request, topic_name)[:ITEMS_MAX]],
+    }
+
+
+@contextmanager
+def _noting_failure(entry: Fields) -> Iterator[None]:
+    try:
+        yield
+    except (CloseConnection, trio.Cancelled):
+        if entry["outcome"] == "pending":
+            entry["outcome"] = "disconnected"
+        raise
+    except Exception as error:
+        code = error.code if isinstance(error, RequestError) else ErrorCode.UNKNOWN_SERVER_ERROR
+        entry["outcome"] = "done"
+        entry["errors"].append(code.name)
+        raise
+
+
+def _noted(response: Any, entry: Fields) -> Message | Later[Any] | None:
+    if isinstance(response, Later):
+        return _NotedLater(response, entry)
+    entry["outcome"] = "done"
+    if not isinstance(response, Message):
+        return None
+    note_errors(response, entry["errors"])
+    return response
+
+
+class _NotedLater(Later[Message]):
+    __slots__ = ("_entry", "_inner")
+
+    def __init__(self, inner: Later[Message], entry: Fields) -> None:
+        super().__init__(inner.timeout_s)
+        self._inner = inner
+        self._entry = entry
+
+    def begin(self, tell: Callable[[], None]) -> None:
+        self._inner.begin(tell)
+
+    def response(self) -> Message:
+        response = self._inner.response()
+        _noted(response, self._entry)
+        return response
+
+    def leave(self) -> None:
+        if self._entry["outcome"] == "pending":
+            self._entry["outcome"] = "disconnected"
+        self._inner.leave()

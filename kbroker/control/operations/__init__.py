@@ -1,0 +1,84 @@
+"""The table of operations. Python, HTTP and the command line all go through `perform`.
+
+To add one, write its function, add a row here, and add a typed method in `testing/operations.py`.
+The modules of this package evaluate their annotations, because `schema.py` reads them.
+"""
+
+from typing import Final
+
+import trio
+
+from kbroker.client.errors import ClientError
+from kbroker.control.errors import ControlError, unknown
+from kbroker.control.hub import Hub
+from kbroker.control.messages import Fields
+from kbroker.control.schema import Operation
+
+from . import clock, faults, groups, leaders, nodes, records, requests, state, waits
+
+OPERATIONS: Final = {
+    "create_topics": Operation(records.create_topics),
+    "produce": Operation(records.produce),
+    "records": Operation(records.read),
+    "requests": Operation(requests.find),
+    "groups": Operation(groups.describe),
+    "evict": Operation(groups.evict),
+    "faults.add": Operation(faults.add),
+    "faults.refuse_connections": Operation(faults.refuse_connections),
+    "faults.fill_disk": Operation(faults.fill_disk),
+    "faults.isolate": Operation(faults.isolate),
+    "faults.get": Operation(faults.get),
+    "faults.list": Operation(faults.list_active),
+    "faults.remove": Operation(faults.remove),
+    "faults.clear": Operation(faults.clear),
+    "status": Operation(nodes.status),
+    "stop": Operation(nodes.stop, is_exclusive=True),
+    "kill": Operation(nodes.kill, is_exclusive=True),
+    "start": Operation(nodes.start, is_exclusive=True),
+    "pause": Operation(nodes.pause),
+    "resume": Operation(nodes.resume),
+    "move_leader": Operation(leaders.move_leader, is_exclusive=True),
+    "move_coordinator": Operation(leaders.move_coordinator, is_exclusive=True),
+    "clock.advance": Operation(clock.advance, is_exclusive=True),
+    "compact": Operation(clock.compact, is_exclusive=True),
+    "wait.topic": Operation(waits.for_topic),
+    "wait.group": Operation(waits.for_group),
+    "wait.offset": Operation(waits.for_offset),
+    "wait.hits": Operation(waits.for_hits),
+    "reset": Operation(state.reset, is_exclusive=True),
+    "snapshot": Operation(state.take_snapshot, is_exclusive=True),
+    "restore": Operation(state.restore, is_exclusive=True),
+    "delete_snapshot": Operation(state.delete_snapshot, is_exclusive=True),
+}
+
+
+async def perform(hub: Hub, name: str, arguments: Fields) -> Fields:
+    """Check the arguments and carry out an operation. Raises ControlError."""
+    if name not in OPERATIONS:
+        raise unknown("operation", name, OPERATIONS)
+    operation = OPERATIONS[name]
+    given = operation.checked(arguments)
+    try:
+        if operation.is_exclusive:
+            return await _exclusively(hub, operation, given)
+        return await operation.function(hub, **given) or {}
+    except ClientError as error:
+        raise ControlError(str(error)) from error
+
+
+async def _exclusively(hub: Hub, operation: Operation, given: Fields) -> Fields:
+    """Run it in a task of the hub, so that a caller who leaves cannot leave half a restore."""
+    send, receive = trio.open_memory_channel[Fields | Exception](1)
+
+    async def run() -> None:
+        async with hub.lock:
+            try:
+                send.send_nowait(await operation.function(hub, **given) or {})
+            except Exception as error:
+                send.send_nowait(error)
+
+    hub.nursery.start_soon(run)
+    outcome = await receive.receive()
+    if isinstance(outcome, Exception):
+        raise outcome
+    return outcome

@@ -1,0 +1,56 @@
+"""Advances the clock, and compacts topics. `node/ageing.py` does the work on each broker."""
+
+from dataclasses import replace
+from typing import Annotated, Final
+
+from kbroker.control.errors import ControlError
+from kbroker.control.hub import Hub, ask_all
+from kbroker.control.messages import Fields
+from kbroker.control.schema import About
+
+from .parameters import Topic
+
+STEP_MAX_S: Final = 100 * 365 * 86_400
+STEPS_MAX: Final = 10_000  # each step may add an entry for each partition
+
+
+async def advance(
+    hub: Hub, seconds: Annotated[float, About("how far to advance", maximum=STEP_MAX_S)]
+) -> Fields:
+    """Advance the brokers' clock, and wait until the work that became due is done.
+
+    Returns how far it is `advanced` in all, in seconds.
+    """
+    if hub.clock.steps == STEPS_MAX:
+        raise ControlError(f"The clock cannot be advanced more than {STEPS_MAX} times. Reset it.")
+    by_ms = round(seconds * 1000)
+    nodes = list(await hub.running())
+    # Short timeouts first, as they would pass: the retention of a group's offsets begins when its
+    # last session ends, and the marker of an aborted transaction ages with its records.
+    await ask_all(nodes, "expire_sessions", by_ms=by_ms)
+    clock = hub.clock
+    hub.clock = replace(clock, advanced_ms=clock.advanced_ms + by_ms, steps=clock.steps + 1)
+    await hub.publish()
+    await ask_all(nodes, "expire_state")
+    ends: dict[tuple[bytes, int], int] = {}
+    for of_node in (await ask_all(nodes, "end_offsets")).values():
+        ends |= {key: max(end, ends.get(key, 0)) for key, end in of_node.items()}
+    aged = {key: _aged(clock.ageing.get(key, []), end, by_ms) for key, end in ends.items()}
+    hub.clock = replace(hub.clock, ageing=clock.ageing | aged)
+    await hub.publish()
+    await ask_all(nodes, "age_logs")
+    return {"advanced": hub.clock.advanced_ms / 1000}
+
+
+async def compact(hub: Hub, topic: Topic) -> None:
+    """Compact a topic now, whatever its dirty ratio, including the active segments."""
+    async with hub.client() as cluster:
+        await cluster.topic(topic)
+    await hub.spread_metadata()
+    await ask_all(await hub.running(), "compact", topic=topic)
+
+
+def _aged(ageing: list[tuple[int, int]], end_offset: int, by_ms: int) -> list[tuple[int, int]]:
+    by_end = dict(ageing)
+    by_end[end_offset] = by_end.get(end_offset, 0) + by_ms
+    return list(by_end.items())

@@ -1,0 +1,50 @@
+"""Describes groups and evicts their members."""
+
+from dataclasses import asdict
+from typing import Annotated
+
+from kbroker.client.errors import check
+from kbroker.client.groups import DESCRIBED_TYPES, describe_group, find_group, list_groups
+from kbroker.control.errors import InvalidArgument, unknown
+from kbroker.control.hub import Hub
+from kbroker.control.messages import Fields
+from kbroker.control.schema import About
+from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
+
+from .parameters import Group
+
+
+async def describe(hub: Hub) -> Fields:
+    """Describe all consumer groups as `groups`, with their members, offsets and lag."""
+    async with hub.client() as cluster:
+        listed = [each for each in await list_groups(cluster) if each.type in DESCRIBED_TYPES]
+        return {"groups": [asdict(await describe_group(cluster, each)) for each in listed]}
+
+
+async def evict(
+    hub: Hub,
+    group: Group,
+    member: Annotated[
+        str | None, About("a member id, group.instance.id or client.id; all members if left out")
+    ] = None,
+) -> Fields:
+    """Remove members from a group as if their sessions had expired.
+
+    Returns their member ids as `members`.
+    """
+    async with hub.client() as cluster:
+        members = (await describe_group(cluster, await find_group(cluster, group))).members
+        if not members:
+            raise InvalidArgument(f"Group {group!r} has no members.")
+        evicted = [
+            MemberIdentity(member_id=each.member_id, group_instance_id=each.instance_id)
+            for each in members
+            if member in (None, each.member_id, each.instance_id, each.client_id)
+        ]
+        if not evicted:
+            raise unknown("member", member or "", [each.client_id for each in members])
+        request = LeaveGroupRequest(group_id=group, members=evicted)
+        response = await cluster.ask(await cluster.coordinator(group), request, LeaveGroupResponse)
+    for code in (response.error_code, *(each.error_code for each in response.members)):
+        check(code, f"Cannot evict members of group {group!r}")
+    return {"members": [each.member_id for each in evicted]}

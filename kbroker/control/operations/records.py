@@ -1,0 +1,125 @@
+"""Creates topics, and writes and reads records."""
+
+import random
+from collections.abc import Sequence
+from typing import Annotated, Final
+
+from kbroker.client.cluster import Cluster, TopicPartition
+from kbroker.client.producer import Producer
+from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
+from kbroker.clock import SystemClock
+from kbroker.control.errors import ControlError, InvalidArgument
+from kbroker.control.hub import Hub
+from kbroker.control.messages import Fields
+from kbroker.control.schema import About
+from kbroker.control.seed import parse_given
+from kbroker.local.cluster.topics import create_missing
+from kbroker.local.inputs import TopicArgument, UserError, parse_topic
+from kbroker.local.records import GivenRecord, record_fields
+
+from .parameters import OnlyPartition, Topic
+
+READ_BYTES_MAX: Final = 256 << 20
+RECORD_BYTES: Final = 256  # what a record counts for besides its key and value
+
+
+async def create_topics(
+    hub: Hub, topics: Annotated[list[str], About("each as NAME[:PARTITIONS[:KEY=VALUE,...]]")]
+) -> None:
+    """Create the topics that do not exist, and wait until all nodes know them."""
+    if not all(isinstance(each, str) for each in topics):
+        raise InvalidArgument('Each of the topics must be a string, such as "orders:3".')
+    try:
+        wanted = [parse_topic(text, "") for text in topics]
+    except UserError as error:
+        raise InvalidArgument(str(error)) from error
+    await _create(hub, wanted)
+
+
+async def produce(
+    hub: Hub,
+    topic: Topic,
+    records: Annotated[
+        list[object],
+        About(
+            "each a value, or an object with value and perhaps key, headers, partition, timestamp"
+        ),
+    ],
+    partition: Annotated[int | None, About("the partition of records that name none")] = None,
+) -> None:
+    """Write records, and wait until all replicas in sync have them."""
+    given = [parse_given(each, f"Record {number}") for number, each in enumerate(records, 1)]
+    given = [r if r.partition is not None else r._replace(partition=partition) for r in given]
+    async with hub.client() as cluster:
+        await _write(cluster, topic, given)
+
+
+async def read(
+    hub: Hub,
+    topic: Topic,
+    partition: OnlyPartition = None,
+    uncommitted: Annotated[bool, About("include open and aborted transactions")] = False,
+) -> Fields:
+    """Read a whole topic as `records`, ordered by partition and offset."""
+    isolation = Isolation.READ_UNCOMMITTED if uncommitted else Isolation.READ_COMMITTED
+    found = []
+    size = 0
+    async with hub.client() as cluster:
+        partitions = await partitions_of(cluster, topic, partition)
+        starts = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
+        ends = await offsets_for(cluster, dict.fromkeys(partitions, END), isolation)
+        for where in partitions:
+            reader = Reader(cluster, {where: starts[where]}, isolation, reset_to=BEGINNING)
+            while (position := reader.positions[where]) < ends[where]:
+                for batch in await reader.read(0):
+                    found += [record_fields(each) for each in batch]
+                    size += sum(
+                        RECORD_BYTES + len(r.key or b"") + len(r.value or b"") for r in batch
+                    )
+                    if size > READ_BYTES_MAX:
+                        raise ControlError(f"Topic {topic!r} is too large to return. Consume it.")
+                if reader.positions[where] == position:
+                    break  # compaction has removed the last batches
+    return {"records": found}
+
+
+async def plant_seed(hub: Hub) -> None:
+    """Create the seed's topics, and write its records to those that were never written to."""
+    if not hub.seed.topics:
+        return
+    await _create(hub, hub.seed.topics)
+    async with hub.client() as cluster:
+        for topic, records in hub.seed.records.items():
+            partitions = await partitions_of(cluster, topic, None)
+            if not any((await offsets_for(cluster, dict.fromkeys(partitions, END))).values()):
+                await _write(cluster, topic, records)
+
+
+async def partitions_of(cluster: Cluster, topic: str, only: int | None) -> list[TopicPartition]:
+    """Return one partition of a topic, or all. Raises InvalidArgument or ClientError if missing."""
+    count = len((await cluster.topic(topic, needs_leaders=False)).partitions)
+    _check_partition(topic, only, count)
+    return [(topic, index) for index in range(count) if only in (None, index)]
+
+
+def _check_partition(topic: str, partition: int | None, count: int) -> None:
+    if partition is not None and partition >= count:
+        raise InvalidArgument(f"Topic {topic!r} has no partition {partition}: it has {count}.")
+
+
+async def _create(hub: Hub, wanted: Sequence[TopicArgument]) -> None:
+    async with hub.client() as cluster:
+        await create_missing(cluster, wanted)
+    await hub.spread_metadata()
+
+
+async def _write(cluster: Cluster, topic: str, records: Sequence[GivenRecord]) -> None:
+    # Seeded, so that records without a key go to the same partitions in every run.
+    producer = Producer(cluster, topic, random.Random(0))
+    await producer.start()
+    now_ms = SystemClock().wall_ms()
+    for each in records:
+        _check_partition(topic, each.partition, producer.partition_count)
+        timestamp_ms = now_ms if each.timestamp_ms is None else each.timestamp_ms
+        producer.send(timestamp_ms, each.key, each.value, each.headers, each.partition)
+    await producer.flush()

@@ -1,0 +1,130 @@
+"""Resets, saves and restores everything.
+
+All three close every broker's logs, read or replace the files, and start the brokers again inside
+their processes. So whatever a broker stores is included, without code for each kind of state.
+"""
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Annotated, Final, TypeAlias
+
+from kbroker.client.cluster_state import ElectionType, elect_leaders
+from kbroker.control.errors import ControlError, unknown
+from kbroker.control.hub import SETTLE_S, Clock, Hub, Snapshot, ask_all, wait_until
+from kbroker.control.messages import Fields
+from kbroker.control.schema import About
+
+from .records import plant_seed
+
+SNAPSHOTS_MAX: Final = 1000
+SNAPSHOT_BYTES_MAX: Final = 1 << 30  # of all together: they are kept in memory
+
+Name: TypeAlias = Annotated[str, About("the name of the snapshot")]
+
+
+async def reset(hub: Hub) -> None:
+    """Delete all data, and create the topics and records of the start again.
+
+    Also removes all fault rules, empties the journal and sets the clock back.
+    """
+    if hub.empty is None:
+        raise ControlError(
+            "The data directory was in use before this start, and a reset would delete that data. "
+            "Use snapshot and restore, or start with an empty directory."
+        )
+    await _replace(hub, hub.empty)
+    await plant_seed(hub)
+
+
+async def take_snapshot(
+    hub: Hub, name: Annotated[str | None, About("a name; replaces a snapshot that has it")] = None
+) -> Fields:
+    """Save all data and the clock. Clients see a short restart.
+
+    Returns its name as `snapshot`.
+    """
+    for node, status in (await hub.statuses()).items():
+        if status["state"] != "running":
+            raise ControlError(
+                f"A snapshot needs all nodes, but node {node.id} is {status['state']}."
+            )
+    others = [each for key, each in hub.snapshots.items() if key != name]
+    if len(others) == SNAPSHOTS_MAX:
+        raise ControlError(f"There are {SNAPSHOTS_MAX} snapshots already. Delete some.")
+    left = SNAPSHOT_BYTES_MAX - sum(each.size_bytes for each in others)
+    async with _halted(hub):
+        files = await ask_all(hub.select(None), "read_files", bytes_max=left // len(hub.nodes))
+    size = sum(len(content or b"") for of_node in files.values() for content in of_node.values())
+    name = name or _new_name(hub)
+    hub.snapshots[name] = Snapshot(files, hub.clock, size)
+    return {"snapshot": name}
+
+
+async def restore(hub: Hub, snapshot: Name) -> None:
+    """Go back to the data and the clock of a snapshot.
+
+    Also removes all fault rules and empties the journal.
+    """
+    await _replace(hub, _find(hub, snapshot))
+
+
+async def delete_snapshot(hub: Hub, snapshot: Name) -> None:
+    """Free the memory of a snapshot."""
+    _find(hub, snapshot)
+    del hub.snapshots[snapshot]
+
+
+def _new_name(hub: Hub) -> str:
+    while True:
+        hub.snapshots_taken += 1
+        if (name := f"snapshot-{hub.snapshots_taken}") not in hub.snapshots:
+            return name
+
+
+def _find(hub: Hub, name: str) -> Snapshot:
+    if name not in hub.snapshots:
+        raise unknown("snapshot", name, hub.snapshots)
+    return hub.snapshots[name]
+
+
+async def _replace(hub: Hub, snapshot: Snapshot) -> None:
+    await ask_all(hub.select(None), "status")  # fails, before any change, if a process is gone
+    async with _halted(hub, "kill"):
+        hub.rules.clear()
+        hub.journal.clear()
+        hub.clock = snapshot.clock
+        hub.resets += 1
+        for node in hub.select(None):
+            node.is_paused = False
+            await node.ask("write_files", files=snapshot.files[node.id])
+        await hub.publish()
+
+
+@asynccontextmanager
+async def _halted(hub: Hub, how: str = "halt") -> AsyncIterator[None]:
+    nodes = hub.select(None)
+    try:
+        await ask_all(nodes, how)
+        yield
+    finally:
+        await ask_all(nodes, "start")
+    if len(nodes) > 1:
+        await _settle(hub)
+
+
+async def _settle(hub: Hub) -> None:
+    """Wait until all replicas are in sync again, and give partitions their preferred leaders."""
+    await hub.spread_metadata()
+    async with hub.client() as cluster:
+
+        async def missing() -> str | None:
+            await cluster.refresh(None)
+            for topic in cluster.topics.values():
+                for each in topic.partitions:
+                    if each.leader < 0 or len(each.isr) < len(each.replicas):
+                        return f"not all replicas of {topic.name}-{each.index} are in sync"
+            return None
+
+        await wait_until(missing, SETTLE_S)
+        await elect_leaders(cluster, ElectionType.PREFERRED)
+    await hub.spread_metadata()

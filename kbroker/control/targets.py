@@ -1,0 +1,164 @@
+"""The groups, topics and partitions that a request is about, and filters on them.
+
+Kafka's messages name these things in a few regular ways, so one walk serves all APIs.
+"""
+
+from __future__ import annotations
+
+from copy import copy
+from functools import cache
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+
+from kbroker.wire.codes import ResourceType
+from kbroker.wire.message import Struct
+from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Container, Iterable
+
+    # Finds the name of a topic by its id.
+    TopicName = Callable[[bytes], str | None]
+
+StructT = TypeVar("StructT", bound=Struct)
+
+# The kind of thing that each list field holds. "" only leads to other lists.
+_LISTS: Final = {
+    name: kind
+    for kind, names in {
+        "topic": ("topics", "topic_data", "topic_names", "topic_partitions", "v3_and_below_topics"),
+        "partition": ("partitions", "partition_data", "partition_indexes"),
+        "group": ("groups", "groups_names", "group_ids", "coordinator_keys"),
+        "resource": ("resources",),
+        "": ("transactions", "markers", "dirs"),
+    }.items()
+    for name in names
+}
+
+
+class Target(NamedTuple):
+    """One part of a request. A field is None if the request does not name such a thing."""
+
+    group: str | None = None
+    topic: str | None = None
+    partition: int | None = None
+
+
+class Filter(NamedTuple):
+    """Selects requests for a fault rule or from the journal. None matches everything."""
+
+    api: str | None = None
+    node: int | None = None
+    topic: str | None = None
+    partition: int | None = None
+    group: str | None = None
+    client_id: str | None = None
+
+    def accepts(self, api: str, node: int, client_id: str | None) -> bool:
+        return (
+            self.api in (None, api)
+            and self.node in (None, node)
+            and self.client_id in (None, client_id)
+        )
+
+    def among(self, targets: Iterable[Target]) -> list[Target]:
+        """Return the targets that match."""
+        return [
+            each
+            for each in targets
+            if self.group in (None, each.group)
+            and self.topic in (None, each.topic)
+            and self.partition in (None, each.partition)
+        ]
+
+
+def targets_of(request: Struct, topic_name: TopicName) -> list[Target]:
+    """List the parts of a request. There is always at least one."""
+    found: list[Target] = []
+    _collect(request, _root(request), topic_name, found)
+    return found
+
+
+def select(request: StructT, wanted: Container[Target], topic_name: TopicName) -> StructT:
+    """Return a copy of the request with only the wanted parts, of which there must be one."""
+    selected: StructT | None = _select(request, _root(request), wanted, topic_name)
+    assert selected is not None, "no part of the request is wanted"
+    return selected
+
+
+def named_kinds(request: type[Struct]) -> set[str]:
+    """Return which of "group", "topic" and "partition" requests of this class can name."""
+    kinds = {"group"} if "group_id" in request.__slots__ else set()
+    for name, field_type, *_ in request.FIELDS:
+        kind = _LISTS.get(str(name))
+        if kind is not None:
+            kinds |= {"topic", "group"} if kind == "resource" else {kind}
+            if isinstance(field_type, tuple) and isinstance(field_type[0], type):
+                kinds |= named_kinds(field_type[0])
+    return kinds
+
+
+def topic_of(item: Any, topic_name: TopicName) -> str | None:
+    """Return the name of the topic that an entry of a request or response is about."""
+    for field in ("name", "topic", "topic_name"):
+        name: str | None = getattr(item, field, None)
+        if name:
+            return name
+    return topic_name(getattr(item, "topic_id", b""))
+
+
+def _root(request: Struct) -> Target:
+    if isinstance(request, FindCoordinatorRequest):
+        return Target(request.key or None)
+    return Target(getattr(request, "group_id", None) or None)
+
+
+def _collect(item: Any, target: Target, topic_name: TopicName, found: list[Target]) -> None:
+    before = len(found)
+    for name in _lists_of(item.__class__):
+        for child in getattr(item, name) or ():
+            _collect(child, _narrow(target, _LISTS[name], child, topic_name), topic_name, found)
+    if len(found) == before:
+        found.append(target)
+
+
+def _select(item: Any, target: Target, wanted: Container[Target], topic_name: TopicName) -> Any:
+    names = [name for name in _lists_of(item.__class__) if getattr(item, name)]
+    if not names:
+        return item if target in wanted else None
+    selected = copy(item)
+    for name in names:
+        children = [
+            _select(child, _narrow(target, _LISTS[name], child, topic_name), wanted, topic_name)
+            for child in getattr(item, name)
+        ]
+        setattr(selected, name, [each for each in children if each is not None])
+    return selected if any(getattr(selected, name) for name in names) else None
+
+
+@cache
+def _lists_of(kind: type) -> list[str]:
+    return [name for name in kind.__slots__ if name in _LISTS] if issubclass(kind, Struct) else []
+
+
+def _narrow(target: Target, kind: str, item: Any, topic_name: TopicName) -> Target:
+    is_plain = not isinstance(item, Struct)
+    match kind:
+        case "partition":
+            return Target(target.group, target.topic, item if is_plain else _index_of(item))
+        case "topic":
+            return Target(target.group, item if is_plain else topic_of(item, topic_name))
+        case "group":
+            return Target(item if is_plain else item.group_id)
+        case "resource" if item.resource_type == ResourceType.TOPIC:
+            return Target(topic=item.resource_name)
+        case "resource" if item.resource_type == ResourceType.GROUP:
+            return Target(group=item.resource_name)
+    return target
+
+
+def _index_of(item: Struct) -> int | None:
+    for field in ("index", "partition", "partition_index"):
+        index: int | None = getattr(item, field, None)
+        if index is not None:
+            return index
+    return None

@@ -1,0 +1,96 @@
+"""`kafka.faults`, and the rules that it returns."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Literal, Self
+
+from .arguments import given, suggesting
+
+if TYPE_CHECKING:
+    from .arguments import Duration
+    from .remote import Remote
+
+
+class Fault:
+    """A fault in force. As a context manager, it is removed at the end of the block."""
+
+    def __init__(self, remote: Remote, rule_id: int) -> None:
+        self.id = rule_id
+        self._remote = remote
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({self.id})"
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.remove()
+
+    def remove(self) -> None:
+        self._remote.call("faults.remove", {"rule": self.id})
+
+
+class Rule(Fault):
+    """A fault that hits matching requests."""
+
+    @property
+    def hits(self) -> int:
+        """The number of requests that it has hit, on all nodes together."""
+        return int(self._remote.call("faults.get", {"rule": self.id})["hits"])
+
+
+class Faults:
+    """Adds faults. Without `node`, they apply to all nodes."""
+
+    def __init__(self, remote: Remote) -> None:
+        self._remote = remote
+
+    @suggesting
+    def add(
+        self,
+        *,
+        api: str | None = None,
+        node: int | None = None,
+        topic: str | None = None,
+        partition: int | None = None,
+        group: str | None = None,
+        client_id: str | None = None,
+        error: str | None = None,
+        delay: Duration | None = None,
+        no_response: bool = False,
+        disconnect: Literal["before", "after"] | None = None,
+        count: int | None = None,
+        probability: float = 1.0,
+        seed: int = 0,
+        internal: bool = False,
+    ) -> Rule:
+        """Make the requests fail that match all of the first six arguments.
+
+        Give one of `error`, `no_response` and `disconnect` (before or after the work), or a
+        `delay`, or both. The rule ends after `count` hits, and hits a request with `probability`.
+        It spares requests from other brokers unless `internal` is set.
+        """
+        return Rule(self._remote, self._remote.call("faults.add", given(locals()))["id"])
+
+    @suggesting
+    def refuse_connections(self, node: int | None = None) -> Fault:
+        """Refuse new connections, and close those of clients at their next request."""
+        return self._condition("faults.refuse_connections", node)
+
+    @suggesting
+    def fill_disk(self, node: int | None = None) -> Fault:
+        """Make writes to all partitions fail as on a full disk."""
+        return self._condition("faults.fill_disk", node)
+
+    @suggesting
+    def isolate(self, node: int) -> Fault:
+        """Cut a node off from the other nodes, while clients still reach it."""
+        return self._condition("faults.isolate", node)
+
+    def clear(self) -> None:
+        """Remove all faults that were added here."""
+        self._remote.call("faults.clear", {})
+
+    def _condition(self, name: str, node: int | None) -> Fault:
+        return Fault(self._remote, self._remote.call(name, {"node": node})["id"])

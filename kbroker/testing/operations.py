@@ -1,0 +1,169 @@
+"""The typed methods of `kafka` and `kafka_cluster`. `kbroker.control.operations` does the work."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from kbroker.control.errors import ControlError, InvalidArgument
+
+from .arguments import given, suggesting, topic_texts
+from .faults import Faults
+from .results import Request, group_from, record_from
+from .waits import Waits, wait_blocking, wait_in_thread
+
+if TYPE_CHECKING:
+    from collections.abc import Coroutine, Iterable
+
+    from .arguments import Duration, Topics
+    from .remote import Remote
+    from .results import Group, Record
+
+
+class Clock:
+    """The brokers' clock. The clients' clocks and the timestamps of new records do not move."""
+
+    def __init__(self, remote: Remote) -> None:
+        self._remote = remote
+
+    @suggesting
+    def advance(self, seconds: Duration) -> None:
+        """Advance by a timedelta or by seconds, and wait until the work that became due is done."""
+        self._remote.call("clock.advance", given(locals()))
+
+
+class Operations:
+    """What a test can do with a broker or a cluster.
+
+    Each method raises InvalidArgument for wrong arguments, and ControlError if it fails otherwise.
+    """
+
+    __slots__ = ("_connected",)
+
+    def __init__(self, remote: Remote | None) -> None:
+        self._connected = remote
+
+    @property
+    def _remote(self) -> Remote:
+        if self._connected is None:
+            raise ControlError("This broker was not started by kbroker.testing.")
+        return self._connected
+
+    @property
+    def faults(self) -> Faults:
+        return Faults(self._remote)
+
+    @property
+    def clock(self) -> Clock:
+        return Clock(self._remote)
+
+    @property
+    def wait(self) -> Waits[None]:
+        return Waits(partial(wait_blocking, self._remote))
+
+    @property
+    def async_wait(self) -> Waits[Coroutine[Any, Any, None]]:
+        return Waits(partial(wait_in_thread, self._remote))
+
+    @suggesting
+    def create_topics(self, topics: Topics) -> None:
+        """Create the topics that do not exist, given as for `broker`."""
+        self._remote.call("create_topics", {"topics": topic_texts(topics)})
+
+    @suggesting
+    def produce(
+        self,
+        topic: str,
+        records: Iterable[bytes | str | Mapping[str, object] | None],
+        *,
+        partition: int | None = None,
+    ) -> None:
+        """Write records: each a value, or a dict of value, key, headers, partition, timestamp."""
+        if isinstance(records, str | bytes | Mapping):
+            raise InvalidArgument(f"records must be a list. Use [{records!r:.100}].")
+        records = [dict(each) if isinstance(each, Mapping) else each for each in records]
+        self._remote.call("produce", {"topic": topic, "records": records, "partition": partition})
+
+    @suggesting
+    def records(
+        self, topic: str, *, partition: int | None = None, uncommitted: bool = False
+    ) -> list[Record]:
+        """Read a whole topic in order. `uncommitted` adds open and aborted transactions."""
+        return list(map(record_from, self._remote.call("records", given(locals()))["records"]))
+
+    @suggesting
+    def requests(
+        self,
+        *,
+        api: str | None = None,
+        node: int | None = None,
+        topic: str | None = None,
+        partition: int | None = None,
+        group: str | None = None,
+        client_id: str | None = None,
+        failed: bool | None = None,
+        last: int | None = None,
+    ) -> list[Request]:
+        """List the recent requests of clients that match, oldest first."""
+        found = self._remote.call("requests", given(locals()))["requests"]
+        return [Request(**each) for each in found]
+
+    def groups(self) -> dict[str, Group]:
+        """Describe all consumer groups, by id."""
+        found = self._remote.call("groups", {})["groups"]
+        return {each["group_id"]: group_from(each) for each in found}
+
+    @suggesting
+    def evict(self, group: str, member: str | None = None) -> list[str]:
+        """Remove a member, or all, as if its session had expired, and return the member ids.
+
+        `member` is a member id, a group.instance.id or a client.id.
+        """
+        return list(self._remote.call("evict", given(locals()))["members"])
+
+    @suggesting
+    def move_leader(self, topic: str, partition: int = 0, *, to: int | None = None) -> int:
+        """Make node `to`, or any other node, the leader of a partition, and return its id."""
+        return int(self._remote.call("move_leader", given(locals()))["node"])
+
+    @suggesting
+    def move_coordinator(
+        self,
+        group: str | None = None,
+        *,
+        transactional_id: str | None = None,
+        to: int | None = None,
+    ) -> int:
+        """Make node `to`, or any other node, the coordinator, and return its id."""
+        return int(self._remote.call("move_coordinator", given(locals()))["node"])
+
+    @suggesting
+    def compact(self, topic: str) -> None:
+        """Compact a topic now, including its active segments."""
+        self._remote.call("compact", given(locals()))
+
+    def reset(self) -> None:
+        """Go back to the topics and records of the start, without faults, at the same address."""
+        self._revive()
+        self._remote.call("reset", {})
+
+    @suggesting
+    def snapshot(self, name: str | None = None) -> str:
+        """Save all data and the clock, and return a name for `restore`. Clients see a restart."""
+        return str(self._remote.call("snapshot", given(locals()))["snapshot"])
+
+    @suggesting
+    def restore(self, snapshot: str) -> None:
+        """Go back to a snapshot, without faults, at the same address."""
+        if snapshot in self._remote.call("status", {})["snapshots"]:
+            self._revive()
+        self._remote.call("restore", given(locals()))
+
+    @suggesting
+    def delete_snapshot(self, snapshot: str) -> None:
+        """Free the memory of a snapshot."""
+        self._remote.call("delete_snapshot", given(locals()))
+
+    def _revive(self) -> None:
+        """Bring back the processes that the test has ended or suspended, if it can do that."""

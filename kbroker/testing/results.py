@@ -1,0 +1,80 @@
+"""The values that operations return to a Python test."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any, Literal
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Record:
+    """A record in a topic. `timestamp` is in milliseconds since the Unix epoch."""
+
+    topic: str
+    partition: int
+    offset: int
+    timestamp: int
+    timestamp_type: str
+    key: bytes | None
+    value: bytes | None
+    headers: list[tuple[str, bytes | None]]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Request:
+    """A request of a client, from the journal."""
+
+    time: float  # of its arrival, as time.time() has it
+    node: int
+    api: str
+    version: int
+    client_id: str | None
+    principal: str
+    groups: list[str]
+    topics: list[str]
+    outcome: Literal["pending", "done", "disconnected", "no_response"]
+    errors: list[str]  # the names of the error codes in its response
+    faults: list[int]  # the ids of the rules that hit it
+    body: dict[str, Any]  # its fields, by Kafka's names in snake case
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Member:
+    """A member of a group, with the topics and partitions that it is assigned."""
+
+    member_id: str
+    instance_id: str | None
+    client_id: str
+    partitions: list[tuple[str, int]]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Group:
+    """A consumer group. `offsets` are its committed ones, by topic and partition."""
+
+    group_id: str
+    state: str
+    type: str
+    coordinator: int
+    members: list[Member]
+    offsets: dict[tuple[str, int], int]
+    lag: int  # in offsets, over the partitions that have a committed offset
+
+
+def record_from(fields: dict[str, Any]) -> Record:
+    return Record(**fields | {"headers": [tuple(each) for each in fields["headers"]]})
+
+
+def group_from(fields: dict[str, Any]) -> Group:
+    committed = [each for each in fields["partitions"] if each["committed"] is not None]
+    return Group(
+        group_id=fields["group_id"],
+        state=fields["state"],
+        type=fields["type"],
+        coordinator=fields["coordinator"],
+        members=[
+            Member(**{key: each[key] for key in Member.__slots__}) for each in fields["members"]
+        ],
+        offsets={(each["topic"], each["partition"]): each["committed"] for each in committed},
+        lag=sum(each["lag"] or 0 for each in committed),
+    )

@@ -1,0 +1,47 @@
+"""Runs the broker or the node that a test has asked for, in a process or in a thread."""
+
+from __future__ import annotations
+
+from contextlib import asynccontextmanager, closing
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.control.hosting import HubPort, cluster_node, open_hub, single_broker
+from kbroker.control.messages import HubAddress
+from kbroker.control.seed import read_seed
+
+from .kafka import Started
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Callable
+
+    from kbroker.node.settings import BrokerSettings
+
+    from .kafka import NodePlace
+
+
+@asynccontextmanager
+async def serving(
+    settings: BrokerSettings, place: NodePlace | None, seed: str | None
+) -> AsyncIterator[Started]:
+    """Serve clients during the block. Raises UserError, and what `Broker` raises."""
+    if place is not None:
+        address = HubAddress(*place.hub)
+        async with cluster_node(address, settings, is_temporary=True) as agent:
+            yield Started(*agent.addresses[0], address)
+        return
+    with closing(HubPort()) as port:
+        async with open_hub(port) as hub, single_broker(hub, settings, read_seed(seed)) as agent:
+            yield Started(*agent.addresses[0], port.address)
+
+
+def run_hub(port: HubPort, wait_for_end: Callable[[], object]) -> None:
+    """Run the hub of a cluster in this thread, until the blocking `wait_for_end` returns."""
+
+    async def run() -> None:
+        async with open_hub(port):
+            await trio.to_thread.run_sync(wait_for_end, abandon_on_cancel=True)
+
+    with closing(port):
+        trio.run(run)

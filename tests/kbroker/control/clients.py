@@ -1,0 +1,103 @@
+"""Stock clients (librdkafka) that retry at once, and a raw one for single requests."""
+
+import threading
+from contextlib import ExitStack, contextmanager
+
+import trio
+from confluent_kafka import Consumer, Producer
+
+from kbroker.client.connection import Connection
+from kbroker.network.transport import open_stream
+from kbroker.wire.api_keys import API_TABLE
+
+TIMEOUT_S = 60
+QUICK = {
+    "log_level": 0,
+    "retry.backoff.ms": 5,
+    "reconnect.backoff.ms": 5,
+    "reconnect.backoff.max.ms": 50,
+}
+
+
+class Clients(ExitStack):
+    """Options are librdkafka's, with _ for the dots."""
+
+    def __init__(self, kafka):
+        super().__init__()
+        self._common = {"bootstrap.servers": kafka.bootstrap, **QUICK}
+
+    def config(self, **options):
+        return self._common | {key.replace("_", "."): value for key, value in options.items()}
+
+    def producer(self, **options):
+        return Producer(self.config(**{"linger_ms": 0} | options))
+
+    def consumer_config(self, group, **options):
+        defaults = {
+            "auto_offset_reset": "earliest",
+            "fetch_wait_max_ms": 50,
+            "fetch_error_backoff_ms": 5,
+            "auto_commit_interval_ms": 50,
+        }
+        if options.get("group_protocol") != "consumer":
+            defaults["heartbeat_interval_ms"] = 50
+        return self.config(group_id=group, **defaults | options)
+
+    @contextmanager
+    def consuming(self, group, topic, **options):
+        """Poll in a thread during the block, and collect the values in the list that is yielded."""
+        consumer = Consumer(self.consumer_config(group, **options))
+        consumer.subscribe([topic])
+        values, stop = [], threading.Event()
+
+        def poll():
+            while not stop.is_set():
+                message = consumer.poll(0.02)
+                if message is not None and message.error() is None:
+                    values.append(message.value())
+
+        thread = threading.Thread(target=poll)
+        thread.start()
+        try:
+            yield values
+        finally:
+            stop.set()
+            thread.join()
+            consumer.close()
+
+    def consume(self, group, topic, **options):
+        return self.enter_context(self.consuming(group, topic, **options))
+
+
+def send(producer, topic, value, **options):
+    """Write one record, and return the name of its error, or None."""
+    errors = []
+    producer.produce(topic, value, on_delivery=lambda error, _: errors.append(error), **options)
+    assert producer.flush(TIMEOUT_S) == 0
+    return errors[0] and errors[0].name()
+
+
+def values(kafka, topic, **options):
+    return [each.value for each in kafka.records(topic, **options)]
+
+
+def ask(kafka, request, version=None):
+    """Send one request to a broker, and return the response."""
+
+    async def exchange():
+        options = {} if version is None else {"spoken": {request.API_KEY: (version, version)}}
+        connection = await Connection.open(kafka.host, kafka.port, open_stream, **options)
+        try:
+            return await connection.ask(request, API_TABLE[request.API_KEY].response)
+        finally:
+            await connection.close()
+
+    return trio.run(exchange)
+
+
+def until(condition):
+    for _ in range(TIMEOUT_S * 50):
+        if condition():
+            return
+        threading.Event().wait(0.02)
+    raise AssertionError("the condition did not come true")
