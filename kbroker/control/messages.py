@@ -18,6 +18,8 @@ from .errors import BY_NAME
 
 CALL, RESULT, ERROR = range(3)
 LENGTH: Final = struct.Struct(">I")
+# The hub keeps the time limits of operations. A caller's additional one is for a hub that hangs.
+PATIENCE_S: Final = 240.0
 
 Message: TypeAlias = tuple[int, int, str, Any]
 Fields: TypeAlias = dict[str, Any]

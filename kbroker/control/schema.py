@@ -95,6 +95,11 @@ class Operation:
         return given
 
 
+def http_path(operation: str) -> str:
+    """Return the path at which HTTP offers an operation."""
+    return f"/v1/{operation.replace('.', '/')}"
+
+
 def _parameter(declared: inspect.Parameter, hint: Any) -> Parameter:
     kind, about = get_args(hint)
     if get_origin(kind) in (Union, UnionType):

@@ -9,19 +9,16 @@ from __future__ import annotations
 import _socket
 import os
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from kbroker.control.errors import ControlError, InvalidArgument
-from kbroker.control.messages import CALL, LENGTH, decode, encode, result_of
+from kbroker.control.messages import CALL, LENGTH, PATIENCE_S, decode, encode, result_of
 from kbroker.local.cluster.layout import HOST
 
 from .channel import read_exactly
 
 if TYPE_CHECKING:
     from kbroker.control.messages import Fields, HubAddress, Message
-
-# The hub keeps the time limits of operations. This additional one is for a hub that hangs.
-PATIENCE_S: Final = 240.0
 
 
 class Remote:

@@ -34,6 +34,13 @@ class OwnKeys(Keyed):
         doc="Whether every record of a produced batch is validated, as Apache Kafka does. This "
         "finds broken clients, and costs throughput.",
     )
+    kbroker_control_file = Key[str | None](
+        "kbroker.control.file",
+        STRING,
+        None,
+        doc="Set by `kbroker cluster start --control` for its nodes: the file that says where the "
+        "test operations come from. It has no effect once that command has ended.",
+    )
     kbroker_pid_file = Key[str | None](
         "kbroker.pid.file",
         STRING,

@@ -18,7 +18,6 @@ from kbroker.control.targets import Filter
 from kbroker.node.addresses import broker_address
 from kbroker.node.broker import Broker, make_data_directory, socket_network
 from kbroker.node.log_paths import log_paths
-from kbroker.storage.checkpoints import META_PROPERTIES
 
 from . import ageing
 from .disk import ControlledDisk

@@ -2,7 +2,6 @@
 
 from typing import Annotated, Final, TypeAlias
 
-from kbroker.apis import APIS
 from kbroker.control.errors import InvalidArgument, unknown
 from kbroker.control.hub import Hub
 from kbroker.control.schema import About
@@ -28,6 +27,8 @@ def check_filter(hub: Hub, wanted: Filter) -> None:
     hub.select(wanted.node)
     if wanted.api is None:
         return
+    from kbroker.apis import APIS  # here, because the commands do without all the handlers
+
     apis = {each.name: each for each in APIS}
     if wanted.api not in apis:
         raise unknown("API", wanted.api, apis)

@@ -10,7 +10,7 @@ from typing import Annotated, Final, TypeAlias
 
 from kbroker.client.cluster_state import ElectionType, elect_leaders
 from kbroker.control.errors import ControlError, unknown
-from kbroker.control.hub import SETTLE_S, Clock, Hub, Snapshot, ask_all, wait_until
+from kbroker.control.hub import SETTLE_S, Hub, Snapshot, ask_all, wait_until
 from kbroker.control.messages import Fields
 from kbroker.control.schema import About
 

@@ -1,7 +1,8 @@
 """Waits for conditions. Each check returns None, or a phrase that says what is missing."""
 
 from collections.abc import Awaitable, Callable
-from typing import Annotated, Final
+from contextlib import AbstractAsyncContextManager
+from typing import Annotated, Final, Protocol
 
 from kbroker.client.cluster import Cluster
 from kbroker.client.errors import ClientError
@@ -16,8 +17,14 @@ from .records import partitions_of
 TIMEOUT_S: Final = 30.0
 
 
+class Source(Protocol):
+    """A hub, or any other way to a Kafka: most waits need no more than a client."""
+
+    def client(self) -> AbstractAsyncContextManager[Cluster]: ...
+
+
 async def for_topic(
-    hub: Hub,
+    hub: Source,
     topic: Topic,
     partitions: Annotated[int, About("at least so many partitions", minimum=1)] = 1,
     timeout: Seconds = TIMEOUT_S,
@@ -33,14 +40,15 @@ async def for_topic(
         for each in found:
             if each.leader < 0:
                 return f"{topic}-{each.index} has no leader"
-        await hub.spread_metadata()
+        if isinstance(hub, Hub):
+            await hub.spread_metadata()
         return None
 
     await _wait(hub, missing, timeout)
 
 
 async def for_group(
-    hub: Hub,
+    hub: Source,
     group: Group,
     members: Annotated[int | None, About("stable with exactly so many members")] = None,
     lag: Annotated[int | None, About("at most so many records behind, by its commits")] = None,
@@ -69,7 +77,7 @@ async def for_group(
 
 
 async def for_offset(
-    hub: Hub,
+    hub: Source,
     topic: Topic,
     offset: Annotated[int, About("the offset to reach")],
     partition: Annotated[int | None, About("the partition; the sum of all if left out")] = None,
@@ -108,7 +116,7 @@ async def for_hits(
 
 
 async def _wait(
-    hub: Hub, missing: Callable[[Cluster], Awaitable[str | None]], limit_s: float
+    hub: Source, missing: Callable[[Cluster], Awaitable[str | None]], limit_s: float
 ) -> None:
     async def look() -> str | None:
         try:

@@ -57,7 +57,9 @@ def test_a_reset_leaves_only_what_the_start_had(kafka, clients):
     kafka.produce("orders", [b"a"])
     kafka.create_topics({"later": 1})
     config = AlterableConfig(name="message.max.bytes", value="10")
-    resource = AlterConfigsResource(resource_type=ResourceType.BROKER, resource_name="1", configs=[config])
+    resource = AlterConfigsResource(
+        resource_type=ResourceType.BROKER, resource_name="1", configs=[config]
+    )
     assert ask(kafka, AlterConfigsRequest(resources=[resource])).responses[0].error_code == 0
     kafka.faults.refuse_connections()
     kafka.pause()

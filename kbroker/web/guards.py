@@ -1,0 +1,125 @@
+"""Refuses requests that do not come from a local program with the token, or that are too large.
+
+A web page can make a browser send requests to loopback. The check of Origin stops that, and the
+check of Host stops a page whose own name resolves to loopback (DNS rebinding).
+"""
+
+from __future__ import annotations
+
+import hmac
+import os
+import re
+import secrets
+from http import HTTPStatus
+from ipaddress import ip_address
+from typing import TYPE_CHECKING, Final
+
+import trio
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import JSONResponse
+
+from kbroker.local.inputs import UserError
+
+if TYPE_CHECKING:
+    from starlette.datastructures import Headers
+    from starlette.responses import Response
+    from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+BODY_BYTES_MAX: Final = 16 << 20
+BODY_TIMEOUT_S: Final = 60.0
+REQUESTS_MAX: Final = 128  # in progress at a time
+_HOST: Final = re.compile(r"(?:\[([^]]+)]|([^:]+))(?::\d+)?")
+
+
+def is_loopback(host: str) -> bool:
+    try:
+        return host.lower() == "localhost" or ip_address(host).is_loopback
+    except ValueError:
+        return False
+
+
+def token_from(variable: str) -> str:
+    """Return the token in an environment variable, or a new random one. Raises UserError."""
+    token = os.environ.get(variable) or secrets.token_hex(16)
+    if re.fullmatch(r"[!-~]+", token) is None:
+        raise UserError(f"{variable} must consist of printable ASCII characters, without spaces.")
+    return token
+
+
+def error_response(status: HTTPStatus, message: str, kind: str | None = None) -> Response:
+    """Build the JSON response for an error. `kind` defaults to the name of the status."""
+    content = {
+        "error": kind or status.phrase.replace(" ", ""),
+        "message": message.encode(errors="backslashreplace").decode(),
+    }
+    headers = {"WWW-Authenticate": "Bearer"} if status is HTTPStatus.UNAUTHORIZED else None
+    return JSONResponse(content, status, headers)
+
+
+class Guarded:
+    """An ASGI application that passes on only the HTTP requests that all guards accept."""
+
+    def __init__(self, app: ASGIApp, token: str) -> None:
+        self._app = app
+        self._token = token.encode()
+        self._in_progress = 0
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] == "lifespan":
+            return await self._app(scope, receive, send)
+        if scope["type"] != "http":
+            return await send({"type": "websocket.close"})
+        request = Request(scope, receive)
+        refusal = self._check(request.headers)
+        self._in_progress += 1
+        try:
+            # Read even if it is refused: a client that is still sending would miss the response.
+            body = await _read_body(request, 0 if refusal else BODY_BYTES_MAX)
+            if refusal is None and isinstance(body, bytes):
+                await self._app(scope, _replay(body, receive), send)
+            elif not isinstance(response := refusal or body, bytes):
+                await response(scope, receive, send)
+        finally:
+            self._in_progress -= 1
+
+    def _check(self, headers: Headers) -> Response | None:
+        host = headers.get("host", "")
+        parsed = _HOST.fullmatch(host)
+        if parsed is None or not is_loopback(parsed[1] or parsed[2]):
+            return error_response(HTTPStatus.FORBIDDEN, "The Host must be a loopback address.")
+        if headers.get("origin") not in (None, f"http://{host}"):
+            return error_response(HTTPStatus.FORBIDDEN, "Requests from other origins are refused.")
+        scheme, _, token = headers.get("authorization", "").partition(" ")
+        if scheme.lower() != "bearer" or not hmac.compare_digest(token.encode(), self._token):
+            sentence = "The token is missing or wrong. Send it as 'Authorization: Bearer TOKEN'."
+            return error_response(HTTPStatus.UNAUTHORIZED, sentence)
+        if self._in_progress >= REQUESTS_MAX:
+            sentence = f"{REQUESTS_MAX} requests are in progress already."
+            return error_response(HTTPStatus.SERVICE_UNAVAILABLE, sentence)
+        return None
+
+
+async def _read_body(request: Request, bytes_max: int) -> bytes | Response:
+    """Return the body, or the response that refuses it. Bytes beyond the limit are discarded."""
+    chunks, size = [], 0
+    try:
+        with trio.fail_after(BODY_TIMEOUT_S):
+            async for chunk in request.stream():
+                size += len(chunk)
+                if size <= bytes_max:
+                    chunks.append(chunk)
+    except (trio.TooSlowError, ClientDisconnect):
+        return error_response(HTTPStatus.REQUEST_TIMEOUT, "The body is incomplete.")
+    if size > bytes_max:
+        sentence = f"The body is larger than {bytes_max} bytes."
+        return error_response(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, sentence, "ContentTooLarge")
+    return b"".join(chunks)
+
+
+def _replay(body: bytes, receive: Receive) -> Receive:
+    unread: list[Message] = [{"type": "http.request", "body": body}]
+
+    async def replay() -> Message:
+        return unread.pop() if unread else await receive()
+
+    return replay
