@@ -152,7 +152,12 @@ def downgrade(rules: Rules, change: Change[ConsumerGroup], rebalance_reason: str
             group.target(member_id), each.metadata(protocol), rules.image
         )
     assignments = {member_id: each.assignment for member_id, each in classic.members.items()}
-    change.records += [*group.tombstones(), group_record(classic, assignments)]
+    record = group_record(classic, assignments)
+    if rebalance_reason is not None:
+        # The log cannot say that a rebalance is pending. If the coordinator moves before it ends,
+        # a generation that no member has makes them all join again.
+        record.value.generation += 1
+    change.records += [*group.tombstones(), record]
 
     def hand_over() -> None:
         log.info("group %s: downgraded to a classic group", classic.group_id)

@@ -150,3 +150,13 @@ def test_a_static_member_changes_its_protocol_without_a_rebalance():
     assert (old.generation, old.indexes, rig.listed()) == (1, [0, 1, 2, 3], [("classic", "Stable")])
     rig.advance(10_000)
     assert rig.listed() == [("classic", "Empty")]
+
+
+def test_the_rebalance_after_a_downgrade_survives_a_restart():
+    rig = ConsumerRig()
+    old, new = Classic(rig).rejoin(), rig.consumer("new")
+    rig.settle(old, new)
+    new.leave()
+    rig.restart()
+    rig.settle(old)
+    assert old.indexes == [0, 1, 2, 3]
