@@ -228,7 +228,9 @@ class Kbroker(BrokerProcess):
 
     def _spawn(self, log: int) -> subprocess.Popen[bytes]:
         command = [sys.executable, "-m", "kbroker", "serve"]
-        command += ["--as", self._release.name, "--listen", f"{self.host}:{self.port}"]
+        command += ["--as", self._release.name]
+        if "listeners" not in self.settings:
+            command += ["--listen", f"{self.host}:{self.port}"]
         if "log.dirs" not in self.settings:
             command += ["--data", str(self.data)]
         for key, value in self.settings.items():

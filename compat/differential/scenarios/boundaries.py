@@ -169,6 +169,8 @@ def sample(peer: Peer, field: Field, version: int) -> object:
         return peer.name("none")
     if field.element == "records":
         return batch(peer, b"value")
+    if field.element == "uuid":
+        return bytes(16)
     return 0 if field.element in SIGNED else field.default
 
 
