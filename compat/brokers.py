@@ -253,7 +253,7 @@ class Kbroker(BrokerProcess):
             line += read
         text = line.decode().strip()
         label, _, address = text.partition(" ")
-        host, _, port = address.rpartition(":")
+        host, _, port = address.partition(",")[0].rpartition(":")  # the first listener
         known = {str(found[0]) for *_, found in socket.getaddrinfo(self.host, None)}
         if label != "ready:" or host.strip("[]") not in known or not port.isdigit():
             raise BrokerError(f"kbroker said {text!r} instead of 'ready: {self.host}:PORT'")
