@@ -95,8 +95,8 @@ def test_a_cluster_becomes_apache_kafka_s(
                     unregister = ["--bootstrap-server", new[0].bootstrap, "--id", str(node.id)]
                     tools.run("cluster", "unregister", *unregister)
                     load.goes_on()
-                assert count.all_wrong(new, load) == []
                 commit_a_transaction(new)
+                assert count.all_wrong(new, load) == []
             finally:
                 for node in new:
                     node.kill()
