@@ -38,11 +38,16 @@ class Cause(NamedTuple):
 
 # Behaviours by the steps that show them.
 SHOWN = {
+    "consumer_groups.states: * emptied": "assigns_to_empty_groups",
+    "consumer_groups.settings: * prefers another assignor": "reassigns_for_another_assignor",
+    "consumer_migration.online: malformed subscription": "checks_classic_joins_of_consumer_groups",
     "configs.resources: v* 32 '*' *.ms=1": "shows_bounds_of_group_keys",
     "configs.resources: v* 32 '*' *.replicas=100": "shows_bounds_of_group_keys",
     "configs.resources: v* 4 '*' log.cleanup.policy=*,*": "refuses_repeated_entries",
     "cordoned.everywhere: * on demand": "refuses_cordoned_brokers",
 }
+# Behaviours that need other settings than those of a recording (test_consumer_limits.py).
+NOT_RECORDED = {"replaces_members_of_full_groups"}
 # Behaviours that clients do not see.
 AT_START = {"formats_with_snapshot", "says_that_broker_id_is_deprecated"}
 
@@ -73,7 +78,7 @@ def causes(old: Release, new: Release) -> set[Cause]:
         *(
             Cause("behaviour", name)
             for name in _unlike(old.behaviour, new.behaviour)
-            if name not in AT_START
+            if name not in AT_START | NOT_RECORDED
         ),
     }
 

@@ -29,8 +29,6 @@ NOT_BUILT = (
     ApiKey.DESCRIBE_DELEGATION_TOKEN,
     ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS,
     ApiKey.ALTER_USER_SCRAM_CREDENTIALS,
-    ApiKey.CONSUMER_GROUP_HEARTBEAT,
-    ApiKey.CONSUMER_GROUP_DESCRIBE,
     ApiKey.SHARE_GROUP_HEARTBEAT,
     ApiKey.SHARE_GROUP_DESCRIBE,
     ApiKey.SHARE_FETCH,
@@ -84,6 +82,7 @@ CHOICES: tuple[Choice, ...] = (
     # Apache Kafka answers that the topic is not there yet.
     Choice("created topics", "metadata.auto_created: v* asked", "topics*"),
     # An exception inside Apache Kafka; a clear error here.
+    Choice("a clear error", "consumer_groups.regexes: *", "error_message", "*internal error."),
     Choice("a clear error", "metadata.by_id: * null name, no id", "*"),
     Choice("a clear error", "boundaries.*: Metadata v* topics.name=None", "*"),
     Choice("a clear error", "metadata.described: name '' 0", "topics<0>.*"),

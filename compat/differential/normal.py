@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from .tree import Tree
 
 UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}")
+BASE64_UUID = re.compile(r"[\w-]{21}[AQgw]")
 MOMENT = re.compile(r"\b1[5-9]\d{11}\b")  # of the years 2017 to 2033
 CLOCK_BOUNDS = re.compile(r"within \[NOW([+-]\d+), NOW([+-]\d+)\]")
 CLUSTER_ID = re.compile(r'(the cluster id ")[^"]*(")')
@@ -90,6 +91,13 @@ def _topic_id(value: Tree, names: Names) -> Tree:
     if value == NO_ID:
         return value
     return names.topic_ids.get(str(value)) or names.name("topic-id", value)
+
+
+def _member_id(value: Tree, names: Names) -> Tree:
+    if not isinstance(value, str):
+        return value
+    text = _text(value, names)
+    return names.name("member", value) if BASE64_UUID.fullmatch(text) else text
 
 
 def _producer_id(value: Tree, names: Names) -> Tree:
@@ -176,6 +184,13 @@ RULES: tuple[Rule, ...] = (
     ),
     Rule(("topic_id",), "topic ids are random", _topic_id),
     Rule(("producer_id",), "producer ids are given out in blocks to all who ask", _producer_id),
+    Rule(("member_id", "leader"), "a consumer group gives out random member ids", _member_id),
+    Rule(
+        ("partitions",),
+        "in the order of a hash set",
+        _sorted,
+        ("ConsumerGroupHeartbeat", "ConsumerGroupDescribe"),
+    ),
     Rule(("session_id",), "fetch session ids are random", _session_id),
     Rule(("log_append_time_ms", "transaction_start_time_ms"), "the broker's clock", _just_now),
     Rule(
@@ -228,7 +243,10 @@ RULES: tuple[Rule, ...] = (
 
 # What becomes of text, wherever it stands: `_text`.
 TEXTS = (
-    ("names of topics and groups, in text", "each run makes its own, so that none is in its way"),
+    (
+        "names of topics and groups, in text or bytes",
+        "each run makes its own, so that none is in its way",
+    ),
     ("the cluster's id in text", "each cluster has its id"),
     ("UUIDs in text", "member ids have random parts; which is which is compared"),
     ("topic ids in text", "topic ids are random"),
@@ -264,6 +282,7 @@ UNORDERED: Mapping[tuple[str, str], tuple[str, ...]] = {
     ("DescribeGroups", "groups"): ("group_id",),
     ("ListConfigResources", "config_resources"): ("resource_type", "resource_name"),
     ("DescribeGroups", "members"): ("group_instance_id", "member_id"),
+    ("ConsumerGroupDescribe", "members"): ("member_id",),
     ("OffsetFetch", "topics"): ("name", "topic_id"),
     ("OffsetFetch", "partitions"): ("partition_index",),
     ("DeleteGroups", "results"): ("group_id",),
@@ -363,7 +382,7 @@ def _text(text: str, names: Names) -> str:
     """Strings, with the prefix shortened, random parts named (member ids, ids in messages), times
     counted from the scenario's beginning, and the broker's clock left out.
     """
-    text = text.replace(names.prefix, "@")
+    text = text.replace(names.prefix, "@").replace(names.prefix.encode().hex(), "@")
     text = MOMENT.sub(lambda found: f"NOW{int(found.group()) - names.now_ms:+d}", text)
     text = CLOCK_BOUNDS.sub(
         lambda found: f"within [CLOCK, CLOCK+{int(found[2]) - int(found[1])}]", text

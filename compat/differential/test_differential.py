@@ -96,9 +96,8 @@ def test_every_api_is_asked_something_valid_something_invalid_and_a_boundary(rep
         for v in range(api.min_version, api.max_version + 1)
     ]
     assert not lacks(replayed.right, rows)
-    # A new row comes without: ConsumerGroupHeartbeat has no scenario yet.
-    new = [("ConsumerGroupHeartbeat", 0, kind) for kind in ("valid", "boundary")]
-    assert set(new) <= set(lacks(replayed.right, [(68, 0)]))
+    # The check notices a version without a scenario.
+    assert ("ConsumerGroupHeartbeat", 99, "valid") in lacks(replayed.right, [(68, 99)])
 
 
 def test_each_list_of_each_request_is_asked_with_something_twice(replayed: Run) -> None:
