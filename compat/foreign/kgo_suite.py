@@ -22,10 +22,10 @@ TIMEOUT_S = 900
 # Those that need a broker; the others test franz-go alone.
 CHOSEN = (
     "Ping|ProcessHooks|Issue|Consume|GroupSimple|GroupETL|AddRemovePartitions|Pause|DirectPartition"
-    "|Pooling|HookPollStart|PollWaitState|LookbackMilli|Client_Produce|MaxVersions"
+    "|Pooling|HookPollStart|PollWaitState|LookbackMilli|Client_Produce|MaxVersions|848|TxnEtl"
 )
-# Transactions and the newer groups are ahead, and a broker here has no SASL.
-LEFT_OUT = "Txn|Share|848|SCRAM|OAuth"
+# Share groups are not served, and a broker here has no SASL.
+LEFT_OUT = "Share|SCRAM|OAuth"
 
 
 def run(host: str, port: int, folder: Path) -> dict[str, str]:
