@@ -25,6 +25,7 @@ COMMANDS = {
     "run": "start a broker, run a command with it, and stop it",
     "stop": "stop the broker or the cluster that runs in a data directory",
     "wait": "wait for a condition, such as a broker that is ready",
+    "control": "inject faults, advance the clock and take snapshots of a broker for tests",
     "topics": "create, list, describe, alter and delete topics; show offsets and delete records",
     "configs": "show and change the configuration of topics, brokers and groups",
     "produce": "write lines from standard input or a file to a topic",

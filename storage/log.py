@@ -178,6 +178,8 @@ class Log:
             )
             producers.snapshots.delete_stray(segment.base_offset for segment in self.segments)
             self.with_descriptors(partial(self.replay, producers))
+            if self.ageing:
+                producers.remove_aged(self.now_ms, self.aged_ms)
             self.loaded_producers = producers
         return self.loaded_producers
 

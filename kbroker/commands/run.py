@@ -19,10 +19,10 @@ from kbroker.commands.serve import serve_file
 from kbroker.local.cluster.layout import HOST, dialled_host
 from kbroker.local.inputs import UserError, address_text, parse_topic
 from kbroker.local.settings import broker_settings, listener, with_test_defaults
-from kbroker.node.broker import Broker
 from kbroker.node.errors import BrokerStopped
 
 from .shared.arguments import at_least, parse_settings
+from .shared.companions import Companions, add_companion_options
 from .shared.configuration import add_configuration, file_keys
 from .shared.listening import add_listening, chosen_address, cluster_ports, move_listener
 from .shared.local import add_broker_options, start_logging
@@ -52,6 +52,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_listening(parser, FREE_PORT)
     add_configuration(parser)
     add_secure(parser, "a temporary directory")
+    add_companion_options(parser)
     add_broker_options(parser)
     parser.add_argument(
         "command", nargs=argparse.REMAINDER, help="the command to run, with its arguments"
@@ -68,12 +69,15 @@ def run(arguments: argparse.Namespace) -> int:
     start = _run_with_broker if arguments.nodes is None else _run_with_cluster
     with temporary_secure_setting(arguments) as secure:
         keys |= secure
-        return start(arguments, keys, _Command(command, client_environment(keys)))
+        return start(
+            arguments, keys, _Command(command, client_environment(keys), Companions(arguments))
+        )
 
 
 class _Command(NamedTuple):
     words: list[str]
     variables: dict[str, str]
+    companions: Companions
 
 
 def _run_with_broker(arguments: argparse.Namespace, keys: dict[str, str], command: _Command) -> int:
@@ -92,12 +96,10 @@ def _run_with_broker(arguments: argparse.Namespace, keys: dict[str, str], comman
 def _run_with_cluster(
     arguments: argparse.Namespace, settings: dict[str, str], command: _Command
 ) -> int:
-    from kbroker.local.cluster.running import run_cluster
-
     if arguments.release is not None:
         settings["kbroker.release"] = arguments.release
     with cluster_ports(arguments, FREE_PORT) as ports:
-        status = run_cluster(
+        status = command.companions.run_cluster(
             ports,
             settings,
             lambda _, bootstrap, signals: _run_command(command, bootstrap, signals),
@@ -110,13 +112,18 @@ def _run_with_cluster(
 
 async def _run(settings: BrokerSettings, command: _Command) -> int:
     with trio.open_signal_receiver(*PASSED_ON) as signals:
-        async with Broker(settings) as broker:
+        async with command.companions.broker(settings) as broker:
             host, port = broker.addresses[0]
             return await _run_command(command, address_text(dialled_host(host), port), signals)
 
 
 async def _run_command(command: _Command, bootstrap: str, signals: AsyncIterator[int]) -> int:
-    environment = {**os.environ, **command.variables, BOOTSTRAP_VARIABLE: bootstrap}
+    environment = {
+        **os.environ,
+        **command.variables,
+        **command.companions.environment,
+        BOOTSTRAP_VARIABLE: bootstrap,
+    }
     try:
         process = await trio.lowlevel.open_process(command.words, env=environment)
     except OSError as error:

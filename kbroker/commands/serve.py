@@ -23,7 +23,7 @@ from kbroker.config.environment import cluster_id_from
 from kbroker.descriptors import raise_limit
 from kbroker.local.inputs import UserError, address_text, parse_address
 from kbroker.local.settings import broker_settings, listener
-from kbroker.node.broker import Broker, leaves
+from kbroker.node.broker import leaves
 from kbroker.node.errors import BrokerStopped
 from kbroker.node.log_paths import log_paths
 from kbroker.storage.directory_contents import check_contents
@@ -31,6 +31,7 @@ from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
 
 from .shared.arguments import parse_settings
+from .shared.companions import Companions, Serving, add_companion_options
 from .shared.local import add_broker_options, start_logging
 from .shared.secure import add_secure, print_login_hint, secure_setting
 from .shared.service import add_detach, run_service
@@ -64,15 +65,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     add_secure(parser)
     add_detach(parser)
+    add_companion_options(parser)
     add_broker_options(parser)
 
 
 def run(arguments: argparse.Namespace) -> int:
     start_logging(logging.INFO)
     raise_limit()
-    settings = _settings(arguments)
+    settings, companions = _settings(arguments), Companions(arguments)
     print_login_hint(secure_setting(arguments))
-    return run_service(arguments, _main_directory(settings), lambda: _run_broker(settings))
+    return run_service(
+        arguments, _main_directory(settings), lambda: _run_broker(settings, companions)
+    )
 
 
 def _main_directory(settings: BrokerSettings) -> str | None:
@@ -91,17 +95,17 @@ def _main_directory(settings: BrokerSettings) -> str | None:
     return None if paths is None else paths.metadata
 
 
-def _run_broker(settings: BrokerSettings) -> int:
+def _run_broker(settings: BrokerSettings, companions: Companions) -> int:
     switch_s = sys.getswitchinterval()
     sys.setswitchinterval(SWITCH_S)
     # What a start makes stays. To look through it for garbage as it grows took a fifth of a start
     # with 10,000 partitions, so nobody looks until it is over (`_keep`).
     gc.disable()
     try:
-        trio.run(_serve, settings)
+        trio.run(_serve, settings, companions)
     except BaseExceptionGroup as group:
         # Not `except*`: what is raised in one comes out in a group before Python 3.11.4.
-        stopped, others = group.split(BrokerStopped)
+        stopped, others = group.split((BrokerStopped, UserError))
         if stopped is None or others is not None:
             raise
         raise UserError(str(next(leaves(stopped)))) from None
@@ -118,7 +122,7 @@ def serve_file(config: str) -> int:
     return run(parser.parse_args(["--config", config]))
 
 
-async def _keep(broker: Broker) -> None:
+async def _keep(broker: Serving) -> None:
     """Once the start is over, and all groups are loaded: what that made is left out of every later
     look for garbage.
 
@@ -156,7 +160,7 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
     )
 
 
-async def _serve(settings: BrokerSettings) -> None:
+async def _serve(settings: BrokerSettings, companions: Companions) -> None:
     """Until SIGTERM or SIGINT; one that comes while the broker starts gives the start up."""
     start = trio.CancelScope()
     serving, stop = trio.Event(), trio.Event()
@@ -174,19 +178,19 @@ async def _serve(settings: BrokerSettings) -> None:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(watch, signals)
             with start:
-                async with Broker(settings) as broker:
+                async with companions.broker(settings) as broker:
                     serving.set()
                     nursery.start_soon(_keep, broker)
-                    _say_ready(broker.addresses)
+                    _say_ready(broker.addresses, companions.announcement())
                     await stop.wait()
             nursery.cancel_scope.cancel()
 
 
-def _say_ready(addresses: Sequence[tuple[str, int]]) -> None:
+def _say_ready(addresses: Sequence[tuple[str, int]], announcement: str) -> None:
     """Where nobody can be told, clients are served all the same; the log has the addresses."""
     ready = f"ready: {','.join(address_text(host, port) for host, port in addresses)}"
     try:
-        print(ready, flush=True)
+        print(announcement + ready, flush=True)
     except OutputError as error:
         log = logging.getLogger("kbroker")
         log.warning("%s (this line could not be written to standard output: %s)", ready, error)

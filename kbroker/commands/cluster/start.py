@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import signal
 import sys
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import trio
 
 from kbroker.commands.serve import serve_file
 from kbroker.commands.shared.arguments import at_least
+from kbroker.commands.shared.companions import Companions, add_companion_options
 from kbroker.commands.shared.configuration import add_configuration, configured_keys
 from kbroker.commands.shared.listening import add_listening, cluster_ports
 from kbroker.commands.shared.local import add_broker_options
@@ -54,13 +56,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_configuration(parser)
     add_secure(parser)
     add_detach(parser)
+    add_companion_options(parser)
     add_broker_options(parser)
 
 
 def run(arguments: argparse.Namespace) -> int:
-    # Imported here: it brings the broker, which the other sub-commands do without.
-    from kbroker.local.cluster.running import run_cluster
-
+    companions = Companions(arguments)
     topics = [parse_topic(text) for text in arguments.topic]
     racks = [] if arguments.rack is None else arguments.rack.split(",")
     if "" in racks:
@@ -76,10 +77,10 @@ def run(arguments: argparse.Namespace) -> int:
 
     def service() -> int:
         with cluster_ports(arguments, PORT_DEFAULT) as ports:
-            status = run_cluster(
+            status = companions.run_cluster(
                 ports,
                 settings,
-                _serve,
+                partial(_serve, companions),
                 serve=serve_file,
                 signals=stopping,
                 directory=arguments.data,
@@ -91,12 +92,17 @@ def run(arguments: argparse.Namespace) -> int:
     return run_service(arguments, arguments.data, service)
 
 
-async def _serve(nodes: Sequence[NodeProcess], bootstrap: str, signals: AsyncIterator[int]) -> int:
+async def _serve(
+    companions: Companions,
+    nodes: Sequence[NodeProcess],
+    bootstrap: str,
+    signals: AsyncIterator[int],
+) -> int:
     from kbroker.local.cluster.view import tell_changes
 
     ready = f"ready: {bootstrap}"
     try:
-        print(ready, flush=True)
+        print(companions.announcement() + ready, flush=True)
     except OutputError as error:
         reason = f"this line could not be written to standard output: {error}"
         print(f"{ready} ({reason})", file=sys.stderr)

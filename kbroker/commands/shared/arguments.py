@@ -22,6 +22,20 @@ class Parser(argparse.ArgumentParser):
         options.update(allow_abbrev=False, formatter_class=argparse.RawDescriptionHelpFormatter)
         super().__init__(**options)
 
+    def parse_known_args(self, *words: Any, **options: Any) -> Any:
+        """Suggest the option that was probably meant, which only an action's own parser knows."""
+        parsed, unknown = super().parse_known_args(*words, **options)
+        for word in unknown:
+            if word.startswith("--"):
+                from difflib import get_close_matches
+
+                known = self._option_string_actions
+                for close in get_close_matches(word.partition("=")[0], known, n=1, cutoff=0.8):
+                    self.error(
+                        f"unrecognized arguments: {' '.join(unknown)} (did you mean {close}?)"
+                    )
+        return parsed, unknown
+
     def error(self, message: str) -> NoReturn:
         sentence = message[:1].upper() + message[1:]
         raise UserError(f"{sentence}. Run {self.prog} --help to see the options.")

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.commands.shared.arguments import add_action, add_actions, seconds
 from kbroker.commands.shared.remote import add_bootstrap
 
-from . import ready
+from . import conditions, ready
 
 if TYPE_CHECKING:
     import argparse
@@ -31,10 +31,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             default=TIMEOUT_DEFAULT_S,
             help=f"fail after this time (default: {TIMEOUT_DEFAULT_S:g})",
         )
+    conditions.add_conditions(actions)
 
 
 def run(arguments: argparse.Namespace) -> int:
     match arguments.action:
         case "ready":
             ready.run(arguments)
+        case _:
+            conditions.run(arguments)
     return 0

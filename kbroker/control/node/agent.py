@@ -71,6 +71,7 @@ class Agent:
         self._formatted: Files | None = None  # the data before the first run wrote anything
         self._run: _Run | None = None
         self._parts: Parts | None = None
+        self._exchanges: list[trio.CancelScope] = []
         self._nursery: trio.Nursery
 
     @asynccontextmanager
@@ -125,6 +126,8 @@ class Agent:
                     run.started.set()
                     await run.stop.wait()
         finally:
+            for scope in self._exchanges:
+                scope.cancel()
             if self._parts is not None:
                 self._parts.store.release_files()
             self._disk.release_locks()
@@ -223,7 +226,15 @@ class Agent:
         }
 
     async def do_exchange(self, frame: bytes, address: tuple[str, int]) -> bytes:
-        return await exchange(self._serving, frame, address)
+        """Serve a Kafka request, which must not outlive the run of the broker that took it."""
+        parts = self._serving
+        with trio.CancelScope() as scope:
+            self._exchanges.append(scope)
+            try:
+                return await exchange(parts, frame, address)
+            finally:
+                self._exchanges.remove(scope)
+        raise ControlError(f"Node {self._node_id} has stopped.")
 
     async def do_formatted(self) -> Files | None:
         """Return the data as it was formatted, or None if it was in use before this process."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import shutil
 import signal
+from contextlib import AbstractAsyncContextManager, nullcontext
 from itertools import starmap
 from typing import TYPE_CHECKING
 
@@ -43,11 +44,13 @@ def run_cluster(
     directory: str | None = None,
     racks: Sequence[str] = (),
     topics: Sequence[TopicArgument] = (),
+    around: Callable[[], AbstractAsyncContextManager[None]] = nullcontext,
 ) -> int | None:
     """The status of `task`, None if a signal came before all nodes served clients. UserError.
 
     Returns in each node's process too, with the node's exit status. Without a directory the data
     is temporary, and the nodes are killed at the end: they have nothing to put in order.
+    The launcher enters `around` before it waits for the nodes, and leaves it after their end.
     """
     path = directory if directory is not None else make_temporary_directory()
     try:
@@ -63,7 +66,7 @@ def run_cluster(
         return become(launched, serve)
     try:
         last = signal.SIGKILL if directory is None else signal.SIGTERM
-        return trio.run(_run, launched, task, signals, topics, last)
+        return trio.run(_run, launched, task, signals, topics, last, around)
     except BaseExceptionGroup as group:
         raise next(leaves(group)) from None
     finally:
@@ -77,13 +80,14 @@ async def _run(
     numbers: Sequence[signal.Signals],
     topics: Sequence[TopicArgument],
     last: signal.Signals,
+    around: Callable[[], AbstractAsyncContextManager[None]],
 ) -> int | None:
     watch, login = Watch(nodes), nodes[0].files.command_config
     addresses = [node.files.ports.client_address for node in nodes]
     bootstrap = ",".join(starmap(address_text, addresses))
     with trio.open_signal_receiver(*numbers) as signals:
         signal.pthread_sigmask(signal.SIG_UNBLOCK, HELD_BACK)
-        async with trio.open_nursery() as ends:
+        async with around(), trio.open_nursery() as ends:
             try:
                 if not await _start(watch, ends, signals, addresses, topics, login):
                     return None

@@ -83,11 +83,14 @@ WORDS = {
     "dump": "{file}",
     "stop": "--data {log_dir}/orders-0",
     "wait ready": "",
+    "wait topic": "orders",
+    "wait group": "readers --members 0",
+    "wait offset": "orders 2",
     "format": "--data {log_dir}-{n}",
     "run": "-- sh {seven}",
 }
 COMMON = [leaf for leaf in WORDS if leaf != "run"]
-SILENT = {"produce", "wait ready"}
+SILENT = {"produce", "wait ready", "wait topic", "wait group", "wait offset"}
 REFUSED = {
     *("cluster unregister", "cluster unregister-controller"),
     *("transactions describe", "transactions abort"),
@@ -236,7 +239,9 @@ def table(served: dict[str, str], tmp_path_factory: pytest.TempPathFactory) -> T
 
 def test_every_command_works(served: dict[str, str], tmp_path: Path) -> None:
     """The short form of the table, which .ci/installs runs on each install."""
-    assert sorted(every_leaf()) == sorted([*WORDS, *SERVERS])
+    # These need --control, and share all their code: tests/kbroker/control/test_http.py.
+    others = [leaf for leaf in every_leaf() if not leaf.startswith(("control ", "wait hits"))]
+    assert sorted(others) == sorted([*WORDS, *SERVERS])
     short = Table(tmp_path, served)
     for leaf in WORDS:
         short.add(leaf, None, FINE)

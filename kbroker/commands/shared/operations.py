@@ -1,0 +1,104 @@
+"""Turns test operations into actions of a command, and calls them over HTTP."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import re
+from contextlib import closing
+from typing import TYPE_CHECKING, Any, Final
+
+from kbroker.control import TOKEN_VARIABLE, URL_VARIABLE
+from kbroker.control.messages import PATIENCE_S
+from kbroker.control.operations import OPERATIONS
+from kbroker.control.schema import http_path
+from kbroker.local.inputs import UserError, parse_address
+
+from .arguments import add_action, seconds
+
+if TYPE_CHECKING:
+    from kbroker.control.messages import Fields
+    from kbroker.control.schema import Parameter
+
+    from .arguments import Actions
+
+_DURATIONS: Final = ("seconds", "delay", "timeout")
+_UNITS_S: Final = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400}
+
+
+def add_operation(actions: Actions, name: str) -> argparse.ArgumentParser:
+    """Add an action with a word for each required parameter, and an option for each other one."""
+    operation = OPERATIONS[name]
+    clause = operation.summary[0].lower() + operation.summary[1:].rstrip(".")
+    parser = add_action(actions, name.rpartition(".")[2].replace("_", "-"), clause)
+    parser.description = operation.description
+    parser.set_defaults(operation=name)
+    for parameter in operation.parameters.values():
+        _add_parameter(parser, parameter)
+    parser.add_argument(
+        "--url",
+        help=f"the address that --control serves (default: ${URL_VARIABLE}); the token is taken "
+        f"from ${TOKEN_VARIABLE}",
+    )
+    return parser
+
+
+def fields_of(arguments: argparse.Namespace) -> Fields:
+    """Return the checked arguments of the operation that was chosen. Raises UserError."""
+    operation = OPERATIONS[arguments.operation]
+    return operation.checked({name: getattr(arguments, name) for name in operation.parameters})
+
+
+def control_url(arguments: argparse.Namespace) -> str | None:
+    return arguments.url or os.environ.get(URL_VARIABLE) or None
+
+
+def call(arguments: argparse.Namespace, fields: Fields) -> Fields:
+    """Call the operation that was chosen, and return its result. Raises UserError."""
+    # Not urllib, which would send the token to a proxy that the environment names.
+    from http.client import HTTPConnection, HTTPException
+
+    url, token = control_url(arguments), os.environ.get(TOKEN_VARIABLE, "").strip()
+    if url is None or not token:
+        raise UserError(
+            f"{URL_VARIABLE if url is None else TOKEN_VARIABLE} is not set. Start the broker with "
+            "--control 127.0.0.1:0, and export the variables that it prints."
+        )
+    host, port = parse_address(url.removeprefix("http://").rstrip("/"), "--url")
+    headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+    try:
+        limit_s = PATIENCE_S + fields.get("timeout", 0)
+        with closing(HTTPConnection(host, port, timeout=limit_s)) as connection:
+            connection.request("POST", http_path(arguments.operation), json.dumps(fields), headers)
+            response = connection.getresponse()
+            result = dict(json.loads(response.read()))
+    except OSError as error:
+        raise UserError(f"Cannot reach {url}: {error.strerror or error}.") from error
+    except (HTTPException, ValueError, TypeError) as error:
+        raise UserError(f"{url} is not the --control address of a kbroker.") from error
+    if response.status != 200:
+        raise UserError(result.get("message", f"{url} responded with status {response.status}."))
+    return result
+
+
+def _add_parameter(parser: argparse.ArgumentParser, parameter: Parameter) -> None:
+    options: dict[str, Any] = {"help": parameter.about.text}
+    if parameter.kind is bool:
+        is_either = parameter.default is None
+        options["action"] = argparse.BooleanOptionalAction if is_either else "store_true"
+    else:
+        options["metavar"] = "|".join(parameter.choices) or parameter.name.upper()
+        options |= {"nargs": "+"} if parameter.kind is list else {"type": parameter.kind}
+        if parameter.name in _DURATIONS:
+            options["type"] = _duration
+            options["help"] += "; also with a unit, as in 500ms, 10m, 12h or 2d"
+        if parameter.default is not None:
+            options["help"] += f" (default: {parameter.default:g})"
+    name = parameter.name if parameter.is_required else f"--{parameter.name.replace('_', '-')}"
+    parser.add_argument(name, **options)
+
+
+def _duration(text: str) -> float:
+    with_unit = re.fullmatch(r"([\d.]+)(ms|[smhd])", text)
+    return seconds(with_unit[1]) * _UNITS_S[with_unit[2]] if with_unit else seconds(text)

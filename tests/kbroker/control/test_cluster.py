@@ -1,0 +1,96 @@
+"""The operations on a cluster of three processes."""
+
+from datetime import timedelta
+
+import pytest
+
+from kbroker.testing import ControlError
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+
+from .clients import ask, send, until, values
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.kafka(topics={"t": 3}, settings={"offsets.topic.num.partitions": 1}),
+]
+
+
+@pytest.fixture
+def kafka(kafka_cluster):
+    return kafka_cluster
+
+
+def partitions(node):
+    (topic,) = ask(node, MetadataRequest(topics=[MetadataRequestTopic(name="t")])).topics
+    return sorted(topic.partitions, key=lambda each: each.partition_index)
+
+
+def test_a_count_holds_across_nodes_and_replication_is_spared(kafka, clients):
+    fetches = kafka.faults.add(api="Fetch", disconnect="before")
+    kafka.faults.add(api="Produce", error="INVALID_RECORD", count=2)
+    producer = clients.producer()
+    errors = [send(producer, "t", b"v", partition=index) for index in range(3)]
+    assert errors == ["INVALID_RECORD", "INVALID_RECORD", None]
+    kafka.wait.hits(kafka.faults.add(api="Fetch", node=2, delay=0, internal=True))
+    assert fetches.hits == 0
+    kafka.nodes[0].kill()
+    assert sorted(each.node for each in kafka.requests(api="Produce")) == [1, 2, 3]
+
+
+def test_clients_follow_moves_and_the_clock_disturbs_neither_nodes_nor_members(kafka, clients):
+    producer = clients.producer()
+    seen = clients.consume("g", "t")
+    assert send(producer, "t", b"a", partition=0) is None
+    kafka.wait.group("g", members=1, lag=0)
+    before = kafka.groups()["g"]
+
+    leader = kafka.move_leader("t", 0)
+    coordinator = kafka.move_coordinator("g")
+    layout = partitions(kafka.nodes[0])
+    kafka.clock.advance(timedelta(days=30))
+
+    assert values(kafka, "t") == []
+    assert send(producer, "t", b"b", partition=0) is None
+    kafka.wait.group("g", lag=0)
+    first, *_, last = kafka.requests(api="Produce")
+    assert first.node != last.node == leader
+    assert kafka.requests(api="OffsetCommit")[-1].node == coordinator != before.coordinator
+    assert kafka.groups()["g"].members == before.members
+    assert partitions(kafka.nodes[0]) == layout
+    assert seen == [b"a", b"b"]
+
+
+def test_restore_and_reset_bring_all_nodes_back(kafka, clients):
+    kafka.produce("t", [{"value": b"a", "partition": index} for index in range(3)])
+    saved = kafka.snapshot()
+    kafka.produce("t", [b"b"])
+    kafka.nodes[0].kill()
+    kafka.nodes[1].pause()
+    with pytest.raises(ControlError, match="needs all nodes"):
+        kafka.snapshot()
+
+    kafka.restore(saved)
+    assert send(clients.producer(), "t", b"c", partition=2) is None
+    assert values(kafka, "t") == [b"a", b"a", b"a", b"c"]
+    assert {each.leader_id for each in partitions(kafka.nodes[0])} == {1, 2, 3}
+
+    kafka.reset()
+    assert values(kafka, "t") == []
+    assert [len(each.isr_nodes) for each in partitions(kafka.nodes[0])] == [3, 3, 3]
+
+
+@pytest.mark.kafka(
+    settings={"broker.session.timeout.ms": 2000, "broker.heartbeat.interval.ms": 200}
+)
+def test_an_isolated_leader_still_responds_but_is_replaced(kafka, clients):
+    kafka.move_leader("t", 0, to=3)
+    producer = clients.producer(enable_idempotence=True, request_timeout_ms=300)
+    assert send(producer, "t", b"a", partition=0) is None
+    with kafka.faults.isolate(3):
+        producer.produce("t", b"b", partition=0)
+        until(lambda: partitions(kafka.nodes[0])[0].leader_id in (1, 2))
+        assert partitions(kafka.nodes[2])[0].leader_id == 3
+        until(lambda: kafka.requests(api="Produce", node=3, failed=True))
+    assert send(producer, "t", b"c", partition=0) is None
+    until(lambda: 3 in partitions(kafka.nodes[0])[0].isr_nodes)
+    assert values(kafka, "t") == [b"a", b"b", b"c"]

@@ -1,0 +1,241 @@
+"""Fault rules on a single broker, as stock clients feel them."""
+
+import socket
+import time
+
+import pytest
+from confluent_kafka import Consumer, KafkaException, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from kbroker.control.rules import REQUEST, RULES_MAX, Rule, Rules
+from kbroker.control.targets import Filter
+from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.testing import ControlError, InvalidArgument
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.offset_delete import (
+    OffsetDeleteRequest,
+    OffsetDeleteRequestPartition,
+    OffsetDeleteRequestTopic,
+)
+from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+
+from .clients import TIMEOUT_S, ask, send, until, values
+
+pytestmark = pytest.mark.kafka(
+    topics={"t": 3, "u": 1}, settings={"offsets.topic.num.partitions": 1}
+)
+
+
+def test_rules_hit_only_what_they_match_and_one_after_the_other(kafka, clients):
+    match = {"api": "Produce", "topic": "t", "client_id": "mine", "count": 1}
+    first = kafka.faults.add(**match, error="MESSAGE_TOO_LARGE")
+    second = kafka.faults.add(**match, error="INVALID_RECORD")
+    mine = clients.producer(client_id="mine")
+    assert send(clients.producer(), "t", b"other client") is None
+    assert send(mine, "u", b"other topic") is None
+    assert [send(mine, "t", b"v") for _ in range(3)] == [
+        "MSG_SIZE_TOO_LARGE",
+        "INVALID_RECORD",
+        None,
+    ]
+    assert (first.hits, second.hits) == (1, 1)
+    assert sorted(values(kafka, "t")) == [b"other client", b"v"]
+
+
+def test_an_error_for_one_partition_leaves_the_rest_of_a_produce_served(kafka):
+    kafka.faults.add(topic="t", partition=0, error="NOT_ENOUGH_REPLICAS")
+    kafka.faults.add(topic="t", partition=2, error="INVALID_RECORD")
+    batch = build_batch([NewRecord(1, None, b"v")])
+    data = [PartitionProduceData(index=index, records=batch) for index in range(3)]
+    request = ProduceRequest(acks=-1, topic_data=[TopicProduceData(name="t", partition_data=data)])
+    (topic,) = ask(kafka, request).responses
+    errors = {each.index: ErrorCode(each.error_code).name for each in topic.partition_responses}
+    assert errors == {0: "NOT_ENOUGH_REPLICAS", 1: "NONE", 2: "INVALID_RECORD"}
+    assert [each.partition for each in kafka.records("t")] == [1]
+
+
+def test_the_other_parts_of_offset_requests_are_served(kafka, clients):
+    consumer = Consumer(clients.consumer_config("g"))
+    clients.callback(consumer.close)
+    offsets = [TopicPartition("t", index, 5) for index in range(3)]
+    kafka.faults.add(api="OffsetCommit", group="other", error="GROUP_AUTHORIZATION_FAILED")
+    kafka.faults.add(api="OffsetCommit", group="g", partition=1, error="OFFSET_METADATA_TOO_LARGE")
+    with pytest.raises(KafkaException, match="OFFSET_METADATA_TOO_LARGE"):
+        consumer.commit(offsets=offsets, asynchronous=False)
+    assert kafka.groups()["g"].offsets == {("t", 0): 5, ("t", 2): 5}
+    kafka.faults.add(group="g", partition=2, error="TOPIC_AUTHORIZATION_FAILED")
+    fetched = consumer.committed(offsets, TIMEOUT_S)
+    assert (fetched[0].offset, fetched[2].error.name()) == (5, "TOPIC_AUTHORIZATION_FAILED")
+    partitions = [OffsetDeleteRequestPartition(partition_index=index) for index in (0, 2)]
+    topics = [OffsetDeleteRequestTopic(name="t", partitions=partitions)]
+    (deleted,) = ask(kafka, OffsetDeleteRequest(group_id="g", topics=topics)).topics
+    assert [each.partition_index for each in deleted.partitions if each.error_code] == [2]
+    assert kafka.groups()["g"].offsets == {("t", 2): 5}
+
+
+def test_the_other_topics_of_admin_requests_are_served(kafka, clients):
+    admin = AdminClient(clients.config())
+    kafka.faults.add(api="CreateTopics", topic="bad", error="POLICY_VIOLATION")
+    kafka.faults.add(api="Metadata", topic="u", error="TOPIC_AUTHORIZATION_FAILED")
+    kafka.faults.add(api="Metadata", topic="t", partition=1, error="LEADER_NOT_AVAILABLE")
+    created = admin.create_topics([NewTopic("bad", 1), NewTopic("good", 1)])
+    with pytest.raises(KafkaException, match="POLICY_VIOLATION"):
+        created["bad"].result()
+    topics = admin.list_topics(timeout=TIMEOUT_S).topics
+    assert {name: bool(each.error) for name, each in topics.items()} == {
+        "good": False,
+        "t": False,
+        "u": True,
+    }
+    assert [topics["t"].partitions[index].leader for index in range(3)] == [1, -1, 1]
+
+
+def test_a_consumer_reads_the_partitions_that_have_no_error(kafka, clients):
+    kafka.produce("t", [{"value": b"0", "partition": 0}, {"value": b"1", "partition": 1}])
+    with kafka.faults.add(api="Fetch", partition=0, error="OFFSET_NOT_AVAILABLE") as rule:
+        seen = clients.consume("g", "t")
+        kafka.wait.hits(rule, 2)
+        until(lambda: seen)
+        assert seen == [b"1"]
+    kafka.wait.group("g", lag=0)
+    assert seen == [b"1", b"0"]
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")  # from the import of kafka-python
+def test_an_error_reaches_a_partition_that_only_the_fetch_session_names(kafka, clients):
+    from kafka import KafkaConsumer
+    from kafka import TopicPartition as Partition
+    from kafka.errors import TopicAuthorizationFailedError
+
+    consumer = KafkaConsumer(bootstrap_servers=kafka.bootstrap, fetch_max_wait_ms=10)
+    clients.callback(consumer.close)
+    consumer.assign([Partition("u", 0)])
+    until(lambda: consumer.poll(20) or any(not r.topics for r in kafka.requests(api="Fetch")))
+    kafka.faults.add(api="Fetch", topic="u", error="TOPIC_AUTHORIZATION_FAILED", count=1)
+    with pytest.raises(TopicAuthorizationFailedError):
+        until(lambda: consumer.poll(1))
+    kafka.produce("u", [b"v"])
+    assert next(consumer).value == b"v"
+
+
+@pytest.mark.parametrize(
+    ("when", "is_idempotent", "copies"),
+    [("before", False, 1), ("after", False, 2), ("after", True, 1)],
+)
+def test_a_retry_after_a_disconnect(kafka, clients, when, is_idempotent, copies):
+    kafka.faults.add(api="Produce", disconnect=when, count=1)
+    assert send(clients.producer(enable_idempotence=is_idempotent), "u", b"v") is None
+    assert values(kafka, "u") == [b"v"] * copies
+    assert [each.outcome for each in kafka.requests(api="Produce")] == ["disconnected", "done"]
+
+
+def test_delayed_requests_keep_their_records_and_their_order(kafka, clients):
+    kafka.faults.add(api="Produce", delay=0.02)
+    producer = clients.producer(batch_num_messages=1)
+    sent = [b"%d" % number for number in range(10)]
+    began = time.monotonic()
+    for value in sent:
+        producer.produce("u", value)
+    assert producer.flush(TIMEOUT_S) == 0
+    assert time.monotonic() - began >= 0.2
+    assert values(kafka, "u") == sent
+
+
+def test_a_request_without_a_response_is_not_carried_out(kafka, clients):
+    rule = kafka.faults.add(api="Produce", no_response=True)
+    producer = clients.producer()
+    producer.produce("u", b"v")
+    kafka.wait.hits(rule)
+    assert producer.flush(0.1) == 1
+    assert [each.outcome for each in kafka.requests(api="Produce", failed=True)] == ["no_response"]
+    assert values(kafka, "u") == []
+    producer.purge()
+
+
+def test_connections_are_refused_but_operations_work(kafka, clients):
+    producer = clients.producer()
+    assert send(producer, "u", b"before") is None
+    with kafka.faults.refuse_connections():
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection((kafka.host, kafka.port))
+        producer.produce("u", b"after")
+        until(lambda: kafka.requests(failed=True))
+        kafka.produce("u", [b"meanwhile"])
+    assert producer.flush(TIMEOUT_S) == 0
+    assert values(kafka, "u") == [b"before", b"meanwhile", b"after"]
+
+
+def test_a_full_disk_refuses_writes_until_there_is_space(kafka, clients):
+    producer = clients.producer()
+    with kafka.faults.fill_disk():
+        producer.produce("u", b"v")
+        until(lambda: kafka.requests(api="Produce", failed=True))
+        assert kafka.requests(api="Produce")[0].errors == ["KAFKA_STORAGE_ERROR"]
+        assert values(kafka, "u") == []
+    assert producer.flush(TIMEOUT_S) == 0
+    assert values(kafka, "u") == [b"v"]
+
+
+def test_a_paused_broker_responds_when_it_is_resumed(kafka, clients):
+    producer = clients.producer()
+    assert send(producer, "u", b"a") is None
+    kafka.pause()
+    producer.produce("u", b"b")
+    until(lambda: kafka.requests(last=1)[0].outcome == "pending")
+    assert producer.flush(0.05) == 1
+    kafka.resume()
+    assert producer.flush(TIMEOUT_S) == 0
+    assert values(kafka, "u") == [b"a", b"b"]
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_an_evicted_member_is_told_so_and_joins_again(kafka, clients, protocol):
+    for name in ("stays", "goes"):
+        clients.consume("g", "t", client_id=name, group_protocol=protocol)
+    kafka.wait.group("g", members=2)
+    assert len(kafka.evict("g", "goes")) == 1
+    kafka.wait.group("g", members=2)
+    told = {r.client_id for r in kafka.requests(group="g") if "UNKNOWN_MEMBER_ID" in r.errors}
+    assert told == {"goes"}
+
+
+def test_the_same_seed_hits_the_same_requests():
+    def hits(seed):
+        rule = Rules().add(Rule(REQUEST, Filter()), probability=0.25, seed=seed)
+        return [rule.take() for _ in range(400)]
+
+    assert hits(1) == hits(1) != hits(2)
+    assert 70 < sum(hits(1)) < 130
+
+
+def test_rules_are_bounded_and_only_inactive_ones_give_way():
+    rules = Rules()
+    added = [rules.add(Rule(REQUEST, Filter()), count=1) for _ in range(RULES_MAX)]
+    with pytest.raises(ControlError, match="active rules already"):
+        rules.add(Rule(REQUEST, Filter()))
+    added[5].take()
+    rules.add(Rule(REQUEST, Filter()))
+    assert len(rules.active()) == len(rules.by_id) == RULES_MAX
+
+
+def test_a_wrong_rule_is_explained_and_changes_nothing(kafka, clients):
+    for fields, sentence in [
+        ({"api": "produse", "disconnect": "before"}, "Did you mean Produce"),
+        ({"error": "NotEnoughReplicas"}, r"Did you mean NOT_ENOUGH_REPLICAS\?"),
+        ({"topci": "t", "disconnect": "before"}, "Did you mean topic"),
+        ({"disconnect": "afterwards"}, "Did you mean after"),
+        ({"api": "Produce"}, "needs an effect"),
+        ({"error": "INVALID_RECORD", "no_response": True}, "only one of"),
+        ({"api": "Produce", "group": "g", "delay": 1}, "Produce requests name no group"),
+        ({"node": 7, "delay": 1}, "There is no node 7"),
+        ({"delay": 1, "count": 0}, "count must be at least 1"),
+        ({"delay": 1, "count": True}, "count must be a whole number"),
+        ({"delay": 1, "probability": 50}, "probability must be at most 1"),
+        ({"delay": float("nan")}, "delay must be at least 0"),
+        ({"delay": object()}, "only plain values"),
+    ]:
+        with pytest.raises(InvalidArgument, match=sentence):
+            kafka.faults.add(**fields)
+    assert send(clients.producer(), "u", b"v") is None
+    assert not any(each.faults for each in kafka.requests())

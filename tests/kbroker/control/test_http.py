@@ -1,0 +1,201 @@
+"""The operations over HTTP and on the command line, against `kbroker serve` and `run`."""
+
+import json
+import os
+import socket
+import subprocess
+import sys
+from contextlib import closing, contextmanager
+from http.client import HTTPConnection
+
+import pytest
+
+from kbroker.cli import main
+from kbroker.control import TOKEN_VARIABLE, URL_VARIABLE
+from kbroker.control.operations import OPERATIONS
+from kbroker.local.inputs import UserError
+from kbroker.web.guards import BODY_BYTES_MAX
+from kbroker.web.server import loopback_address
+
+from .clients import TIMEOUT_S, until
+
+pytestmark = pytest.mark.slow
+
+KBROKER = [sys.executable, "-m", "kbroker"]
+SMALL = "--set=offsets.topic.num.partitions=1"
+
+
+@contextmanager
+def started(*words):
+    """Run a command until the end of the block, and yield the variables that it announces."""
+    with subprocess.Popen([*KBROKER, *words], stdout=subprocess.PIPE, text=True) as process:
+        try:
+            variables = {}
+            while not (line := process.stdout.readline().strip()).startswith("ready: "):
+                variables.update([line.split("=")])
+            yield variables | {"KAFKA_BOOTSTRAP_SERVERS": line.removeprefix("ready: ")}
+        finally:
+            process.terminate()
+    assert process.returncode == 0
+
+
+@pytest.fixture(scope="module")
+def variables(tmp_path_factory):
+    seed = tmp_path_factory.mktemp("seed") / "seed.jsonl"
+    seed.write_text('{"topic": "t", "value": "seeded"}\n')
+    with started("serve", "--listen=127.0.0.1:0", "--control=0", f"--seed={seed}", SMALL) as found:
+        yield found
+
+
+@pytest.fixture
+def served(variables, monkeypatch):
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    assert http("/v1/reset") == (200, {})
+
+
+@pytest.fixture
+def kbroker(capfd):
+    def run(line, *more, status=0):
+        ended = main([*line.split(), *more])
+        out, err = capfd.readouterr()
+        assert ended == status, err
+        return err if status else json.loads(out or "null")
+
+    return run
+
+
+def http(path, body=None, method="POST", **headers):
+    headers = {"Authorization": f"Bearer {os.environ[TOKEN_VARIABLE]}"} | headers
+    address = os.environ[URL_VARIABLE].removeprefix("http://")
+    with closing(HTTPConnection(address, timeout=TIMEOUT_S)) as connection:
+        connection.request(
+            method, path, json.dumps(body) if isinstance(body, dict) else body, headers
+        )
+        response = connection.getresponse()
+        return response.status, json.load(response)
+
+
+def values():
+    return [each["value"] for each in http("/v1/records", {"topic": "t"})[1]["records"]]
+
+
+def test_text_and_bytes_come_back_as_they_were_sent(served):
+    sent = ["é", {"base64": "/w=="}, None]
+    assert http("/v1/produce", {"topic": "t", "records": sent}) == (200, {})
+    assert values() == ["seeded", *sent]
+
+
+def test_a_request_that_a_guard_refuses_changes_nothing(served):
+    body = json.dumps({"topic": "t", "records": ["v"]}).encode()
+    for status, headers in [
+        (401, {"Authorization": ""}),
+        (401, {"Authorization": "Bearer wrongé"}),
+        (403, {"Host": "localhost.example"}),
+        (403, {"Origin": "http://other.example"}),
+        (403, {"Origin": "null"}),
+    ]:
+        assert http("/v1/produce", body, **headers)[0] == status
+    padding = b" " * BODY_BYTES_MAX
+    assert http("/v1/produce", body + padding)[0] == 413
+    assert http("/v1/produce", iter([body, padding]))[0] == 413  # chunked, without a length
+    assert values() == ["seeded"]
+    assert http("/v1/produce", body, Origin=os.environ[URL_VARIABLE])[0] == 200
+
+
+def test_mistakes_have_a_status_and_a_sentence(served):
+    for path, body, status, sentence in [
+        ("/v1/fault/add", None, 404, "Did you mean /v1/faults/add?"),
+        ("/v1/plant", {"seed": "file"}, 404, "Unknown path"),
+        ("/v1/faults/add", {"clientId": "c"}, 400, "Did you mean client_id?"),
+        ("/v1/records", "{", 400, "not JSON"),
+        ("/v1/records", "[]", 400, "must be a JSON object"),
+        ("/v1/records", None, 400, "topic is missing"),
+        ("/v1/records", {"topic": "\ud800"}, 400, "not valid Unicode"),
+        ("/v1/records", {"topic": "u"}, 409, "There is no topic 'u'"),
+        ("/v1/wait/offset", {"topic": "t", "offset": 2, "timeout": 0}, 504, "at offset 1 of 2"),
+    ]:
+        got, content = http(path, body)
+        assert (got, sentence in content["message"]) == (status, True), content
+    assert http("/v1/reset", method="GET")[0] == 405
+
+
+def test_openapi_describes_every_operation(served):
+    paths = http("/openapi.json", method="GET")[1]["paths"]
+    assert len(paths) == len(OPERATIONS)
+    schema = paths["/v1/wait/group"]["post"]["requestBody"]["content"]["application/json"]["schema"]
+    assert (schema["required"], schema["properties"]["lag"]["type"]) == (["group"], "integer")
+
+
+def test_the_commands(served, kbroker, monkeypatch):
+    kbroker("control snapshot --name saved")
+    rule = kbroker("control faults add --api Fetch --error TOPIC_AUTHORIZATION_FAILED --count 1")
+    assert "TOPIC_AUTHORIZATION_FAILED" in kbroker(
+        "consume t --from-beginning --until-end", status=1
+    )
+    kbroker(f"wait hits {rule['id']}")
+    assert [each["api"] for each in kbroker("control requests --failed")["requests"]] == ["Fetch"]
+    assert kbroker("control faults list") == {"rules": []}
+    assert kbroker("control clock advance 8d") == {"advanced": 8 * 86_400}
+    kbroker("control produce t --json", '{"key": "k", "value": "v"}')
+    assert [each["key"] for each in kbroker("control records t")["records"]] == ["k"]
+    kbroker("control restore saved")
+    assert "did you mean --topic?" in kbroker("control faults add --topci t", status=1)
+    assert "No other node" in kbroker("control move-leader t", status=1)
+    for _ in ("over HTTP", "as a Kafka client"):
+        kbroker("wait offset t 1")
+        assert "t is at offset 1 of 2" in kbroker("wait offset t 2 --timeout 0", status=1)
+        monkeypatch.delenv(URL_VARIABLE, raising=False)
+    assert f"{URL_VARIABLE} is not set" in kbroker("control reset", status=1)
+
+
+def test_an_address_that_is_taken_or_not_loopback_is_refused(kbroker):
+    with pytest.raises(UserError, match="only a loopback address"):
+        loopback_address("0.0.0.0:1", "--control")
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        line = f"serve --listen 127.0.0.1:0 --control {taken.getsockname()[1]}"
+        assert "Address already in use" in kbroker(line, status=1)
+
+
+def test_without_the_options_nothing_of_this_is_imported():
+    script = "import sys, kbroker.cli; kbroker.cli.main(['run', 'true']); print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", script], text=True).split()
+    assert "kbroker.node.broker" in loaded
+    assert [each for each in loaded if each.startswith(("kbroker.control.", "kbroker.web"))] == []
+
+
+@pytest.mark.parametrize(
+    "options", [[], pytest.param(["--nodes=2", "--secure"], marks=pytest.mark.full)]
+)
+def test_run_exports_the_url_and_the_token(options):
+    command = [*KBROKER, "run", "--control=127.0.0.1:0", "--topic=t", *options, "--", *KBROKER]
+    out = subprocess.check_output([*command, "control", "records", "t"], timeout=2 * TIMEOUT_S)
+    assert json.loads(out) == {"records": []}
+
+
+@pytest.mark.full
+def test_the_nodes_of_a_cluster(kbroker, monkeypatch, tmp_path):
+    def states():
+        return [each["state"] for each in kbroker("control status")["nodes"]]
+
+    with started(
+        "cluster", "start", "--port=0", "--control=0", "--topic=t", f"--data={tmp_path}"
+    ) as found:
+        for name, value in found.items():
+            monkeypatch.setenv(name, value)
+        kbroker("control move-leader t --to 2")
+        for away, back in (("kill", "start"), ("stop", "start"), ("pause", "resume")):
+            kbroker(f"control {away} --node 2")
+            assert states() == ["running", "paused" if away == "pause" else "stopped", "running"]
+            kbroker(f"control produce t {away}")
+            kbroker(f"control {back} --node 2")
+        kbroker("control stop")
+        kbroker("control start")
+        assert values() == ["kill", "stop", "pause"]
+
+        os.kill(int((tmp_path / "node3/pid").read_text()), 9)
+        until(lambda: states()[2] == "stopped")
+        assert "node 3 is not running" in kbroker("control reset", status=1)
+        with started("serve", f"--config={tmp_path}/node3/server.properties"):
+            kbroker("control reset")
+            assert (states(), values()) == (["running"] * 3, [])

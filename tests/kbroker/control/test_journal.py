@@ -1,0 +1,75 @@
+"""The journal of requests, and the report of a failed test."""
+
+import pytest
+
+from kbroker.control.journal import ENTRIES_MAX, ITEMS_MAX, Journal, body_of
+from kbroker.control.targets import Filter
+from kbroker.wire.messages.alter_configs import (
+    AlterableConfig,
+    AlterConfigsRequest,
+    AlterConfigsResource,
+)
+from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
+from kbroker.wire.messages.sasl_authenticate import SaslAuthenticateRequest
+from tests.kbroker.testing.inner import Session
+
+from .clients import send
+
+FAILING = """
+import pytest
+from confluent_kafka import Consumer, TopicPartition
+
+@pytest.mark.kafka(topics=["t"])
+def test_it(kafka):
+    kafka.produce("t", ["a", "b", "c"])
+    kafka.faults.add(api="OffsetCommit", error="COORDINATOR_LOAD_IN_PROGRESS", count=1)
+    consumer = Consumer({"bootstrap.servers": kafka.bootstrap, "group.id": "billing"})
+    consumer.commit(offsets=[TopicPartition("t", 0, 1)], asynchronous=False)
+    consumer.close()
+    kafka.wait.group("billing", lag=0, timeout=0)
+"""
+
+
+@pytest.mark.kafka(topics=["t:2:cleanup.policy=compact"])
+def test_requests_are_decoded_and_have_their_errors(kafka, clients):
+    producer = clients.producer(client_id="shop", acks=1)
+    assert send(producer, "t", b"private", key=b"k", partition=0) is None
+    assert send(producer, "t", b"without a key", partition=1) == "INVALID_RECORD"
+    first, second = kafka.requests(api="Produce", topic="t", client_id="shop")
+    assert (first.errors, second.errors) == ([], ["INVALID_RECORD"])
+    assert (first.body["acks"], first.topics, first.node) == (1, ["t"], 1)
+    assert "private" not in repr(first)
+    assert kafka.requests(partition=1) == kafka.requests(failed=True) == [second]
+    assert kafka.requests(api="Produce", last=1) == [second]
+
+
+def test_secrets_are_left_out():
+    assert body_of(SaslAuthenticateRequest(auth_bytes=b"\0u\0secret")) == {
+        "auth_bytes": {"bytes": 9}
+    }
+    names = ("ssl.key.password", "listener.name.a.plain.sasl.jaas.config", "custom", "retention.ms")
+    resource = AlterConfigsResource(configs=[AlterableConfig(name=n, value="1") for n in names])
+    configs = body_of(AlterConfigsRequest(resources=[resource]))["resources"][0]["configs"]
+    assert [each["value"] for each in configs] == ["[hidden]"] * 3 + ["1"]
+
+
+def test_the_journal_is_bounded_and_frequent_requests_do_not_push_out_rare_ones():
+    *kept, rest = body_of(DeleteGroupsRequest(groups_names=["g" * 999] * 150))["groups_names"]
+    assert (len(kept), len(kept[0]), rest) == (ITEMS_MAX, 259, {"more": 50})
+    journal = Journal()
+    entry = {"node": 1, "client_id": "", "errors": [], "outcome": "done", "targets": [(None,) * 3]}
+    for api in ["InitProducerId"] + ["Fetch"] * (ENTRIES_MAX + 1):
+        journal.add(entry | {"api": api})
+    assert len(journal.find(Filter("Fetch"), None)) == ENTRIES_MAX
+    assert len(journal.find(Filter("InitProducerId"), None)) == 1
+
+
+@pytest.mark.slow
+def test_the_report_of_a_failed_test_has_the_last_errors_and_the_groups(tmp_path):
+    out = Session(tmp_path, FAILING).run()
+    assert "billing has a lag of 2" in out
+    assert (
+        "OffsetCommit billing t from rdkafka to node 1: COORDINATOR_LOAD_IN_PROGRESS (fault rule 1)"
+        in out
+    )
+    assert "Group billing: Empty, 0 members, lag 2" in out
