@@ -307,6 +307,17 @@ ROWS = (
         unit="s",
         limit=0.3,
     ),
+    *(
+        Row(name=f"control.{name}", group="control", title=title, unit=unit, digits=1, limit=limit)
+        for name, title, unit, limit in (
+            ("fixture", "a fixture's start and stop", "ms", 40),
+            ("reset", "reset, 10 topics and 10,000 records", "ms", 50),
+            ("snapshot", "snapshot of the same", "ms", 50),
+            ("restore", "restore of the same", "ms", 50),
+            ("memory", "500 resets: more memory", "MB", 2),
+            ("descriptors", "500 resets: more descriptors", "files", 0),
+        )
+    ),
 )
 GROUPS = tuple(dict.fromkeys(row.group for row in ROWS))
 

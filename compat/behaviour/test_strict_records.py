@@ -1,0 +1,90 @@
+"""With kbroker.records.strict, broken records have the same fate as in Apache Kafka."""
+
+import time
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+
+from compat.raw import RawClient
+from kbroker.storage.builder import encode_batch
+from kbroker.storage.compression import Codec
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.produce import (
+    PartitionProduceData,
+    ProduceRequest,
+    ProduceResponse,
+    TopicProduceData,
+)
+
+
+def record(offset_delta, value=b"\2v", headers=b"\0"):
+    """Encode a record without a key. All varints here are one byte: twice the number."""
+    body = bytes([0, 0, 2 * offset_delta, 1]) + value + headers
+    return bytes([2 * len(body)]) + body
+
+
+# The second record of a batch of two.
+BROKEN = {
+    "cut off": record(1)[:-1],
+    "a byte behind it": record(1) + b"\0",
+    "one too many": record(1) + record(2),
+    "value too long": record(1, value=b"\x20v"),
+    "negative header count": record(1, headers=b"\1"),
+    "header without a key": record(1, headers=b"\2\1\1"),
+}
+
+
+@pytest.fixture(scope="module")
+def strict(start_broker):
+    broker = start_broker({"kbroker.records.strict": "true"})
+    yield broker
+    broker.wipe()
+
+
+def produce(broker, topic, second, codec):
+    now_ms = int(time.time() * 1000)
+    batch = encode_batch(
+        record(0) + second,
+        base_offset=0,
+        leader_epoch=-1,
+        attributes=0,
+        codec=codec,
+        level=None,
+        last_offset_delta=1,
+        base_timestamp=now_ms,
+        max_timestamp=now_ms,
+        producer_id=-1,
+        producer_epoch=-1,
+        base_sequence=-1,
+        record_count=2,
+    )
+    data = TopicProduceData(name=topic, partition_data=[PartitionProduceData(records=batch)])
+    with RawClient(broker.host, broker.port) as client:
+        request = ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[data])
+        response = client.ask(request, 9, ProduceResponse)
+    return ErrorCode(response.responses[0].partition_responses[0].error_code).name
+
+
+@pytest.fixture
+def topic(strict, unique):
+    name = unique("strict")
+    producer = Producer({"bootstrap.servers": strict.bootstrap})
+    producer.produce(name, b"from a stock client", partition=0)
+    assert producer.flush(60) == 0
+    return name
+
+
+@pytest.mark.parametrize("codec", [Codec.NONE, Codec.GZIP])
+def test_a_batch_with_a_broken_record_is_refused(strict, topic, codec):
+    assert produce(strict, topic, record(1), codec) == "NONE"
+    errors = {name: produce(strict, topic, second, codec) for name, second in BROKEN.items()}
+    assert errors == dict.fromkeys(BROKEN, "INVALID_RECORD")
+
+
+def test_a_compressed_batch_with_wrong_offset_deltas_is_renumbered(strict, topic):
+    assert produce(strict, topic, record(7), Codec.GZIP) == "NONE"
+    consumer = Consumer({"bootstrap.servers": strict.bootstrap, "group.id": topic})
+    consumer.assign([TopicPartition(topic, 0, 0)])
+    offsets = [each.offset() for each in consumer.consume(3, 60)]
+    consumer.close()
+    assert offsets == [0, 1, 2]

@@ -1,0 +1,1 @@
+"""Runs the projects in docs/examples."""

@@ -1,0 +1,40 @@
+"""Each example passes against a built wheel, outside the checkout, as its first line says."""
+
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+from compat.installs.__main__ import ROOT, SOURCES, Install, _copy
+
+pytestmark = pytest.mark.full
+
+RUN = "kbroker run --control 127.0.0.1:0 --topic orders --"
+
+
+@pytest.fixture(scope="module")
+def install(tmp_path_factory):
+    work = tmp_path_factory.mktemp("examples")
+    _copy(SOURCES, work / "clone")
+    project = shutil.copytree(ROOT / "docs" / "examples", work / "project")
+    made = Install(Path(sys.executable), work / "venv", project)
+    made.run(sys.executable, "-m", "pip", "wheel", "--no-deps", "-w", work, work / "clone")
+    (wheel,) = work.glob("*.whl")
+    made.pip_install(wheel, "pytest", "confluent-kafka")
+    assert "kbroker[web]" in made.run("sh", "-c", f"! {RUN} true 2>&1")
+    made.pip_install(f"{wheel}[web]")
+    return made
+
+
+@pytest.mark.parametrize(
+    ("folder", "command", "passed"),
+    [
+        pytest.param("pytest", "pytest", "1 passed", id="pytest"),
+        pytest.param("node", f"npm install && {RUN} npm test", "pass 1", id="node"),
+        pytest.param("go", f"go mod tidy && {RUN} go test -v", "--- PASS", id="go"),
+        pytest.param("junit", f"{RUN} mvn -B -ntp test", "Tests run: 1, Failures: 0", id="junit"),
+    ],
+)
+def test_the_example_passes(install, folder, command, passed):
+    assert passed in install.run("sh", "-c", f"cd {folder} && {command}")
