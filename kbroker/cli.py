@@ -34,6 +34,7 @@ COMMANDS = {
     "transactions": "list and describe transactions; find and abort those that hang",
     "acls": "list, add and remove ACLs",
     "quotas": "list, set and remove the quotas of users, client ids and IP addresses",
+    "users": "list SCRAM users, set their passwords and delete them",
     "spread": "spread the backlog of a topic over a topic with more partitions",
     "log-dirs": "show the log directories and move replicas between them",
     "cluster": "start a cluster; show its brokers, quorum, features and APIs; elect leaders",

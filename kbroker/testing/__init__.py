@@ -13,18 +13,19 @@ thread of the test's process, and shares all of that.
 from __future__ import annotations
 
 import os
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from typing import TYPE_CHECKING
 
 from kbroker.control.errors import ControlError, InvalidArgument, WaitTimeout
 from kbroker.local.cluster.layout import HOST
 from kbroker.local.inputs import UserError
+from kbroker.local.secure import SECURE_DIR
 
 from .arguments import check_port, setting_texts, topic_texts
 from .faults import Fault, Rule
 from .kafka import BrokerFailed, Kafka, starting
 from .launcher import check_system
-from .nodes import KafkaCluster, KafkaNode
+from .nodes import KafkaCluster, KafkaNode, new_directory
 from .process import BrokerProcess
 from .remote import Remote
 from .report import reporting
@@ -61,6 +62,7 @@ def broker(
     *,
     port: int = 0,
     seed: str | os.PathLike[str] | None = None,
+    secure: bool = False,
     in_process: bool = False,
 ) -> Iterator[Kafka]:
     """Run a fresh broker, on a free port unless `port` is given.
@@ -68,6 +70,7 @@ def broker(
     `topics` is a list of NAME[:PARTITIONS[:KEY=VALUE,...]], or the number of partitions by name.
     `settings` are keys of server.properties, and `seed` is a file of topics and records. Log
     messages are logged in the test's process: at once with `in_process`, else after each phase.
+    With `secure`, clients need TLS and a login: see `Kafka.client_settings`.
 
     Raises BrokerFailed if it cannot start, and at the end of the block if it has failed.
     """
@@ -79,22 +82,25 @@ def broker(
             if "listeners" in keys:
                 raise UserError("give either port or the setting listeners, not both.")
             keys["listeners"] = f"PLAINTEXT://{HOST}:{port}"
-    if in_process:
-        # Imported here: it brings Trio, which a process with gevent's patches cannot import.
-        from .thread import BrokerThread
+    with ExitStack() as stack:
+        if secure:
+            directory = new_directory(in_process)
+            stack.callback(directory.remove)
+            keys.setdefault(SECURE_DIR, f"{directory.path}/secure")
+        if in_process:
+            # Imported here: it brings Trio, which a process with gevent's patches cannot import.
+            from .thread import BrokerThread
 
-        running: BrokerThread | BrokerProcess = BrokerThread(topics, keys, seed=_path(seed))
-    else:
-        running = BrokerProcess(topics, keys, seed=_path(seed))
-    running.begin()
-    started = running.wait()
-    try:
-        with closing(Remote(started.hub)) as remote:
-            kafka = Kafka(started.host, started.port, remote)
-            with reporting(remote, kafka.bootstrap):
-                yield kafka
-    finally:
-        running.stop()
+            running: BrokerThread | BrokerProcess = BrokerThread(topics, keys, seed=_path(seed))
+        else:
+            running = BrokerProcess(topics, keys, seed=_path(seed))
+        running.begin()
+        started = running.wait()
+        stack.callback(running.stop)
+        remote = stack.enter_context(closing(Remote(started.hub)))
+        kafka = Kafka(started.host, started.port, remote, keys.get(SECURE_DIR))
+        with reporting(remote, kafka.bootstrap):
+            yield kafka
 
 
 @contextmanager
@@ -105,6 +111,7 @@ def cluster(
     *,
     port: int = 0,
     seed: str | os.PathLike[str] | None = None,
+    secure: bool = False,
     in_process: bool = False,
 ) -> Iterator[KafkaCluster]:
     """Run a fresh cluster, each node of which is broker and controller. See `broker`.
@@ -119,7 +126,9 @@ def cluster(
     with starting():
         topics = topic_texts(topics)
         check_port(port)
-        running = KafkaCluster(nodes, setting_texts(settings), port=port, in_process=in_process)
+        running = KafkaCluster(
+            nodes, setting_texts(settings), port=port, secure=secure, in_process=in_process
+        )
     try:
         running.start()
         with starting():

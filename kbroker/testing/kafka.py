@@ -6,7 +6,9 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.local.inputs import UserError
+from kbroker.local.secure import ADMIN
 
+from .clients import client_settings
 from .operations import Operations
 
 if TYPE_CHECKING:
@@ -23,13 +25,20 @@ STOP_TIMEOUT_S = 10.0
 class Kafka(Operations):
     """A running broker, as a test sees it."""
 
-    __slots__ = ("bootstrap", "host", "port")
+    __slots__ = ("bootstrap", "host", "port", "secure_dir")
 
-    def __init__(self, host: str, port: int, remote: Remote | None = None) -> None:
+    def __init__(
+        self, host: str, port: int, remote: Remote | None = None, secure_dir: str | None = None
+    ) -> None:
         super().__init__(remote)
         self.host = host
         self.port = port
+        self.secure_dir = secure_dir  # holds the CA and the client settings of a secure broker
         self.bootstrap = f"{host}:{port}"  # what clients call bootstrap.servers
+
+    def client_settings(self, client: str = "librdkafka", user: str = ADMIN) -> dict[str, str]:
+        """Return the address and any login for "librdkafka", "kafka-python" or "java"."""
+        return client_settings(self.bootstrap, self.secure_dir, client, user)
 
     def __repr__(self) -> str:
         return f"Kafka({self.bootstrap!r})"

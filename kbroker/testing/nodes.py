@@ -16,7 +16,9 @@ from kbroker.local.cluster.layout import (
     node_keys,
     refusal,
 )
+from kbroker.local.secure import ADMIN, SECURE_DIR
 
+from .clients import client_settings
 from .kafka import BrokerFailed, Kafka, NodePlace, cannot_start, starting
 from .operations import Operations
 from .process import BrokerProcess, KeptDirectory
@@ -75,9 +77,14 @@ class KafkaNode(Kafka):
     __slots__ = ("_has_started", "_launch", "_running", "id")
 
     def __init__(
-        self, node_id: int, port: int, launch: Callable[[], _Running], remote: Remote
+        self,
+        node_id: int,
+        port: int,
+        launch: Callable[[], _Running],
+        remote: Remote,
+        secure_dir: str | None,
     ) -> None:
-        super().__init__(HOST, port, remote)
+        super().__init__(HOST, port, remote, secure_dir)
         self.id = node_id
         self._launch = launch
         self._has_started = False
@@ -159,7 +166,13 @@ class KafkaCluster(Operations):
     """A running cluster: `bootstrap` has the addresses of all nodes."""
 
     def __init__(
-        self, nodes: int, settings: Mapping[str, str], *, in_process: bool, port: int = 0
+        self,
+        nodes: int,
+        settings: Mapping[str, str],
+        *,
+        in_process: bool,
+        port: int = 0,
+        secure: bool = False,
     ) -> None:
         """Nothing runs yet. BrokerFailed."""
         try:
@@ -170,19 +183,28 @@ class KafkaCluster(Operations):
             self._ports = fixed_ports(port, nodes, f"port={port}") if port else self._free.ports
             if (sentence := refusal(settings, node_keys(1, self._ports, ""))) is not None:
                 raise BrokerFailed(cannot_start(sentence))
-            self._directory = _directory(in_process)
+            self._directory = new_directory(in_process)
         except BaseException:
             self._free.close()
             raise
         self.remote = Remote(self._directory.hub)
         super().__init__(self.remote)
         self._settings = {**cluster_keys(nodes), **settings}
+        if secure:
+            self._settings.setdefault(SECURE_DIR, f"{self._directory.path}/secure")
+        self.secure_dir = self._settings.get(SECURE_DIR)
         self._in_process = in_process
         self.nodes = [
-            KafkaNode(node_id, ports.clients, partial(self._node, node_id), self.remote)
+            KafkaNode(
+                node_id, ports.clients, partial(self._node, node_id), self.remote, self.secure_dir
+            )
             for node_id, ports in enumerate(self._ports, 1)
         ]
         self.bootstrap = ",".join(node.bootstrap for node in self.nodes)
+
+    def client_settings(self, client: str = "librdkafka", user: str = ADMIN) -> dict[str, str]:
+        """Return the address and any login for "librdkafka", "kafka-python" or "java"."""
+        return client_settings(self.bootstrap, self.secure_dir, client, user)
 
     def __repr__(self) -> str:
         return f"KafkaCluster({self.bootstrap!r})"
@@ -232,7 +254,8 @@ class KafkaCluster(Operations):
         return BrokerProcess((), self._settings, place)
 
 
-def _directory(in_process: bool) -> _Directory:
+def new_directory(in_process: bool) -> _Directory:
+    """Create a temporary directory that brokers can use, even if the test fakes its files."""
     if in_process:
         # Imported here: it brings Trio, which a process with gevent's patches cannot import.
         from .thread import OwnDirectory

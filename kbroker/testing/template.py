@@ -22,6 +22,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from kbroker.local.secure import SECURE_DIR
 from kbroker.node.broker import temporary_root
 
 from . import warmup
@@ -148,6 +149,8 @@ class _Template:
             asked.close()
             return None
         asked.settimeout(None)
+        if SECURE_DIR in request.get("settings", ()):
+            warmup.for_security()
         try:
             directory = make_directory(request)
         except OSError as error:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from importlib import import_module
 from typing import TYPE_CHECKING
 
@@ -73,6 +74,17 @@ def for_a_start() -> None:
         for version in range(record.MIN_VERSION, record.MAX_VERSION + 1):
             chunk_encoder(record, version)
     decoder(FeatureLevelRecord, FeatureLevelRecord.MAX_VERSION)
+
+
+def for_security() -> None:
+    """Import what a secure broker needs, so that only the first one waits for it."""
+    with suppress(ImportError):  # the broker reports a missing extra
+        for name in (
+            *("local.secure.keys", "node.authentication", "node.users", "server.securing"),
+            *("authorization.authorizer", "authorization.rules", "controller.state.scram"),
+            *("authentication.tls.authority", "authentication.tls.server"),
+        ):
+            import_module(f"kbroker.{name}")
 
 
 def for_clients() -> Iterator[None]:
