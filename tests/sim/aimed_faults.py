@@ -35,6 +35,7 @@ CONTROLLER = 4  # the only voter, so that elections go on while the other nodes 
 # The method of `Partition` with which each moment begins.
 MOMENTS = {"marker": "append_marker", "commit": "append_local", "ISR change": "_ask"}
 MOMENT_TIMEOUT_S = 4.0  # a fault whose moment does not come is dropped
+MARKERS_SKIPPED_MAX = 3
 ADDED_KINDS = ("kill", "stop", "pause", "reset", "slow disk")
 
 
@@ -98,12 +99,17 @@ async def strike(
     """Wait for the fault's moment, and return when all that it has begun is over."""
     await trio.sleep(fault.at_s)
     target = await moments.next(fault.kind)
+    for _ in range(MARKERS_SKIPPED_MAX if fault.kind == "marker" else 0):
+        if target is None or len(target.replicas) > 2 or _overtakers(cluster, target):
+            break
+        target = await moments.next(fault.kind)
     if target is None:
         return
     cluster.world.note(f"aimed at a pending {fault.kind} of {target}")
     rng = cluster.world.rng(repr(fault))
     leader = cluster.node(target.node_id)
-    successor = rng.choice([each for each in range(1, CONTROLLER) if each != leader.id])
+    peers = [each for each in range(1, CONTROLLER) if each != leader.id]
+    successor = rng.choice(_overtakers(cluster, target) or peers)
     async with trio.open_nursery() as nursery:
         for peer in cluster.nodes:
             is_awaited = (peer.id == CONTROLLER) == (fault.kind == "ISR change")
@@ -124,6 +130,18 @@ async def strike(
             victim = rng.choice((leader, rng.choice(cluster.nodes)))
             added = Fault(at_s, kind, rng.uniform(0, fault.for_s), victim.id)
             nursery.start_soon(befall, cluster, added, may_lose)
+
+
+def _overtakers(cluster: SimCluster, target: Partition) -> list[int]:
+    """Return the followers that can complete other pending writes while the target's stalls."""
+    return [
+        follower
+        for partition in cluster.node(target.node_id).partitions
+        if partition.is_leader and partition.high_watermark < partition.log_end_offset
+        if partition.topic == target.topic
+        for follower in partition.replicas
+        if follower not in target.replicas
+    ]
 
 
 async def _reconnect(cluster: SimCluster, one: int, other: int, after_s: float) -> None:

@@ -185,7 +185,8 @@ MUTANTS = [
         "kbroker/partitions/partition.py",
         "        if not keeps_leading:\n",
         "        if self._commits.error is not None:\n",
-        nodes=3,
+        nodes=4,
+        storm="aimed",
     ),
     Mutant(
         "a broker gets into an ISR with what it had in an earlier life",
