@@ -18,9 +18,7 @@ def oldest_python() -> Path:
     for python in (*system, *sorted(pyenv.glob("versions/3.11.[0-3]/bin/python"))):
         if _version(python) in {f"3.11.{patch}" for patch in range(4)}:
             return python
-    raise SystemExit(
-        "Python 3.11.0 to 3.11.3 with venv is needed, such as Debian 12's python3-venv."
-    )
+    raise SystemExit("Python 3.11.0 to 3.11.3 is needed, such as Debian 12's python3.")
 
 
 def newest_python() -> Path:
@@ -43,5 +41,5 @@ def _version(python: Path) -> str:
     """Return the version, or an empty string if this Python cannot make a virtual environment."""
     if not python.exists():
         return ""
-    code = "import ensurepip, platform, venv; print(platform.python_version())"
+    code = "import platform, venv; print(platform.python_version())"
     return subprocess.run([python, "-c", code], capture_output=True, text=True).stdout.strip()
