@@ -1,0 +1,82 @@
+"""The CPU cost of a small request with 10,000 ACLs, relative to a broker without an authorizer.
+
+Two brokers run side by side and are measured in alternating rounds, so that drift affects both.
+"""
+
+from __future__ import annotations
+
+from statistics import median
+from typing import TYPE_CHECKING
+
+from compat.bench.exchanges import WORKLOADS, Client
+from compat.bench.findings import Findings
+from compat.raw import RawClient
+from kbroker.client.acls import creation_request
+from kbroker.config.authorizer import ALLOW_WITHOUT_ACL, STANDARD_AUTHORIZER
+from kbroker.security.acl import (
+    WILDCARD,
+    Acl,
+    AclOperation,
+    AclResource,
+    PatternType,
+    Permission,
+)
+from kbroker.wire.messages.create_acls import CreateAclsResponse
+
+if TYPE_CHECKING:
+    from compat.bench.sizes import Sizes
+    from compat.brokers import BrokerProcess
+
+ACLS = 10_000
+MEASURED = {"acls.produce": "produce-1-10", "acls.fetch": "fetch-10"}
+WARM_UP_ROUNDS, ROUNDS = 3, 7
+# The client is no super user. The cluster has no ACL, so that it may create ACLs and topics.
+AUTHORIZING = {"authorizer.class.name": STANDARD_AUTHORIZER, ALLOW_WITHOUT_ACL: "true"}
+
+
+def request_cost(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
+    guarded = type(broker)(broker.folder / "acls", {**broker.settings, **AUTHORIZING})
+    found = Findings()
+    guarded.start()
+    try:
+        _create_acls(guarded)
+        for row, name in MEASURED.items():
+            (workload,) = [each for each in WORKLOADS if each.name == name]
+            topic, seconds = f"bench-{name}", sizes.exchanges_ms / 1000
+            with (
+                Client(broker, workload, topic) as plain,
+                Client(guarded, workload, topic) as checked,
+            ):
+                ratios = [
+                    plain.round(seconds).exchanges_per_cpu_s
+                    / checked.round(seconds).exchanges_per_cpu_s
+                    for _ in range(WARM_UP_ROUNDS + ROUNDS)
+                ]
+            found.values[row] = median(ratios[WARM_UP_ROUNDS:])
+    finally:
+        guarded.kill()
+    return found
+
+
+def _create_acls(broker: BrokerProcess) -> None:
+    own = Acl(
+        AclResource.TOPIC,
+        "bench-",
+        PatternType.PREFIXED,
+        "User:ANONYMOUS",
+        WILDCARD,
+        AclOperation.ALL,
+        Permission.ALLOW,
+    )
+    others = [
+        own._replace(
+            resource_name=f"bench-{n}",
+            principal=f"User:{n % 100}",
+            pattern_type=PatternType.LITERAL if n % 2 else PatternType.PREFIXED,
+        )
+        for n in range(ACLS - 1)
+    ]
+    with RawClient(broker.host, broker.port) as client:
+        response = client.ask(creation_request([own, *others]), 3, CreateAclsResponse)
+    if any(result.error_code for result in response.results):
+        raise ValueError(f"the ACLs were refused: {response.results[0]}")
