@@ -292,6 +292,16 @@ ROWS = (
     *_rate_and_cpu("tls", "tls.produce", "produce 1 KB over TLS", rate=1, cpu=1),
     *_rate_and_cpu("tls", "tls.consume", "consume 1 KB over TLS", rate=1, cpu=1),
     Row(name="tls.rss", group="tls", title="resident, peak over TLS", unit="MB", limit=90),
+    *(
+        Row(
+            name=f"acls.{api}",
+            group="acls",
+            title=f"{api} with 10,000 ACLs: CPU over none",
+            unit="x",
+            limit=1.05,
+        )
+        for api in ("produce", "fetch")
+    ),
     Row(name="handshakes.time", group="handshakes", title="1,000 TLS handshakes", unit="s"),
     Row(
         name="handshakes.p99",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, NamedTuple
 
-from compat.bench import cleaning, cold, control, group, growth, load, many, tls, transactions
+from compat.bench import acls, cleaning, cold, control, group, growth, load, many, tls, transactions
 from compat.bench.consumer_group import consumer_groups
 from compat.bench.exchanges import small_requests
 from compat.bench.findings import Findings, at
@@ -123,6 +123,7 @@ SCENARIOS = (
     Scenario(frozenset({"transactions"}), transactions.transactions, is_long=True),
     Scenario(frozenset({"start-ids"}), transactions.start, is_long=True),
     Scenario(frozenset({"cleaning"}), cleaning.clean, is_long=True),
+    Scenario(frozenset({"acls"}), acls.request_cost, is_long=True),
     Scenario(frozenset({"tls"}), tls.records, is_long=True),
     Scenario(frozenset({"handshakes"}), tls.handshakes),
     Scenario(frozenset({"control"}), control.operations, is_long=True),

@@ -20,7 +20,7 @@ RELEASE = apache.chosen()
 
 # What one takes and the other refuses, each on purpose; None: every value.
 CHOICES: Mapping[str, tuple[str, ...] | None] = {
-    # There is no authorizer, so any is refused.
+    # Every class but StandardAuthorizer is refused.
     "authorizer.class.name": None,
     # There are no Java classes to look for.
     "group.consumer.assignors": None,

@@ -144,8 +144,6 @@ async def test_connections_above_the_rate_of_their_address_are_closed(autojump_c
         with pytest.raises(ConnectionEnded):
             await connect()
         assert trio.current_time() - began == pytest.approx(1)
-        await set_quota(
-            admin, {"ip": admin.stream.transport.local_address[0]}, connection_creation_rate=100
-        )
+        await set_quota(admin, {"ip": None}, connection_creation_rate=100)
         for _ in range(5):
             await connect()

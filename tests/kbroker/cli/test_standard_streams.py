@@ -61,6 +61,12 @@ WORDS = {
     "groups reset-offsets": "readers --topic orders --to-latest",
     "groups delete": "gone.{n}",
     "groups delete-offsets": "forgetful.{n} --topic orders:0",
+    "acls list": "",
+    "acls add": "--principal {n} --producer --topic orders",
+    "acls remove": "--principal {n}",
+    "quotas list": "",
+    "quotas set": "--user {n} producer_byte_rate=1",
+    "quotas remove": "--user {n}",
     "transactions list": "",
     "transactions describe": "nobody",
     "transactions find-hanging": "",
@@ -93,6 +99,7 @@ COMMON = [leaf for leaf in WORDS if leaf != "run"]
 SILENT = {"produce", "wait ready", "wait topic", "wait group", "wait offset"}
 REFUSED = {
     *("cluster unregister", "cluster unregister-controller"),
+    *("acls list", "acls add", "acls remove"),  # the broker has no authorizer
     *("transactions describe", "transactions abort"),
 }
 
