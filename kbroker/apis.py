@@ -18,6 +18,7 @@ from kbroker.handlers import (
     alter_configs,
     alter_partition_reassignments,
     alter_replica_log_dirs,
+    alter_share_group_offsets,
     alter_user_scram_credentials,
     api_versions,
     consumer_group_describe,
@@ -29,6 +30,7 @@ from kbroker.handlers import (
     delete_acls,
     delete_groups,
     delete_records,
+    delete_share_group_offsets,
     delete_topics,
     describe_acls,
     describe_client_quotas,
@@ -39,6 +41,7 @@ from kbroker.handlers import (
     describe_log_dirs,
     describe_producers,
     describe_quorum,
+    describe_share_group_offsets,
     describe_topic_partitions,
     describe_transactions,
     describe_user_scram_credentials,
@@ -69,6 +72,11 @@ from kbroker.handlers import (
     renew_delegation_token,
     sasl_authenticate,
     sasl_handshake,
+    share_acknowledge,
+    share_fetch,
+    share_group_describe,
+    share_group_heartbeat,
+    share_group_state,
     sync_group,
     txn_offset_commit,
     unregister_broker,
@@ -77,6 +85,7 @@ from kbroker.handlers import (
     write_txn_markers,
 )
 from kbroker.requests.api import IN_HANDLER, OPEN, Api, serve
+from kbroker.requests.share_checks import refuse_with_message, refuse_without_message
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.add_raft_voter import AddRaftVoterRequest
@@ -84,6 +93,7 @@ from kbroker.wire.messages.alter_client_quotas import AlterClientQuotasRequest
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest
 from kbroker.wire.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
 from kbroker.wire.messages.alter_replica_log_dirs import AlterReplicaLogDirsRequest
+from kbroker.wire.messages.alter_share_group_offsets import AlterShareGroupOffsetsRequest
 from kbroker.wire.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
@@ -95,6 +105,8 @@ from kbroker.wire.messages.create_topics import CreateTopicsRequest
 from kbroker.wire.messages.delete_acls import DeleteAclsRequest
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.delete_records import DeleteRecordsRequest
+from kbroker.wire.messages.delete_share_group_offsets import DeleteShareGroupOffsetsRequest
+from kbroker.wire.messages.delete_share_group_state import DeleteShareGroupStateRequest
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.describe_acls import DescribeAclsRequest
 from kbroker.wire.messages.describe_client_quotas import DescribeClientQuotasRequest
@@ -105,6 +117,7 @@ from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsRequest
 from kbroker.wire.messages.describe_producers import DescribeProducersRequest
 from kbroker.wire.messages.describe_quorum import DescribeQuorumRequest
+from kbroker.wire.messages.describe_share_group_offsets import DescribeShareGroupOffsetsRequest
 from kbroker.wire.messages.describe_topic_partitions import DescribeTopicPartitionsRequest
 from kbroker.wire.messages.describe_transactions import DescribeTransactionsRequest
 from kbroker.wire.messages.describe_user_scram_credentials import (
@@ -119,6 +132,7 @@ from kbroker.wire.messages.get_telemetry_subscriptions import GetTelemetrySubscr
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
 from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
+from kbroker.wire.messages.initialize_share_group_state import InitializeShareGroupStateRequest
 from kbroker.wire.messages.join_group import JoinGroupRequest
 from kbroker.wire.messages.leave_group import LeaveGroupRequest
 from kbroker.wire.messages.list_config_resources import ListConfigResourcesRequest
@@ -133,15 +147,22 @@ from kbroker.wire.messages.offset_fetch import OffsetFetchRequest
 from kbroker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest
 from kbroker.wire.messages.produce import ProduceRequest
 from kbroker.wire.messages.push_telemetry import PushTelemetryRequest
+from kbroker.wire.messages.read_share_group_state import ReadShareGroupStateRequest
+from kbroker.wire.messages.read_share_group_state_summary import ReadShareGroupStateSummaryRequest
 from kbroker.wire.messages.remove_raft_voter import RemoveRaftVoterRequest
 from kbroker.wire.messages.renew_delegation_token import RenewDelegationTokenRequest
 from kbroker.wire.messages.sasl_authenticate import SaslAuthenticateRequest
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest
+from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
+from kbroker.wire.messages.share_fetch import ShareFetchRequest
+from kbroker.wire.messages.share_group_describe import ShareGroupDescribeRequest
+from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from kbroker.wire.messages.sync_group import SyncGroupRequest
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
 from kbroker.wire.messages.unregister_controller import UnregisterControllerRequest
 from kbroker.wire.messages.update_features import UpdateFeaturesRequest
+from kbroker.wire.messages.write_share_group_state import WriteShareGroupStateRequest
 from kbroker.wire.messages.write_txn_markers import WriteTxnMarkersRequest
 
 if TYPE_CHECKING:
@@ -441,8 +462,96 @@ APIS: tuple[Api, ...] = (
         describe_topic_partitions.refuse,
         rule="metadata:topic_partitions",
     ),
+    serve(
+        ShareGroupHeartbeatRequest,
+        1,
+        1,
+        share_group_heartbeat.handle,
+        rule="share_groups:heartbeat",
+    ),
+    serve(
+        ShareGroupDescribeRequest,
+        1,
+        1,
+        share_group_describe.handle,
+        share_group_describe.refuse,
+        rule="share_groups:describe",
+    ),
+    serve(ShareFetchRequest, 1, 2, share_fetch.handle, refuse_without_message, rule=IN_HANDLER),
+    serve(
+        ShareAcknowledgeRequest,
+        1,
+        2,
+        share_acknowledge.handle,
+        refuse_without_message,
+        rule=IN_HANDLER,
+    ),
     serve(AddRaftVoterRequest, 0, 1, add_raft_voter.handle, rule="cluster:alter"),
     serve(RemoveRaftVoterRequest, 0, 0, remove_raft_voter.handle, rule="cluster:alter"),
+    serve(
+        InitializeShareGroupStateRequest,
+        0,
+        0,
+        share_group_state.handle,
+        share_group_state.refuse,
+        rule="cluster:action",
+    ),
+    serve(
+        ReadShareGroupStateRequest,
+        0,
+        0,
+        share_group_state.handle,
+        share_group_state.refuse,
+        rule="cluster:action",
+    ),
+    serve(
+        WriteShareGroupStateRequest,
+        0,
+        1,
+        share_group_state.handle,
+        share_group_state.refuse,
+        rule="cluster:action",
+    ),
+    serve(
+        DeleteShareGroupStateRequest,
+        0,
+        0,
+        share_group_state.handle,
+        share_group_state.refuse,
+        rule="cluster:action",
+    ),
+    serve(
+        ReadShareGroupStateSummaryRequest,
+        0,
+        1,
+        share_group_state.handle,
+        share_group_state.refuse,
+        rule="cluster:action",
+    ),
+    serve(
+        DescribeShareGroupOffsetsRequest,
+        0,
+        1,
+        describe_share_group_offsets.handle,
+        describe_share_group_offsets.refuse,
+        rule="share_groups:describe_offsets",
+    ),
+    serve(
+        AlterShareGroupOffsetsRequest,
+        0,
+        0,
+        alter_share_group_offsets.handle,
+        refuse_with_message,
+        rule="share_groups:alter_offsets",
+    ),
+    serve(
+        DeleteShareGroupOffsetsRequest,
+        0,
+        0,
+        delete_share_group_offsets.handle,
+        refuse_with_message,
+        rule="share_groups:delete_offsets",
+    ),
     serve(UnregisterControllerRequest, 0, 0, unregister_controller.handle, rule="cluster:alter"),
 )
 

@@ -195,7 +195,7 @@ class Telemetry:
                 else known.attributes
             )
             known = self._instances[instance_id] = self._made(instance_id, attributes)
-            connection.on_close = partial(self._instances.pop, instance_id, None)
+            connection.when_lost("telemetry", partial(self._instances.pop, instance_id, None))
         self._instances.move_to_end(instance_id)
         if len(self._instances) > INSTANCES_MAX:
             self._instances.popitem(last=False)

@@ -161,7 +161,8 @@ def share_offset_reset(name: str, value: Value) -> None:
     """earliest, latest or by_duration:<ISO 8601 duration, not negative>."""
     assert isinstance(value, str)
     if value in ("latest", "earliest") or (
-        value.startswith("by_duration:") and _is_duration(value.removeprefix("by_duration:"))
+        value.startswith("by_duration:")
+        and duration_ms(value.removeprefix("by_duration:")) is not None
     ):
         return
     reason = (
@@ -171,22 +172,23 @@ def share_offset_reset(name: str, value: Value) -> None:
     raise invalid_value(name, value, reason)
 
 
-def _is_duration(text: str) -> bool:
-    """Whether java.time.Duration reads `text`, and not as a negative one."""
+def duration_ms(text: str) -> int | None:
+    """Parse a java.time.Duration. Return None if it is malformed or negative."""
     match = re.fullmatch(_DURATION, text, re.IGNORECASE)
     if match is None or match[3] in ("T", "t") or not any(match.group(2, 4, 5, 6)):
-        return False
+        return None
     total = 0
     for part, seconds in zip(match.group(2, 4, 5, 6), (86_400, 3600, 60, 1), strict=True):
         number = java_integer(part or "0", 63)
         if number is None:
-            return False
+            return None
         total += number * seconds
         if not (_is_long(number * seconds) and _is_long(total)):
-            return False
+            return None
     nanos = int(f"{match[7] or 0:0<9}") * (-1 if (match[6] or "").startswith("-") else 1)
     total = total * 1_000_000_000 + nanos
-    return (-total if match[1] == "-" else total) >= 0
+    total = -total if match[1] == "-" else total
+    return total // 1_000_000 if total >= 0 else None
 
 
 def _is_long(number: int) -> bool:

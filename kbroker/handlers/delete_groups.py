@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from kbroker.coordinators.group.types import SHARE
+from kbroker.errors import refusal
 from kbroker.wire.messages.delete_groups import (
     DeletableGroupResult,
     DeleteGroupsRequest,
@@ -23,6 +25,8 @@ if TYPE_CHECKING:
 def handle(
     request: DeleteGroupsRequest, ctx: RequestContext
 ) -> Coroutine[Any, Any, DeleteGroupsResponse]:
+    if share_groups := ctx.services.groups.of_type(SHARE, request.groups_names):
+        return _delete_with_state(request.groups_names, share_groups, ctx)
     return _respond(ctx.services.groups.delete_groups(request.groups_names))
 
 
@@ -40,3 +44,22 @@ async def _respond(
     results: Coroutine[Any, Any, list[DeletableGroupResult]],
 ) -> DeleteGroupsResponse:
     return DeleteGroupsResponse(results=await results)
+
+
+async def _delete_with_state(
+    group_ids: list[str], share_groups: list[str], ctx: RequestContext
+) -> DeleteGroupsResponse:
+    """Delete the state of the share groups first. A group stays if its state does."""
+    errors: dict[str, ErrorCode] = {}
+    for group_id in share_groups:
+        try:
+            outcomes = await ctx.services.shares.service.group_state.delete(group_id, None) or {}
+            if any(outcomes.values()):
+                errors[group_id] = max(outcomes.values())
+        except Exception as error:
+            errors[group_id] = refusal(error, f"DeleteGroups of {group_id!r}").code
+    results = await ctx.services.groups.delete_groups(
+        [each for each in group_ids if each not in errors]
+    )
+    results += [DeletableGroupResult(group_id=each, error_code=errors[each]) for each in errors]
+    return DeleteGroupsResponse(results=results)

@@ -1,7 +1,5 @@
-"""FindCoordinator (key 10), v0-6: which broker coordinates a group, or a transactional id.
+"""FindCoordinator (key 10), v0-6: the coordinator of a group, transactional id or share partition.
 
-Coordinators of share groups are not built. A lookup of one is refused with an error after which
-clients do not try again, as Kafka does where share groups are off.
 v1 key types and error messages - v4 several keys (KIP-699) - v6 share groups (KIP-932)
 """
 
@@ -11,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.config.values import java_integer
 from kbroker.coordinators.runtime.finder import FIND_TIMEOUT_S
 from kbroker.errors import refusal
 from kbroker.wire.errors import ErrorCode
@@ -19,9 +18,11 @@ from kbroker.wire.messages.find_coordinator import (
     FindCoordinatorRequest,
     FindCoordinatorResponse,
 )
+from kbroker.wire.uuids import parse_uuid, uuid_text
 
 if TYPE_CHECKING:
     from kbroker.coordinators.group.coordinator import GroupCoordinator
+    from kbroker.coordinators.share.state.coordinator import ShareCoordinator
     from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
     from kbroker.requests.services import RequestContext
 
@@ -29,6 +30,7 @@ GROUP: Final = 0
 TRANSACTION: Final = 1
 SHARE: Final = 2
 VERSION_WITH_KEYS: Final = 4
+VERSION_WITH_SHARE: Final = 6
 NO_NODE: Final = (-1, "", -1)
 
 
@@ -87,11 +89,17 @@ def refuse(
 async def _find(
     key_type: int, key: str, deadline_s: float, ctx: RequestContext
 ) -> tuple[ErrorCode, tuple[int, str, int]]:
-    coordinator: GroupCoordinator | TransactionCoordinator
+    coordinator: GroupCoordinator | TransactionCoordinator | ShareCoordinator
     if key_type == GROUP:
         coordinator = ctx.services.groups
     elif key_type == TRANSACTION:
         coordinator = ctx.services.transactions
+    elif (
+        key_type == SHARE
+        and ctx.api_version >= VERSION_WITH_SHARE
+        and (share_key := _share_key(key))
+    ):
+        coordinator, key = ctx.services.shares.service.coordinator, share_key
     else:
         return ErrorCode.INVALID_REQUEST, NO_NODE
     try:
@@ -105,3 +113,14 @@ async def _find(
         return ErrorCode.COORDINATOR_NOT_AVAILABLE, NO_NODE
     host, port, _ = endpoint
     return ErrorCode.NONE, (leader, host, port)
+
+
+def _share_key(key: str) -> str | None:
+    """Return `group:topic id:partition` in its canonical form, or None if it is malformed."""
+    try:
+        group_id, topic_id, number = key.rsplit(":", 2)
+        topic_id = uuid_text(parse_uuid(topic_id))
+    except ValueError:
+        return None
+    index = java_integer(number, 31)
+    return f"{group_id}:{topic_id}:{index}" if group_id.strip() and index is not None else None

@@ -16,9 +16,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.controller.topic_names import (
-    CONSUMER_OFFSETS,
     INTERNAL_TOPICS,
-    TRANSACTION_STATE,
     invalid_topic_name,
 )
 from kbroker.coordinators.runtime.internal_topics import internal_topic
@@ -155,7 +153,7 @@ async def _created(topics: list[CreatableTopic], ctx: RequestContext) -> list[Cr
 
 
 def _creatable_topic(name: str, config: BrokerConfig) -> CreatableTopic:
-    if name in (CONSUMER_OFFSETS, TRANSACTION_STATE):
+    if name in INTERNAL_TOPICS:
         return internal_topic(name, config)
     return CreatableTopic(
         name=name,

@@ -23,6 +23,9 @@ DEFAULTS = {
     "group.consumer.heartbeat.interval.ms": "100",
     "group.consumer.min.heartbeat.interval.ms": "1",
     "group.consumer.assignment.interval.ms": "0",
+    "group.share.heartbeat.interval.ms": "100",
+    "group.share.min.heartbeat.interval.ms": "1",
+    "group.share.assignment.interval.ms": "0",
     # A test may have set its clock ahead; a record from there is no mistake.
     "log.message.timestamp.after.max.ms": str(2**63 - 1),
 }

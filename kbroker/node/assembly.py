@@ -15,9 +15,10 @@ from kbroker.apis import apis_of
 from kbroker.config import DynamicConfigs
 from kbroker.config.listeners import inter_broker_listener
 from kbroker.controller.features import levels_of
-from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
+from kbroker.controller.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from kbroker.coordinators.group.coordinator import GroupCoordinator
 from kbroker.coordinators.runtime.internal_topics import internal_topic
+from kbroker.coordinators.share.host import ShareHost
 from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
 from kbroker.coordinators.transaction.gate import TransactionGate
 from kbroker.coordinators.transaction.marker_writer import MarkerWriter
@@ -160,6 +161,16 @@ def assemble(
         peers=peers,
     )
     transaction_gate = TransactionGate(config.node_id, config, transactions, peers)
+    shares = ShareHost(
+        config=config,
+        configs=configs,
+        image=image,
+        clock=clock,
+        table=table,
+        groups=groups,
+        peers=peers,
+        create_topic=partial(create_topic, channel),
+    )
     assignments = Assignments(channel, config.node_id, lambda: registration.broker_epoch)
     moves = Moves(store, assignments, config, configs, clock)
     fetchers = Fetchers(
@@ -182,7 +193,7 @@ def assemble(
         table,
         store,
         configs,
-        {CONSUMER_OFFSETS: groups, TRANSACTION_STATE: transactions},
+        {CONSUMER_OFFSETS: groups, TRANSACTION_STATE: transactions, SHARE_GROUP_STATE: shares},
         flusher.request,
         assignments,
         moves,
@@ -216,6 +227,7 @@ def assemble(
         transactions=transactions,
         transaction_gate=transaction_gate,
         marker_writer=marker_writer,
+        shares=shares,
         fetch_sessions=FetchSessionCache(config.max_incremental_fetch_session_cache_slots, rng),
         producer_ids=producer_ids,
         clock=clock,

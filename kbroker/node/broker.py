@@ -286,6 +286,7 @@ class Broker:
         controller, registration, groups = parts.controller, parts.registration, parts.groups
         await state.start(parts.peers.run)
         await state.start(groups.run)
+        await state.start(parts.services.shares.run)
         await state.start(parts.transactions.run)
         await state.start(parts.transaction_gate.run)
         await state.start(parts.member.run)
@@ -338,6 +339,7 @@ class Broker:
             parts.transactions.begin_large_loads()
             yield
             parts.stopping.set()
+            parts.services.shares.shutdown()
             for each in parts.table:
                 each.wake()
             parts.groups.shutdown()

@@ -34,6 +34,7 @@ class BrokerChannel:
         self._connect = connect
         self._address_of = address_of
         self._connections: dict[tuple[tuple[str, int], int], Connection] = {}
+        self._opening: dict[tuple[tuple[str, int], int], trio.Lock] = {}
 
     async def ask(self, broker_id: int, request: Request[ResponseT]) -> ResponseT:
         """RequestError NETWORK_EXCEPTION if there is no answer, or nobody knows the broker."""
@@ -50,12 +51,15 @@ class BrokerChannel:
         try:
             connection = self._connections.get(key)
             if connection is None or not connection.is_open:
-                connection = self._connections[key] = await Connection.open(
-                    *address,
-                    self._connect,
-                    spoken={},
-                    timeout_s=self._config.request_timeout_ms / 1000,
-                )
+                async with self._opening.setdefault(key, trio.Lock()):
+                    connection = self._connections.get(key)
+                    if connection is None or not connection.is_open:
+                        connection = self._connections[key] = await Connection.open(
+                            *address,
+                            self._connect,
+                            spoken={},
+                            timeout_s=self._config.request_timeout_ms / 1000,
+                        )
             return await connection.ask(request, response)
         except ClientError as error:
             raise RequestError(ErrorCode.NETWORK_EXCEPTION, str(error)) from error

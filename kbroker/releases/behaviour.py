@@ -43,6 +43,12 @@ class Behaviour(NamedTuple):
     """A JoinGroup for a consumer group gets INCONSISTENT_GROUP_PROTOCOL if migration is disabled or
     its subscription is malformed."""
 
+    shares_added_partitions_from_start: bool = True
+    """A share group reads a partition that is added to one of its topics from offset 0."""
+
+    refuses_negative_share_epochs: bool = True
+    """The share coordinator refuses negative leader and state epochs. Otherwise -1 matches any."""
+
 
 BEHAVIOUR: Final[Mapping[str, Behaviour]] = {
     "4.3": Behaviour(
@@ -55,6 +61,8 @@ BEHAVIOUR: Final[Mapping[str, Behaviour]] = {
         reassigns_for_another_assignor=False,
         replaces_members_of_full_groups=False,
         checks_classic_joins_of_consumer_groups=False,
+        shares_added_partitions_from_start=False,
+        refuses_negative_share_epochs=False,
     ),
     "4.4": Behaviour(),
 }

@@ -53,4 +53,4 @@ def _note_sender(node_id: int, ctx: ControllerContext, *, beats: bool) -> None:
     connection = ctx.connection
     if connection.on_close is None and node_id >= 0:
         ctx.services.connected(node_id, beats=beats)
-        connection.on_close = partial(ctx.services.disconnected, node_id, beats=beats)
+        connection.when_lost("quorum", partial(ctx.services.disconnected, node_id, beats=beats))

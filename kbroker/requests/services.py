@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from kbroker.controller.channel import ForwardingChannel
     from kbroker.controller.image import MetadataImage
     from kbroker.coordinators.group.coordinator import GroupCoordinator
+    from kbroker.coordinators.share.host import ShareHost
     from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
     from kbroker.coordinators.transaction.gate import TransactionGate
     from kbroker.coordinators.transaction.marker_writer import MarkerWriter
@@ -88,6 +89,7 @@ class Services(NodeServices):
     transactions: TransactionCoordinator
     transaction_gate: TransactionGate
     marker_writer: MarkerWriter
+    shares: ShareHost
     fetch_sessions: FetchSessionCache
     producer_ids: ProducerIdPool
     clock: Clock
@@ -124,15 +126,23 @@ class ConnectionInfo:
     client_software_name: str = ""
     client_software_version: str = ""
     peer_port: int = 0
-    on_close: Callable[[], object] | None = None  # what to do, once, when its client is gone
+    on_close: dict[str, Callable[[], object]] | None = None  # see `when_lost`
     principal: Principal = ANONYMOUS  # set by the TLS handshake or the SASL login
     throttled_until_s: float = 0.0  # Trio's time before which a quota lets no request be handled
+    is_lost: bool = False
+
+    def when_lost(self, name: str, action: Callable[[], object]) -> None:
+        """Call `action` once when the client is gone. It replaces the last action of this name."""
+        self.on_close = {**(self.on_close or {}), name: action}
+        if self.is_lost:
+            self.lost()
 
     def lost(self) -> None:
         """The client is gone, though a request of it may still be under way."""
-        on_close, self.on_close = self.on_close, None
-        if on_close is not None:
-            on_close()
+        self.is_lost = True
+        actions, self.on_close = self.on_close or {}, None
+        for action in actions.values():
+            action()
 
 
 class RequestContext:

@@ -122,12 +122,20 @@ class Usage:
         quota = self._find(CONSUMER_BYTE_RATE)
         if quota is None:
             return True
-        chunks = codec.chunk_encoder(type(response), self._version)(response)
-        size = _FETCH_HEADER_BYTES + sum(map(len, chunks))
+        size = self._size_of(response)
         if not self._charge(quota, size):
             return True
         self._quotas.rate(quota).take_back(size)
         return False
+
+    def charge_fetched(self, response: Message) -> None:
+        """Charge a response with records that is sent even if its client is throttled."""
+        if quota := self._find(CONSUMER_BYTE_RATE):
+            self._charge(quota, self._size_of(response))
+
+    def _size_of(self, response: Message) -> int:
+        chunks = codec.chunk_encoder(type(response), self._version)(response)
+        return _FETCH_HEADER_BYTES + sum(map(len, chunks))
 
     def _find(self, key: str) -> Quota | None:
         return find_quota(self._image.kept, key, self._connection.principal, self._client_id)

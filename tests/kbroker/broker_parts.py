@@ -12,6 +12,7 @@ import trio
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.controller.image import MetadataImage
 from kbroker.coordinators.group.coordinator import GroupCoordinator
+from kbroker.coordinators.share.host import ShareHost
 from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
 from kbroker.coordinators.transaction.gate import TransactionGate
 from kbroker.coordinators.transaction.marker_writer import MarkerWriter
@@ -169,6 +170,16 @@ def new_services(
         transactions=transactions,
         transaction_gate=TransactionGate(NODE_ID, config, transactions, NoPeers()),
         marker_writer=writer,
+        shares=ShareHost(
+            config=config,
+            configs=configs,
+            image=image,
+            clock=clock,
+            table=table,
+            groups=groups,
+            peers=NoPeers(),
+            create_topic=lambda topic: _create_no_topic(topic.name),
+        ),
         fetch_sessions=FetchSessionCache(
             config.max_incremental_fetch_session_cache_slots, random.Random(1)
         ),

@@ -371,10 +371,12 @@ def test_every_dynamic_key_with_an_effect_is_tried() -> None:
     }
     of_groups = {"group.consumer.assignment.interval.ms"}  # see the tests of its handler
     dynamic -= {name for name in dynamic if name.startswith(("ssl.", "sasl."))}  # authentication/
+    # See coordinators/share/.
+    dynamic -= {name for name in dynamic if name.startswith(("group.share.", "errors."))}
     assert tried == dynamic - of_groups - NOT_HERE - AT_A_TIME - REFUSED
 
 
 def test_only_keys_of_served_group_types_are_said_to_have_an_effect() -> None:
     keys = (*GROUP_KEYS.values(), *CLIENT_METRICS_KEYS.values())
     prefixes = {key.name.partition(".")[0] for key in keys if key.has_effect}
-    assert prefixes == {row.name for row in GROUP_TYPES}
+    assert prefixes == {row.name for row in GROUP_TYPES} | {"errors"}  # the dead letter queue

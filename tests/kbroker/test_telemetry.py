@@ -48,8 +48,8 @@ class Rig:
         )
 
     def disconnect(self) -> None:
-        if self.connection.on_close is not None:
-            self.connection.on_close()
+        self.connection.lost()
+        self.connection.is_lost = False  # the next request stands for a new connection
 
     def configure(self, name: str, values: Mapping[str, str | None]) -> None:
         delta = ImageDelta()

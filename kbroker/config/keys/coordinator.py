@@ -37,10 +37,18 @@ class CoordinatorKeys(Keyed):
         doc="How often it is looked for meanwhile.",
     )
     errors_deadletterqueue_auto_create_topics_enable = Key(
-        "errors.deadletterqueue.auto.create.topics.enable", BOOLEAN, False, scope=CLUSTER_WIDE
+        "errors.deadletterqueue.auto.create.topics.enable",
+        BOOLEAN,
+        False,
+        scope=CLUSTER_WIDE,
+        doc="Whether the broker creates a missing dead letter queue.",
     )
     errors_deadletterqueue_topic_name_prefix = Key(
-        "errors.deadletterqueue.topic.name.prefix", STRING, "dlq.", scope=CLUSTER_WIDE
+        "errors.deadletterqueue.topic.name.prefix",
+        STRING,
+        "dlq.",
+        scope=CLUSTER_WIDE,
+        doc="What the name of a dead letter queue must begin with.",
     )
     group_consumer_assignment_interval_ms = Key(
         "group.consumer.assignment.interval.ms",
@@ -192,14 +200,23 @@ class CoordinatorKeys(Keyed):
         doc="The shortest session timeout that a member of a classic group can request.",
     )
     group_share_assignment_interval_ms = Key(
-        "group.share.assignment.interval.ms", INT, 1000, at_least(0), scope=CLUSTER_WIDE
+        "group.share.assignment.interval.ms",
+        INT,
+        1000,
+        at_least(0),
+        scope=CLUSTER_WIDE,
+        doc="The shortest time between two assignments of a share group.",
     )
     group_share_assignor_offload_enable = Key(
         "group.share.assignor.offload.enable", BOOLEAN, True, scope=CLUSTER_WIDE, internal=True
     )
     group_share_assignors = Key[Strings]("group.share.assignors", LIST, ("simple",), list_of())
     group_share_delivery_count_limit = Key(
-        "group.share.delivery.count.limit", INT, 5, between(2, 10)
+        "group.share.delivery.count.limit",
+        INT,
+        5,
+        between(2, 10),
+        doc="How many times a record is delivered to a share group at most.",
     )
     group_share_dlq_manager_class_name = Key(
         "group.share.dlq.manager.class.name",
@@ -208,51 +225,119 @@ class CoordinatorKeys(Keyed):
         internal=True,
     )
     group_share_heartbeat_interval_ms = Key(
-        "group.share.heartbeat.interval.ms", INT, 5000, at_least(1)
+        "group.share.heartbeat.interval.ms",
+        INT,
+        5000,
+        at_least(1),
+        doc="How often the members of a share group send heartbeats.",
     )
     group_share_initialize_retry_interval_ms = Key(
         "group.share.initialize.retry.interval.ms", INT, 30_000, at_least(1), internal=True
     )
     group_share_max_assignment_interval_ms = Key(
-        "group.share.max.assignment.interval.ms", INT, 15_000, at_least(0)
+        "group.share.max.assignment.interval.ms",
+        INT,
+        15_000,
+        at_least(0),
+        doc="The highest share.assignment.interval.ms that a group can have.",
     )
     group_share_max_delivery_count_limit = Key(
-        "group.share.max.delivery.count.limit", INT, 10, between(5, 25)
+        "group.share.max.delivery.count.limit",
+        INT,
+        10,
+        between(5, 25),
+        doc="The highest share.delivery.count.limit that a group can have.",
     )
     group_share_max_heartbeat_interval_ms = Key(
-        "group.share.max.heartbeat.interval.ms", INT, 15_000, at_least(1)
+        "group.share.max.heartbeat.interval.ms",
+        INT,
+        15_000,
+        at_least(1),
+        doc="The highest share.heartbeat.interval.ms that a group can have.",
     )
     group_share_max_partition_max_record_locks = Key(
-        "group.share.max.partition.max.record.locks", INT, 4000, between(2000, 10_000)
+        "group.share.max.partition.max.record.locks",
+        INT,
+        4000,
+        between(2000, 10_000),
+        doc="The highest share.partition.max.record.locks that a group can have.",
     )
     group_share_max_record_lock_duration_ms = Key(
-        "group.share.max.record.lock.duration.ms", INT, 60_000, between(30_000, 3_600_000)
+        "group.share.max.record.lock.duration.ms",
+        INT,
+        60_000,
+        between(30_000, 3_600_000),
+        doc="The highest share.record.lock.duration.ms that a group can have.",
     )
     group_share_max_session_timeout_ms = Key(
-        "group.share.max.session.timeout.ms", INT, 60_000, at_least(1)
+        "group.share.max.session.timeout.ms",
+        INT,
+        60_000,
+        at_least(1),
+        doc="The highest share.session.timeout.ms that a group can have.",
     )
-    group_share_max_share_sessions = Key("group.share.max.share.sessions", INT, 2000, at_least(1))
-    group_share_max_size = Key("group.share.max.size", INT, 200, between(1, 1000))
+    group_share_max_share_sessions = Key(
+        "group.share.max.share.sessions",
+        INT,
+        2000,
+        at_least(1),
+        doc="The most share sessions that the broker keeps.",
+    )
+    group_share_max_size = Key(
+        "group.share.max.size",
+        INT,
+        200,
+        between(1, 1000),
+        doc="The most members that a share group can have.",
+    )
     group_share_min_assignment_interval_ms = Key(
-        "group.share.min.assignment.interval.ms", INT, 0, at_least(0)
+        "group.share.min.assignment.interval.ms",
+        INT,
+        0,
+        at_least(0),
+        doc="The lowest share.assignment.interval.ms that a group can have.",
     )
     group_share_min_delivery_count_limit = Key(
-        "group.share.min.delivery.count.limit", INT, 2, between(2, 5)
+        "group.share.min.delivery.count.limit",
+        INT,
+        2,
+        between(2, 5),
+        doc="The lowest share.delivery.count.limit that a group can have.",
     )
     group_share_min_heartbeat_interval_ms = Key(
-        "group.share.min.heartbeat.interval.ms", INT, 5000, at_least(1)
+        "group.share.min.heartbeat.interval.ms",
+        INT,
+        5000,
+        at_least(1),
+        doc="The lowest share.heartbeat.interval.ms that a group can have.",
     )
     group_share_min_partition_max_record_locks = Key(
-        "group.share.min.partition.max.record.locks", INT, 100, between(100, 2000)
+        "group.share.min.partition.max.record.locks",
+        INT,
+        100,
+        between(100, 2000),
+        doc="The lowest share.partition.max.record.locks that a group can have.",
     )
     group_share_min_record_lock_duration_ms = Key(
-        "group.share.min.record.lock.duration.ms", INT, 15_000, between(1000, 30_000)
+        "group.share.min.record.lock.duration.ms",
+        INT,
+        15_000,
+        between(1000, 30_000),
+        doc="The lowest share.record.lock.duration.ms that a group can have.",
     )
     group_share_min_session_timeout_ms = Key(
-        "group.share.min.session.timeout.ms", INT, 45_000, at_least(1)
+        "group.share.min.session.timeout.ms",
+        INT,
+        45_000,
+        at_least(1),
+        doc="The lowest share.session.timeout.ms that a group can have.",
     )
     group_share_partition_max_record_locks = Key(
-        "group.share.partition.max.record.locks", INT, 2000, between(100, 10_000)
+        "group.share.partition.max.record.locks",
+        INT,
+        2000,
+        between(100, 10_000),
+        doc="How many records of one partition a share group can have in flight.",
     )
     group_share_persister_class_name = Key(
         "group.share.persister.class.name",
@@ -261,9 +346,19 @@ class CoordinatorKeys(Keyed):
         internal=True,
     )
     group_share_record_lock_duration_ms = Key(
-        "group.share.record.lock.duration.ms", INT, 30_000, between(1000, 3_600_000)
+        "group.share.record.lock.duration.ms",
+        INT,
+        30_000,
+        between(1000, 3_600_000),
+        doc="How long a member of a share group has to acknowledge a record.",
     )
-    group_share_session_timeout_ms = Key("group.share.session.timeout.ms", INT, 45_000, at_least(1))
+    group_share_session_timeout_ms = Key(
+        "group.share.session.timeout.ms",
+        INT,
+        45_000,
+        at_least(1),
+        doc="How long a member of a share group can go without a heartbeat.",
+    )
     group_streams_acceptable_recovery_lag = Key(
         "group.streams.acceptable.recovery.lag", LONG, 10_000, at_least(0), internal=True
     )
@@ -421,34 +516,71 @@ class CoordinatorKeys(Keyed):
         300_000,
         at_least(1),
         internal=True,
+        doc="How often the state of idle share partitions is written again.",
     )
     share_coordinator_load_buffer_size = Key(
-        "share.coordinator.load.buffer.size", INT, 5_242_880, at_least(1)
+        "share.coordinator.load.buffer.size",
+        INT,
+        5_242_880,
+        at_least(1),
+        doc="How many bytes of __share_group_state are read at a time while it is loaded.",
     )
     share_coordinator_snapshot_update_records_per_snapshot = Key(
-        "share.coordinator.snapshot.update.records.per.snapshot", INT, 500, between(0, 500)
+        "share.coordinator.snapshot.update.records.per.snapshot",
+        INT,
+        500,
+        between(0, 500),
+        doc="How many updates of a share partition lie between two snapshots.",
     )
     share_coordinator_state_topic_compression_codec = Key(
-        "share.coordinator.state.topic.compression.codec", INT, 0
+        "share.coordinator.state.topic.compression.codec",
+        INT,
+        0,
+        doc="The id of the codec that compresses __share_group_state.",
     )
     share_coordinator_state_topic_min_isr = Key(
-        "share.coordinator.state.topic.min.isr", SHORT, 2, at_least(1)
+        "share.coordinator.state.topic.min.isr",
+        SHORT,
+        2,
+        at_least(1),
+        doc="The min.insync.replicas of __share_group_state.",
     )
     share_coordinator_state_topic_num_partitions = Key(
-        "share.coordinator.state.topic.num.partitions", INT, 50, at_least(1)
+        "share.coordinator.state.topic.num.partitions",
+        INT,
+        50,
+        at_least(1),
+        doc="The number of partitions of __share_group_state.",
     )
     share_coordinator_state_topic_prune_interval_ms = Key(
-        "share.coordinator.state.topic.prune.interval.ms", INT, 300_000, at_least(1), internal=True
+        "share.coordinator.state.topic.prune.interval.ms",
+        INT,
+        300_000,
+        at_least(1),
+        internal=True,
+        doc="How often redundant records of __share_group_state are deleted.",
     )
     share_coordinator_state_topic_replication_factor = Key(
-        "share.coordinator.state.topic.replication.factor", SHORT, 3, at_least(1)
+        "share.coordinator.state.topic.replication.factor",
+        SHORT,
+        3,
+        at_least(1),
+        doc="The replication factor of __share_group_state in a cluster.",
     )
     share_coordinator_state_topic_segment_bytes = Key(
-        "share.coordinator.state.topic.segment.bytes", INT, 104_857_600, at_least(1)
+        "share.coordinator.state.topic.segment.bytes",
+        INT,
+        104_857_600,
+        at_least(1),
+        doc="The segment.bytes of __share_group_state.",
     )
     share_coordinator_threads = Key("share.coordinator.threads", INT, 1, at_least(1))
     share_coordinator_write_timeout_ms = Key(
-        "share.coordinator.write.timeout.ms", INT, 5000, at_least(1)
+        "share.coordinator.write.timeout.ms",
+        INT,
+        5000,
+        at_least(1),
+        doc="How long a write of share state waits for its replicas.",
     )
     share_fetch_purgatory_purge_interval_requests = Key(
         "share.fetch.purgatory.purge.interval.requests", INT, 1000

@@ -41,15 +41,24 @@ class GroupKeys(Keyed):
         doc="How long a member of a consumer group can go without a heartbeat.",
     )
     errors_deadletterqueue_copy_record_enable = Key(
-        "errors.deadletterqueue.copy.record.enable", BOOLEAN, False
+        "errors.deadletterqueue.copy.record.enable",
+        BOOLEAN,
+        False,
+        doc="Whether a dead letter has the key and the value of its record.",
     )
-    errors_deadletterqueue_topic_name = Key("errors.deadletterqueue.topic.name", STRING, "")
+    errors_deadletterqueue_topic_name = Key(
+        "errors.deadletterqueue.topic.name",
+        STRING,
+        "",
+        doc="The topic that gets the records that a share group rejects or gives up on.",
+    )
     share_assignment_interval_ms = Key(
         "share.assignment.interval.ms",
         INT,
         1000,
         at_least(0),
         synonyms=(Synonym("group.share.assignment.interval.ms"),),
+        doc="The shortest time between two assignments of a share group.",
     )
     share_assignor_offload_enable = Key(
         "share.assignor.offload.enable",
@@ -58,13 +67,20 @@ class GroupKeys(Keyed):
         synonyms=(Synonym("group.share.assignor.offload.enable"),),
         internal=True,
     )
-    share_auto_offset_reset = Key("share.auto.offset.reset", STRING, "latest", share_offset_reset)
+    share_auto_offset_reset = Key(
+        "share.auto.offset.reset",
+        STRING,
+        "latest",
+        share_offset_reset,
+        doc="Where a share group begins to read a partition.",
+    )
     share_delivery_count_limit = Key(
         "share.delivery.count.limit",
         INT,
         5,
         at_least(2),
         synonyms=(Synonym("group.share.delivery.count.limit"),),
+        doc="How many times a record is delivered to a share group at most.",
     )
     share_heartbeat_interval_ms = Key(
         "share.heartbeat.interval.ms",
@@ -72,12 +88,14 @@ class GroupKeys(Keyed):
         5000,
         at_least(1),
         synonyms=(Synonym("group.share.heartbeat.interval.ms"),),
+        doc="How often the members of a share group send heartbeats.",
     )
     share_isolation_level = Key(
         "share.isolation.level",
         STRING,
         "read_uncommitted",
         one_of("read_committed", "read_uncommitted"),
+        doc="Whether a share group gets the records of open and aborted transactions.",
     )
     share_partition_max_record_locks = Key(
         "share.partition.max.record.locks",
@@ -85,6 +103,7 @@ class GroupKeys(Keyed):
         2000,
         at_least(100),
         synonyms=(Synonym("group.share.partition.max.record.locks"),),
+        doc="How many records of one partition a share group can have in flight.",
     )
     share_record_lock_duration_ms = Key(
         "share.record.lock.duration.ms",
@@ -92,14 +111,21 @@ class GroupKeys(Keyed):
         30_000,
         at_least(1000),
         synonyms=(Synonym("group.share.record.lock.duration.ms"),),
+        doc="How long a member of a share group has to acknowledge a record.",
     )
-    share_renew_acknowledge_enable = Key("share.renew.acknowledge.enable", BOOLEAN, True)
+    share_renew_acknowledge_enable = Key(
+        "share.renew.acknowledge.enable",
+        BOOLEAN,
+        True,
+        doc="Whether the members of a share group can renew their locks.",
+    )
     share_session_timeout_ms = Key(
         "share.session.timeout.ms",
         INT,
         45_000,
         at_least(1),
         synonyms=(Synonym("group.share.session.timeout.ms"),),
+        doc="How long a member of a share group can go without a heartbeat.",
     )
     streams_acceptable_recovery_lag = Key(
         "streams.acceptable.recovery.lag",

@@ -77,7 +77,12 @@ class TopicKeys(Keyed):
         synonyms=(Synonym("log.cleaner.delete.retention.ms"),),
         doc="How long a compacted log keeps the tombstone of a key after it was first cleaned.",
     )
-    errors_deadletterqueue_group_enable = Key("errors.deadletterqueue.group.enable", BOOLEAN, False)
+    errors_deadletterqueue_group_enable = Key(
+        "errors.deadletterqueue.group.enable",
+        BOOLEAN,
+        False,
+        doc="Whether share groups can use the topic as a dead letter queue.",
+    )
     file_delete_delay_ms = Key(
         "file.delete.delay.ms",
         LONG,

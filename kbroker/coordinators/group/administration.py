@@ -129,6 +129,16 @@ class GroupAdministration(Coordinator[GroupShard]):
             groups += listed
         return ListGroupsResponse(groups=groups)
 
+    def of_type(self, group_type: GroupType[Any], group_ids: list[str]) -> list[str]:
+        """Return those of the groups that this broker coordinates and that have the type."""
+        wanted = set(group_ids)
+        return [
+            group.group_id
+            for partition in self._runtime.loaded_partitions()
+            for group in partition.shard.modern.groups.values()
+            if group.TYPE is group_type and group.group_id in wanted
+        ]
+
     def delete_groups(
         self, group_ids: list[str]
     ) -> Coroutine[Any, Any, list[DeletableGroupResult]]:

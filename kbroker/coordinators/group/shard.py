@@ -222,7 +222,7 @@ class GroupShard:
     ) -> GroupResult[OffsetDeleteResponse]:
         result: GroupResult[OffsetDeleteResponse] = Result(now)
         group = self.group(request.group_id)
-        if group is None:
+        if group is None or not _commits_offsets(group):
             result.response = OffsetDeleteResponse(error_code=ErrorCode.GROUP_ID_NOT_FOUND)
             return result
         if isinstance(group, ClassicGroup) and not (group.is_empty or group.uses_consumer_protocol):
@@ -339,7 +339,7 @@ class GroupShard:
                 removals, is_all = self.offsets.expired(group, now.wall_ms)
                 has_more = len(removals) == REST_AT_ONCE_MAX
                 records: list[Record] = [*removals]
-                if is_all and group.is_empty:
+                if is_all and _commits_offsets(group) and group.is_empty:
                     records += _tombstones(group)
                 yield records
 
@@ -448,6 +448,10 @@ class GroupShard:
         self.modern.groups.clear()
         self._deadlines.cancel(self._cleanup)
         return self._classic.on_unloaded(now)
+
+
+def _commits_offsets(group: ClassicGroup | AnyGroup) -> bool:
+    return isinstance(group, ClassicGroup) or group.COMMITS_OFFSETS
 
 
 def _tombstones(group: ClassicGroup | AnyGroup) -> list[Record]:

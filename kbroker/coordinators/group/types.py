@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
     from .consumer.rules import ConsumerRules
     from .modern.rules import ModernRules
+    from .share.rules import ShareRules
 
 RulesT = TypeVar("RulesT", bound="ModernRules[Any]")
 
@@ -45,7 +46,10 @@ class GroupType(Generic[RulesT]):
 CONSUMER: Final[GroupType[ConsumerRules]] = GroupType(
     "consumer", "ConsumerRules", "group.version", (3, 4, 5, 6, 7, 8, 16)
 )
+SHARE: Final[GroupType[ShareRules]] = GroupType(
+    "share", "ShareRules", "share.version", (10, 11, 12, 13, 14, 15)
+)
 
-GROUP_TYPES: Final[tuple[GroupType[Any], ...]] = (CONSUMER,)
+GROUP_TYPES: Final[tuple[GroupType[Any], ...]] = (CONSUMER, SHARE)
 
 TYPE_OF_RECORD: Final = {number: row for row in GROUP_TYPES for number in row.record_types}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.config.roles import meets_others
-from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
+from kbroker.controller.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from kbroker.wire.messages.create_topics import CreatableTopic, CreatableTopicConfig
 
 if TYPE_CHECKING:
@@ -20,6 +20,8 @@ def internal_topic(name: str, config: BrokerConfig) -> CreatableTopic:
     """
     if name == CONSUMER_OFFSETS:
         return _consumer_offsets(config)
+    if name == SHARE_GROUP_STATE:
+        return _share_group_state(config)
     assert name == TRANSACTION_STATE, f"{name} belongs to no coordinator"
     return _transaction_state(config)
 
@@ -54,6 +56,23 @@ def _transaction_state(config: BrokerConfig) -> CreatableTopic:
         TRANSACTION_STATE,
         config.transaction_state_log_num_partitions,
         config.transaction_state_log_replication_factor if meets_others(config) else 1,
+        configs,
+    )
+
+
+def _share_group_state(config: BrokerConfig) -> CreatableTopic:
+    """Return the share coordinator's topic, which the coordinator prunes by itself."""
+    configs = {
+        "cleanup.policy": "delete",
+        "compression.type": "producer",
+        "min.insync.replicas": str(config.share_coordinator_state_topic_min_isr),
+        "retention.ms": "-1",
+        "segment.bytes": str(config.share_coordinator_state_topic_segment_bytes),
+    }
+    return _topic(
+        SHARE_GROUP_STATE,
+        config.share_coordinator_state_topic_num_partitions,
+        config.share_coordinator_state_topic_replication_factor if meets_others(config) else 1,
         configs,
     )
 

@@ -92,6 +92,8 @@ def cluster_keys(nodes: int) -> dict[str, str]:
     return {
         "default.replication.factor": str(replicas),
         "offsets.topic.replication.factor": str(replicas),
+        "share.coordinator.state.topic.replication.factor": str(replicas),
+        "share.coordinator.state.topic.min.isr": str(max(replicas - 1, 1)),
         "transaction.state.log.replication.factor": str(replicas),
         "transaction.state.log.min.isr": str(max(replicas - 1, 1)),
     }

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
+from tests.kbroker.parts import share
 from tests.kbroker.parts.done import (
     groups_are_gone,
     has_grown,
@@ -142,6 +143,8 @@ CASES = (
     Case("DescribeGroups", 6, groups, describe_groups_request),
     Case("DescribeGroups", 6, groups_apart, describe_groups_request, settings=APART),
     Case("ConsumerGroupDescribe", 1, consumer_groups, consumer_group_describe_request),
+    Case("ShareGroupDescribe", 1, share.groups, share.describe_request),
+    Case("DescribeShareGroupOffsets", 1, share.groups, share.offsets_request),
     Case("DeleteGroups", 2, groups, delete_groups_request, groups_are_gone),
     Case(
         "DeleteGroups",
@@ -224,6 +227,18 @@ CASES = (
 
 # Requests that have lists, and yet one answer.
 WHOLE = {
+    "ShareGroupHeartbeat": "the subscription of one member",
+    "AlterShareGroupOffsets": "its partitions are one record of the group",
+    "DeleteShareGroupOffsets": "its topics are one record of the group",
+    **dict.fromkeys(
+        (
+            "ShareFetch",
+            "ShareAcknowledge",
+            "ReadShareGroupStateSummary",
+            *(f"{verb}ShareGroupState" for verb in ("Initialize", "Read", "Write", "Delete")),
+        ),
+        "served by several tasks; coordinators/share/test_failures.py fails single partitions",
+    ),
     "ConsumerGroupHeartbeat": "the subscription and the partitions of one member",
     "AlterClientQuotas": "its changes are written as one batch",
     "DescribeClientQuotas": "a filter",

@@ -58,6 +58,7 @@ class ModernGroup(Generic[MemberT, TargetT, CurrentT]):
     TYPE: ClassVar[GroupType[Any]]
     KINDS: ClassVar[Kinds]
     STABLE: ClassVar[int] = 0  # the `state` of a member that has its whole target
+    COMMITS_OFFSETS: ClassVar[bool] = True  # a group that does not never expires
 
     retention_start_ms: Final = -1  # the retention of each offset begins with its commit
 

@@ -1,0 +1,1 @@
+"""Membership and assignments of share groups (KIP-932). Delivery is in `coordinators/share/`."""

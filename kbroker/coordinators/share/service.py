@@ -1,0 +1,28 @@
+"""Puts together the parts that serve share groups on one broker."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from .delivery import Delivery
+from .group_state import GroupState
+from .offsets import ShareOffsets
+from .persister import Persister
+from .state.coordinator import ShareCoordinator
+
+if TYPE_CHECKING:
+    from .host import ShareHost
+
+
+class ShareService:
+    """The parts that handlers use."""
+
+    def __init__(self, host: ShareHost) -> None:
+        self.coordinator = ShareCoordinator(host)
+        persister = Persister(host, self.coordinator)
+        self.group_state = GroupState(host, persister)
+        self.offsets = ShareOffsets(host, persister, self.group_state)
+        self.delivery = Delivery(host, persister)
+        self.coordinator.begin_large_loads()
+        host.spawn(self.coordinator.run)
+        host.spawn(self.coordinator.run_pruning)

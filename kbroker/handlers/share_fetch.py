@@ -1,0 +1,22 @@
+"""ShareFetch (key 78), v1-2: acknowledges records of a share group and acquires more (KIP-932).
+
+v2 acquire modes (KIP-1206) and the renewal of locks (KIP-1222)
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from kbroker.requests.services import RequestContext
+    from kbroker.wire.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
+
+
+async def handle(request: ShareFetchRequest, ctx: RequestContext) -> ShareFetchResponse:
+    from kbroker.requests.share_exchange import ShareExchange
+
+    response = await ShareExchange(request, ctx).fetch(request)
+    if ctx.usage is not None:
+        # The records are locked by now. Holding them back would use up one of their deliveries.
+        ctx.usage.charge_fetched(response)
+    return response

@@ -1,0 +1,38 @@
+"""ShareGroupDescribe (key 77), v1: the epochs, members and assignments of share groups."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.coordinators.group.types import SHARE
+from kbroker.requests.authorized_operations import GROUP_OPERATIONS
+from kbroker.requests.share_checks import check_enabled
+from kbroker.wire.messages.share_group_describe import (
+    DescribedGroup,
+    ShareGroupDescribeRequest,
+    ShareGroupDescribeResponse,
+)
+
+if TYPE_CHECKING:
+    from kbroker.requests.services import RequestContext
+    from kbroker.wire.errors import ErrorCode
+
+
+async def handle(
+    request: ShareGroupDescribeRequest, ctx: RequestContext
+) -> ShareGroupDescribeResponse:
+    check_enabled(ctx.services)
+    groups = await ctx.services.groups.describe_modern(
+        SHARE, request.group_ids, SHARE.rules_class.describe, DescribedGroup
+    )
+    for group in groups:
+        if request.include_authorized_operations and not group.error_code:
+            group.authorized_operations = GROUP_OPERATIONS
+    return ShareGroupDescribeResponse(groups=groups)
+
+
+def refuse(
+    request: ShareGroupDescribeRequest, version: int, code: ErrorCode, message: str | None
+) -> ShareGroupDescribeResponse:
+    groups = [DescribedGroup(group_id=each, error_code=code) for each in request.group_ids]
+    return ShareGroupDescribeResponse(groups=groups)

@@ -1,0 +1,226 @@
+"""Serves a ShareFetch or a ShareAcknowledge: its session, acknowledgements and records.
+
+Rights are checked here, because a session remembers partitions that a request does not name.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+import trio
+
+from kbroker.coordinators.share.acknowledgements import check_form
+from kbroker.coordinators.share.fetch import RECORD_LIMIT_MODE, Fetch
+from kbroker.coordinators.share.sessions import CLOSE_EPOCH, OPEN_EPOCH, PARTITIONS_MAX
+from kbroker.coordinators.share.state.apis import nested
+from kbroker.errors import refusal
+from kbroker.security.acl import AclOperation, AclResource
+from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.messages import share_acknowledge, share_fetch
+
+from .leaders import current_leader
+from .share_checks import check_enabled, check_member_id
+
+if TYPE_CHECKING:
+    from kbroker.coordinators.group.share.group import PartitionId
+    from kbroker.coordinators.share.acknowledgements import Acknowledgement
+    from kbroker.coordinators.share.partition import Save
+    from kbroker.coordinators.share.sessions import Session
+
+    from .services import RequestContext
+
+_MOVED: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
+
+
+class ShareExchange:
+    """One request. The constructor and the methods raise RequestError to refuse all of it."""
+
+    def __init__(
+        self,
+        request: share_fetch.ShareFetchRequest | share_acknowledge.ShareAcknowledgeRequest,
+        ctx: RequestContext,
+    ) -> None:
+        services = ctx.services
+        check_enabled(services)
+        if request.group_id is None:
+            raise RequestError(ErrorCode.INVALID_REQUEST)
+        self._access = services.authorizer.access(ctx.connection) if services.authorizer else None
+        if not self._may_read(AclResource.GROUP, request.group_id):
+            raise RequestError(ErrorCode.GROUP_AUTHORIZATION_FAILED)
+        self._member_id = check_member_id(request.member_id)
+        self._group_id = request.group_id
+        self._epoch = request.share_session_epoch
+        self._is_renewal = request.is_renew_ack
+        self._ctx = ctx
+        self._delivery = services.shares.service.delivery
+        self._batches: dict[PartitionId, list[Acknowledgement]] = {
+            (topic.topic_id, each.partition_index): [*each.acknowledgement_batches]
+            for topic in request.topics
+            for each in topic.partitions
+        }
+        self._outcomes: dict[PartitionId, RequestError | None] = {}
+        self._saves: dict[PartitionId, Save] = {}
+
+    async def acknowledge(self) -> share_acknowledge.ShareAcknowledgeResponse:
+        session = self._delivery.sessions.resume(self._group_id, self._member_id, self._epoch)
+        self._apply_acknowledgements()
+        if self._epoch == CLOSE_EPOCH:
+            self._delivery.close_session(session)
+        await self._wait_saved()
+        results = {}
+        for place, error in self._outcomes.items():
+            result = results[place] = share_acknowledge.PartitionData(partition_index=place[1])
+            if error is not None:
+                result.error_code, result.error_message = error.code, error.message
+        return share_acknowledge.ShareAcknowledgeResponse(
+            acquisition_lock_timeout_ms=self._delivery.settings.of(self._group_id).lock_duration_ms,
+            responses=nested(results, share_acknowledge.ShareAcknowledgeTopicResponse),
+            node_endpoints=self._name_leaders(results, share_acknowledge.NodeEndpoint),
+        )
+
+    async def fetch(self, request: share_fetch.ShareFetchRequest) -> share_fetch.ShareFetchResponse:
+        limits = (request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms)
+        if (
+            self._is_renewal and any(limits)
+        ) or not 0 <= request.share_acquire_mode <= RECORD_LIMIT_MODE:
+            raise RequestError(ErrorCode.INVALID_REQUEST)
+        try:
+            session = self._fetch_session(request)
+        except RequestError as error:
+            if error.code is ErrorCode.SHARE_SESSION_LIMIT_REACHED:
+                with trio.move_on_after(max(request.max_wait_ms, 0) / 1000):
+                    await self._ctx.services.stopping.wait()  # clients would retry at once
+            raise
+        if any(self._batches.values()):
+            self._apply_acknowledgements()
+        results: dict[PartitionId, share_fetch.PartitionData] = {}
+        if self._epoch == CLOSE_EPOCH:
+            self._delivery.close_session(session)
+        elif not self._is_renewal:
+            fetch = self._new_fetch(session, request)
+            await fetch.run()
+            results = _fetch_results(session, fetch)
+        await self._wait_saved()
+        for place, outcome in self._outcomes.items():
+            result = results[place] = results.get(place) or _empty_result(place)
+            if outcome is not None:
+                result.acknowledge_error_code = outcome.code
+                result.acknowledge_error_message = outcome.message
+        return share_fetch.ShareFetchResponse(
+            acquisition_lock_timeout_ms=self._delivery.settings.of(self._group_id).lock_duration_ms,
+            responses=nested(results, share_fetch.ShareFetchableTopicResponse),
+            node_endpoints=self._name_leaders(results, share_fetch.NodeEndpoint),
+        )
+
+    def _fetch_session(self, request: share_fetch.ShareFetchRequest) -> Session:
+        delivery, connection = self._delivery, self._ctx.connection
+        if self._epoch != OPEN_EPOCH:
+            session = delivery.sessions.resume(self._group_id, self._member_id, self._epoch)
+        elif any(self._batches.values()):
+            raise RequestError(ErrorCode.INVALID_REQUEST)
+        else:
+            session = delivery.sessions.open(
+                self._group_id, self._member_id, connection.connection_id
+            )
+            connection.when_lost(
+                "share sessions", partial(delivery.on_disconnected, connection.connection_id)
+            )
+        for place in self._batches:
+            session.partitions.setdefault(place, True)
+        for topic in request.forgotten_topics_data if self._epoch != OPEN_EPOCH else ():
+            for index in topic.partitions:
+                session.partitions.pop((topic.topic_id, index), None)
+        if len(session.partitions) > PARTITIONS_MAX:
+            delivery.close_session(session)
+            raise RequestError(ErrorCode.INVALID_REQUEST)
+        return session
+
+    def _new_fetch(self, session: Session, request: share_fetch.ShareFetchRequest) -> Fetch:
+        ctx = self._ctx
+        bytes_max = min(request.max_bytes, ctx.services.config.fetch_max_bytes)
+        if ctx.usage is not None:
+            bytes_max = ctx.usage.fetch_bytes_max(bytes_max)
+        fetch = Fetch(self._delivery, session, request, bytes_max)
+        for place in session.partitions:
+            try:
+                fetch.partitions[place] = self._delivery.open(
+                    self._group_id, self._topic(place), place
+                )
+            except Exception as error:
+                fetch.errors[place] = refusal(error, f"ShareFetch of {self._group_id!r}")
+        return fetch
+
+    def _apply_acknowledgements(self) -> None:
+        for place, batches in self._batches.items():
+            self._outcomes[place] = None
+            try:
+                if place[0] in self._ctx.services.image.topics_by_id:
+                    check_form(batches, is_renewal=self._is_renewal)
+                self._topic(place)
+                partition = self._delivery.find(self._group_id, place)
+                if partition is None:
+                    raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+                if save := partition.acknowledge(self._member_id, batches):
+                    self._saves[place] = save
+            except Exception as error:
+                self._outcomes[place] = refusal(error, f"acknowledgements of {self._group_id!r}")
+
+    async def _wait_saved(self) -> None:
+        for place, save in self._saves.items():
+            if not save.done.is_set():
+                await save.done.wait()
+            self._outcomes[place] = save.error
+
+    def _may_read(self, resource: AclResource, name: str) -> bool:
+        return self._access is None or self._access.allows(AclOperation.READ, resource, name)
+
+    def _topic(self, place: PartitionId) -> str:
+        """Return the topic's name. Raises RequestError if the partition is unknown or denied."""
+        topic = self._ctx.services.image.topics_by_id.get(place[0])
+        if topic is None:
+            raise RequestError(ErrorCode.UNKNOWN_TOPIC_ID)
+        if not self._may_read(AclResource.TOPIC, topic.name):
+            raise RequestError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+        if place[1] not in topic.partitions:
+            raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        return topic.name
+
+    def _name_leaders(
+        self, results: dict[PartitionId, Any], endpoint_class: type[Any]
+    ) -> list[Any]:
+        """Set the leader of each partition that has moved, and return where the leaders are."""
+        services = self._ctx.services
+        endpoints = {}
+        for (topic_id, index), result in results.items():
+            if result.error_code in _MOVED and (topic := services.image.topics_by_id.get(topic_id)):
+                replica = services.partitions.get_by_id(topic_id, index)
+                node_id, epoch = current_leader(replica, topic.name, index, services)
+                result.current_leader.leader_id, result.current_leader.leader_epoch = node_id, epoch
+                if endpoint := services.endpoint(node_id, self._ctx.connection):
+                    host, port, rack = endpoint
+                    endpoints[node_id] = endpoint_class(
+                        node_id=node_id, host=host, port=port, rack=rack
+                    )
+        return list(endpoints.values())
+
+
+def _fetch_results(session: Session, fetch: Fetch) -> dict[PartitionId, share_fetch.PartitionData]:
+    """Return the partitions that have news, and note in the session that they are reported."""
+    results = {}
+    for place, is_due in list(session.partitions.items()):
+        error, found = fetch.errors.get(place), fetch.acquired.get(place)
+        if not (error or found or is_due):
+            continue
+        result = results[place] = _empty_result(place)
+        if error is not None:
+            result.error_code, result.error_message = error.code, error.message
+        elif found is not None:
+            result.records, result.acquired_records = found
+            del session.partitions[place]  # the others come first next time
+        session.partitions[place] = error is not None
+    return results
+
+
+def _empty_result(place: PartitionId) -> share_fetch.PartitionData:
+    return share_fetch.PartitionData(partition_index=place[1], records=b"")
