@@ -1,8 +1,7 @@
-"""The active controller: the state machine of the leader. It decides, appends records, and replays
-them.
+"""The active controller: the leader's state machine, which decides, appends and replays.
 
-Its image holds records that are not committed yet. A node that loses the leadership drops the
-active controller, and with it the records that were not committed. Source: QuorumController.
+Its image includes uncommitted records. A node that loses leadership drops the active controller,
+and with it those records. Source: QuorumController.
 """
 
 from __future__ import annotations
@@ -50,12 +49,13 @@ logger = logging.getLogger(__name__)
 RECORDS_A_BATCH_MAX: Final = 10_000
 # Brokers fenced in one turn of the quorum's pump; the next turn follows at once.
 FENCED_A_TURN_MAX: Final = 100
-# After a write for which there was no room. A leader that is not alone has resigned by then.
+# Retry delay after a write fails on a full disk. Unless it is the only voter, the leader has
+# resigned by then.
 WRITE_RETRY_MS: Final = 1_000
 
 
 class ActiveController:
-    """One epoch of being the controller."""
+    """The state of the active controller for one leader epoch."""
 
     def __init__(
         self,
@@ -86,16 +86,16 @@ class ActiveController:
             # Another controller may have registered the first brokers since this node restarted.
             start_offset = min(start_offset, driver.initial_end_offset)
         self._elections = AutomaticElections(settings, self._last_append_ms, start_offset)
-        # A turn comes at least so often, and one that is as late again shows that this process did
-        # not run.
+        # The longest interval between turns. A turn that is late by more than this shows that the
+        # process was not running.
         self._turn_ms_max = max(settings.broker_session_timeout_ms // 4, 1)
         self._turn_due_ms = NEVER
         self._lacks_room = False
 
     def activate(self, bootstrap: Sequence[Message], *, lacks_bootstrap: bool) -> int:
-        """Write what every new leader writes. Returns the offset from which on it serves.
+        """Write a new leader's first records and return the offset from which it serves.
 
-        `lacks_bootstrap` as in `loader.Loaded`.
+        See `loader.Loaded` for `lacks_bootstrap`.
         """
         self.sessions.begin(self.image, self._driver.now_ms())
         records: list[Message] = []
@@ -114,7 +114,10 @@ class ActiveController:
         return self._driver.end_offset - 1
 
     def _register_self(self) -> None:
-        """As soon as the records can say it: at a start, and when metadata.version is raised."""
+        """Register this controller if metadata.version allows it.
+
+        Called on activation and when metadata.version is raised.
+        """
         if self.image.metadata_version < CONTROLLER_REGISTRATION_SINCE:
             return
         me = own_image(self._settings, self._incarnation_id)
@@ -124,7 +127,10 @@ class ActiveController:
     def serve(
         self, decision: Decision, request: Request[ResponseT], caller: Caller | None
     ) -> ResponseT:
-        """Decide on a request, and append what was decided. RequestError."""
+        """Decide on a request and append the resulting records.
+
+        Raises RequestError if the request is refused or the records cannot be written.
+        """
         context = self._context(self._driver.now_ms(), caller)
         result: Result[ResponseT] = decision.decide(context, request)
         if decision.note is not None:
@@ -153,8 +159,9 @@ class ActiveController:
         )
 
     def write(self, records: Sequence[Message]) -> None:
-        """Append and replay, in as many batches as it takes: a crash may leave the first of
-        them.
+        """Append and replay records in as many batches as needed.
+
+        A crash may leave only the first batches.
         """
         values = self._encode(records)
         start, size = 0, 0
@@ -166,7 +173,7 @@ class ActiveController:
         self._append(records[start:], values[start:])
 
     def write_atomically(self, records: Sequence[Message]) -> None:
-        """Append and replay in one batch, or not at all: RequestError if they do not fit."""
+        """Append and replay records in one batch. Raises RequestError if they do not fit."""
         values = self._encode(records)
         size, most = sum(map(len, values)), self._driver.batch_bytes_max
         if size > most:
@@ -178,8 +185,8 @@ class ActiveController:
         self._append(records, values)
 
     def _encode(self, records: Sequence[Message]) -> tuple[bytes, ...]:
-        """First of all: what cannot be written must not be replayed."""
-        # The very first batch is written at the level that it brings with it.
+        """Encode records up front, so that one that cannot be written is never replayed."""
+        # The cluster's first batch is written at the metadata.version that it sets.
         fresh = self._settings.levels.fresh[METADATA_VERSION]
         return encode_records(records, self.image.metadata_version or fresh)
 
@@ -194,13 +201,14 @@ class ActiveController:
             self._register_self()
 
     def on_turn(self, now_ms: int) -> int:
-        """Fence the silent, hold elections that are due, write a no-op into an idle log. Returns
-        when to come again.
+        """Fence silent brokers, hold due elections, and append a no-op to an idle log.
+
+        Returns the time of the next turn.
         """
         late_ms = now_ms - self._turn_due_ms
         if late_ms > self._turn_ms_max:
-            # It was stopped, starved or had to wait for its disk, and could not hear who spoke: a
-            # node that is broker and controller would fence itself.
+            # The process was stopped, starved or blocked on its disk, and missed heartbeats.
+            # Without the renewal, a combined broker and controller would fence itself.
             logger.warning(
                 "the controller did not run for %d ms, so all broker sessions are renewed", late_ms
             )
@@ -219,7 +227,10 @@ class ActiveController:
         return self._turn_due_ms
 
     def _write_what_is_due(self, now_ms: int) -> int:
-        """Returns when something is due again. RequestError where the disk has no room."""
+        """Write the records that are due and return the next deadline.
+
+        Raises RequestError if the disk is full.
+        """
         for _ in range(FENCED_A_TURN_MAX):
             result = decide_fence_silent_brokers(self._context(now_ms))
             if result.response is None:
@@ -248,7 +259,10 @@ class ActiveController:
         return self._tokens_due_ms
 
     def _next_no_op_ms(self, now_ms: int) -> int:
-        """No-ops show those who follow the log that its leader lives (KIP-835)."""
+        """Write a no-op if one is due, and return when the next is due.
+
+        No-ops show the followers that the leader is alive (KIP-835).
+        """
         tracker, interval_ms = (
             self._driver.node.tracker,
             self._settings.metadata_max_idle_interval_ms,
@@ -262,8 +276,10 @@ class ActiveController:
         return self._last_append_ms + interval_ms
 
     def _raised(self, kraft_version: int) -> Membership:
-        """The same voters at a higher level, where the log says all of them that the configuration
-        does not. RequestError while some have not told that yet, as Kafka has it.
+        """Return the membership at a higher kraft.version, with the voters fully described.
+
+        Raises RequestError, as Kafka does, until every voter has reported its details and supports
+        the level.
         """
         leading = self._driver.node.leading
         voters = None if leading is None else leading.described_voters()

@@ -1,8 +1,7 @@
-"""Hands on what is committed: replays it into the node's image, tells the listeners, and wakes the
-requests that wait for an offset.
+"""Applies committed records: replays them, notifies listeners and wakes waiting requests.
 
-It goes no further than the driver has told it to (`commit`), which is when the records are in the
-log.
+The applier stops at the offset that the driver passes to `commit`. The driver does so only once the
+records are in the log.
 """
 
 from __future__ import annotations
@@ -27,12 +26,12 @@ if TYPE_CHECKING:
 
 Listener: TypeAlias = "Callable[[ImageDelta, int, int], Awaitable[None] | None]"
 
-# Committed batches that one delta may tell of; more are handed on in turns.
+# The most committed batches in one delta. Any further batches go into later deltas.
 BATCHES_A_DELTA_MAX: Final = 1000
 
 
 class _Waiter:
-    """Somebody who waits for an offset to be applied. Waiters stand in the order of offsets."""
+    """A task that waits for an offset to be applied. Waiters are queued in offset order."""
 
     __slots__ = ("done", "is_lost", "offset")
 
@@ -43,7 +42,7 @@ class _Waiter:
 
 
 class Applier:
-    """One quorum node's. `image` is what is committed and handed to the listeners."""
+    """Applies one quorum node's committed records to `image` and notifies the listeners."""
 
     def __init__(
         self,
@@ -53,8 +52,9 @@ class Applier:
         wall_ms: Callable[[], int],
         on_applied: Callable[[], None],
     ) -> None:
-        """`image` holds what the latest snapshot holds, `delta` tells of it. `on_applied` is called
-        after the listeners.
+        """Start from the latest snapshot's `image`, with a `delta` that lists its contents.
+
+        `on_applied` is called after the listeners.
         """
         self.image = image
         self.log_bytes_since_snapshot = 0
@@ -74,9 +74,9 @@ class Applier:
         self._waiters: deque[_Waiter] = deque()
 
     def add_listener(self, listener: Listener) -> None:
-        """`listener(delta, offset, epoch)` after the image has taken up records to `offset`.
+        """Call `listener(delta, offset, epoch)` each time records are applied up to `offset`.
 
-        The first call tells of everything there is. May be a coroutine function.
+        The first delta covers the whole image. The listener may be a coroutine function.
         """
         assert self._first_delta is not None, "listeners come before the first record is applied"
         self._listeners.append(listener)
@@ -92,9 +92,10 @@ class Applier:
         return 0 < self._first_committed_end <= self._applied_end
 
     async def wait_applied(self, offset: int) -> None:
-        """Return when every record up to `offset` is committed and the listeners have it.
+        """Wait until every record up to `offset` is committed and the listeners have seen it.
 
-        RequestError NOT_CONTROLLER if leadership was lost before: the records may or may not stay.
+        Raises RequestError (NOT_CONTROLLER) if leadership is lost first. The records may or may not
+        survive.
         """
         if offset < self._applied_end:
             await trio.lowlevel.checkpoint()
@@ -108,21 +109,21 @@ class Applier:
     # Called by the driver
 
     def note_own(self, batch: NewBatch, records: Sequence[Message]) -> None:
-        """This node has appended it as leader."""
+        """Remember a batch that this node appended as leader."""
         self._own.append((batch, records))
 
     def commit(self, end_offset: int) -> None:
-        """The log has everything below this offset, and it is committed."""
+        """Note that all records below `end_offset` are in the log and committed."""
         self._committed_end = end_offset
         self._first_committed_end = self._first_committed_end or end_offset
         self._commit_moved.set()
 
     def start_over(self, image: MetadataImage) -> None:
-        """The log begins behind a snapshot now, which says what `image` says."""
+        """Switch to the `image` of a snapshot that has replaced the log."""
         self._successor = image
 
     def lose_waiters(self) -> None:
-        """This node does not lead: what it has appended may be lost, unless it is committed."""
+        """Fail the waiters for uncommitted offsets, because this node is not the leader."""
         self._own.clear()
         while self._waiters and self._waiters[-1].offset >= self._committed_end:
             waiter = self._waiters.pop()
@@ -137,7 +138,7 @@ class Applier:
                 await self._apply_some()
 
     async def _apply_some(self) -> None:
-        """Take up committed batches, tell the listeners, wake who waited."""
+        """Apply some committed batches, notify the listeners and wake the waiters."""
         if self._successor is not None:
             delta, offset, epoch = await self._succeed(self._successor)
         else:
@@ -155,7 +156,7 @@ class Applier:
         self._on_applied()
 
     async def _succeed(self, successor: MetadataImage) -> tuple[ImageDelta, int, int]:
-        """A snapshot takes the place of the image."""
+        """Replace the image with a snapshot's. Return the delta, end offset and epoch."""
         from .difference import difference
 
         told = self.image if self._first_delta is None else MetadataImage(self.image.levels)
@@ -167,7 +168,7 @@ class Applier:
         return delta, successor.offset + 1, successor.epoch
 
     def _replay(self) -> tuple[ImageDelta, int, int]:
-        """Returns what changed, the end of what was taken up, and its epoch."""
+        """Replay committed batches. Return the delta, and the end offset and epoch reached."""
         delta = ImageDelta() if self._first_delta is None else self._first_delta
         end = self._committed_end
         offset, epoch = self._applied_end, self.image.epoch
@@ -186,7 +187,7 @@ class Applier:
         return min(end, self._own[0][0].base_offset) if self._own else end
 
     def _replay_from_log(self, offset: int, end: int, delta: ImageDelta) -> tuple[int, int]:
-        """Records that this node did not just write itself. Returns the end and its epoch."""
+        """Read records from the log and replay them. Return their end offset and epoch."""
         epoch = self.image.epoch
         for batch in self._log.read(offset, end):
             if not batch.is_control:

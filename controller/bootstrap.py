@@ -43,7 +43,7 @@ MIN_INSYNC_REPLICAS: Final = "min.insync.replicas"
 
 
 def bootstrap_records(features: Mapping[str, int]) -> list[Message]:
-    """What a fresh cluster begins with: its feature levels, metadata.version first."""
+    """Return a new cluster's first records: its feature levels, metadata.version first."""
     rest = sorted(features.keys() - {METADATA_VERSION})
     return [
         FeatureLevelRecord(name=name, feature_level=features[name])
@@ -53,7 +53,7 @@ def bootstrap_records(features: Mapping[str, int]) -> list[Message]:
 
 
 def default_bootstrap(levels: FeatureLevels) -> list[Message]:
-    """What Kafka begins with where a formatted directory has no `bootstrap.checkpoint`."""
+    """Return the records that Kafka uses if a directory has no `bootstrap.checkpoint`."""
     return bootstrap_records({METADATA_VERSION: levels.fresh[METADATA_VERSION]})
 
 
@@ -80,14 +80,14 @@ def bootstrap_batches(
 
 
 def records_of(batches: Iterable[LogBatch]) -> list[Message]:
-    """The metadata records in a checkpoint that somebody else may have written."""
+    """Decode the metadata records of a checkpoint, which other software may have written."""
     return [
         decode_record(value) for batch in batches if not batch.is_control for value in batch.values
     ]
 
 
 def first_records(bootstrap: Iterable[Message], static_min_isr: int) -> list[Message]:
-    """The first batch after the first leader change: the bootstrap, in one metadata transaction."""
+    """Return the first leader's first batch: the bootstrap, in one metadata transaction."""
     features = levels_in(bootstrap)
     records = list(bootstrap)
     if features.get(ELIGIBLE_LEADER_REPLICAS, 0) > 0:
@@ -98,9 +98,10 @@ def first_records(bootstrap: Iterable[Message], static_min_isr: int) -> list[Mes
 def late_records(
     image: MetadataImage, bootstrap: Iterable[Message], static_min_isr: int
 ) -> list[Message]:
-    """The same for a log that goes on without them: `image` holds them, with what came since.
+    """Return the bootstrap records for a log that began without them.
 
-    Kafka, which takes nothing but the log for state, is to read from it what `image` says.
+    `image` holds the bootstrap state and all later changes. Kafka takes its state from the log
+    alone, and must arrive at the same image.
     """
     records = bootstrap_records(image.features)
     records += [each for each in bootstrap if not isinstance(each, FeatureLevelRecord)]
@@ -111,7 +112,7 @@ def late_records(
 
 
 def begins_with_bootstrap(first: Message) -> bool:
-    """Whether a log whose first metadata record is this one begins with its bootstrap records."""
+    """Return True if `first`, a log's first metadata record, starts the bootstrap records."""
     return isinstance(first, BeginTransactionRecord | FeatureLevelRecord)
 
 
@@ -122,7 +123,7 @@ def _in_transaction(records: list[Message], metadata_version: int) -> list[Messa
 
 
 def levels_in(bootstrap: Iterable[Message]) -> dict[str, int]:
-    """The levels that the records set, by feature."""
+    """Return the levels that the records set, by feature name."""
     return {
         record.name: record.feature_level
         for record in bootstrap
@@ -131,7 +132,7 @@ def levels_in(bootstrap: Iterable[Message]) -> dict[str, int]:
 
 
 def cluster_min_isr(value: int) -> ConfigRecord:
-    """Min ISR as the quorum reckons with it."""
+    """Build the record that sets the cluster-wide min.insync.replicas."""
     return ConfigRecord(
         resource_type=ResourceType.BROKER,
         resource_name=CLUSTER_DEFAULT,

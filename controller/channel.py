@@ -30,16 +30,17 @@ class ControllerChannel(Protocol):
     """Sends requests to the active controller, and finds it first if it has to."""
 
     async def send(self, request: Request[ResponseT]) -> ResponseT:
-        """The response to `request`, whose type has a row in the table of decisions.
-        The answer to a change comes after this broker's own image has applied it.
-        RequestError NOT_CONTROLLER if the controller went away meanwhile: the change may or may
+        """Send a request listed in `DECISIONS` and return the response.
+
+        The response to a change arrives after this broker's own image has applied it. Raises
+        RequestError (NOT_CONTROLLER) if the controller went away meanwhile: the change may or may
         not have been made.
         """
         ...
 
 
 class ForwardingChannel(ControllerChannel, Protocol):
-    """Also sends what clients have asked this broker for."""
+    """A controller channel that also forwards client requests."""
 
     async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
         """Send a request with the identity of a client. Returns and raises as `send` does."""
@@ -47,7 +48,7 @@ class ForwardingChannel(ControllerChannel, Protocol):
 
 
 class InProcessChannel:
-    """To a controller in this process. Waits while it is not active yet."""
+    """A channel to a controller in this process. Waits until that controller is active."""
 
     def __init__(self, controller: Controller) -> None:
         self._controller = controller

@@ -21,15 +21,18 @@ class Lookout(Transport, Protocol):
     """A Transport that can also see whether another node still listens."""
 
     def look(self, addresses: Sequence[Endpoint], refused: Callable[[], None]) -> None:
-        """Return at once. `refused` is called if nobody listens at any of these addresses, now or
-        soon.
+        """Probe the addresses in the background.
+
+        Calls `refused` if nothing listens at any of them, now or shortly afterwards.
         """
         ...
 
 
 class Loss(NamedTuple):
-    """`epoch` is that of the quorum in which it was noticed. `is_refused`: nobody listens where the
-    node did.
+    """The loss of a node's last connection.
+
+    `epoch` is the quorum epoch in which it was noticed. `is_refused` is True if the node's address
+    refuses connections.
     """
 
     epoch: int
@@ -37,12 +40,12 @@ class Loss(NamedTuple):
     is_refused: bool
 
     def end_ms(self, suspect_ms: int) -> int:
-        """When the node is given up, if it has not connected again by then."""
+        """Return the time at which the node counts as gone unless it reconnects."""
         return self.at_ms if self.is_refused else self.at_ms + suspect_ms
 
 
 class Contacts:
-    """One controller's. Node ids are those that a node's first request on a connection names."""
+    """One controller's open connections, by the node id in each one's first request."""
 
     def __init__(self) -> None:
         self._connections: dict[int, int] = {}
@@ -50,13 +53,13 @@ class Contacts:
         self._losses: dict[int, Loss] = {}
 
     def connected(self, node_id: int, *, beats: bool) -> None:
-        """`beats`: heartbeats of a broker come on this connection."""
+        """Count a new connection. `beats` is True if it carries broker heartbeats."""
         _count(self._connections, node_id, 1)
         if beats:
             _count(self._with_heartbeats, node_id, 1)
 
     def disconnected(self, node_id: int, epoch: int, now_ms: int, *, beats: bool) -> bool:
-        """One of its connections is closed. Returns whether that was its last."""
+        """Note a closed connection. Return True if it was the node's last."""
         if beats:
             _count(self._with_heartbeats, node_id, -1)
         if _count(self._connections, node_id, -1):
@@ -68,11 +71,11 @@ class Contacts:
         return node_id in self._connections
 
     def has_heartbeats(self, node_id: int) -> bool:
-        """Whether a connection is open on which the broker has sent one."""
+        """Return True if the broker has sent a heartbeat on a connection that is still open."""
         return node_id in self._with_heartbeats
 
     def refused(self, node_id: int, epoch: int, now_ms: int) -> bool:
-        """Nobody listens where it did. Returns whether that is news."""
+        """Note that the node's address refuses connections. Return True if that is a change."""
         known = self.loss(node_id, epoch)
         if node_id in self._connections or (known is not None and known.is_refused):
             return False
@@ -80,9 +83,9 @@ class Contacts:
         return True
 
     def loss(self, node_id: int, epoch: int) -> Loss | None:
-        """That of its last connection in this epoch, if it still has none.
+        """Return the loss of the node's last connection in `epoch`, unless it has reconnected.
 
-        What an earlier epoch saw says nothing: nodes leave a controller that is no longer active.
+        Losses in earlier epochs are ignored, because nodes disconnect from an inactive controller.
         """
         loss = self._losses.get(node_id)
         if loss is None or loss.epoch != epoch or node_id in self._connections:
@@ -90,13 +93,13 @@ class Contacts:
         return loss
 
     def losses(self, epoch: int) -> list[tuple[int, Loss]]:
-        """By node id."""
+        """Return (node id, loss) for each node that is lost in `epoch`."""
         found = ((node_id, self.loss(node_id, epoch)) for node_id in self._losses)
         return [(node_id, loss) for node_id, loss in found if loss is not None]
 
 
 def _count(counts: dict[int, int], node_id: int, change: int) -> int:
-    """The new count, which is not kept if it is 0."""
+    """Adjust a node's count and return it. A count of 0 is removed."""
     count = counts.pop(node_id, 0) + change
     if count:
         counts[node_id] = count

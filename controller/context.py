@@ -1,4 +1,4 @@
-"""What a function in the table of decisions knows besides the request."""
+"""The contexts that the functions in `DECISIONS` receive along with a request."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ if TYPE_CHECKING:
 class DecisionContext:
     """What the active controller knows when it decides. A decision changes only quota usage."""
 
-    image: MetadataImage  # with what is not committed yet
+    image: MetadataImage  # includes uncommitted records
     sessions: BrokerSessions
     settings: ControllerSettings
     schema: ConfigSchema
     rng: Random
-    now_ms: int  # of the clock that the sessions have
+    now_ms: int  # on the sessions' clock
     wall_ms: int
-    next_offset: int  # where the first record of the decision goes
-    kraft_version: int  # the level of the quorum, which no record of the image says
+    next_offset: int  # offset of the decision's first record
+    kraft_version: int  # not stored in the image
     caller: Caller | None = None  # None if this node asks for itself
     # By quota account: its tokens, and when they were counted. Only MutationQuota changes them.
     mutation_buckets: dict[tuple[str, str, str], tuple[float, int]] = field(default_factory=dict)
@@ -36,9 +36,9 @@ class DecisionContext:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class QuorumContext:
-    """What any node of the quorum knows of the quorum."""
+    """The quorum's state as seen by any one of its nodes."""
 
     node: RaftNode
     settings: ControllerSettings
-    now_ms: int  # of the quorum's clock
+    now_ms: int  # on the quorum's clock
     wall_ms: int

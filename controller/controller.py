@@ -61,9 +61,9 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger(__name__)
 
-# Each start and stop of a broker writes records of all its partitions. Where those behind the
-# latest snapshot are so many, and more than a snapshot would have, a snapshot saves the next start
-# their replay.
+# Each start and stop of a broker writes records for all its partitions. If more than this many
+# follow the latest snapshot, and more than a new one would hold, a snapshot is written so that the
+# next start need not replay them.
 REPLAYED_RECORDS_MAX: Final = 20_000
 REPLAYED_SHARE_MAX: Final = 2
 SNAPSHOT_AFTER_START_MS: Final = 10_000
@@ -85,11 +85,12 @@ class Controller:
         wall_ms: Callable[[], int],
         transport: Lookout | None = None,
     ) -> None:
-        """Loads the latest snapshot. `bootstrap` is what a cluster without records begins with.
+        """Load the latest snapshot and create the Raft node.
 
-        `voters` is the static quorum; one that stands in the log goes before it. Without a
-        `transport` this node is the only voter. ValueError if it is not, and for a cluster at
-        levels that this software does not know; what decoding and the log raise.
+        `bootstrap` holds the first records of a new cluster. `voters` is the static quorum; a voter
+        set in the log overrides it. Raises ValueError if there are other voters but no `transport`,
+        or if the cluster's feature levels are unsupported. Errors from decoding and from the log
+        propagate.
         """
         for name, level in levels_in(bootstrap).items():
             settings.levels.check(name, level)
@@ -146,12 +147,12 @@ class Controller:
 
     @property
     def image(self) -> MetadataImage:
-        """What is committed and applied; never changed but by this controller."""
+        """The committed and applied metadata. Only this controller changes it."""
         return self._applier.image
 
     @property
     def applied_offset(self) -> int:
-        """Up to where (inclusive) all listeners have what the image says."""
+        """The last offset that all listeners have seen."""
         return self._applier.applied_end - 1
 
     @property
@@ -206,21 +207,21 @@ class Controller:
 
     @property
     def kraft_version(self) -> int:
-        """At which level the quorum itself runs, which no record of the image says."""
+        """The quorum's kraft.version, which is not stored in the image."""
         return self._driver.node.kraft_version
 
     def add_listener(self, listener: Listener) -> None:
-        """Before `run`. See Applier.add_listener."""
+        """Add a listener. Must be called before `run`; see `Applier.add_listener`."""
         self._applier.add_listener(listener)
 
     @property
     def own_image(self) -> ControllerImage:
-        """What the cluster is to know of this controller."""
+        """This controller's registration, as the metadata should have it."""
         return own_image(self._settings, self._incarnation_id)
 
     @property
     def directory_id(self) -> bytes:
-        """Of the metadata log."""
+        """The id of the metadata log's directory."""
         return self._settings.directory_id
 
     @property
@@ -234,17 +235,18 @@ class Controller:
         return None if voter is None or self.is_voter else voter.key.directory_id
 
     async def receive(self, event: Asked | Answered | Unanswered) -> None:
-        """What another node of the quorum says."""
+        """Pass a request or response from another quorum node to the driver."""
         await self._driver.receive(event)
 
     def connected(self, node_id: int, *, beats: bool) -> None:
-        """Another node has opened a connection to this one; `disconnected` follows. `beats`: its
-        broker's heartbeats come on it.
+        """Note a connection from another node. Call `disconnected` when it closes.
+
+        `beats` is True if it carries broker heartbeats.
         """
         self._contacts.connected(node_id, beats=beats)
 
     def disconnected(self, node_id: int, *, beats: bool) -> None:
-        """That connection is closed."""
+        """Note that a connection reported to `connected` has closed."""
         driver = self._driver
         if not self._contacts.disconnected(node_id, self.epoch, driver.now_ms(), beats=beats):
             return
@@ -254,7 +256,7 @@ class Controller:
             self._look_for(broker)
 
     def _look_for_all(self) -> None:
-        """Who has not found this active controller yet may have died with the last one."""
+        """Probe brokers with no heartbeat yet: they may have died with the last controller."""
         for broker in self.image.brokers.values():
             if (
                 not self._contacts.has_heartbeats(broker.broker_id)
@@ -270,7 +272,10 @@ class Controller:
             )
 
     def _look_for_predecessor(self, broker_id: int) -> None:
-        """A new life of the broker was refused. If the last one is gone, its next try succeeds."""
+        """Probe a broker's previous incarnation after refusing to register a new one.
+
+        If the previous one is gone, the next attempt succeeds.
+        """
         broker = self.image.brokers.get(broker_id)
         if broker is not None and not self._contacts.has_heartbeats(broker_id):
             self._look_for(broker)
@@ -282,7 +287,7 @@ class Controller:
             self._is_refused(broker_id)
 
     def refused(self, where: Endpoint) -> None:
-        """Nobody listens at this address, where another voter did."""
+        """Note that another voter's address refuses connections."""
         for voter in self._driver.node.voters:
             if any(where == endpoint for _, endpoint in voter.endpoints):
                 self._is_refused(voter.key.id)
@@ -293,8 +298,10 @@ class Controller:
             driver.wake()
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Be a node of the quorum until cancelled. Started once this node serves, or, where there
-        are others, once it listens to them.
+        """Run this quorum node until cancelled.
+
+        A single voter counts as started once it serves requests, any other node once it accepts
+        messages from its peers.
         """
         async with trio.open_nursery() as nursery:
             await nursery.start(self._driver.run)
@@ -304,8 +311,8 @@ class Controller:
                 return
             await self.until_active()
             if self._lacks_bootstrap:
-                # Whoever reads the log from its beginning would find records at no level at first.
-                # The next start takes this snapshot for the beginning, and finds nothing to mend.
+                # The log's first records precede any feature level. The next start begins at this
+                # snapshot instead, and has nothing to fix.
                 self._lacks_bootstrap = False
                 await self.write_snapshot()
             task_status.started()
@@ -315,7 +322,11 @@ class Controller:
         await self._ready.wait()
 
     async def handle(self, request: Request[ResponseT], caller: Caller | None = None) -> ResponseT:
-        """Serve a request of the table of decisions. RequestError NOT_CONTROLLER; KeyError."""
+        """Serve a request listed in `DECISIONS`.
+
+        Raises RequestError (NOT_CONTROLLER) if it needs the active controller and this node is not
+        active, and KeyError if its type is not listed.
+        """
         row = DECISIONS[type(request)]
         if isinstance(row, Question):
             answer: ResponseT = row.answer(self._quorum_context(), request)
@@ -339,7 +350,7 @@ class Controller:
         return response
 
     async def _reconfigure(self, row: Reconfiguration, request: Message) -> Message:
-        """Change who votes. RequestError."""
+        """Change the voter set. Raises RequestError if the change is refused."""
         driver = self._driver
         change = row.decide(self._quorum_context(), request)
         if not driver.can_append:
@@ -378,7 +389,7 @@ class Controller:
                 )
             except RequestError as error:
                 if driver.node.is_leader:
-                    raise  # there is nobody else to leave it to
+                    raise  # no other voter can take over
                 logger.error("cannot become the active controller now: %s", error)
                 return
             self._active = active
@@ -438,12 +449,12 @@ class Controller:
             await self.write_snapshot()
 
     async def condense(self) -> None:
-        """Before a stop: write a snapshot, if the next start would have much to replay."""
+        """Write a snapshot before shutdown if the next start would have much to replay."""
         if self._is_replay_long():
             await self.write_snapshot()
 
     async def resign(self) -> None:
-        """Before a stop, last of all: let another voter lead. See Driver.resign."""
+        """Hand over leadership as the last step of shutdown. See `Driver.resign`."""
         await self._driver.resign(self._contacts.is_connected)
 
     def _is_replay_long(self) -> bool:
@@ -452,9 +463,9 @@ class Controller:
         return behind > max(REPLAYED_RECORDS_MAX, REPLAYED_SHARE_MAX * held)
 
     async def write_snapshot(self) -> None:
-        """Write what is committed as a snapshot, and drop what that makes needless.
+        """Snapshot the committed metadata and delete the files that become redundant.
 
-        Where there is no room for it, it is tried again later.
+        If the disk is full, the snapshot is retried later.
         """
         async with self._snapshotting:
             await self._write_snapshot()
@@ -490,7 +501,7 @@ def _write(
     timestamp_ms: int,
     wall_ms: int,
 ) -> None:
-    """In a thread: `image` is nobody else's."""
+    """Write `image` as a snapshot. Runs in a thread, so `image` must be a private copy."""
     from .snapshot import snapshot_batches, snapshot_records
 
     writer = log.create_snapshot(SnapshotId(image.offset + 1, image.epoch), wall_ms)

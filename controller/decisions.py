@@ -66,47 +66,47 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Decision:
-    """Of the active controller. `function` is `module:name`, as are those of entry points."""
+    """A request that the active controller decides. `function` has the form `module:name`."""
 
     function: str
-    # False: the records may go into several batches, since they say of many partitions what follows
-    # from the state of one broker.
+    # If False, the records may span several batches, because one broker's state affects many
+    # partitions.
     is_atomic: bool = True
-    # The response that says a RequestError, for a sender that looks for it there. None: the sender
-    # gets the RequestError.
+    # Builds the error response for a RequestError, for senders that expect one. If None, the
+    # RequestError is raised to the sender.
     refusal: Callable[..., Message] | None = None
-    # What the decision does to the sessions of brokers, which are in no record.
+    # Applies the decision's effect on broker sessions, which no record stores.
     note: Callable[[DecisionContext, Any, Result[Any]], None] | None = None
 
     @property
     def decide(self) -> Callable[[DecisionContext, Any], Result[Any]]:
-        """Raises RequestError."""
+        """The decision function, which raises RequestError to refuse a request."""
         found: Callable[[DecisionContext, Any], Result[Any]] = _function(self.function)
         return found
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Question:
-    """About the quorum itself. `function` as in `Decision`."""
+    """A read-only request about the quorum itself. `function` is as in `Decision`."""
 
     function: str
 
     @property
     def answer(self) -> Callable[[QuorumContext, Any], Any]:
-        """Raises RequestError."""
+        """The function that builds the response, or raises RequestError to refuse."""
         found: Callable[[QuorumContext, Any], Any] = _function(self.function)
         return found
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reconfiguration:
-    """Of the quorum's leader: who votes. `function` as in `Decision`."""
+    """A request to the leader to change the voter set. `function` is as in `Decision`."""
 
     function: str
 
     @property
     def decide(self) -> Callable[[QuorumContext, Any], VoterChange]:
-        """Raises RequestError."""
+        """The decision function, which raises RequestError to refuse a request."""
         found: Callable[[QuorumContext, Any], VoterChange] = _function(self.function)
         return found
 
@@ -118,7 +118,7 @@ def _function(name: str) -> Any:
 
 
 DECISIONS: Final[Mapping[type[Message], Decision | Question | Reconfiguration]] = {
-    # Clients send these to any broker, which sends them on.
+    # Clients send these to any broker, which forwards them.
     AlterClientQuotasRequest: Decision(function="state.client_quotas:decide_alter_client_quotas"),
     AlterConfigsRequest: Decision(function="state.configs:decide_alter_configs"),
     AlterPartitionReassignmentsRequest: Decision(
@@ -153,7 +153,7 @@ DECISIONS: Final[Mapping[type[Message], Decision | Question | Reconfiguration]] 
     ExpireDelegationTokenRequest: Decision(
         function="state.delegation_tokens:decide_expire_delegation_token"
     ),
-    # So they do with these, which are about the quorum.
+    # Requests about the quorum, also forwarded by brokers.
     AddRaftVoterRequest: Reconfiguration(function="voter_changes:decide_add_raft_voter"),
     DescribeQuorumRequest: Question(function="describe_quorum:answer_describe_quorum"),
     RemoveRaftVoterRequest: Reconfiguration(function="voter_changes:decide_remove_raft_voter"),

@@ -1,4 +1,4 @@
-"""What a series of committed records changed, for listeners such as the broker's publisher.
+"""The changes made by committed records, for listeners such as the broker's publisher.
 
 A delta names the things that changed; the image has their new values. It is Kafka's MetadataDelta,
 reduced to names.
@@ -15,11 +15,11 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class ImageDelta:
-    """Empty at first; MetadataImage.replay notes changes in it.
+    """The changes that `MetadataImage.replay` has noted.
 
-    A topic that came and went within the same run stands nowhere. A topic that was deleted and
-    made again has two ids, and so stands in both maps. The first delta after a start tells of
-    everything there is.
+    A topic that was created and deleted within one delta does not appear. A topic that was deleted
+    and recreated has two ids, and so appears in both maps. The first delta after startup covers the
+    whole image.
     """
 
     topics_created: dict[bytes, TopicImage] = field(default_factory=dict)

@@ -33,7 +33,10 @@ UNKNOWN_OFFSET: Final = -1
 def answer_describe_quorum(
     context: QuorumContext, request: DescribeQuorumRequest
 ) -> DescribeQuorumResponse:
-    """Where the quorum does not hold the endpoints of this node, its settings have them."""
+    """Build the DescribeQuorum response.
+
+    If the voter set lacks this node's endpoints, they come from its settings.
+    """
     node, now_ms, wall_ms = context.node, context.now_ms, context.wall_ms
     asked = [
         (topic.topic_name, p.partition_index) for topic in request.topics for p in topic.partitions
@@ -88,7 +91,7 @@ def answer_describe_quorum(
 
 
 def _unknown(request: DescribeQuorumRequest) -> DescribeQuorumResponse:
-    """Whoever asks for anything but the one partition gets nothing, for all that it asked for."""
+    """Fail every partition of a request that names anything but the metadata partition."""
     code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     return DescribeQuorumResponse(
         topics=[

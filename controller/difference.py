@@ -1,4 +1,4 @@
-"""What a snapshot changed that took the place of an image: a delta, as if records had said it."""
+"""Computes the delta between an image and the snapshot that replaces it."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ V = TypeVar("V")
 
 
 def difference(old: MetadataImage, new: MetadataImage) -> ImageDelta:
-    """Costs as much as the cluster is large."""
+    """Return the delta from `old` to `new`, in time proportional to the cluster's size."""
     delta = ImageDelta()
     for topic_id, topic in old.topics_by_id.items():
         if topic_id not in new.topics_by_id:
@@ -30,7 +30,7 @@ def difference(old: MetadataImage, new: MetadataImage) -> ImageDelta:
         partitions = {} if before is None else before.partitions
         for partition_id in _changed(partitions, topic.partitions):
             delta.note_partition(topic_id, partition_id)
-    # Those of a deleted topic go with it.
+    # A deleted topic's configs are deleted with it.
     gone = {topic.name for topic in delta.topics_deleted.values()}
     kept = {
         (kind, name): values
@@ -51,5 +51,5 @@ def difference(old: MetadataImage, new: MetadataImage) -> ImageDelta:
 
 
 def _changed(old: Mapping[K, V], new: Mapping[K, V]) -> list[K]:
-    """The keys that came, went or have another value."""
+    """Return the keys that were added, removed or changed."""
     return [key for key in {**old, **new} if old.get(key) != new.get(key)]

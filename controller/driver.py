@@ -1,12 +1,12 @@
-"""Runs a quorum node: carries out what RaftNode decides.
+"""Runs a quorum node: carries out the effects that RaftNode returns.
 
-A Transport takes what the node has to say to others, and hands in what they say by `receive`. There
-are three tasks. The pump steps the node with one event at a time, and carries out the effects of
-each step before the next. The flusher syncs the log in a thread; one sync serves everything that
-was appended before it began (group commit). The applier hands on what is committed.
+A Transport sends the node's messages and passes incoming ones to `receive`. There are three tasks.
+The pump steps the node with one event at a time, and carries out each step's effects before the
+next. The flusher syncs the log in a thread; one sync covers everything appended before it began
+(group commit). The applier applies committed records.
 
-Any failure but a full disk ends `run` with the exception: a quorum node that cannot write, or whose
-metadata are inconsistent, must not go on.
+Any failure other than a full disk propagates from `run`: a quorum node that cannot write, or whose
+metadata is inconsistent, must not continue.
 """
 
 from __future__ import annotations
@@ -49,28 +49,28 @@ logger = logging.getLogger(__name__)
 
 # Events that may wait for the pump. Flushes, ticks and the messages of a few voters: never many.
 EVENTS_MAX: Final = 1024
-# How long whoever found no room on the disk waits until it tries again.
+# Retry delay when the disk is full.
 RETRY_S: Final = 1.0
-# How long a stop waits for voters to hear that their leader goes.
+# How long shutdown waits for the voters to acknowledge their leader's resignation.
 RESIGN_S: Final = 1.0
 # A sync that takes this long counts as a stalled disk. It is Kafka's default for a broker session.
 STALL_MS: Final = 9_000
 
 
 class Transport(Protocol):
-    """The way to other nodes. Both methods return at once."""
+    """Sends messages to other nodes. Neither method blocks."""
 
     def ask(self, ask: Ask) -> None:
         """Send a request. `Driver.receive` gets Answered or Unanswered for it."""
         ...
 
     def answer(self, answer: Answer) -> None:
-        """Send the answer to an Asked. It is lost where the connection is gone."""
+        """Send the response to an Asked event. It is dropped if the connection has closed."""
         ...
 
 
 class Driver:
-    """One quorum node's."""
+    """Performs the I/O for one RaftNode."""
 
     def __init__(
         self,
@@ -84,11 +84,10 @@ class Driver:
         on_turn: Callable[[int], int],
         transport: Transport | None = None,
     ) -> None:
-        """`image`, `delta` and `on_applied` as in Applier. Without `transport` nobody else is in
-        the quorum.
+        """Create a driver. Without a `transport`, this node is the whole quorum.
 
-        `on_turn` is called with the time at every turn of the pump, and returns when the next turn
-        must come at the latest.
+        See Applier for `image`, `delta` and `on_applied`. `on_turn` is called with the time at
+        every turn of the pump, and returns the deadline for the next turn.
         """
         self.node = node
         self.initial_end_offset = log.end_offset
@@ -114,7 +113,7 @@ class Driver:
 
     @property
     def end_offset(self) -> int:
-        """Where the next record goes."""
+        """The offset of the next record."""
         return self.node.log.end_offset
 
     @property
@@ -135,19 +134,19 @@ class Driver:
         return is_stuck and not self.node.is_leader
 
     def append(self, records: Sequence[Message], values: Sequence[bytes]) -> None:
-        """As leader, put a batch into the log, at `end_offset`. It is not committed yet.
+        """Append an uncommitted batch at `end_offset`. This node must be the leader.
 
-        RequestError KAFKA_STORAGE_ERROR where there is no room for it. A leader that is not alone
-        has resigned then.
+        Raises RequestError (KAFKA_STORAGE_ERROR) if the disk is full. The leader has then resigned,
+        unless it is the only voter.
         """
         assert self.can_append
         assert records
         self._write(Append(values), records)
 
     def change_membership(self, membership: Membership) -> None:
-        """As leader, write into the log at which level the quorum runs and who its voters are.
+        """Append the quorum's kraft.version and voter set, as leader.
 
-        RequestError as `append`.
+        Raises RequestError if the disk is full, like `append`.
         """
         assert self.can_append
         self._write(ChangeMembership(membership), ())
@@ -158,18 +157,18 @@ class Driver:
         try:
             error = self._carry_out(effects, records)
         except Exception:
-            self._flush_wanted.set()  # which fails too: the log is not to be used any more
+            self._flush_wanted.set()  # the flush fails too: the log is unusable
             raise
         if error is not None:
             raise RequestError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
 
     @property
     def batch_bytes_max(self) -> int:
-        """How large the values of one batch may be together."""
+        """The maximum total size of the record values in one batch."""
         return self._log.batch_bytes_max
 
     async def note_condensed(self) -> None:
-        """There is a new snapshot, or the log was cleaned."""
+        """Tell the node that a snapshot was written or the log was cleaned."""
         snapshot = self._log.latest_snapshot()
         assert snapshot is not None
         await self._send_event.send(Condensed(self._log.start, snapshot))
@@ -189,20 +188,20 @@ class Driver:
         return sorted(role.unacknowledged) if isinstance(role, Resigned) else []
 
     def wake(self) -> None:
-        """Take a turn: some deadline may be nearer now."""
+        """Wake the pump, because a deadline may have moved closer."""
         if not self._receive_event.statistics().current_buffer_used:
             self._post(None)
 
     @staticmethod
     def now_ms() -> int:
-        """Milliseconds of Trio's clock, for every timer of the quorum."""
-        # A deadline in seconds may lie a hair before the millisecond that it stands for.
+        """Return Trio's clock in milliseconds. All quorum timers use it."""
+        # A deadline in float seconds may fall just short of its millisecond.
         return int(trio.current_time() * 1000 + 0.001)
 
     # For the transport
 
     async def receive(self, event: Asked | Answered | Unanswered) -> None:
-        """What another node says. Waits while there is much to do."""
+        """Queue a message from another node. Waits if the event queue is full."""
         assert self._replication is not None
         await self._send_event.send(self._replication.checked(event))
 
@@ -246,8 +245,9 @@ class Driver:
                 self._replication.forget_arrived()
 
     async def _persist(self, state: ElectionState) -> None:
-        """Nobody hears of `state` before it is on the disk: where there is no room, this node is
-        silent until there is.
+        """Write the election state to disk before any other node hears of it.
+
+        While the disk is full, this node stays silent and retries.
         """
         self._busy = True
         try:
@@ -270,8 +270,9 @@ class Driver:
         logger.info("quorum epoch %d: this node is %s", self.node.epoch, role)
 
     def _complain(self, error: NoRoom) -> None:
-        """Others go on without this node. Alone it cannot begin: whoever starts it gets the disk's
-        own error.
+        """Log a full disk, or raise its underlying error if this node is the only voter.
+
+        Other voters can continue without this node, but a single voter cannot start.
         """
         if not self.node.has_others:
             raise error.__cause__ or error
@@ -279,8 +280,9 @@ class Driver:
         logger.error("the metadata log has no room: %s", error)
 
     def _carry_out(self, effects: Effects, records: Sequence[Message]) -> NoRoom | None:
-        """All but what takes long. Returns why records could not be written, if so: the node has
-        taken them back then.
+        """Carry out the effects that do not block.
+
+        Returns the error if records could not be written; the node has then rolled them back.
         """
         unwritten = self._write_log(effects, records)
         if self._replication is not None:
@@ -290,10 +292,10 @@ class Driver:
         if effects.flush and unwritten is None:
             self._flush_wanted.set()
         if effects.commit is not None:
-            # The log may lack the records that are committed: there was no room for them.
+            # The log may lack committed records if the disk was full.
             self.applier.commit(min(effects.commit, self._log.end_offset))
         if not self.node.is_leader:
-            # Last: a leader that is removed resigns as soon as that is committed.
+            # This comes last, because a removed leader resigns as soon as its removal is committed.
             self.applier.lose_waiters()
         if unwritten is None:
             return None
@@ -302,7 +304,7 @@ class Driver:
         return error
 
     def _write_log(self, effects: Effects, records: Sequence[Message]) -> tuple[int, NoRoom] | None:
-        """Returns from which offset on there was no room, and the error that says so."""
+        """Apply the log changes. On a full disk, return the first unwritten offset and error."""
         if effects.start_over_at is not None:
             assert self._replication is not None
             self.applier.start_over(self._replication.start_over())
@@ -324,7 +326,7 @@ class Driver:
         self._send_event.send_nowait(event)
 
     async def _flush(self) -> None:
-        is_short = False  # of room on the disk, or of file descriptors
+        is_short = False  # of disk space or file descriptors
         while True:
             await self._flush_wanted.wait()
             self._flush_wanted = trio.Event()

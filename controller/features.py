@@ -1,6 +1,6 @@
-"""Feature levels: those at which software of a release can run a cluster, and those of a new one.
+"""Feature levels: the ranges that a release supports, and the defaults for a new cluster.
 
-Which levels there are, `kbroker.releases` says. Source: KIP-584, KIP-1022.
+`kbroker.releases` defines the levels. Source: KIP-584, KIP-1022.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ METADATA_VERSION: Final = "metadata.version"
 ELIGIBLE_LEADER_REPLICAS: Final = "eligible.leader.replicas.version"
 KRAFT_VERSION: Final = "kraft.version"
 
-# The metadata.version from which on a record may say more.
+# The metadata.version that introduced each capability.
 CONTROLLED_SHUTDOWN_SINCE: Final = 7  # 3.3-IV3
 MIGRATION_SINCE: Final = 8  # 3.4-IV0
 SCRAM_SINCE: Final = 11  # 3.5-IV2
@@ -33,15 +33,15 @@ CONTROLLER_UNREGISTRATION_SINCE: Final = 33  # 4.4-IV2
 
 
 class UnsupportedLevel(ValueError):
-    """The cluster runs at a level at which this software cannot work; the text says which."""
+    """The cluster runs at an unsupported feature level, which the message names."""
 
 
 class FeatureLevels:
-    """What a node that answers as one release can do.
+    """The feature levels of a node that acts as a given Kafka release.
 
-    `supported`: the lowest and the highest level of each feature.
-    `fresh`: the levels that `kafka-storage format` gives a new cluster. kraft.version is not among
-    them: it begins at 0, and no record says so.
+    `supported` has the lowest and highest level of each feature. `fresh` has the levels that
+    `kafka-storage format` gives a new cluster. It omits kraft.version, which starts at 0 without a
+    record.
     """
 
     __slots__ = ("_release", "fresh", "supported")
@@ -56,7 +56,7 @@ class FeatureLevels:
         self.fresh = self.at(max(metadata_levels))
 
     def at(self, metadata_level: int) -> Mapping[str, int]:
-        """The levels of a new cluster that begins at this level of metadata.version."""
+        """Return the feature levels of a new cluster that starts at this metadata.version."""
         others = sorted(self._release.default_levels(metadata_level).items())
         return {
             METADATA_VERSION: metadata_level,
@@ -64,18 +64,18 @@ class FeatureLevels:
         }
 
     def dependencies(self, feature: str, level: int) -> Mapping[str, int]:
-        """The levels of other features that a level of `feature` needs."""
+        """Return the levels of other features that this level of `feature` requires."""
         return {} if feature == METADATA_VERSION else self._release.dependencies(feature, level)
 
     def loses_metadata(self, current: int, lower: int) -> bool:
-        """Whether going down to metadata.version `lower` might lose what the records of now say."""
+        """Return True if downgrading metadata.version to `lower` might lose metadata."""
         changes = self._release.metadata_changes
         return any(level in changes for level in range(lower + 1, current + 1))
 
     def check(self, name: str, level: int) -> None:
-        """UnsupportedLevel unless this software understands what the cluster's records say so."""
+        """Raise UnsupportedLevel unless this release supports the feature at `level`."""
         if name == KRAFT_VERSION:
-            return  # The quorum's own records have its level, not the cluster's.
+            return  # Its level is in control records, not in metadata records.
         low, high = self.supported.get(name, (0, 0))
         if low <= level <= high:
             return
@@ -92,5 +92,5 @@ class FeatureLevels:
 
 @cache
 def levels_of(release: Release) -> FeatureLevels:
-    """The one object for a release."""
+    """Return the shared FeatureLevels of a release."""
     return FeatureLevels(release)

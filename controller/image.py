@@ -45,12 +45,12 @@ __all__ = [
     "TopicImage",
 ]
 
-# The metadata transaction of a writer that went mad must not fill the memory.
+# Keeps a runaway metadata transaction from filling memory.
 TRANSACTION_RECORDS_MAX: Final = 1_000_000
 
 
 class MetadataImage:
-    """See the module. `offset` and `epoch` are of the last record replayed, -1 before the first."""
+    """The cluster's metadata. `offset` and `epoch` are the last replayed record's, or -1."""
 
     __slots__ = (
         "_open_transaction",
@@ -73,7 +73,7 @@ class MetadataImage:
     )
 
     def __init__(self, levels: FeatureLevels | None = None) -> None:
-        """`levels`: those at which whoever reads the image understands it; None: `DEFAULT`'s."""
+        """Create an empty image that accepts `levels`, by default the `DEFAULT` release's."""
         self.levels = levels or levels_of(DEFAULT)
         self.offset = -1
         self.epoch = -1
@@ -85,12 +85,12 @@ class MetadataImage:
         self.features: dict[str, int] = {}
         self.next_producer_id = 0
         self.kept = KeptRecords()
-        # What follows from the above, kept up with it:
+        # Derived from the fields above, and updated with them:
         self.collisions: dict[str, set[str]] = {}
         self.replica_counts: dict[int, int] = {}
         self.leader_counts: dict[int, int] = {}
         self.leaderless: set[tuple[bytes, int]] = set()
-        self.imbalanced: set[tuple[bytes, int]] = set()  # not led as they prefer, or not at all
+        self.imbalanced: set[tuple[bytes, int]] = set()  # not led by the preferred replica
         self._open_transaction: list[Message] | None = None
 
     @property
@@ -105,7 +105,7 @@ class MetadataImage:
 
     @property
     def in_transaction(self) -> bool:
-        """True between a BeginTransactionRecord and its end: what it wrote does not count yet."""
+        """True while a metadata transaction is open. Its records are not applied yet."""
         return self._open_transaction is not None
 
     def apply(
@@ -123,11 +123,11 @@ class MetadataImage:
         return delta
 
     def replay(self, record: Message, offset: int, delta: ImageDelta | None = None) -> None:
-        """Take up one record. AssertionError or KeyError if it cannot follow what came before,
-        UnsupportedLevel if the cluster runs at a level that is not ours.
+        """Apply one record to the image.
 
-        Records of a metadata transaction wait for its end, and are forgotten if it is aborted
-        (KIP-868).
+        Records of a metadata transaction are held until it ends, and discarded if it is aborted
+        (KIP-868). Raises AssertionError or KeyError if the record is inconsistent with earlier
+        ones, and UnsupportedLevel if it sets an unsupported feature level.
         """
         if delta is None:
             delta = ImageDelta()
@@ -155,7 +155,10 @@ class MetadataImage:
         REPLAY[key](self, record, delta)
 
     def copy(self) -> MetadataImage:
-        """An image that goes its own way. Costs as much as the cluster is large: for elections."""
+        """Return an independent copy of the image.
+
+        The cost grows with the cluster, so this is for rare events such as elections.
+        """
         other = MetadataImage(self.levels)
         if self._open_transaction is not None:
             other._open_transaction = list(self._open_transaction)
@@ -178,12 +181,12 @@ class MetadataImage:
         return other
 
     def become(self, other: MetadataImage) -> None:
-        """Say what `other` says, which is not to be used any more."""
+        """Take over the contents of `other`, which must not be used afterwards."""
         for name in self.__slots__:
             setattr(self, name, getattr(other, name))
 
     def __eq__(self, other: object) -> bool:
-        """Same cluster at the same offset. Counts of zero count as none."""
+        """Compare metadata and offset. A count of zero equals a missing count."""
         if not isinstance(other, MetadataImage):
             return NotImplemented
         derived = ("replica_counts", "leader_counts")
@@ -200,6 +203,6 @@ class MetadataImage:
     __hash__ = None  # type: ignore[assignment]
 
     def is_active(self, broker_id: int) -> bool:
-        """True if the broker may lead and be in an ISR."""
+        """Return True if the broker may lead partitions and be in an ISR."""
         broker = self.brokers.get(broker_id)
         return broker is not None and broker.is_active

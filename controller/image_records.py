@@ -1,4 +1,4 @@
-"""Makes records from parts of an image: replaying them gives the same parts again."""
+"""Converts parts of an image to the records that recreate them on replay."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def broker_record(broker: BrokerImage) -> RegisterBrokerRecord:
 def partition_record(
     image: MetadataImage, topic_id: bytes, partition_id: int, partition: PartitionImage
 ) -> PartitionRecord:
-    """At the levels of `image`, which need not have the partition yet."""
+    """Build a PartitionRecord at the levels of `image`, which may still lack the partition."""
     knows_directories = image.metadata_version >= DIRECTORY_ASSIGNMENT_SINCE
     return PartitionRecord(
         partition_id=partition_id,
@@ -87,8 +87,8 @@ def partition_record(
         leader_epoch=partition.leader_epoch,
         partition_epoch=partition.partition_epoch,
         directories=partition.directories if knows_directories else [],
-        # An empty list of eligible leaders is not written at all. Where there are some, they count
-        # until somebody leads, even if the feature has been switched off since.
+        # An empty ELR is not written. A non-empty one stays valid until a leader is elected, even
+        # if the feature has since been disabled.
         eligible_leader_replicas=partition.elr or None,
         last_known_elr=partition.last_known_elr or None,
     )

@@ -22,7 +22,7 @@ QuotaKey: TypeAlias = "tuple[tuple[tuple[str, str | None], ...], str]"
 
 @dataclass(slots=True)
 class KeptRecords:
-    """The latest record of each thing, by what identifies it."""
+    """The latest record for each entity, keyed by the entity's identity."""
 
     acls: AclIndex = field(default_factory=AclIndex)
     scram: dict[tuple[str, int], UserScramCredentialRecord] = field(default_factory=dict)
@@ -39,6 +39,9 @@ class KeptRecords:
 
 
 def quota_key(record: ClientQuotaRecord) -> QuotaKey:
-    """An entity is a set of (type, name); None names the default entity."""
+    """Return a quota's identity: its entity's sorted (type, name) pairs, and its key.
+
+    A name of None means the default entity.
+    """
     entity = ((each.entity_type, each.entity_name) for each in record.entity)
     return tuple(sorted(entity, key=lambda part: part[0])), record.key

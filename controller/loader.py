@@ -27,11 +27,13 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Loaded:
-    """`image` holds what the snapshot holds, `delta` tells of all of it; `history` is what
-    snapshot and log say of the quorum, committed or not.
+    """The state from which a quorum node starts.
 
-    `lacks_bootstrap`: a log that goes on without its bootstrap records, as this software once wrote
-    them. `image` holds those, as it did then, and the first leader has to write them.
+    `image` holds the snapshot's contents, and `delta` lists them all. `history` has the membership
+    from the snapshot and the log, committed or not.
+
+    `lacks_bootstrap` is True for a log that an earlier kbroker began without bootstrap records.
+    `image` then includes them, and the first leader must write them.
     """
 
     image: MetadataImage
@@ -44,7 +46,7 @@ class Loaded:
 
 @dataclass(slots=True)
 class LoadedSnapshot:
-    """What a snapshot holds; `delta` tells of all of it."""
+    """The contents of a snapshot, with a `delta` that lists them all."""
 
     image: MetadataImage
     delta: ImageDelta
@@ -54,7 +56,7 @@ class LoadedSnapshot:
 def load(log: ReplicatedLog, static_voters: VoterSet, levels: FeatureLevels) -> Loaded:
     """Read the latest snapshot, and the control records of the log that follows it.
 
-    ProtocolError, AssertionError or KeyError for a snapshot that makes no sense.
+    Raises ProtocolError, AssertionError or KeyError if the snapshot is invalid.
     """
     snapshot = log.latest_snapshot()
     epochs = EpochLog(
@@ -104,7 +106,7 @@ def load_snapshot(
     *,
     is_state: bool = True,
 ) -> LoadedSnapshot:
-    """Raises as `load`. Not `is_state`: only what it says of the quorum counts."""
+    """Replay a snapshot, or only its quorum records if not `is_state`. Raises like `load`."""
     image, delta, quorum = MetadataImage(levels), ImageDelta(), SILENT
     for batch in batches:
         if batch.is_control:
@@ -117,7 +119,7 @@ def load_snapshot(
 
 
 def _lacks_bootstrap(log: ReplicatedLog) -> bool:
-    """Whether there are metadata records in the log, and not the bootstrap first of all."""
+    """Return True if the log has metadata records but does not start with the bootstrap."""
     for batch in log.read(0, log.end_offset):
         if not batch.is_control:
             return not begins_with_bootstrap(decode_record(batch.values[0]))

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 NO_LEADER: Final = -1
 
-# Directory ids that are no directory (org.apache.kafka.common.DirectoryId).
+# Reserved ids that name no real directory (org.apache.kafka.common.DirectoryId).
 UNASSIGNED_DIRECTORY: Final = bytes(15) + b"\x01"
 LOST_DIRECTORY: Final = bytes(15) + b"\x02"
 MIGRATING_DIRECTORY: Final = bytes(16)
@@ -18,7 +18,7 @@ RESERVED_DIRECTORIES_MAX: Final = 100
 
 
 class LeaderRecovery(IntEnum):
-    """LeaderRecoveryState: a leader elected from outside the ISR has data loss to make good."""
+    """LeaderRecoveryState: a leader elected from outside the ISR must recover from data loss."""
 
     NO_CHANGE = -1
     RECOVERED = 0
@@ -52,7 +52,7 @@ class PartitionImage:
         return bool(self.replicas) and self.leader == self.replicas[0]
 
     def directory_of(self, broker_id: int) -> bytes:
-        """Where `broker_id` keeps its replica. ValueError if it has none."""
+        """Return the directory id of a broker's replica. Raises ValueError if it has none."""
         return self.directories[self.replicas.index(broker_id)]
 
 
@@ -75,8 +75,9 @@ class EndpointImage(NamedTuple):
 
 @dataclass(slots=True, kw_only=True)
 class BrokerImage:
-    """A registered broker. By its epoch, the offset of its registration, its lives are told
-    apart.
+    """A registered broker.
+
+    Its epoch, the offset of its registration, distinguishes its incarnations.
     """
 
     broker_id: int
@@ -93,7 +94,7 @@ class BrokerImage:
 
     @property
     def is_active(self) -> bool:
-        """May lead and be in an ISR."""
+        """True if the broker may lead partitions and be in an ISR."""
         return not self.fenced and not self.in_controlled_shutdown
 
     def is_replacement(self, old: bytes, new: bytes) -> bool:
@@ -103,7 +104,7 @@ class BrokerImage:
 
     @property
     def is_cordoned(self) -> bool:
-        """None of its log directories takes new replicas."""
+        """True if none of the broker's log directories accepts new replicas."""
         cordoned = self.cordoned_log_dirs or ()
         return bool(self.log_dirs) and set(self.log_dirs) <= set(cordoned)
 
@@ -120,5 +121,8 @@ class ControllerImage:
 
 
 def collision_key(name: str) -> str | None:
-    """What topic names that metrics cannot tell apart have in common; None for most names."""
+    """Return the key shared by topic names that collide in metrics.
+
+    Returns None for a name without "." or "_".
+    """
     return name.replace(".", "_") if "." in name or "_" in name else None

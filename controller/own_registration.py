@@ -1,6 +1,6 @@
-"""How a controller tells the cluster of itself.
+"""A controller's own registration.
 
-The active controller writes its own record. The others send ControllerRegistration (key 70) to it.
+The active controller writes its own record. The others send it ControllerRegistration (key 70).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def own_image(settings: ControllerSettings, incarnation_id: bytes) -> ControllerImage:
-    """What the metadata are to say of this controller."""
+    """Return this controller's registration, as the metadata should have it."""
     return ControllerImage(
         controller_id=settings.node_id,
         incarnation_id=incarnation_id,
@@ -30,7 +30,6 @@ def own_image(settings: ControllerSettings, incarnation_id: bytes) -> Controller
 
 
 def registration_request(me: ControllerImage) -> ControllerRegistrationRequest:
-    """The same as a request."""
     return ControllerRegistrationRequest(
         controller_id=me.controller_id,
         incarnation_id=me.incarnation_id,

@@ -47,7 +47,7 @@ _VERSIONS: Final[Mapping[int, tuple[tuple[int, int], ...]]] = {
 
 
 def record_version(record: Message, metadata_version: int) -> int:
-    """The version in which Kafka would write `record` at this metadata.version."""
+    """Return the version in which Kafka would write `record` at this metadata.version."""
     key = record.API_KEY
     assert key is not None, f"{record} is no metadata record"
     if key == _BROKER_REGISTRATION_CHANGE:
@@ -59,7 +59,7 @@ def record_version(record: Message, metadata_version: int) -> int:
 
 
 def _registration_change_version(record: BrokerRegistrationChangeRecord) -> int:
-    """The lowest that can say it, for it is written at every metadata.version."""
+    """Return the lowest version that fits the record, which every metadata.version uses."""
     if record.cordoned_log_dirs is not None:
         return 3
     if record.log_dirs:
@@ -68,7 +68,7 @@ def _registration_change_version(record: BrokerRegistrationChangeRecord) -> int:
 
 
 def encode_record(record: Message, metadata_version: int) -> bytes:
-    """The value of a record of `__cluster_metadata`."""
+    """Encode a metadata record as the value of a `__cluster_metadata` record."""
     version = record_version(record, metadata_version)
     key = record.API_KEY
     assert key is not None
@@ -81,7 +81,7 @@ def encode_records(records: Iterable[Message], metadata_version: int) -> tuple[b
 
 
 def decode_record(value: bytes | memoryview) -> Message:
-    """ProtocolError for bytes that are no metadata record, or one of a later Kafka."""
+    """Decode a metadata record. Raises ProtocolError if it is invalid or from a later Kafka."""
     frame_version, position = _read_varint(value, 0)
     if frame_version != FRAME_VERSION:
         raise ProtocolError(f"metadata record frame version {frame_version}")

@@ -1,6 +1,6 @@
-"""Apache Kafka's names for the levels of metadata.version, and the feature levels of each release.
+"""Apache Kafka's names for metadata.version levels, and each release's feature levels.
 
-Which there are, `kbroker.releases` says. Source: MetadataVersion, Feature.defaultLevel.
+`kbroker.releases` defines the levels. Source: MetadataVersion, Feature.defaultLevel.
 """
 
 from __future__ import annotations
@@ -15,8 +15,9 @@ if TYPE_CHECKING:
 
 
 def metadata_level(name: str, release: Release) -> int | None:
-    """The level of a name (4.0-IV1) or of a release (4.0, 4.0.2: its last one), if `release` has
-    it.
+    """Return the level for a name such as 4.0-IV1, or None if `release` lacks it.
+
+    A release number such as 4.0 or 4.0.2 means that release's last level.
     """
     wanted = re.fullmatch(r"(\d+\.\d+)(?:\.\d+)?", name, re.ASCII)
     found = None
@@ -27,8 +28,8 @@ def metadata_level(name: str, release: Release) -> int | None:
 
 
 def release_levels(metadata_level: int, release: Release) -> dict[str, int]:
-    """The levels of all features in a cluster of the release that has this metadata.version.
+    """Return the default levels of all features at this metadata.version.
 
-    kraft.version is that of a dynamic quorum, as Kafka's feature tool has it.
+    kraft.version is that of a dynamic quorum, as in Kafka's feature tool.
     """
     return {METADATA_VERSION: metadata_level, **release.default_levels(metadata_level)}

@@ -124,7 +124,11 @@ def partition(image: MetadataImage, record: PartitionRecord, delta: ImageDelta) 
 def partition_change(
     image: MetadataImage, record: PartitionChangeRecord, delta: ImageDelta
 ) -> None:
-    """None, and the leader -2, stand for "as it was"; any leader, the same too, starts an epoch."""
+    """Apply a partition change.
+
+    Fields that are None, and a leader of -2, mean no change. Any other leader, even the current
+    one, starts a new leader epoch.
+    """
     of = image.topics_by_id[record.topic_id]
     changed = of.partitions[record.partition_id]
     _count(image, changed, -1)
@@ -144,7 +148,7 @@ def partition_change(
     if record.directories is not None:
         changed.directories = record.directories
     elif len(changed.directories) != len(changed.replicas):
-        # A metadata.version that does not know of directories moved it.
+        # The partition was reassigned at a metadata.version without directory support.
         changed.directories = [MIGRATING_DIRECTORY] * len(changed.replicas)
     if record.eligible_leader_replicas is not None:
         changed.elr = record.eligible_leader_replicas
@@ -179,7 +183,7 @@ def _note_replica_history(
 
 
 def clear_elr(image: MetadataImage, record: ClearElrRecord, delta: ImageDelta) -> None:
-    """Of one topic, or of all if none is named. Costs as much as they are large."""
+    """Clear the ELRs of one topic, or of all if none is named. Visits each of their partitions."""
     topics: Iterable[TopicImage] = image.topics.values()
     if record.topic_name:
         topics = [image.topics[record.topic_name]]
@@ -228,7 +232,10 @@ def config(image: MetadataImage, record: ConfigRecord, delta: ImageDelta) -> Non
 
 
 def feature_level(image: MetadataImage, record: FeatureLevelRecord, delta: ImageDelta) -> None:
-    """UnsupportedLevel: whatever follows may say things that we would misread."""
+    """Set a feature level.
+
+    Raises UnsupportedLevel if it is not supported, because later records might be misread.
+    """
     image.levels.check(record.name, record.feature_level)
     if record.name == KRAFT_VERSION:
         return
@@ -246,7 +253,7 @@ def producer_ids(image: MetadataImage, record: ProducerIdsRecord, delta: ImageDe
 
 
 def no_op(image: MetadataImage, record: NoOpRecord, delta: ImageDelta) -> None:
-    """Moves the offset, and that is all."""
+    """Do nothing: the record only advances the offset."""
 
 
 # Brokers and controllers
@@ -296,7 +303,11 @@ def unfence_broker(image: MetadataImage, record: UnfenceBrokerRecord, delta: Ima
 def broker_registration_change(
     image: MetadataImage, record: BrokerRegistrationChangeRecord, delta: ImageDelta
 ) -> None:
-    """`fenced` is 1, -1 or 0 for "as it was"; a controlled shutdown only ever begins."""
+    """Apply a registration change.
+
+    `fenced` is 1 to fence, -1 to unfence, or 0 for no change. A controlled shutdown can begin but
+    is never revoked.
+    """
     changed = _broker(image, record.broker_id, record.broker_epoch)
     if record.fenced:
         changed.fenced = record.fenced > 0

@@ -1,8 +1,7 @@
-"""The metadata log on its way from the quorum's leader to its followers: bytes of records and of
-snapshots, which RaftNode knows nothing of.
+"""Transfers record and snapshot bytes, which RaftNode does not handle, to followers.
 
-The driver of a leader puts them into answers. That of a follower checks what came, and keeps a
-snapshot aside until all of it is there.
+The leader's driver adds them to responses. A follower's driver validates them, and keeps a snapshot
+aside until it is complete.
 """
 
 from __future__ import annotations
@@ -32,14 +31,14 @@ logger = logging.getLogger(__name__)
 
 
 class _Arrived(NamedTuple):
-    """A snapshot that is whole and durable, and what it says."""
+    """A complete, durable snapshot and the image loaded from it."""
 
     snapshot: ArrivingSnapshot
     image: MetadataImage
 
 
 class Replication:
-    """Of one node."""
+    """Sends and receives log and snapshot bytes for one node."""
 
     def __init__(
         self,
@@ -55,7 +54,7 @@ class Replication:
         self._arriving: ArrivingSnapshot | None = None
         self._arrived: _Arrived | None = None
 
-    # What is sent
+    # Sending
 
     def send(self, effects: Effects) -> None:
         for answer in effects.answer:
@@ -76,11 +75,12 @@ class Replication:
             return reply._replace(size=size, data=data)
         return reply
 
-    # What comes
+    # Receiving
 
     def checked(self, event: Asked | Answered | Unanswered) -> Asked | Answered | Unanswered:
-        """With what the node must know of the records. An answer whose records cannot be read is
-        none.
+        """Return the event, with a summary of any fetched batches added.
+
+        A response whose records are unreadable becomes Unanswered.
         """
         if not isinstance(event, Answered) or not isinstance(event.message, FetchReply):
             return event
@@ -101,7 +101,7 @@ class Replication:
         return event._replace(message=message)
 
     async def store(self, chunk: SnapshotChunk) -> SnapshotStored | None:
-        """Returns what became of the snapshot, once this was the last of it."""
+        """Write a snapshot chunk. Return the outcome after the last chunk or a failure."""
         try:
             if chunk.position == 0 or self._arriving is None:
                 self._abandon()
@@ -129,14 +129,14 @@ class Replication:
             self._arriving = None
 
     def start_over(self) -> MetadataImage:
-        """The log begins behind the snapshot that has arrived. Returns what that says."""
+        """Restart the log after the fetched snapshot, and return the snapshot's image."""
         assert self._arrived is not None
         self._log.start_over_at(self._arrived.snapshot, self._wall_ms())
         image, self._arrived = self._arrived.image, None
         return image
 
     def forget_arrived(self) -> None:
-        """The node had no use for it."""
+        """Discard the fetched snapshot if the node did not use it."""
         if self._arrived is not None:
             self._arrived.snapshot.abandon()
             self._arrived = None

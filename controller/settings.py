@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ControllerSettings:
-    """Defaults are Kafka's. `endpoints` are the controller listeners, as others may reach them."""
+    """Controller settings, with Kafka's defaults. `endpoints` are the advertised listeners."""
 
     node_id: int
     cluster_id: str
@@ -53,5 +53,5 @@ class ControllerSettings:
 
     @property
     def levels(self) -> FeatureLevels:
-        """Those at which this node can work."""
+        """The feature levels that this node supports."""
         return levels_of(self.release)

@@ -34,7 +34,7 @@ RECORDS_A_BATCH: Final = 1024
 
 
 def snapshot_records(image: MetadataImage) -> Iterator[Message]:
-    """Everything in `image`, as records."""
+    """Yield the records that recreate `image`."""
     if METADATA_VERSION in image.features:
         yield FeatureLevelRecord(name=METADATA_VERSION, feature_level=image.metadata_version)
     for name in sorted(image.features.keys() - {METADATA_VERSION}):
@@ -75,8 +75,9 @@ def snapshot_batches(
     last_contained_timestamp_ms: int,
     control: Iterable[tuple[ControlType, Message]] = (),
 ) -> Iterator[NewBatch]:
-    """Header, records, footer. `control` are more control records for the header's batch
-    (voters).
+    """Yield a snapshot's batches: header, records and footer.
+
+    `control` adds control records, such as the voters, to the header's batch.
     """
     header: list[tuple[ControlType, Message]] = [
         (

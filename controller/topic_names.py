@@ -20,7 +20,7 @@ _LEGAL: Final = frozenset("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0
 
 
 def invalid_topic_name(name: str) -> str | None:
-    """What is wrong with the name, in Kafka's words; None if it is valid."""
+    """Return Kafka's error message for an invalid topic name, or None if it is valid."""
     if not name:
         reason = "the empty string is not allowed"
     elif name in (".", ".."):

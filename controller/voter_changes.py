@@ -29,8 +29,9 @@ CAUGHT_UP_MS_MAX: Final = 3_600_000
 
 
 class VoterChange(NamedTuple):
-    """What the leader writes into the log, and the answer. It waits for the commit unless the
-    client does not want that.
+    """A membership for the leader to append, and the response to send.
+
+    If `waits`, the response is held until the change is committed.
     """
 
     membership: Membership
@@ -39,7 +40,7 @@ class VoterChange(NamedTuple):
 
 
 def decide_add_raft_voter(context: QuorumContext, request: AddRaftVoterRequest) -> VoterChange:
-    """RequestError for a replica that cannot vote, or cannot do so yet."""
+    """Add a voter. Raises RequestError if the replica cannot become one, or not yet."""
     node = context.node
     _check_asked_here(context, request.cluster_id)
     key = _valid_key(
@@ -47,7 +48,7 @@ def decide_add_raft_voter(context: QuorumContext, request: AddRaftVoterRequest) 
         request.voter_directory_id,
         "Add voter request didn't include a valid voter",
     )
-    listener = context.settings.controller_listener_names[0]  # by which voters meet
+    listener = context.settings.controller_listener_names[0]  # the listener that voters use
     if not any(each.name == listener for each in request.listeners):
         raise RequestError(
             ErrorCode.INVALID_REQUEST,
@@ -77,7 +78,7 @@ def decide_add_raft_voter(context: QuorumContext, request: AddRaftVoterRequest) 
 def decide_remove_raft_voter(
     context: QuorumContext, request: RemoveRaftVoterRequest
 ) -> VoterChange:
-    """RequestError for a replica that is no voter, and for the only one."""
+    """Remove a voter. Raises RequestError if the replica is not a voter, or the only one."""
     node = context.node
     _check_asked_here(context, request.cluster_id)
     key = _valid_key(
@@ -97,7 +98,7 @@ def decide_remove_raft_voter(
 
 
 def _has_caught_up(context: QuorumContext, key: ReplicaKey) -> bool:
-    """Whether the replica follows the leader and has lately had all of its log."""
+    """Return True if the replica is an observer that recently had the leader's whole log."""
     leading = context.node.leading
     assert leading is not None
     _, observers = leading.tracker.replicas()

@@ -9,9 +9,9 @@ if TYPE_CHECKING:
 else:
 
     def __getattr__(name: str) -> str:
-        """`__version__`, looked up only when it is asked for, since that takes a while.
+        """Look up `__version__` lazily, because the lookup is slow.
 
-        importlib.metadata.PackageNotFoundError in a checkout that is not installed.
+        Raises importlib.metadata.PackageNotFoundError in a checkout that is not installed.
         """
         if name != "__version__":
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -437,7 +437,7 @@ APIS: tuple[Api, ...] = (
         consumer_group_describe.refuse,
         rule="consumer_groups:describe",
     ),
-    # Kafka advertises these two only with a reporter of clients' metrics, and serves them anyway.
+    # Kafka advertises these two only with a client metrics reporter, but always serves them.
     serve(
         GetTelemetrySubscriptionsRequest,
         0,
@@ -558,7 +558,7 @@ APIS: tuple[Api, ...] = (
 
 @cache
 def apis_of(release: Release) -> tuple[Api, ...]:
-    """The rows that a release has, each up to the latest version of that release."""
+    """Return the APIs that `release` has, each capped at that release's latest version."""
     return tuple(
         replace(api, max_version=min(api.max_version, versions[1]))
         for api in APIS

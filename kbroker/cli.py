@@ -44,7 +44,7 @@ COMMANDS = {
 LOCAL_COMMANDS = (["serve"], ["format"], ["run"], ["stop"], ["cluster", "start"])
 
 ERROR_STATUS = 1
-# What a shell reports of a command that a signal ended.
+# The statuses that a shell reports for a command killed by a signal.
 INTERRUPTED_STATUS = 130  # SIGINT
 UNREAD_STATUS = 141  # SIGPIPE
 
@@ -55,16 +55,16 @@ class Command(Protocol):
     def add_arguments(self, parser: argparse.ArgumentParser) -> None: ...
 
     def run(self, arguments: argparse.Namespace) -> int:
-        """The exit status."""
+        """Run the command and return its exit status."""
         ...
 
 
 def main(argv: Sequence[str] | None = None) -> int:
-    """Runs one command line (sys.argv by default); the exit status."""
+    """Run one command line (sys.argv by default) and return the exit status."""
     take_over()
     status = _status(list(sys.argv[1:] if argv is None else argv))
     try:
-        sys.stdout.flush()  # what the interpreter fails to write at its end has a status of its own
+        sys.stdout.flush()  # a flush that fails at interpreter exit would change the status
     except OutputError as error:
         return status or _say_unwritten(error)
     except KeyboardInterrupt:
@@ -76,7 +76,7 @@ def _status(words: list[str]) -> int:
     try:
         known = bool(words) and words[0] in COMMANDS
         return _run(words) if known else _without_command(words)
-    except SystemExit as end:  # what argparse ends with after it has shown the help
+    except SystemExit as end:  # raised by argparse after printing help
         return int(end.code or 0)
     except UserError as error:
         print(f"kbroker: {error}", file=sys.stderr)
@@ -108,7 +108,7 @@ def _run(words: list[str]) -> int:
 
 
 def _without_command(words: list[str]) -> int:
-    """--help, --version, or a mistake."""
+    """Handle --help and --version. Raises UserError for a missing or unknown command."""
     if words and words[0] in ("-h", "--help", "help"):
         width = max(map(len, COMMANDS))
         print("usage: kbroker COMMAND ...\n\nA Kafka broker, and commands for any Kafka.\n")

@@ -10,12 +10,12 @@ class Clock(Protocol):
     """Wall time for record timestamps, retention and expiry."""
 
     def wall_ms(self) -> int:
-        """Milliseconds since the Unix epoch."""
+        """Return the milliseconds since the Unix epoch."""
         ...
 
 
 class SystemClock:
-    """The machine's own time."""
+    """The operating system's wall clock."""
 
     __slots__ = ()
 

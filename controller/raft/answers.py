@@ -1,4 +1,4 @@
-"""What a node answers to the others: votes, news of leaders, and what only a leader serves.
+"""Handles requests from other nodes: votes, epoch changes, and leader-only requests.
 
 Source: KafkaRaftClient.
 """
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 
 class Answers:
-    """Of one node."""
+    """The request handlers of one Raft node."""
 
     def __init__(self, node: RaftNode, peers: Peers) -> None:
         self._node = node
@@ -99,8 +99,10 @@ class Answers:
         )
 
     def _hear_candidate(self, node_id: int) -> None:
-        """It may have refused our pre-vote because it still trusted the leader. It does not now, so
-        ask it again: if it stands with a shorter log than ours, nobody else would win for long.
+        """Forget a candidate's rejection of our pre-vote, so that we ask it again.
+
+        It may have rejected us while it still trusted the leader, which it no longer does. If its
+        log is shorter than ours, the election would otherwise stall for a long time.
         """
         role = self._node.role
         if isinstance(role, Prospective) and node_id in role.rejected:
@@ -126,7 +128,7 @@ class Answers:
             else:
                 refusal = Refusal.INVALID_VOTER_KEY
         if granted and not vote.pre_vote:
-            # Whoever gets our vote has a log at least as good as ours, so our own turn can wait.
+            # The candidate's log is at least as up to date as ours, so our candidacy can wait.
             assert isinstance(self._node.role, Unattached | Prospective)
             self._node.become(
                 Unattached(
@@ -157,8 +159,9 @@ class Answers:
         return EndQuorumEpochReply(known_by(self._node), refusal)
 
     def _succession_delay_ms(self, successors: tuple[ReplicaKey, ...]) -> int:
-        """The most caught up voter stands at once, the others after it, further apart the further
-        behind they are.
+        """Return the delay before this node starts an election after the leader resigns.
+
+        The most caught-up voter starts at once. The others wait longer the further behind they are.
         """
         config = self._node.config
         if not self._node.is_voter:
@@ -198,7 +201,7 @@ class Answers:
         )
 
     def _on_update_voter(self, update: UpdateVoter, now_ms: int) -> UpdateVoterReply:
-        """At kraft.version 0 the leader remembers it for the day when that is raised."""
+        """Handle UpdateVoter. At kraft.version 0, keep the details in memory for an upgrade."""
         node, voter = self._node, update.voter
         refusal = self._leader_request_refusal(update.epoch, voter.key)
         if refusal is Refusal.NONE and not node.voters.contains(voter.key):

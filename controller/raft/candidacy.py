@@ -1,4 +1,4 @@
-"""How a voter comes to lead: first it asks whether it could win, then it stands in a new epoch.
+"""Elections: a voter first holds a pre-vote, then becomes a candidate in a new epoch.
 
 Source: KafkaRaftClient, QuorumState; KIP-996.
 """
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from .node import RaftNode
     from .roles import Role
 
-# How many split votes can follow each other, at least, before an election timeout would be over.
+# At least this many split votes can be retried within one election timeout.
 SPLITS_A_TIMEOUT = 4
 
 
@@ -35,7 +35,7 @@ def stand_for_pre_vote(node: RaftNode, now_ms: int) -> None:
 
 
 def _own_vote(node: RaftNode) -> frozenset[int]:
-    """Only that of a voter counts."""
+    """Return this node's vote for itself, which is empty unless it is a voter."""
     return frozenset({node.local.id} if node.is_voter else ())
 
 
@@ -57,7 +57,7 @@ def count_votes(node: RaftNode, now_ms: int) -> None:
     elif isinstance(role, Prospective) and is_lost(role.rejected, len(node.voters)):
         _lose_pre_vote(node, role, now_ms)
     elif isinstance(role, Candidate) and role.rejected and _has_heard_of_all(node, role):
-        # Several stood at once, and nobody is left who could decide it.
+        # The vote is split, and no outstanding response can decide it.
         pause_ms = node.rng.randrange(1 + node.config.election_timeout_ms // SPLITS_A_TIMEOUT)
         node.become(role._replace(deadline_ms=min(role.deadline_ms, now_ms + pause_ms)))
 

@@ -37,8 +37,8 @@ class ControlType(IntEnum):
     KRAFT_VOTERS = 6
 
 
-# Readers decode it at this version whatever it says of itself (ControlRecordUtils of 4.3.0), so the
-# directories of version 1 may not be written even where the voter set knows them.
+# Readers decode the record at this version regardless of its version field (ControlRecordUtils in
+# 4.3.0). So version 1's directory ids must not be written, even if the voter set has them.
 LEADER_CHANGE_VERSION: Final = 0
 
 
@@ -51,9 +51,9 @@ def leader_change_batch(
     granting: Iterable[int],
     membership: Membership | None = None,
 ) -> NewBatch:
-    """The first batch of every epoch: who leads, who votes, who voted for the leader.
+    """Build an epoch's first batch, which names the leader, voters and granting voters.
 
-    With `membership` it also says what no record of the log has said yet.
+    Pass `membership` to include it if the log does not have it yet.
     """
     message = LeaderChangeMessage(
         version=LEADER_CHANGE_VERSION,
@@ -66,7 +66,7 @@ def leader_change_batch(
 
 
 def _batch(records: list[tuple[ControlType, Message]], base_offset: int, epoch: int) -> NewBatch:
-    """All in version 0."""
+    """Build a control batch with every record encoded at version 0."""
     return NewBatch(
         base_offset=base_offset,
         epoch=epoch,
@@ -76,7 +76,7 @@ def _batch(records: list[tuple[ControlType, Message]], base_offset: int, epoch: 
 
 
 def voter_set(record: VotersRecord) -> VoterSet:
-    """What a voters record says (kraft.version 1)."""
+    """Convert a VotersRecord (kraft.version 1) to a voter set."""
     return VoterSet(
         {
             each.voter_id: Voter(
@@ -97,7 +97,10 @@ def quorum_said(
     values: Iterable[bytes | memoryview],
     said: QuorumRecords = SILENT,
 ) -> QuorumRecords:
-    """What a control batch says of the quorum, after what was `said` before. ProtocolError."""
+    """Return `said`, updated with the kraft.version and voters in a control batch.
+
+    Raises ProtocolError if a record is malformed.
+    """
     for control_type, value in zip(control_types, values, strict=True):
         if control_type == ControlType.KRAFT_VERSION:
             from kbroker.wire.records.kraft_version_record import KRaftVersionRecord
@@ -122,12 +125,12 @@ def electorate(
 
 
 def quorum_batch(membership: Membership, *, base_offset: int, epoch: int) -> NewBatch:
-    """What a snapshot says of the quorum, in the log."""
+    """Build a control batch that records `membership` in the log."""
     return _batch(quorum_records(membership), base_offset, epoch)
 
 
 def quorum_records(membership: Membership) -> list[tuple[ControlType, Message]]:
-    """What a snapshot must say of the quorum: nothing while its voters are static."""
+    """Return the control records for `membership`. A static quorum has none."""
     kraft_version, voters = membership
     if kraft_version == 0:
         return []

@@ -19,24 +19,25 @@ class Tick(NamedTuple):
 
 
 class Append(NamedTuple):
-    """The leader's state machine has a batch of records for the log; they take the offsets from
-    `end_offset` on.
-    """
+    """The leader's state machine has a batch to append, starting at the log end offset."""
 
     values: Sequence[bytes]
 
 
 class ChangeMembership(NamedTuple):
-    """The leader writes into the log at which kraft.version the quorum runs from now on, and who
-    votes. Where voters come or go, `RaftNode.may_change_voters` must allow it.
+    """The leader is to append a new kraft.version and voter set.
+
+    Adding or removing voters requires `RaftNode.may_change_voters`.
     """
 
     membership: Membership
 
 
 class Unwritten(NamedTuple):
-    """There was no room for what was to be appended at this offset: it is taken back, and with it
-    what it said of the quorum. A leader that has others to leave it to resigns.
+    """The append at this offset failed because the disk is full.
+
+    The node rolls it back, with any membership change in it. A leader resigns if there are other
+    voters.
     """
 
     base_offset: int
@@ -49,21 +50,21 @@ class Flushed(NamedTuple):
 
 
 class Asked(NamedTuple):
-    """Another node asks. `sender` is the transport's name for whom to answer."""
+    """A request from another node. `sender` is the transport's handle for responding."""
 
     sender: object
     message: Request
 
 
 class Answered(NamedTuple):
-    """The answer to the request that was sent with this token."""
+    """The response to the request that was sent with this token."""
 
     token: int
     message: Reply
 
 
 class Unanswered(NamedTuple):
-    """The request with this token gets no answer: its connection is closed, or there was none."""
+    """The request with this token gets no response: its connection closed or never opened."""
 
     token: int
 
@@ -76,9 +77,9 @@ class Condensed(NamedTuple):
 
 
 class SnapshotStored(NamedTuple):
-    """The snapshot whose last chunk came is whole and durable, and says this of the quorum.
+    """A fetched snapshot is complete and durable, and `quorum` holds its membership.
 
-    None: it could not be stored, and is to be fetched again.
+    If `quorum` is None, the snapshot could not be stored and must be fetched again.
     """
 
     snapshot: SnapshotId
@@ -105,8 +106,10 @@ Event: TypeAlias = (
 
 
 class Ask(NamedTuple):
-    """A request for the node that listens at `to`. The transport hands in the answer as Answered
-    with this token, or Unanswered as soon as it knows that there will be none.
+    """A request to send to the node at `to`.
+
+    The transport reports Answered with this token, or Unanswered as soon as it knows that no
+    response will come.
     """
 
     token: int
@@ -115,7 +118,7 @@ class Ask(NamedTuple):
 
 
 class Answer(NamedTuple):
-    """For the `sender` of an Asked."""
+    """A response to send to the `sender` of an Asked event."""
 
     to: object
     message: Reply
@@ -132,20 +135,19 @@ class SnapshotChunk(NamedTuple):
 
 @dataclass(slots=True)
 class Effects:
-    """What the driver must do after a step, in this order, before the next step.
+    """The actions that the driver must perform after a step, in order, before the next step.
 
-    1. `persist`: write the quorum-state file, durably. Votes and epochs that others are told of
-       stand in it.
-    2. `start_over_at`: drop the whole log; the next record comes after this snapshot. Or
-       `truncate_to`, then `append` and `append_fetched`. None of it need be durable yet. Where
-       there is no room, step(Unwritten) follows when the rest is done.
-    3. `store`: write a chunk of a snapshot. After the last, step(SnapshotStored) follows once it is
-       durable.
-    4. send what is in `answer` and `ask`.
-    5. if `flush`: begin a flush; it may run while other steps happen; step(Flushed) when it is
-       done.
-    6. `commit`: records below this offset are committed; hand them to the listeners.
-    Afterwards `RaftNode.deadline_ms` says when to step(Tick) at the latest.
+    - `persist`: write the quorum-state file durably. It holds the votes and epochs that other nodes
+      are about to hear of.
+    - `start_over_at`: drop the whole log, which continues after this snapshot. Or `truncate_to`,
+      then `append` and `append_fetched`. None of this need be durable yet. If the disk is full,
+      call step(Unwritten) after the remaining actions.
+    - `store`: write a snapshot chunk. Once the last is durable, call step(SnapshotStored).
+    - `answer` and `ask`: send these responses and requests.
+    - `flush`: start a flush, which may overlap later steps. Call step(Flushed) when it is done.
+    - `commit`: pass the records below this offset to the listeners.
+
+    Afterwards, `RaftNode.deadline_ms` is the deadline for step(Tick).
     """
 
     persist: ElectionState | None = None

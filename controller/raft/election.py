@@ -1,4 +1,4 @@
-"""Who voted for whom in which epoch. Only this and the log must survive a crash.
+"""The election state: epoch, leader and vote. Only this and the log must survive a crash.
 
 It is stored in the quorum-state file (QuorumStateData). Source:
 org.apache.kafka.raft.ElectionState.
@@ -13,8 +13,9 @@ if TYPE_CHECKING:
 
 
 class ElectionState(NamedTuple):
-    """Invariants: epoch never falls; within an epoch `voted` and `leader_id`, once set, never
-    change.
+    """A node's epoch, leader and vote.
+
+    The epoch never decreases. Within an epoch, `voted` and `leader_id` never change once set.
     """
 
     epoch: int

@@ -1,4 +1,4 @@
-"""How a follower takes up its leader's log: records, orders to truncate, and snapshots.
+"""The follower's side of replication: records, truncation and snapshots.
 
 Source: KafkaRaftClient.handleFetchResponse, handleFetchSnapshotResponse.
 """
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class _Snapshot(NamedTuple):
-    """One that is being fetched: `position` is what has come of it."""
+    """A snapshot being fetched. `position` is the number of bytes received."""
 
     id: SnapshotId
     position: int = 0
@@ -28,7 +28,7 @@ class _Snapshot(NamedTuple):
 
 
 class Following:
-    """Under one leader."""
+    """A follower's replication state under one leader."""
 
     def __init__(self, node: RaftNode) -> None:
         self._node = node
@@ -38,7 +38,7 @@ class Following:
         """Whether the leader has said that it leads no more."""
 
     def wanted(self, role: Follower, under_way: Container[type[Request]]) -> Iterator[Request]:
-        """What to ask the leader for, besides what is `under_way`."""
+        """Yield the requests to send to the leader, except types that are already in flight."""
         node = self._node
         if self._snapshot is None:
             if Fetch not in under_way and self._is_durable:
@@ -62,8 +62,9 @@ class Following:
 
     @property
     def _has_news_of_itself(self) -> bool:
-        """Whether the leader may not know this voter's directory and listeners. While the voters
-        are static, no log says so, and each leader has to be told.
+        """True if the leader may not know this voter's directory and listeners.
+
+        A static quorum does not store them in the log, so each leader must be told.
         """
         node = self._node
         if node.kraft_version == 0:
@@ -83,7 +84,7 @@ class Following:
         )
 
     def on_described(self) -> None:
-        """The leader knows this voter now."""
+        """Note that the leader has acknowledged this voter's UpdateVoter."""
         self._is_described = True
 
     def on_records(self, asked: Fetch, reply: FetchReply, now_ms: int) -> None:
@@ -93,14 +94,14 @@ class Following:
         if reply.snapshot is not None:
             self._snapshot = _Snapshot(reply.snapshot)
         elif reply.diverging is not None:
-            # What is left may diverge still, so the high watermark says nothing about it yet.
+            # The remaining log may still diverge, so the high watermark does not apply to it yet.
             node.truncate(node.log.truncation_point(reply.diverging))
         else:
             self._take_up(reply)
         self._hear(now_ms)
 
     def _take_up(self, reply: FetchReply) -> None:
-        """Our log is the beginning of the leader's: take what follows, and what is committed."""
+        """Accept fetched batches and the high watermark. Our log is a prefix of the leader's."""
         node = self._node
         for batch in reply.batches:
             node.log.append(batch.epoch, batch.base_offset, batch.end_offset)
@@ -124,23 +125,28 @@ class Following:
         self._hear(now_ms)
 
     def on_refusal(self, asked: Request) -> None:
-        """The leader may have dropped the snapshot for a newer one: it is to say which."""
+        """Abandon a refused snapshot fetch: the leader may have a newer snapshot to name."""
         if isinstance(asked, FetchSnapshot):
             self._snapshot = None
 
     def on_snapshot_stored(self) -> None:
-        """Or lost: the leader says what comes next."""
+        """Resume ordinary fetches, whether the snapshot was stored or lost."""
         self._snapshot = None
 
     def on_resignation(self, now_ms: int) -> None:
-        """The leader says so itself. If it says who should stand first, that goes before this."""
+        """Handle a response showing that the leader resigned.
+
+        A successor order from the leader takes precedence.
+        """
         if not self.is_left:
             self.is_left = True
             self.doubt(now_ms, turns=1)
 
     def doubt(self, now_ms: int, turns: int = 0) -> None:
-        """The leader may be gone. Let others stand for election, or do so soon: the voters take
-        turns, so that they do not stand in each other's way. `turns` come before the first.
+        """Suspect that the leader is gone: allow elections, and start one soon.
+
+        The voters take turns, to avoid split votes. `turns` is the number of turns before the first
+        voter's.
         """
         node, role = self._node, self._node.role
         assert isinstance(role, Follower)
@@ -152,7 +158,7 @@ class Following:
 
     def _hear(self, now_ms: int) -> None:
         if self.is_left:
-            return  # it answered before it resigned
+            return  # the leader responded before it resigned
         role = self._node.role
         assert isinstance(role, Follower)
         deadline_ms = self._node.fetch_deadline(now_ms)

@@ -1,4 +1,4 @@
-"""Who leads: what a node tells of it, and what it makes of what others tell."""
+"""Leader discovery: the epoch and leader that a node reports, and learns from others."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def known_by(node: RaftNode) -> Known:
-    """What the node says in all its replies."""
+    """Return the epoch and leader that the node reports in every response."""
     match node.role:
         case Leader() | Resigned():
             return Known(node.epoch, node.local.id, node.endpoints)
@@ -23,8 +23,8 @@ def known_by(node: RaftNode) -> Known:
 
 
 def learn(node: RaftNode, known: Known, now_ms: int) -> None:
-    """Somebody is in an epoch, perhaps under a leader."""
-    # Whoever takes this node for the leader means one that had another disk.
+    """Update the node's role from the epoch and leader that another node reported."""
+    # A report that this node is the leader refers to an incarnation with another disk.
     leader_id = None if known.leader_id == node.local.id else known.leader_id
     endpoints = known.endpoints or node.endpoints_of(leader_id)
     if known.epoch < node.epoch or (known.epoch == node.epoch and leader_id is None):

@@ -1,4 +1,4 @@
-"""What a leader knows of the voters' logs, and from that which of its records are committed.
+"""The leader's view of the voters' logs, from which it computes the high watermark.
 
 Source: LeaderState.
 """
@@ -34,12 +34,12 @@ class Leading:
         self._described: dict[int, Voter] = {}
 
     def lost_quorum(self, now_ms: int) -> bool:
-        """True if a majority has not fetched for too long: somebody else may well lead by now."""
+        """Return True if no majority has fetched in time, so another node may be leader."""
         deadline = self.tracker.quorum_deadline_ms
         return deadline is not None and now_ms >= deadline
 
     def advance_watermark(self) -> bool:
-        """Recount. True if the high watermark of this epoch rose."""
+        """Recompute this epoch's high watermark. Return True if it advanced."""
         replicated = self.tracker.replicated_offset()
         # A record of this epoch must be replicated before older ones count as committed (Raft,
         # figure 8).
@@ -49,11 +49,11 @@ class Leading:
         return True
 
     def describe(self, voter: Voter) -> None:
-        """A voter has told of itself what the configuration does not say."""
+        """Remember a voter's self-reported details, which the static configuration lacks."""
         self._described[voter.key.id] = voter
 
     def described_voters(self) -> VoterSet | None:
-        """The voters with their directories and listeners; None while some have not told them."""
+        """Return the voters with directories and listeners, or None until all have reported."""
         if not self.tracker.voters.ids <= self._described.keys():
             return None
         return VoterSet({i: self._described[i] for i in self.tracker.voters.ids})

@@ -1,4 +1,4 @@
-"""What Raft needs of a log: a summary of its offsets and epochs, and the interface of the driver.
+"""Raft's view of a log: a summary of its offsets and epochs, and the driver's interface.
 
 Source: org.apache.kafka.raft.ReplicatedLog, LeaderEpochFileCache.
 """
@@ -16,9 +16,7 @@ if TYPE_CHECKING:
 
 
 class LogPosition(NamedTuple):
-    """The end of a log or a place in it. Ordered by epoch first: that is "more up to date" in
-    Raft.
-    """
+    """A position in a log. Ordered by epoch first, which is Raft's "more up to date"."""
 
     epoch: int
     offset: int
@@ -41,11 +39,10 @@ class SnapshotId(NamedTuple):
 
 
 class EpochLog:
-    """Offsets and leader epochs of the local log, without its records. Mirrors what the driver has
-    appended.
+    """The offsets and leader epochs of the local log, mirroring the driver's appends.
 
-    `flushed_offset` is the end of what a crash cannot take away; it is what this node may promise
-    to others.
+    `flushed_offset` is the end of the durable records, the only ones that this node may
+    acknowledge.
     """
 
     __slots__ = (
@@ -67,8 +64,10 @@ class EpochLog:
         epochs: Iterable[EpochStart] = (),
         snapshot: SnapshotId | None = None,
     ) -> None:
-        """`start_epoch` is the epoch of the last record before `start_offset` (the snapshot's), 0
-        at offset 0. `snapshot` is the latest there is. `flushed_offset` None: all of it.
+        """Create the summary. `flushed_offset` defaults to `end_offset`.
+
+        `start_epoch` is the epoch of the last record before `start_offset`, or 0 at offset 0.
+        `snapshot` is the latest snapshot.
         """
         self.start_offset = start_offset
         self.start_epoch = start_epoch
@@ -103,7 +102,7 @@ class EpochLog:
         self.flushed_offset = min(self.flushed_offset, offset)
 
     def advance_start(self, position: LogPosition) -> None:
-        """Everything before `position` is now in a snapshot only."""
+        """Move the log start to `position`. Earlier records remain only in a snapshot."""
         assert self.start_offset <= position.offset <= self.end_offset
         if position.offset == self.start_offset:
             return
@@ -121,9 +120,7 @@ class EpochLog:
         self.epochs.clear()
 
     def end_of_epoch(self, epoch: int) -> LogPosition:
-        """The largest known epoch that is not above `epoch`, and its end offset, exclusive
-        (KIP-101).
-        """
+        """Return the largest known epoch up to `epoch`, with its end offset (KIP-101)."""
         index = bisect_right(self.epochs, epoch, key=lambda entry: entry.epoch)
         if index == 0:
             return LogPosition(self.start_epoch, self.start_offset)
@@ -131,25 +128,27 @@ class EpochLog:
         return LogPosition(self.epochs[index - 1].epoch, end)
 
     def epoch_at(self, offset: int) -> int:
-        """The epoch of the record before `offset`."""
+        """Return the epoch of the record before `offset`."""
         index = bisect_right(self.epochs, offset - 1, key=lambda entry: entry.start_offset)
         return self.epochs[index - 1].epoch if index else self.start_epoch
 
     @property
     def durable_end(self) -> LogPosition:
-        """The end of what a crash cannot take away."""
+        """The end of the flushed part of the log."""
         return LogPosition(self.epoch_at(self.flushed_offset), self.flushed_offset)
 
     def includes(self, snapshot: SnapshotId) -> bool:
-        """Whether the log has, or had, what `snapshot` holds, which is committed."""
+        """Return True if the log has, or once had, the committed records in `snapshot`."""
         offset, epoch = snapshot
         if offset <= self.start_offset:
             return True
         return offset <= self.end_offset and self.epoch_at(offset) == epoch
 
     def lies_before(self, offset: int, last_epoch: int) -> bool:
-        """Whether a follower's log that ends at (`offset`, `last_epoch`) needs a snapshot: what it
-        lacks, or what would show where it diverges, is not here any more.
+        """Return True if a follower at (`offset`, `last_epoch`) needs a snapshot.
+
+        It does if this log no longer has the records that it lacks, or those that would show where
+        it diverges.
         """
         if self.start_offset == 0:
             return False
@@ -160,8 +159,9 @@ class EpochLog:
         )
 
     def divergence(self, offset: int, last_epoch: int) -> LogPosition | None:
-        """Where a follower's log that ends at (`offset`, `last_epoch`) has to be cut back to; None
-        if it is a prefix. For a log that does not lie before this one.
+        """Return where a follower's log that ends at (`offset`, `last_epoch`) diverges.
+
+        Returns None if it is a prefix of this log. `lies_before` must be False for it.
         """
         known = self.end_of_epoch(last_epoch)
         if known.epoch != last_epoch or known.offset < offset:
@@ -169,8 +169,9 @@ class EpochLog:
         return None
 
     def truncation_point(self, diverging: LogPosition) -> int:
-        """The offset to truncate to when the leader answers that our log diverges
-        (ReplicatedLog.truncateToEndOffset).
+        """Return the offset to truncate to when the leader reports a diverging epoch.
+
+        Source: ReplicatedLog.truncateToEndOffset.
         """
         if diverging.epoch == 0:
             return min(diverging.offset, self.end_offset)
@@ -205,7 +206,7 @@ class NoRoom(Exception):
 
 
 class NewBatch(NamedTuple):
-    """A batch to append or to put into a snapshot; what the driver is told to write."""
+    """A batch for the driver to append to the log or to a snapshot."""
 
     base_offset: int
     epoch: int
@@ -221,26 +222,26 @@ class Flush(Protocol):
     """A flush that was begun. `run` blocks, and may be called in a thread while appends go on."""
 
     def run(self) -> None:
-        """After NoRoom the flush is abandoned, and another may be tried."""
+        """Sync the log. If this raises NoRoom, abandon the flush and try another later."""
         ...
 
     def abandon(self) -> None:
-        """It was not run, or ended in NoRoom: the next flush does what this one had to."""
+        """Leave the work to the next flush, if `run` was not called or raised NoRoom."""
         ...
 
     def finish(self) -> int:
-        """After `run`: the offset up to which the log is now durable."""
+        """Complete the flush after `run`, and return the end offset of the durable records."""
         ...
 
     def fail(self, error: Exception) -> None:
-        """After `run` raised anything else: nothing may be written any more."""
+        """Block all further writes, after `run` raised an error other than NoRoom."""
         ...
 
 
 class SnapshotWriter(Protocol):
-    """A snapshot being written; it exists for readers only after `freeze`. May live in a thread.
+    """A snapshot being written, invisible to readers until `freeze`. Usable in a thread.
 
-    Each call but `abandon` may raise NoRoom; then it is abandoned.
+    Every method except `abandon` may raise NoRoom. The snapshot must then be abandoned.
     """
 
     def append(self, batch: NewBatch) -> None: ...
@@ -255,17 +256,18 @@ class SnapshotWriter(Protocol):
 
 
 class ArrivingSnapshot(Protocol):
-    """A snapshot that is fetched from the leader. It counts for nothing before the log starts over
-    at it, and a crash takes it away until then.
+    """A snapshot being fetched from the leader.
 
-    `append` and `finish` may raise NoRoom; then it is abandoned.
+    Until the log starts over at it, it has no effect and does not survive a crash. `append` and
+    `finish` may raise NoRoom. The snapshot must then be abandoned.
     """
 
     def append(self, data: bytes) -> None: ...
 
     def finish(self) -> bool:
-        """All bytes are there: sync them. Returns whether they are a snapshot. May be called in a
-        thread.
+        """Sync the complete file and return True if it is a valid snapshot.
+
+        May be called in a thread.
         """
         ...
 
@@ -275,17 +277,17 @@ class ArrivingSnapshot(Protocol):
 
 
 class ReplicatedLog(Protocol):
-    """The quorum's log and the files around it. Calls block; all belong to one task.
+    """The quorum's log and its related files. Calls block, and must come from one task.
 
-    `Flush.run` and a SnapshotWriter may live in a thread. A failed write raises; the quorum
-    then stops, for it cannot know what is on the disk (but for NoRoom).
+    `Flush.run` and a SnapshotWriter may run in a thread. A failed write raises. Unless the error is
+    NoRoom, the quorum node then stops, because it cannot know what is on disk.
     """
 
     @property
     def start(self) -> LogPosition:
-        """The first offset that is still there, and the epoch of the last record before it.
+        """The log start offset, and the epoch of the last record before it.
 
-        What is before it is in a snapshot that ends there.
+        Earlier records are in a snapshot that ends there.
         """
         ...
 
@@ -294,44 +296,47 @@ class ReplicatedLog(Protocol):
 
     @property
     def flushed_offset(self) -> int:
-        """The end of what is known to be durable."""
+        """The end offset of the records known to be durable."""
         ...
 
     @property
     def batch_bytes_max(self) -> int:
-        """How large the values of one batch may be together."""
+        """The maximum total size of the record values in one batch."""
         ...
 
     def epochs(self) -> list[EpochStart]:
-        """Where each leader epoch begins, from the start offset on."""
+        """Return the first offset of each leader epoch, from the log start offset on."""
         ...
 
     def append(self, batch: NewBatch, timestamp_ms: int) -> None:
-        """Append as leader. `batch.base_offset` is the end offset. NoRoom."""
+        """Append a batch at the log end offset, as leader. Raises NoRoom if the disk is full."""
         ...
 
     def append_fetched(self, records: bytes | memoryview, now_ms: int) -> None:
-        """Append a leader's batches as they are. NoRoom."""
+        """Append a leader's batches unchanged. Raises NoRoom if the disk is full."""
         ...
 
     def outline(self, records: bytes) -> tuple[Sequence[LogBatch], int]:
-        """The batches that a leader has sent, with values only where they are control batches, and
-        how many bytes they have together. They end before the first that is damaged or cut off.
+        """Parse the batches that a leader sent, and return them with their total size.
+
+        Only control batches have their values decoded. Parsing stops at the first damaged or
+        incomplete batch.
         """
         ...
 
     def read_raw(self, offset: int, max_bytes: int) -> bytes:
-        """Whole batches from `offset` on for a follower, at least one and else about `max_bytes`;
-        nothing where `offset` is the end.
+        """Read about `max_bytes` of whole batches from `offset`, for a follower.
+
+        Returns at least one batch, unless `offset` is the log end offset.
         """
         ...
 
     def read(self, offset: int, end_offset: int) -> Iterator[LogBatch]:
-        """Batches from the one that holds `offset` up to `end_offset`, decoded."""
+        """Yield decoded batches, from the one that contains `offset` up to `end_offset`."""
         ...
 
     def read_control(self, offset: int) -> Iterator[LogBatch]:
-        """The control batches from `offset` on; quick over all others."""
+        """Yield the control batches from `offset` on, skipping other batches cheaply."""
         ...
 
     def truncate_to(self, offset: int, now_ms: int) -> None: ...
@@ -347,7 +352,10 @@ class ReplicatedLog(Protocol):
     def write_election_state(
         self, state: ElectionState, voters: VoterSet, kraft_version: int
     ) -> None:
-        """Replace the quorum-state file; durable on return. May be called in a thread. NoRoom."""
+        """Replace the quorum-state file durably.
+
+        May be called in a thread. Raises NoRoom if the disk is full.
+        """
         ...
 
     def latest_snapshot(self) -> SnapshotId | None: ...
@@ -359,11 +367,11 @@ class ReplicatedLog(Protocol):
     def read_snapshot_raw(
         self, snapshot: SnapshotId, position: int, max_bytes: int
     ) -> tuple[int, bytes] | None:
-        """Its size, and bytes of it; None if there is no such snapshot any more."""
+        """Return a snapshot's size and a chunk of its bytes, or None if it no longer exists."""
         ...
 
     def receive_snapshot(self, snapshot: SnapshotId) -> ArrivingSnapshot:
-        """NoRoom."""
+        """Start storing a snapshot from the leader. Raises NoRoom if the disk is full."""
         ...
 
     def start_over_at(self, snapshot: ArrivingSnapshot, now_ms: int) -> None:
@@ -371,8 +379,9 @@ class ReplicatedLog(Protocol):
         ...
 
     def clean(self, now_ms: int) -> Iterator[Callable[[], None]]:
-        """Drop old snapshots, and log segments that a newer one covers, as settings allow.
+        """Delete old snapshots, and log segments that a newer one covers, as settings allow.
 
-        What it yields blocks, and may be run in a thread before it goes on.
+        Yields blocking functions. Run each one, optionally in a thread, before resuming the
+        iterator.
         """
         ...

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from .log import SnapshotId
     from .voters import Endpoints, QuorumRecords, ReplicaKey, Voter
 
-# A fetch of a node that cannot say which high watermark it knows.
+# Stands in for the high watermark of a node whose fetch cannot report one.
 ANY_HIGH_WATERMARK: Final = (1 << 63) - 1
 
 
@@ -37,7 +37,7 @@ class Refusal(Enum):
 
 
 class Known(NamedTuple):
-    """What the sender of a reply knows: its epoch, who leads in it, and where that one listens."""
+    """A responder's epoch, the leader it knows in that epoch, and the leader's endpoints."""
 
     epoch: int
     leader_id: int | None = None
@@ -85,7 +85,7 @@ class EndQuorumEpochReply(NamedTuple):
 
 
 class UpdateVoter(NamedTuple):
-    """A voter tells the leader its directory, where it listens, and which kraft.version it can."""
+    """A voter's report to the leader of its directory, endpoints and kraft.version range."""
 
     epoch: int
     voter: Voter
@@ -97,9 +97,7 @@ class UpdateVoterReply(NamedTuple):
 
 
 class Fetch(NamedTuple):
-    """A replica asks for records from `offset` on. With it, it promises that all before `offset` is
-    durable.
-    """
+    """A request for records from `offset` on. It confirms that all earlier ones are durable."""
 
     epoch: int
     replica: ReplicaKey
@@ -115,9 +113,7 @@ class Fetch(NamedTuple):
 
 
 class FetchedBatch(NamedTuple):
-    """A batch of a fetch reply: where it lies, and what it says of the quorum; its bytes travel
-    beside.
-    """
+    """A fetched batch's position and membership changes. Its bytes are passed separately."""
 
     epoch: int
     base_offset: int
@@ -155,8 +151,10 @@ class FetchSnapshot(NamedTuple):
 
 
 class FetchSnapshotReply(NamedTuple):
-    """The sending driver puts in `size`, that of the whole snapshot, and up to `max_bytes` of
-    `data`, or a refusal if it has no such snapshot.
+    """A chunk of a snapshot.
+
+    The sending driver fills in the total `size` and up to `max_bytes` of `data`, or a refusal if it
+    has no such snapshot.
     """
 
     known: Known

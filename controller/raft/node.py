@@ -62,12 +62,11 @@ ABSTENTION_TIMEOUTS = 5
 
 
 class RaftConfig(NamedTuple):
-    """`controller.quorum.*`, and what else Raft must know of this node.
+    """The `controller.quorum.*` settings and other Raft options of this node.
 
-    `bootstrap_servers` are asked for the leader by a node that does not find it among its voters.
-    `listener` is the name of the listener at which nodes of the quorum meet. A node that
-    `can_become_voter` makes its log durable before it fetches on, since the leader may count on it
-    before it knows of that itself.
+    A node that cannot find the leader among its voters asks `bootstrap_servers`. `listener` names
+    the listener that quorum nodes use. A node that `can_become_voter` flushes its log before each
+    fetch, because the leader may count it as a voter before it knows that itself.
     """
 
     election_timeout_ms: int = 1000
@@ -84,9 +83,11 @@ class RaftConfig(NamedTuple):
 
 
 class RaftNode:
-    """One node. Call `start` once, then `step` for every event; carry out each step's effects
-    before the next. Beside these and the properties, what is public is for Peers, the half of the
-    node that talks to others: a lone voter has none until somebody speaks to it.
+    """The Raft state machine of one node.
+
+    Call `start` once, then `step` for every event, and carry out each step's effects before the
+    next. The other public methods are for Peers, the part of the node that talks to others. A
+    single voter has no Peers until another node contacts it.
     """
 
     def __init__(
@@ -100,8 +101,10 @@ class RaftNode:
         rng: Random,
         endpoints: Endpoints = (),
     ) -> None:
-        """`stored` is what the quorum-state file holds, None before the first election. `endpoints`
-        are the listeners of this node, as others may reach them.
+        """Create a node from its stored state.
+
+        `stored` comes from the quorum-state file, and is None before the first election.
+        `endpoints` are this node's advertised listeners.
         """
         self.local = local
         self.endpoints = endpoints
@@ -135,7 +138,7 @@ class RaftNode:
             self._peers = Peers(self)
         return self._peers
 
-    # What others may ask
+    # Queries
 
     @property
     def epoch(self) -> int:
@@ -143,7 +146,7 @@ class RaftNode:
 
     @property
     def voters(self) -> VoterSet:
-        """The latest that the log names, committed or not."""
+        """The latest voter set in the log, committed or not."""
         return self.history.latest.voters
 
     @property
@@ -170,15 +173,17 @@ class RaftNode:
 
     @property
     def may_stand(self) -> bool:
-        """A voter, or one whose removal may not be committed yet: the others may need its log."""
+        """True if this node may be a candidate.
+
+        This includes a voter whose removal may still be uncommitted, because the others may need
+        its log.
+        """
         committed = self.log.start_offset if self.high_watermark is None else self.high_watermark
         return self.is_voter or self.history.named_since(committed, self.local)
 
     @property
     def has_others(self) -> bool:
-        """True unless this node is the only voter, who needs nobody and has nobody to give way
-        to.
-        """
+        """True unless this node is the only voter."""
         return not self.voters.is_only(self.local)
 
     @property
@@ -188,12 +193,12 @@ class RaftNode:
 
     @property
     def described(self) -> Voter:
-        """This node, as the voters of a quorum at kraft.version 1 are known."""
+        """This node's entry in a voter set at kraft.version 1."""
         return Voter(self.local, self.endpoints)
 
     @property
     def is_listed_otherwise(self) -> bool:
-        """Whether the log says something else of this voter, such as where it listened before."""
+        """True if the log's entry for this voter is outdated, for example in its endpoints."""
         known = self.voters.get(self.local.id)
         return (
             known is not None
@@ -204,8 +209,10 @@ class RaftNode:
 
     @property
     def may_change_voters(self) -> bool:
-        """Whether a voter may come or go now: the leader has committed a record of its epoch, and
-        the voters that there are. Any two majorities in a row then share a voter.
+        """True if a voter may be added or removed now.
+
+        The leader must have committed a record of its epoch, and the current voter set. Any two
+        successive majorities then share a voter.
         """
         watermark = None if self.leading is None else self.leading.fresh_watermark
         return (
@@ -216,7 +223,7 @@ class RaftNode:
 
     @property
     def is_relieved(self) -> bool:
-        """Whether this node leads, though it is committed that it is no voter any more."""
+        """True if this node is still leader although its removal as a voter is committed."""
         watermark = None if self.leading is None else self.leading.fresh_watermark
         return (
             watermark is not None and not self.is_voter and self.history.latest_offset < watermark
@@ -246,11 +253,11 @@ class RaftNode:
     # Events
 
     def start(self, now_ms: int) -> Effects:
-        """Take up the role that the stored state and the log allow; a lone voter is leader when
-        this returns.
+        """Assume the role that the stored state and the log allow.
 
-        Other voters take turns instead of waiting for an election timeout: most often they all
-        start at once, and if there is a leader, those who follow it refuse the pre-vote.
+        A single voter is leader when this returns. Other voters take turns instead of waiting for
+        an election timeout: usually they all start at once, and if there is a leader, its followers
+        reject the pre-vote.
         """
         stored = self._stored
         self._abstains_until_ms = now_ms + ABSTENTION_TIMEOUTS * self.config.election_timeout_ms
@@ -280,14 +287,14 @@ class RaftNode:
             )
         self.role = role
         self._persist()
-        # What a crash of the process left in the page cache is not durable yet.
+        # Records that a process crash left in the page cache are not durable yet.
         self.effects.flush = self.log.flushed_offset < self.log.end_offset
         if not self.has_others:
             stand_for_pre_vote(self, now_ms)
         return self._finish_step(now_ms)
 
     def step(self, event: Event, now_ms: int) -> Effects:
-        """What `event` at `now_ms` makes this node do."""
+        """Process one event and return the effects for the driver to carry out."""
         match event:
             case Tick():
                 self._on_tick(now_ms)
@@ -325,7 +332,7 @@ class RaftNode:
     # Roles
 
     def become(self, role: Role) -> None:
-        """The only place where the role changes."""
+        """Change the role. Every transition goes through this method."""
         assert type(role) in MOVES[type(self.role)], f"{self.role} cannot become {role}"
         assert role.epoch >= self.role.epoch, f"epoch would fall: {self.role} to {role}"
         entered = type(role) is not type(self.role) or role.epoch != self.role.epoch
@@ -359,7 +366,7 @@ class RaftNode:
         return () if voter is None else voter.endpoints
 
     def address(self, endpoints: Endpoints) -> Endpoint | None:
-        """Where this node reaches the one that listens there; None if it cannot."""
+        """Return the endpoint of the quorum's listener, or None if `endpoints` lacks it."""
         return endpoint_of(endpoints, self.config.listener)
 
     def election_deadline(self, now_ms: int) -> int:
@@ -399,8 +406,8 @@ class RaftNode:
         role = Leader(epoch=won.epoch, start_offset=start, granting=won.granted)
         self.become(role)
         timeout = int(self.config.fetch_timeout_ms * CHECK_QUORUM_TIMEOUT_FACTOR)
-        # Nobody else may have what this directory was formatted with, nor can tell the others where
-        # this node listens now.
+        # Other nodes may lack the voter set that this directory was formatted with, and only this
+        # node can announce its new endpoints.
         is_moved = self.is_listed_otherwise
         names_voters = self.kraft_version > 0 and (self.history.latest_offset < 0 or is_moved)
         if names_voters:
@@ -421,7 +428,7 @@ class RaftNode:
         )
 
     def resign(self, now_ms: int) -> None:
-        """Give way to the other voters."""
+        """Give up leadership so that another voter can take over."""
         assert self.leading is not None
         successors = tuple(self.leading.tracker.successors())
         self.become(
@@ -464,7 +471,7 @@ class RaftNode:
         self.change_membership(membership, now_ms)
 
     def change_membership(self, membership: Membership, now_ms: int) -> None:
-        """As leader. It counts as soon as it is in the log."""
+        """Append a membership change as leader. It takes effect as soon as it is in the log."""
         assert self.leading is not None
         base_offset = self.log.end_offset
         self.history.note(base_offset, QuorumRecords(*membership))
@@ -476,7 +483,7 @@ class RaftNode:
     def _on_unwritten(self, event: Unwritten, now_ms: int) -> None:
         self.log.truncate_to(event.base_offset)
         if self.high_watermark is not None and self.high_watermark > event.base_offset:
-            # The records came to a follower with the news that they are committed.
+            # A follower received the records together with a high watermark that covers them.
             self.high_watermark = event.base_offset
         if self.history.latest_offset >= event.base_offset:
             self.history.truncate_to(event.base_offset)
@@ -497,7 +504,7 @@ class RaftNode:
             self.commit_replicated()
 
     def commit_replicated(self) -> None:
-        """As leader, take up what a majority has."""
+        """Advance the leader's high watermark to the offset that a majority has replicated."""
         leading = self.leading
         assert leading is not None
         if not leading.advance_watermark():
@@ -508,7 +515,7 @@ class RaftNode:
             self._peers.wake_fetches()
 
     def set_high_watermark(self, offset: int) -> None:
-        """It never falls; what is committed stays so, whoever leads."""
+        """Raise the high watermark to `offset`. It never falls, even under a new leader."""
         if self.high_watermark is not None and offset <= self.high_watermark:
             return
         assert offset <= self.log.end_offset, f"high watermark {offset}, log end {self.log.end}"
@@ -516,7 +523,7 @@ class RaftNode:
         self.effects.commit = offset
 
     def truncate(self, offset: int) -> None:
-        """Cut off what the leader does not have."""
+        """Truncate the log to `offset`, removing records that the leader does not have."""
         assert self.high_watermark is None or offset >= self.high_watermark, (
             f"leader asks to truncate to {offset}, below the high watermark {self.high_watermark}"
         )
@@ -526,7 +533,7 @@ class RaftNode:
 
     def _on_condensed(self, event: Condensed) -> None:
         if event.start.offset < self.log.start_offset:
-            return  # the log has started over since, behind a later snapshot of the leader
+            return  # the log has since been replaced by a later snapshot from the leader
         self.log.snapshot = event.snapshot
         self.log.advance_start(event.start)
         self.history.advance_start(event.start.offset)

@@ -1,8 +1,8 @@
-"""How a node talks to other nodes: votes, begin and end of epochs, and who leads.
+"""A node's requests to other nodes: votes, epoch changes and leader discovery.
 
-After every step the node asks whatever its role wants to know and nobody has been asked yet
-(`ask_what_is_due`). So nothing is lost with a message, and no role can wait for an answer that
-nobody owes it. Any reply tells a node that is behind of the newer epoch and its leader. Source:
+After every step, the node sends any request that its role needs and that is not in flight
+(`ask_what_is_due`). So a lost message does no harm, and no role waits for a response that will
+never come. Any response tells a lagging node of the newer epoch and its leader. Source:
 KafkaRaftClient.
 """
 
@@ -47,12 +47,12 @@ if TYPE_CHECKING:
     from .node import RaftNode
     from .voters import Endpoint
 
-# In place of the id of a node that is asked only for the leader.
+# The placeholder node id for a request that only looks for the leader.
 ANYBODY = -1
 
 
 class Peers:
-    """One node's dealings with the others. Changes the node's role only through the node."""
+    """One node's communication with the others. Role changes go through the RaftNode."""
 
     def __init__(self, node: RaftNode) -> None:
         self._node = node
@@ -69,30 +69,30 @@ class Peers:
         return deadline
 
     def on_role_changed(self) -> None:
-        """Requests of the old role are of no use; whoever waits for records must look elsewhere."""
+        """Forget the old role's requests, and fail the fetches that wait on this node."""
         self._requests.clear()
         self.following = Following(self._node)
         self._answers.on_role_changed()
 
     def wake_fetches(self) -> None:
-        """There are new records, or more are committed."""
+        """Respond to waiting fetches, because records were appended or committed."""
         self._answers.wake_fetches()
 
     def rest(self, now_ms: int) -> None:
-        """There is no room for more records: fetch again after a while."""
+        """Pause fetching for a while, because the disk is full."""
         role = self._node.role
         if isinstance(role, Follower):
             until_ms = now_ms + self._node.config.election_timeout_ms
             self._requests.back_off(Fetch, role.leader_id, until_ms)
 
     def on_snapshot_stored(self) -> None:
-        """Or lost: the leader says what comes next."""
+        """Resume ordinary fetches, whether the snapshot was stored or lost."""
         self.following.on_snapshot_stored()
 
-    # Asking
+    # Outgoing requests
 
     def ask_what_is_due(self, now_ms: int) -> None:
-        """Whatever the role of this node needs and has not asked for yet."""
+        """Send the requests that the current role needs and that are not yet in flight."""
         self._requests.forget_overdue(now_ms)
         self._answers.expire_fetches(now_ms)
         if self._node.is_relieved:
@@ -117,9 +117,7 @@ class Peers:
         now_ms: int,
         patience_ms: int | None = None,
     ) -> None:
-        """Send a request that is not under way yet. A node that nobody knows how to reach is left
-        out.
-        """
+        """Send a request that is not yet in flight, unless the node's address is unknown."""
         if to is None:
             return
         if patience_ms is None:
@@ -153,7 +151,7 @@ class Peers:
             self._ask(role.leader_id, leader, message, now_ms)
 
     def _look_for_leader(self, now_ms: int) -> None:
-        """Ask anybody: all replies say who leads."""
+        """Send a fetch to a random node, since every response names the leader."""
         if not self._requests.may_ask(Fetch, ANYBODY):
             return
         node = self._node
@@ -169,8 +167,9 @@ class Peers:
             self._ask(ANYBODY, to, self.following.fetch(node.log.durable_end), now_ms)
 
     def _begin_epoch_dues(self, leading: Leading) -> Iterator[tuple[int, int]]:
-        """When each voter that can be told has been silent for so long that it may not know who
-        leads.
+        """Yield (voter id, due time) for the next BeginQuorumEpoch to each reachable voter.
+
+        It is due when the voter has been silent for so long that it may not know the leader.
         """
         for node_id, told_ms in leading.tracker.told().items():
             if self._requests.may_ask(BeginQuorumEpoch, node_id) and self._address_of(node_id):
@@ -225,7 +224,7 @@ class Peers:
             self.following.on_described()
 
     def on_silence(self, token: int, now_ms: int) -> None:
-        """No answer will come. Where it was the leader's, the leader may be gone."""
+        """Handle a request that gets no response, which may mean that the leader is gone."""
         request = self._requests.end(token)
         if request is None:
             return
@@ -233,7 +232,7 @@ class Peers:
         self._back_off(node_id, asked, now_ms, is_gone=True)
         role = self._node.role
         if isinstance(role, Follower) and role.has_fetched and not isinstance(asked, UpdateVoter):
-            # Whoever still hears from it will not vote against it.
+            # Voters that still hear from the leader will not vote against it.
             self.following.doubt(now_ms)
         if isinstance(role, Candidate) and isinstance(asked, Vote) and asked.epoch == role.epoch:
             self._node.become(role._replace(silent=role.silent | {node_id}))
@@ -242,7 +241,7 @@ class Peers:
     def _back_off(
         self, node_id: int, asked: Request, now_ms: int, *, is_gone: bool = False
     ) -> None:
-        """Ask again after a while; after a longer one where it may be long until that helps."""
+        """Delay the retry of a request, for longer if a quick retry is unlikely to help."""
         config = self._node.config
         pause_ms = config.retry_backoff_ms
         if is_gone or node_id == ANYBODY:

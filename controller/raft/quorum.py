@@ -21,7 +21,7 @@ NEVER_TOLD = -(1 << 62)
 
 
 def majority(voters: int) -> int:
-    """The least number of voters of which any two groups share one."""
+    """Return the size of the smallest majority of this many voters."""
     return voters // 2 + 1
 
 
@@ -30,13 +30,14 @@ def is_won(granted: Collection[int], voters: int) -> bool:
 
 
 def is_lost(rejected: Collection[int], voters: int) -> bool:
-    """True once those who have not refused are too few to win."""
+    """Return True if so many voters have rejected that a majority is impossible."""
     return voters - len(rejected) < majority(voters)
 
 
 def replicated_offset(match_offsets: Iterable[int]) -> int:
-    """The largest offset that a majority has reached, given each voter's durable end offset (-1:
-    unknown).
+    """Return the largest offset that a majority has reached.
+
+    `match_offsets` has each voter's durable end offset, or -1 if it is unknown.
     """
     descending = sorted(match_offsets, reverse=True)
     return descending[majority(len(descending)) - 1]
@@ -44,7 +45,7 @@ def replicated_offset(match_offsets: Iterable[int]) -> int:
 
 @dataclass(slots=True)
 class Progress:
-    """What the leader knows of one replica. Times are -1 until it has fetched."""
+    """The leader's view of one replica. Times are -1 until the replica has fetched."""
 
     key: ReplicaKey
     match_offset: int = -1
@@ -70,9 +71,7 @@ class Tracker:
     )
 
     def __init__(self, local: ReplicaKey, voters: VoterSet, now_ms: int, timeout_ms: int) -> None:
-        """`timeout_ms`: how long the leader goes on without fetches from a majority (check
-        quorum).
-        """
+        """Start tracking. `timeout_ms` is the check-quorum timeout for a majority to fetch."""
         self._local = local
         self._local_end = -1
         self.voters = voters
@@ -83,7 +82,7 @@ class Tracker:
         self._quorum_deadline_ms = now_ms + timeout_ms
 
     def change_voters(self, voters: VoterSet, now_ms: int) -> None:
-        """From now on these count. What is known of a replica stays known."""
+        """Switch to a new voter set, keeping the progress of known replicas."""
         known = [*self._voters.values(), *self._observers.values()]
         self.voters = voters
         self._voters = {voter.key.id: Progress(voter.key) for voter in voters}
@@ -106,15 +105,15 @@ class Tracker:
         return self._observers.setdefault(key, Progress(key))
 
     def note_local(self, durable_offset: int) -> None:
-        """The leader's own log is durable up to here."""
+        """Note that the leader's own log is durable up to `durable_offset`."""
         self._local_end = durable_offset
         if self.voters.contains(self._local):
             self._voters[self._local.id].match_offset = durable_offset
 
     def note_fetch(self, key: ReplicaKey, offset: int, leader_end: int, now_ms: int) -> None:
-        """`key` asks for `offset`: everything before it is durable there."""
+        """Note a fetch at `offset`, which shows that the replica's log is durable up to it."""
         if key.id < 0:
-            return  # no node, but somebody who reads the log
+            return  # a reader of the log, not a replica
         progress = self._of(key)
         if offset >= leader_end:
             progress.last_caught_up_ms = now_ms
@@ -126,7 +125,7 @@ class Tracker:
         self.note_alive(key, now_ms)
 
     def note_alive(self, key: ReplicaKey, now_ms: int) -> None:
-        """`key` follows this leader, whether or not its log fits yet."""
+        """Note that a replica follows this leader, even if its log does not match yet."""
         if key.id < 0:
             return
         self._of(key).told_ms = now_ms
@@ -153,12 +152,12 @@ class Tracker:
         return bool(self._observers) or len(self._voters) > self._own_vote
 
     def acknowledge(self, node_id: int, now_ms: int) -> None:
-        """A voter was told who leads."""
+        """Note that a voter has acknowledged this leader."""
         if node_id in self._voters:
             self._voters[node_id].told_ms = now_ms
 
     def told(self) -> dict[int, int]:
-        """When each of the other voters last showed that it knows who leads."""
+        """Return the time at which each other voter last acknowledged this leader."""
         return {
             node_id: progress.told_ms
             for node_id, progress in self._voters.items()
@@ -169,7 +168,7 @@ class Tracker:
         return replicated_offset(progress.match_offset for progress in self._voters.values())
 
     def successors(self) -> list[ReplicaKey]:
-        """The other voters, most caught up first: in that order they should stand for election."""
+        """Return the other voters in their order of succession, the most caught up first."""
         others = [p for p in self._voters.values() if p.key.id != self._local.id]
         return [p.key for p in sorted(others, key=lambda p: (-p.match_offset, p.key.id))]
 
@@ -179,5 +178,5 @@ class Tracker:
                 del self._observers[key]
 
     def replicas(self) -> tuple[list[Progress], list[Progress]]:
-        """Voters and observers, for DescribeQuorum."""
+        """Return the progress of the voters and of the observers, for DescribeQuorum."""
         return list(self._voters.values()), list(self._observers.values())

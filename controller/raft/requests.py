@@ -1,7 +1,7 @@
-"""What a node has asked others, and when it may ask again.
+"""Tracks a node's in-flight requests and retry backoffs.
 
-Of each kind, one request to a node is under way at a time. Its answer carries its token. An answer
-with any other token is a late one, or a second copy, and is dropped. Source: RequestManager.
+At most one request of each type is in flight to each node. Its response carries its token. A
+response with any other token is late or a duplicate, and is dropped. Source: RequestManager.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from .roles import NEVER
 if TYPE_CHECKING:
     from .messages import Request
 
-TOKEN_MAX = (1 << 31) - 1  # as correlation ids
+TOKEN_MAX = (1 << 31) - 1  # the range of correlation ids
 
 
 class _UnderWay(NamedTuple):
@@ -24,8 +24,9 @@ class _UnderWay(NamedTuple):
 
 
 class Requests:
-    """Those of one node. `first_token` is drawn at random, so that answers to a previous life of
-    this node mean nothing to it.
+    """One node's in-flight requests.
+
+    `first_token` is random, so that responses to a previous incarnation of the node match nothing.
     """
 
     def __init__(self, first_token: int) -> None:
@@ -34,7 +35,7 @@ class Requests:
 
     @property
     def deadline_ms(self) -> int:
-        """When something may be asked again."""
+        """The time at which the next request timeout or backoff ends."""
         deadline_ms = NEVER
         for each in self._under_way.values():
             deadline_ms = min(deadline_ms, each.until_ms)
@@ -44,7 +45,7 @@ class Requests:
         return (kind, node_id) not in self._under_way
 
     def under_way(self, node_id: int) -> set[type[Request]]:
-        """The kinds of requests that the node has already, or is not to get yet."""
+        """Return the request types that are in flight to the node, or backing off."""
         return {kind for kind, to in self._under_way if to == node_id}
 
     def begin(self, message: Request, node_id: int, until_ms: int) -> int:
@@ -55,7 +56,7 @@ class Requests:
         return token
 
     def end(self, token: int) -> tuple[int, Request] | None:
-        """An answer came: to which node's request? None if nobody waits for it any more."""
+        """Complete a request. Return (node id, request), or None if the token is stale."""
         for (kind, node_id), under_way in self._under_way.items():
             if under_way.token == token and under_way.message is not None:
                 del self._under_way[kind, node_id]
@@ -63,7 +64,7 @@ class Requests:
         return None
 
     def back_off(self, kind: type[Request], node_id: int, until_ms: int) -> None:
-        """The next request of this kind waits."""
+        """Hold back requests of this type to the node until `until_ms`."""
         self._under_way[kind, node_id] = _UnderWay(None, None, until_ms)
 
     def forget_overdue(self, now_ms: int) -> None:

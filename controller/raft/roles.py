@@ -1,7 +1,8 @@
 """The roles of a quorum node, and the table of allowed transitions between them.
 
-A role is an immutable value. RaftNode._become makes every transition: it checks the table, and
-stores what must survive a crash.
+A role is an immutable value. `RaftNode.become` performs every transition: it checks the table, and
+stores the state that must survive a crash.
+
 Source: org.apache.kafka.raft.QuorumState of 4.x, with pre-vote (KIP-996).
 """
 
@@ -21,8 +22,9 @@ TURNS_A_TIMEOUT = 20
 
 
 class Unattached(NamedTuple):
-    """Knows an epoch, follows nobody, and looks for a leader. `voted` is its binding vote of this
-    epoch. It may know who leads, but not where.
+    """A node that knows an epoch and is looking for its leader.
+
+    `voted` is its binding vote in this epoch. It may know the leader's id, but not its address.
     """
 
     epoch: int
@@ -32,7 +34,7 @@ class Unattached(NamedTuple):
 
 
 class Prospective(NamedTuple):
-    """Asks whether it could win, in the current epoch and without a binding vote (pre-vote)."""
+    """A node that holds a non-binding pre-vote in the current epoch."""
 
     epoch: int
     deadline_ms: int
@@ -44,19 +46,20 @@ class Prospective(NamedTuple):
 
 
 class Candidate(NamedTuple):
-    """Stands for election in an epoch of its own making, having voted for itself."""
+    """A node that has started a new epoch, voted for itself, and is requesting votes."""
 
     epoch: int
     deadline_ms: int
     voted: ReplicaKey
     granted: frozenset[int] = frozenset()
     rejected: frozenset[int] = frozenset()
-    silent: frozenset[int] = frozenset()  # who were asked, and will not answer
+    silent: frozenset[int] = frozenset()  # voters that will not respond
 
 
 class Leader(NamedTuple):
-    """Won its epoch. It may commit older records only once one of its own, at `start_offset`, is
-    replicated.
+    """The winner of an epoch.
+
+    It may commit older records only once its own first record, at `start_offset`, is replicated.
     """
 
     epoch: int
@@ -66,8 +69,9 @@ class Leader(NamedTuple):
 
 
 class Follower(NamedTuple):
-    """Replicates from a leader, who listens at `endpoints`; `has_fetched` once that leader has
-    answered, which ends its sympathy for pre-votes.
+    """A node that replicates from the leader at `endpoints`.
+
+    Once the leader has responded, `has_fetched` is True and the node rejects pre-votes.
     """
 
     epoch: int
@@ -79,7 +83,7 @@ class Follower(NamedTuple):
 
 
 class Resigned(NamedTuple):
-    """Led this epoch and gave up; will not vote in it again."""
+    """A leader that has given up its epoch, and will not vote in it again."""
 
     epoch: int
     deadline_ms: int
@@ -104,13 +108,15 @@ MOVES: dict[type, frozenset[type]] = {
 def can_grant_vote(
     role: Role, candidate: ReplicaKey, *, log_is_up_to_date: bool, pre_vote: bool
 ) -> bool:
-    """Would `role` vote for `candidate` in the role's own epoch? (EpochState.canGrantVote)"""
+    """Return True if `role` may vote for `candidate` in the role's own epoch.
+
+    Source: EpochState.canGrantVote.
+    """
     match role:
         case Leader() | Resigned():
             return False
         case Follower():
-            # A follower that hears from its leader protects it; one that never did may as well
-            # help.
+            # A follower grants a pre-vote only if it has not heard from its leader.
             return pre_vote and log_is_up_to_date and not role.has_fetched
         case Candidate():
             return pre_vote and log_is_up_to_date

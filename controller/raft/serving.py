@@ -1,5 +1,7 @@
-"""A leader's answers to fetches: records, an order to truncate, the snapshot to begin with, or
-nothing until there are records.
+"""The leader's handling of fetches.
+
+A response has records, a diverging epoch, or the snapshot to start from. If there is nothing to
+send, the fetch waits.
 
 Source: KafkaRaftClient.tryCompleteFetchRequest, its fetch purgatory, and
 ReplicatedLog.validateOffsetAndEpoch.
@@ -28,14 +30,14 @@ class _Parked(NamedTuple):
 
 
 class Server:
-    """Of one epoch of leadership."""
+    """Serves fetches for one leader epoch."""
 
     def __init__(self, node: RaftNode, leading: Leading, known: Known) -> None:
         self._node = node
         self._leading = leading
         self._known = known
-        # A fetch does not end an earlier one of its replica: two nodes with one directory, of which
-        # one is a copy, would ask again and again without a pause.
+        # A new fetch does not complete the same replica's earlier one. Otherwise two nodes with
+        # copies of one directory would fetch in a tight loop.
         self._parked: list[_Parked] = []
 
     @property
@@ -43,7 +45,7 @@ class Server:
         return min((parked.deadline_ms for parked in self._parked), default=NEVER)
 
     def serve(self, sender: object, fetch: Fetch, now_ms: int) -> FetchReply | None:
-        """The answer to a fetch of this epoch, or None if it now waits for something to say."""
+        """Return the response to a fetch in this epoch, or None if the fetch has to wait."""
         log = self._node.log
         tracker = self._leading.tracker
         if log.lies_before(fetch.offset, fetch.last_epoch):
@@ -64,18 +66,18 @@ class Server:
         return self._reply(fetch)
 
     def wake(self) -> None:
-        """Answer everyone who waits: there are new records, or the high watermark rose."""
+        """Respond to all waiting fetches, because the log or the high watermark advanced."""
         parked, self._parked = self._parked, []
         self._answer(parked)
 
     def expire(self, now_ms: int) -> None:
-        """Answer those who have waited long enough."""
+        """Respond to the fetches whose maximum wait is over."""
         due = [each for each in self._parked if now_ms >= each.deadline_ms]
         self._parked = [each for each in self._parked if now_ms < each.deadline_ms]
         self._answer(due)
 
     def abandon(self, known: Known) -> None:
-        """Tell those who wait that this node leads no more."""
+        """Fail the waiting fetches, because this node is no longer the leader."""
         reply = FetchReply(known, Refusal.NOT_LEADER_OR_FOLLOWER)
         self._node.effects.answer += [Answer(each.sender, reply) for each in self._parked]
         self._parked.clear()

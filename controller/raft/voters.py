@@ -24,7 +24,7 @@ class ReplicaKey(NamedTuple):
 
 
 class Endpoint(NamedTuple):
-    """Where a listener is found."""
+    """The address of a listener."""
 
     host: str
     port: int
@@ -39,7 +39,7 @@ def endpoint_of(endpoints: Endpoints, listener: str) -> Endpoint | None:
 
 
 class Voter(NamedTuple):
-    """A member of the quorum: where its listeners are, by name, and which kraft.version it can."""
+    """A member of the quorum, with its named listeners and supported kraft.version range."""
 
     key: ReplicaKey
     endpoints: Endpoints = ()
@@ -50,7 +50,7 @@ class Voter(NamedTuple):
         return lowest <= kraft_version <= highest
 
     def says_the_same(self, other: Voter) -> bool:
-        """Apache Kafka writes the listeners of a voter in an order of its own."""
+        """Compare two voters, ignoring listener order, since Apache Kafka uses its own."""
         return self._replace(endpoints=()) == other._replace(endpoints=()) and dict(
             self.endpoints
         ) == dict(other.endpoints)
@@ -92,9 +92,7 @@ class VoterSet:
         return self._voters.get(node_id)
 
     def contains(self, key: ReplicaKey) -> bool:
-        """True if `key` is this set's voter of that id; a voter without a directory id matches
-        any.
-        """
+        """Return True if `key` is a voter. A voter with no directory id matches on id alone."""
         voter = self._voters.get(key.id)
         if voter is None:
             return False
@@ -105,13 +103,13 @@ class VoterSet:
 
 
 class Membership(NamedTuple):
-    """At which kraft.version the quorum runs, and who votes in it."""
+    """The quorum's kraft.version and voter set."""
 
     kraft_version: int
     voters: VoterSet
 
     def with_voter(self, voter: Voter) -> Membership:
-        """With what is new of a voter, or a new one."""
+        """Return a copy with `voter` added or updated."""
         return self._replace(voters=VoterSet({each.key.id: each for each in (*self.voters, voter)}))
 
     def without_voter(self, node_id: int) -> Membership:
@@ -120,7 +118,7 @@ class Membership(NamedTuple):
 
 
 class QuorumRecords(NamedTuple):
-    """What the control records of a batch or a snapshot say of the quorum; None: nothing."""
+    """The membership fields that a batch or snapshot sets. A field that it omits is None."""
 
     kraft_version: int | None = None
     voters: VoterSet | None = None
@@ -130,18 +128,16 @@ SILENT = QuorumRecords()
 
 
 class MembershipHistory:
-    """What the log says of the quorum, by offset, as far back as the log goes.
+    """The quorum's membership by offset, back to the start of the log.
 
-    The latest entry counts, committed or not. If the log is truncated, the one before it counts
-    again. A snapshot holds what counted at its end. Source: VoterSetHistory, KRaftVersionHistory.
+    The latest entry applies, committed or not. If it is truncated, the previous one applies again.
+    A snapshot holds the membership at its end. Source: VoterSetHistory, KRaftVersionHistory.
     """
 
     __slots__ = ("_entries", "static")
 
     def __init__(self, static: VoterSet) -> None:
-        """`static` are the voters that the configuration names: they count until a record says
-        who does.
-        """
+        """Start with the configured `static` voters, which apply until a record names others."""
         self.static = static
         self._entries = [(-1, Membership(0, static))]
 
@@ -151,20 +147,18 @@ class MembershipHistory:
 
     @property
     def latest_offset(self) -> int:
-        """-1 for what no record of the log says: the configuration, or the snapshot that a
-        directory was formatted with.
-        """
+        """The latest entry's offset, or -1 if it is from the configuration or formatting."""
         return self._entries[-1][0]
 
     def at(self, end_offset: int) -> Membership:
-        """What counts for a reader of everything before `end_offset`."""
+        """Return the membership in effect after replaying the records below `end_offset`."""
         return next(
             (each for offset, each in reversed(self._entries) if offset < end_offset),
             self._entries[0][1],
         )
 
     def named_since(self, end_offset: int, key: ReplicaKey) -> bool:
-        """Whether `key` votes, or did so at `end_offset` or after it."""
+        """Return True if `key` was a voter at `end_offset` or at any later point."""
         return self.at(end_offset).voters.contains(key) or any(
             membership.voters.contains(key)
             for offset, membership in self._entries
@@ -172,17 +166,17 @@ class MembershipHistory:
         )
 
     def note(self, offset: int, records: QuorumRecords) -> None:
-        """The batch at `offset` says so."""
+        """Record the membership change, if any, in the batch at `offset`."""
         if records == SILENT:
             return
         assert offset > self.latest_offset, f"{offset} after {self.latest_offset}"
         self._entries.append((offset, self._after(self.latest, records)))
 
     def start_over_at(self, end_offset: int, records: QuorumRecords) -> None:
-        """Nothing counts but what the snapshot that ends there says.
+        """Replace the history with the membership of the snapshot that ends at `end_offset`.
 
-        One that has a kraft.version and no voters is that of a directory which was formatted
-        without initial controllers: its node has yet to learn who votes.
+        A snapshot with a kraft.version but no voters comes from a directory formatted without
+        initial controllers. Its node has yet to learn the voters.
         """
         before = Membership(0, self.static if not records.kraft_version else VoterSet({}))
         self._entries = [(end_offset - 1, self._after(before, records))]
@@ -193,11 +187,11 @@ class MembershipHistory:
         return Membership(version, before.voters if records.voters is None else records.voters)
 
     def truncate_to(self, offset: int) -> None:
-        """Forget what the log says from `offset` on."""
+        """Remove the entries at or after `offset`."""
         while len(self._entries) > 1 and self.latest_offset >= offset:
             self._entries.pop()
 
     def advance_start(self, offset: int) -> None:
-        """Forget what nobody can ask for any more: the log starts at `offset` now."""
+        """Remove the entries that were superseded before the new log start `offset`."""
         while len(self._entries) > 1 and self._entries[1][0] < offset:
             del self._entries[0]

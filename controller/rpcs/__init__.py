@@ -1,6 +1,6 @@
-"""The quorum's messages as Kafka's requests and responses, and back: a module for each API.
+"""Converts Raft messages to and from Kafka requests and responses, one module per API.
 
-`table.py` finds the module for a message. A transport sends what `request_of` makes of an Ask, and
-hands in what `reply_of` makes of the response; what comes in by a listener is a `question_of`,
-whose answer `response_of` sends. Source: org.apache.kafka.raft.RaftUtil, KafkaRaftClient.
+`table.py` finds the module for a message. `request_of` builds an outgoing request, and `reply_of`
+converts its response. `question_of` converts an incoming request, and `response_of` builds its
+response. Source: org.apache.kafka.raft.RaftUtil, KafkaRaftClient.
 """

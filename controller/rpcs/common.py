@@ -1,6 +1,6 @@
-"""What the requests and responses of the quorum have in common.
+"""Conversions shared by the quorum's requests and responses.
 
-A quorum has one partition of one topic, whatever room the requests have for more.
+The quorum has one partition of one topic, although the schemas allow more.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ N = TypeVar("N", covariant=True)
 
 
 class _Topic(Protocol[P]):
-    """In a request or a response."""
+    """A topic entry in a request or response."""
 
     topic_name: str
     partitions: list[P]
@@ -53,12 +53,15 @@ class _MakesListener(Protocol[N]):
 
 
 def partition_of(topics: Iterable[_Topic[P]]) -> P:
-    """RequestError INVALID_REQUEST for anything but the quorum's partition."""
+    """Return the metadata topic's partition entry.
+
+    Raises RequestError (INVALID_REQUEST) unless there is exactly one.
+    """
     return only(each.partitions for each in topics if each.topic_name == CLUSTER_METADATA)
 
 
 def only(found: Iterable[Sequence[P]]) -> P:
-    """The same where topics are named in other ways."""
+    """Return the only item in the lists. Raises RequestError unless there is exactly one."""
     listed = [each for some in found for each in some]
     if len(listed) != 1:
         raise RequestError(ErrorCode.INVALID_REQUEST)
@@ -74,7 +77,7 @@ def key_of(node_id: int, directory_id: bytes) -> ReplicaKey:
 
 
 def voter_of(node_id: int, directory_id: bytes, local_id: int) -> ReplicaKey:
-    """For whom a request is. The oldest versions do not say that: for the node that gets it."""
+    """Return a request's target voter. The oldest versions omit it and mean this node."""
     return key_of(local_id if node_id == NOBODY else node_id, directory_id)
 
 
@@ -83,12 +86,12 @@ def endpoints_of(listeners: Iterable[_Listener]) -> Endpoints:
 
 
 def listeners_of(endpoints: Endpoints, make: _MakesListener[N]) -> list[N]:
-    """The reverse of `endpoints_of`; each request has a class of its own for them."""
+    """Convert endpoints to listener entries. `make` is the request's own class for them."""
     return [make(name=name, host=where.host, port=where.port) for name, where in endpoints]
 
 
 def node_endpoints(known: Known, listener: str, make: _MakesNode[N]) -> list[N]:
-    """Where the leader is found by those who ask at `listener`."""
+    """Return the leader's endpoint for `listener` as a list, which is empty if unknown."""
     endpoint = endpoint_of(known.endpoints, listener)
     if known.leader_id is None or endpoint is None:
         return []
@@ -100,7 +103,7 @@ def leader_id_of(known: Known) -> int:
 
 
 def known_of(epoch: int, leader_id: int, nodes: Iterable[_Node], listener: str) -> Known:
-    """What a response says; `listener` is the one at which it was asked."""
+    """Return the epoch and leader in a response that was received through `listener`."""
     if leader_id == NOBODY:
         return Known(epoch)
     endpoints = tuple(
@@ -110,7 +113,7 @@ def known_of(epoch: int, leader_id: int, nodes: Iterable[_Node], listener: str) 
 
 
 def bytes_of(records: Blob | None) -> bytes:
-    """As they came."""
+    """Return a received records field as bytes, empty if it is null."""
     if records is None:
         return b""
     assert isinstance(records, bytes | bytearray | memoryview)
@@ -122,7 +125,7 @@ def code_of(refusal: Refusal) -> ErrorCode:
 
 
 def refusal_of(code: int) -> Refusal:
-    """RequestError for any other error, which says nothing of the quorum."""
+    """Convert an error code to a Refusal. Raises RequestError if it is not a Raft error."""
     try:
         return Refusal(ErrorCode(code).name)
     except ValueError:
@@ -130,7 +133,7 @@ def refusal_of(code: int) -> Refusal:
 
 
 def check(code: int) -> None:
-    """RequestError for the error of a whole response."""
+    """Raise RequestError if a response's top-level error code is set."""
     if code != ErrorCode.NONE:
         raise RequestError(_known_code(code))
 

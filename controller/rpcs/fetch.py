@@ -1,7 +1,7 @@
 """Fetch (1) of the metadata log.
 
-From version 12 on it says of which epoch the last record is, from 17 on the replica's directory,
-from 18 on the high watermark that it knows (KIP-1166).
+Version 12 adds the last fetched epoch, 17 the replica's directory, and 18 its high watermark
+(KIP-1166).
 """
 
 from __future__ import annotations

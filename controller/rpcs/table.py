@@ -1,4 +1,4 @@
-"""Which module converts which message."""
+"""Maps each Raft message to the module that converts it."""
 
 from __future__ import annotations
 
@@ -64,8 +64,11 @@ BY_REQUEST: Final = {rpc.request: rpc for rpc in RPCS}
 
 
 def question_of(request: Message, cluster_id: str, local_id: int) -> Request:
-    """What a node asks this one. RequestError for the whole request: INCONSISTENT_CLUSTER_ID, or
-    INVALID_REQUEST where it is about anything but the quorum. KeyError for another API.
+    """Convert an incoming request to a Raft message.
+
+    Raises RequestError with INCONSISTENT_CLUSTER_ID if it is from another cluster, or
+    INVALID_REQUEST if it is not about the metadata partition. Raises KeyError if it is not a quorum
+    API.
     """
     asked: str | None = getattr(request, "cluster_id", None)
     if asked is not None and asked != cluster_id:

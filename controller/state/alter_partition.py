@@ -1,7 +1,7 @@
-"""Decides AlterPartition: the leader of a partition says who is in sync with it (KIP-497, KIP-841).
+"""Decides AlterPartition, by which a partition's leader changes its ISR (KIP-497, KIP-841).
 
-Nothing changes unless the leader knows the latest leader and partition epochs, and each new member
-of the ISR is live in the life that the leader has met. Source: ReplicationControlManager.
+Nothing changes unless the leader has the latest leader and partition epochs, and each new ISR
+member is active at the broker epoch that the leader saw. Source: ReplicationControlManager.
 """
 
 from __future__ import annotations
@@ -37,7 +37,10 @@ ANY_EPOCH = -1
 def decide_alter_partition(
     context: DecisionContext, request: AlterPartitionRequest
 ) -> Result[AlterPartitionResponse]:
-    """Partitions stand alone. RequestError STALE_BROKER_EPOCH for a broker of an earlier life."""
+    """Decide each partition's ISR change independently.
+
+    Raises RequestError (STALE_BROKER_EPOCH) if the sender's epoch is not current.
+    """
     broker_with_epoch(context.image, request.broker_id, request.broker_epoch)
     records: list[Message] = []
     response = AlterPartitionResponse()
@@ -64,7 +67,10 @@ def _alter(
     asked: AlterPartitionRequestPartitionData,
     records: list[Message],
 ) -> AlterPartitionResponsePartitionData:
-    """Adds the record of the change, if there is one, and says what it leads to. RequestError."""
+    """Add a partition's change, if any, to `records` and return its resulting state.
+
+    Raises RequestError to fail the partition.
+    """
     image, schema = context.image, context.schema
     topic = image.topics_by_id.get(topic_id)
     if topic is None:
@@ -73,7 +79,7 @@ def _alter(
     if partition is None:
         raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     _check_leader(partition, leader_id, asked)
-    # Before v3 a leader does not say in which lives it has met the others.
+    # Before v3, the request has no broker epochs for the ISR members.
     members = asked.new_isr_with_epochs or [BrokerState(broker_id=each) for each in asked.new_isr]
     _check_isr(image, partition, members, asked.leader_recovery_state)
     is_unclean = allows_unclean_election(image, schema, topic.name)
@@ -116,12 +122,12 @@ def _alter(
 def _check_leader(
     partition: PartitionImage, leader_id: int, asked: AlterPartitionRequestPartitionData
 ) -> None:
-    """RequestError unless the request is of the leader, who knows how things stand."""
+    """Raise RequestError unless the sender is the leader and has the current epochs."""
     if (
         asked.leader_epoch > partition.leader_epoch
         or asked.partition_epoch > partition.partition_epoch
     ):
-        raise RequestError(ErrorCode.NOT_CONTROLLER)  # another one knows more
+        raise RequestError(ErrorCode.NOT_CONTROLLER)  # another controller has newer state
     if asked.leader_epoch < partition.leader_epoch:
         raise RequestError(ErrorCode.FENCED_LEADER_EPOCH)
     if leader_id != partition.leader or leader_id == NO_LEADER:
@@ -136,7 +142,7 @@ def _check_isr(
     members: list[BrokerState],
     leader_recovery_state: int,
 ) -> None:
-    """RequestError for an ISR that cannot be."""
+    """Raise RequestError if the proposed ISR is invalid or has an ineligible member."""
     isr = [each.broker_id for each in members]
     is_recovering = leader_recovery_state == LeaderRecovery.RECOVERING
     if (

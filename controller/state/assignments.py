@@ -32,8 +32,9 @@ TOO_MANY_RECORDS: Final = "Unable to perform excessively large batch operation."
 def check_assignment(
     context: DecisionContext, replicas: list[int], replication_factor: int | None
 ) -> None:
-    """RequestError unless `replicas` are distinct registered brokers that take new ones, as many as
-    they should be.
+    """Raise RequestError unless `replicas` is a valid manual assignment.
+
+    It needs the right number of distinct, registered brokers that accept new replicas.
     """
     code = ErrorCode.INVALID_REPLICA_ASSIGNMENT
     brokers = context.image.brokers
@@ -72,7 +73,7 @@ def check_assignment(
 
 
 def check_alive(image: MetadataImage, partition_id: int, replicas: list[int]) -> None:
-    """RequestError if nobody could lead a partition that was assigned by hand."""
+    """Raise RequestError if no broker in a manual assignment is active."""
     if not any(image.is_active(broker_id) for broker_id in replicas):
         raise RequestError(
             ErrorCode.INVALID_REPLICA_ASSIGNMENT,
@@ -84,7 +85,7 @@ def check_alive(image: MetadataImage, partition_id: int, replicas: list[int]) ->
 def placed(
     image: MetadataImage, partitions: int, replication_factor: int, rng: Random
 ) -> list[list[int]]:
-    """Replicas for new partitions, chosen by the placer. RequestError if it cannot."""
+    """Choose replicas for new partitions. Raises RequestError if placement is impossible."""
     try:
         return place_replicas(image.brokers.values(), partitions, replication_factor, rng)
     except PlacementError as error:
@@ -97,7 +98,7 @@ def placed(
 def new_partition(
     image: MetadataImage, topic_id: bytes, partition_id: int, replicas: list[int]
 ) -> PartitionRecord:
-    """The record of a new partition. RequestError if none of its replicas is alive."""
+    """Build a new partition's record. Raises RequestError if no replica is active."""
     isr = [broker_id for broker_id in replicas if image.is_active(broker_id)]
     if not isr:
         raise RequestError(

@@ -1,7 +1,7 @@
-"""Elections that nobody asks for: replicas that are back in sync lead what they are preferred for,
-and where a topic allows it, any live replica leads rather than none.
+"""Periodic elections: preferred leaders, and unclean elections where a topic allows them.
 
-Each kind goes over the partitions that need it once an interval, some of them a turn.
+Once per interval, each kind goes through the partitions that need it, a limited number per turn.
+
 Source: ReplicationControlManager.maybeBalancePartitionLeaders, maybeElectUncleanLeaders,
 PeriodicTaskControlManager.
 """
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from .elections import Election
 
 PARTITIONS_A_TURN_MAX: Final = 200
-# Between two turns of a round, so that whatever else has come is served.
+# The pause between two turns of a round, so that other work is served.
 NEXT_TURN_MS: Final = 10
 # For how long after a start of the cluster preferred replicas are elected as soon as they can be.
 START_MS: Final = 60_000
@@ -32,17 +32,17 @@ logger = logging.getLogger(__name__)
 
 
 class Round:
-    """Goes over partitions once an interval."""
+    """A periodic pass over a set of partitions, split into turns."""
 
     __slots__ = ("_interval_ms", "_left", "due_ms")
 
     def __init__(self, interval_ms: int, now_ms: int) -> None:
         self._interval_ms = interval_ms
-        self._left: list[Key] = []  # the next one last
+        self._left: list[Key] = []  # in reverse order
         self.due_ms = now_ms + interval_ms
 
     def next(self, partitions: set[Key], now_ms: int) -> list[Key]:
-        """Those of them whose turn it is; the next turn comes at `due_ms`."""
+        """Return the partitions to process in this turn, and set `due_ms` for the next."""
         if now_ms < self.due_ms:
             return []
         if not self._left:
@@ -50,7 +50,7 @@ class Round:
         some = self._left[-PARTITIONS_A_TURN_MAX:]
         del self._left[-PARTITIONS_A_TURN_MAX:]
         self.due_ms = now_ms + (NEXT_TURN_MS if self._left else self._interval_ms)
-        # Since the round began, some may have gone or got what they need.
+        # Since the round began, some may have been deleted or no longer need an election.
         return [each for each in reversed(some) if each in partitions]
 
 
@@ -91,7 +91,7 @@ class ClusterStart:
 
 
 class AutomaticElections:
-    """Those of one active controller."""
+    """The periodic elections of one active controller."""
 
     def __init__(
         self, settings: ControllerSettings, now_ms: int, start_offset: int = NEVER
@@ -109,14 +109,14 @@ class AutomaticElections:
         return min(self._balance.due_ms, self._unclean.due_ms)
 
     def decide(self, context: DecisionContext) -> list[PartitionChangeRecord]:
-        """The elections of this turn."""
+        """Return the records of the elections that are due in this turn."""
         imbalanced = self._balance.next(context.image.imbalanced, context.now_ms)
         if not imbalanced and self._start is not None:
             imbalanced = self._start.next(context)
         leaderless = self._unclean.next(context.image.leaderless, context.now_ms)
         if not imbalanced and not leaderless:
             return []
-        # Most controllers never need this.
+        # Imported late, because most controllers never need it.
         from .elections import Election
 
         allowed = _allowed(context, leaderless)
@@ -128,7 +128,7 @@ class AutomaticElections:
 
 
 def _allowed(context: DecisionContext, leaderless: list[Key]) -> list[Key]:
-    """Those that may lose records."""
+    """Return the leaderless partitions whose topics allow unclean election."""
     from .topic_settings import allows_unclean_election
 
     image = context.image

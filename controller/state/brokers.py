@@ -62,9 +62,10 @@ FENCE, UNFENCE, UNCHANGED = 1, -1, 0
 def decide_broker_registration(
     context: DecisionContext, request: BrokerRegistrationRequest
 ) -> Result[BrokerRegistrationResponse]:
-    """The broker's epoch is the offset of the first record: later lives have larger ones.
+    """Register a broker. Raises RequestError where Kafka's controller throws.
 
-    RequestError where Kafka's controller throws.
+    The broker epoch is the offset of the decision's first record, so later incarnations have larger
+    epochs.
     """
     image, schema = context.image, context.schema
     existing = image.brokers.get(request.broker_id)
@@ -82,7 +83,7 @@ def decide_broker_registration(
     elif existing is not None and request.previous_broker_epoch == existing.epoch:
         records += when_broker_returns(image, schema, request.broker_id)
     else:
-        # One that was unregistered may still be an eligible leader.
+        # A broker that was unregistered may still be in an ELR.
         records += when_broker_was_killed(image, schema, request.broker_id)
     former = set(() if existing is None else existing.log_dirs)
     if former and former.isdisjoint(request.log_dirs):
@@ -139,12 +140,12 @@ def _check_identity(request: BrokerRegistrationRequest, cluster_id: str) -> None
 def _check_predecessor(
     existing: BrokerImage, request: BrokerRegistrationRequest, context: DecisionContext
 ) -> None:
-    """RequestError if the broker's previous life may still go on.
+    """Raise RequestError if the broker's previous incarnation may still be running.
 
-    Kafka lets a new one begin once the session of the last is over, or it shuts down. Here it need
-    not wait if the last one is gone, and it takes its place: it has one of its log directories, or
-    runs in this controller's process. A closed connection alone proves nothing, since the request
-    may be a late one, or come from a copy of the directory.
+    Kafka admits a new incarnation once the old one's session has expired or it is shutting down.
+    kbroker also does if the old one is gone and the new one replaces it: it has one of the same log
+    directories, or runs in this controller's process. A closed connection alone proves nothing,
+    since the request may be delayed, or come from a copy of the directory.
     """
     sessions, broker_id = context.sessions, request.broker_id
     if existing.in_controlled_shutdown:
@@ -186,7 +187,7 @@ def _check_directories(image: MetadataImage, request: BrokerRegistrationRequest)
 
 
 def _check_features(levels: Mapping[str, int], request: BrokerRegistrationRequest) -> None:
-    """RequestError unless the broker understands every level at which the cluster runs."""
+    """Raise RequestError unless the broker supports all of the cluster's feature levels."""
     ranges = {
         each.name: (each.min_supported_version, each.max_supported_version)
         for each in request.features
@@ -206,7 +207,7 @@ def _check_features(levels: Mapping[str, int], request: BrokerRegistrationReques
 
 
 def broker_with_epoch(image: MetadataImage, broker_id: int, epoch: int) -> BrokerImage:
-    """RequestError unless the broker is registered in that very life."""
+    """Return a broker. Raises RequestError unless it is registered with this epoch."""
     broker = image.brokers.get(broker_id)
     if broker is None:
         raise RequestError(
@@ -223,9 +224,10 @@ def broker_with_epoch(image: MetadataImage, broker_id: int, epoch: int) -> Broke
 def decide_broker_heartbeat(
     context: DecisionContext, request: BrokerHeartbeatRequest
 ) -> Result[BrokerHeartbeatResponse]:
-    """Fences, unfences or lets go a broker, as it asks and as the cluster allows. RequestError.
+    """Fence, unfence or shut down a broker, as it requests and the cluster allows.
 
-    The answer tells the state that the records lead to.
+    The response reports the state after the records. Raises RequestError if the broker epoch is
+    stale.
     """
     image, schema = context.image, context.schema
     broker = broker_with_epoch(image, request.broker_id, request.broker_epoch)
@@ -237,7 +239,8 @@ def decide_broker_heartbeat(
         if request.want_shut_down:
             shut_down = True
         elif not request.want_fence and caught_up and not failed:
-            # Else with the next heartbeat, when no replica in a failed directory can lead.
+            # After a directory failure, unfencing waits for the next heartbeat, when no replica in
+            # that directory can become leader.
             fenced = False
             records += unfence_records(image, schema, broker)
     elif broker.in_controlled_shutdown:
@@ -262,7 +265,7 @@ def decide_broker_heartbeat(
 
 
 def _may_shut_down(image: MetadataImage, broker_id: int, sessions: BrokerSessions) -> bool:
-    """True once nobody follows it: it leads nothing, and all others know."""
+    """Return True once the broker leads nothing and all other brokers know that."""
     if leads_any(image, broker_id):
         return False
     session = sessions.get(broker_id)
@@ -280,7 +283,7 @@ def unfence_records(
 
 
 def fence_records(image: MetadataImage, schema: ConfigSchema, broker: BrokerImage) -> list[Message]:
-    """Leadership goes first, then the broker."""
+    """Return the records that move leadership away from a broker and then fence it."""
     change = BrokerRegistrationChangeRecord(
         broker_id=broker.broker_id, broker_epoch=broker.epoch, fenced=FENCE
     )
@@ -303,7 +306,7 @@ def _controlled_shutdown_records(
 def _failed_directories(
     image: MetadataImage, request: BrokerHeartbeatRequest, broker: BrokerImage
 ) -> list[bytes]:
-    """Those that the cluster still takes for good ones."""
+    """Return the reported offline directories that the metadata still lists as online."""
     if image.metadata_version < DIRECTORY_ASSIGNMENT_SINCE:
         return []
     return [each for each in broker.log_dirs if each in request.offline_log_dirs]
@@ -316,7 +319,7 @@ def _directory_records(
     failed: list[bytes],
     schema: ConfigSchema,
 ) -> list[Message]:
-    """What follows from directories that failed, or that take no new replicas."""
+    """Return the records for a heartbeat's failed and cordoned directories."""
     records: list[Message] = []
     if failed:
         records += when_directory_fails(image, schema, broker.broker_id, failed)
@@ -346,7 +349,10 @@ def _directory_records(
 def decide_unregister_broker(
     context: DecisionContext, request: UnregisterBrokerRequest
 ) -> Result[UnregisterBrokerResponse]:
-    """Forget a broker, be it alive: it has to register again. RequestError for an unknown one."""
+    """Unregister a broker, even a live one, which must then register again.
+
+    Raises RequestError if the broker is unknown.
+    """
     from kbroker.wire.messages.unregister_broker import UnregisterBrokerResponse
     from kbroker.wire.records.unregister_broker_record import UnregisterBrokerRecord
 
@@ -363,9 +369,10 @@ def decide_unregister_broker(
 
 
 def decide_fence_silent_brokers(context: DecisionContext) -> Result[int | None]:
-    """Fence one broker whose session is over; the response is its id, None if there is none.
+    """Fence one broker whose session has expired. The response is its id, or None.
 
-    One at a time: what happens to its partitions decides what may happen to the next one's.
+    Brokers are fenced one at a time, because the partition changes for one affect those for the
+    next.
     """
     image = context.image
     expired = context.sessions.expired(image, context.now_ms)

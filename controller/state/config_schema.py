@@ -1,4 +1,4 @@
-"""What decisions need to know of configuration keys. The broker's config package implements it."""
+"""The controller's interface to config keys, implemented by the broker's config package."""
 
 from __future__ import annotations
 
@@ -26,23 +26,23 @@ class ConfigSchema(Protocol):
     """
 
     def is_list(self, resource_type: int, key: str) -> bool:
-        """Whether APPEND and SUBTRACT work on the key."""
+        """Return True if APPEND and SUBTRACT work on the key."""
         ...
 
     def default_text(self, resource_type: int, key: str) -> str | None:
-        """What the key has where nothing is set; what APPEND starts from."""
+        """Return the key's default value, from which APPEND starts if the key is unset."""
         ...
 
     def check(
         self, resource_type: int, resource_name: str, values: Mapping[str, str]
     ) -> tuple[ErrorCode, str] | None:
-        """What is wrong with all the values a resource would have; None: nothing."""
+        """Validate a resource's full config. Return an error code and message, or None."""
         ...
 
     def effective_topic(self, values: Mapping[str, str]) -> list[EffectiveConfig]:
-        """All keys of a topic with these overrides, sorted by name."""
+        """Return the effective configs of a topic with these overrides, sorted by name."""
         ...
 
     def topic_value(self, values: Mapping[str, str], key: str) -> str:
-        """One of them."""
+        """Return the effective value of `key` for a topic with these overrides."""
         ...

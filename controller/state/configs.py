@@ -1,7 +1,7 @@
-"""Decides IncrementalAlterConfigs, which changes single values of a resource, and AlterConfigs,
-which replaces all of them.
+"""Decides IncrementalAlterConfigs and AlterConfigs.
 
-What only the broker that got the request can check (its own id, its loggers) is checked there.
+The first changes single values of a resource, and the second replaces them all. The broker that
+receives the request makes the checks that only it can: its own id and its loggers.
 
 Source: ConfigurationControlManager, ControllerConfigurationValidator,
 QuorumController.ConfigResourceExistenceChecker.
@@ -55,7 +55,7 @@ _WITH_LISTS: Final = (ResourceType.TOPIC, ResourceType.BROKER)
 def decide_incremental_alter_configs(
     context: DecisionContext, request: IncrementalAlterConfigsRequest
 ) -> Result[IncrementalAlterConfigsResponse]:
-    """A resource changes wholly or not at all; resources stand alone."""
+    """Change each resource's configs atomically, and independently of other resources."""
     records, errors = _decide(
         request.resources, lambda each: _alter(context.image, each, context.schema)
     )
@@ -76,7 +76,7 @@ def decide_incremental_alter_configs(
 def decide_alter_configs(
     context: DecisionContext, request: alter_configs.AlterConfigsRequest
 ) -> Result[alter_configs.AlterConfigsResponse]:
-    """As above, but a resource has afterwards what the request gives, and nothing else."""
+    """Replace all configs of each resource atomically, and independently of the others."""
     records, errors = _decide(
         request.resources, lambda each: _replace(context.image, each, context.schema)
     )
@@ -97,7 +97,7 @@ def decide_alter_configs(
 def _decide(
     resources: Sequence[ResourceT], change: Callable[[ResourceT], list[Message]]
 ) -> tuple[tuple[Message, ...], list[tuple[ErrorCode, str | None]]]:
-    """The records of all that can be changed, and what is wrong with each of the resources."""
+    """Return the records of all valid changes, and an error code and message per resource."""
     mentions = count_mentions(resources)
     records: list[Message] = []
     errors: list[tuple[ErrorCode, str | None]] = []
@@ -119,7 +119,7 @@ def _decide(
 def _alter(
     image: MetadataImage, resource: AlterConfigsResource, schema: ConfigSchema
 ) -> list[Message]:
-    """The records of one resource. RequestError."""
+    """Return the records that change one resource. Raises RequestError if a change is invalid."""
     resource_type, name = resource.resource_type, resource.resource_name
     check_changes(resource.configs)
     _check_resource(resource_type, name)
@@ -147,7 +147,10 @@ def _alter(
 def _replace(
     image: MetadataImage, resource: alter_configs.AlterConfigsResource, schema: ConfigSchema
 ) -> list[Message]:
-    """The records that leave a resource with these values. RequestError."""
+    """Return the records that replace a resource's configs.
+
+    Raises RequestError if the new configs are invalid.
+    """
     resource_type, name = resource.resource_type, resource.resource_name
     check_values(resource.configs)
     _check_resource(resource_type, name)
@@ -174,7 +177,7 @@ def _replace(
 
 
 def _clear_elr(resource_type: int, name: str) -> ClearElrRecord:
-    """Who is eligible was reckoned with another minimum."""
+    """Build the record that clears ELRs computed under the old min.insync.replicas."""
     return ClearElrRecord(topic_name=name if resource_type == ResourceType.TOPIC else "")
 
 
@@ -198,18 +201,21 @@ def _check_resource(resource_type: int, name: str) -> None:
 
 
 def count_mentions(resources: Iterable[Resource]) -> Counter[tuple[int, str]]:
-    """How often the request names each resource."""
+    """Count how often a request names each resource."""
     return Counter((each.resource_type, each.resource_name) for each in resources)
 
 
 def check_mentions(resource: Resource, mentions: Mapping[tuple[int, str], int]) -> None:
-    """RequestError if the request names the resource more than once."""
+    """Raise RequestError if the request names the resource more than once."""
     if mentions[resource.resource_type, resource.resource_name] > 1:
         raise RequestError(ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
 
 
 def check_changes(configs: Sequence[AlterableConfig]) -> None:
-    """No key twice, and a value for each that does not go. RequestError; before all else."""
+    """Raise RequestError if a key is repeated, or lacks a value and is not being deleted.
+
+    This check comes before all others.
+    """
     keys = [config.name for config in configs]
     _check_keys(
         keys,
@@ -222,13 +228,13 @@ def check_changes(configs: Sequence[AlterableConfig]) -> None:
 
 
 def check_values(configs: Sequence[alter_configs.AlterableConfig]) -> None:
-    """As above, where each key needs a value."""
+    """Raise RequestError if a key is repeated or has no value."""
     keys = [config.name for config in configs]
     _check_keys(keys, [config.name for config in configs if config.value is None])
 
 
 def _check_keys(keys: list[str], without_value: list[str]) -> None:
-    """`without_value`: those that should have one."""
+    """Raise RequestError if `keys` has duplicates or `without_value` is not empty."""
     if len(set(keys)) < len(keys):
         raise RequestError(ErrorCode.INVALID_REQUEST, "Error due to duplicate config keys")
     if without_value:
@@ -241,7 +247,7 @@ def _check_keys(keys: list[str], without_value: list[str]) -> None:
 def altered(
     current: Mapping[str, str], resource: AlterConfigsResource, schema: ConfigSchema
 ) -> dict[str, str]:
-    """All values that a resource has after the changes. RequestError."""
+    """Return a resource's configs after the changes. Raises RequestError if one is invalid."""
     values = dict(current)
     for config in resource.configs:
         new = _new_value(resource.resource_type, config, current.get(config.name), schema)
@@ -255,7 +261,7 @@ def altered(
 def _new_value(
     resource_type: int, config: AlterableConfig, current: str | None, schema: ConfigSchema
 ) -> str | None:
-    """What the key's value becomes; None where it goes."""
+    """Return a key's value after the operation, or None if the key is deleted."""
     given = config.value or ""
     match config.config_operation:
         case ConfigOperation.DELETE:
@@ -278,7 +284,7 @@ def _new_value(
                     parts.append(part)
             new = ",".join(parts)
         case unknown:
-            # Kafka's controller falls over this one.
+            # Kafka's controller does not handle this case cleanly.
             raise RequestError(ErrorCode.INVALID_REQUEST, f"Unknown operations type {unknown}")
     if len(new.encode()) > VALUE_LENGTH_MAX:
         raise RequestError(
@@ -298,7 +304,7 @@ def _no_list(resource_type: int, operation: ConfigOperation, key: str) -> str:
 def _check_levels(
     image: MetadataImage, resource_type: int, name: str, changes: Mapping[str, str | None]
 ) -> None:
-    """RequestError for what the cluster's feature levels do not allow to change."""
+    """Raise RequestError if the cluster's feature levels forbid one of the changes."""
     if resource_type != ResourceType.BROKER:
         return
     if MIN_INSYNC_REPLICAS in changes and image.elr_enabled:
@@ -330,7 +336,7 @@ def _check_existence(image: MetadataImage, resource_type: int, name: str) -> Non
             ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{name}' does not exist."
         )
     if resource_type == ResourceType.BROKER and name:
-        node_id = int(name)  # ConfigSchema.check has looked at it
+        node_id = int(name)  # validated by ConfigSchema.check
         if node_id not in image.brokers and node_id not in image.controllers:
             raise RequestError(
                 ErrorCode.BROKER_ID_NOT_REGISTERED, f"No node with id {node_id} found."

@@ -29,7 +29,11 @@ if TYPE_CHECKING:
 def decide_controller_registration(
     context: DecisionContext, request: ControllerRegistrationRequest
 ) -> Result[ControllerRegistrationResponse]:
-    """Note a controller that is not active, with what it supports. RequestError."""
+    """Register a standby controller and its supported features.
+
+    Raises RequestError if metadata.version is too old, or the controller does not support a
+    finalized level.
+    """
     image = context.image
     if image.metadata_version < CONTROLLER_REGISTRATION_SINCE:
         raise RequestError(
@@ -66,7 +70,10 @@ def decide_controller_registration(
 def decide_unregister_controller(
     context: DecisionContext, request: UnregisterControllerRequest
 ) -> Result[UnregisterControllerResponse]:
-    """Forget a controller, unless it is the one that decides. RequestError."""
+    """Unregister a controller.
+
+    Raises RequestError if it is active or unknown, or if metadata.version is too old.
+    """
     controller_id = request.controller_id
     if controller_id == context.settings.node_id:
         raise RequestError(

@@ -38,9 +38,10 @@ if TYPE_CHECKING:
 def decide_assign_replicas_to_dirs(
     context: DecisionContext, request: AssignReplicasToDirsRequest
 ) -> Result[AssignReplicasToDirsResponse]:
-    """Partition by partition. One assigned to a directory that is not online loses that replica.
+    """Record each replica's directory. A replica in an offline directory is treated as lost.
 
-    RequestError for a broker of another life, and below the level that knows of directories.
+    Partitions succeed or fail independently. Raises RequestError if the broker epoch is stale, or
+    if metadata.version does not support directories.
     """
     image, schema = context.image, context.schema
     if image.metadata_version < DIRECTORY_ASSIGNMENT_SINCE:
@@ -83,7 +84,7 @@ def decide_assign_replicas_to_dirs(
 def _is_online(broker: BrokerImage, directory: bytes) -> bool:
     if directory in (UNASSIGNED_DIRECTORY, MIGRATING_DIRECTORY):
         return True
-    # Since metadata.version knows of directories, it may not have registered again yet.
+    # The broker may not have registered again since metadata.version gained directory support.
     has_told = bool(broker.log_dirs)
     return directory != LOST_DIRECTORY and (directory in broker.log_dirs or not has_told)
 

@@ -35,10 +35,10 @@ ELECTIONS: Final = {0: Election.PREFERRED, 1: Election.UNCLEAN}
 def decide_elect_leaders(
     context: DecisionContext, request: ElectLeadersRequest
 ) -> Result[ElectLeadersResponse]:
-    """Null is all partitions, of which those are left out that need no election.
+    """Elect leaders for the requested partitions. A null list means all that need one.
 
-    A request that allows no time is over before it begins, here as in Kafka's controller queue.
-    RequestError for an unknown type of election, and for too many changes.
+    A request with no positive timeout times out at once, as in Kafka's controller queue. Raises
+    RequestError if the election type is unknown or there are too many changes.
     """
     image = context.image
     response = ElectLeadersResponse()
@@ -95,7 +95,10 @@ def _timed_out(request: ElectLeadersRequest) -> ElectLeadersResponse:
 def _election(
     image: MetadataImage, topic_name: str, index: int, election: Election, schema: ConfigSchema
 ) -> PartitionChangeRecord:
-    """The change that a partition needs. RequestError."""
+    """Return the record of one partition's election.
+
+    Raises RequestError if the partition is unknown, or the election is unnecessary or impossible.
+    """
     unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     topic = image.topics.get(topic_name)
     if topic is None:
@@ -119,7 +122,7 @@ def _election(
 def elect(
     image: MetadataImage, schema: ConfigSchema, topic: TopicImage, index: int, election: Election
 ) -> PartitionChangeRecord | None:
-    """The change that an election in one partition brings; None if nobody else can lead."""
+    """Return the record of a partition's election, or None if no other replica can lead."""
     change = Change(
         election=election,
         min_isr=topic_min_isr(image, schema, topic.name, len(topic.partitions[index].replicas)),

@@ -35,8 +35,11 @@ NO_LEADER_CHANGE = -2
 
 
 class Election(Enum):
-    """PREFERRED: the first replica, if it is in the ISR. ONLINE: anyone in the ISR, the present
-    leader first. UNCLEAN: as ONLINE, and if there is none, any live replica at the price of data.
+    """The kinds of leader election.
+
+    - PREFERRED: the first replica, if it is in the ISR.
+    - ONLINE: any ISR member, the current leader first.
+    - UNCLEAN: like ONLINE, but falls back to any live replica, which may lose data.
     """
 
     PREFERRED = 0
@@ -46,7 +49,7 @@ class Election(Enum):
 
 @dataclass(slots=True, kw_only=True)
 class Change:
-    """What shall become of a partition; what is None stays, or follows from the rest."""
+    """A requested change to a partition. Fields that are None are kept or derived."""
 
     election: Election = Election.ONLINE
     isr: list[int] | None = None
@@ -54,7 +57,7 @@ class Change:
     adding: list[int] | None = None
     removing: list[int] | None = None
     leader_recovery_state: int | None = None
-    directories: Mapping[int, bytes] | None = None  # of these brokers' replicas
+    directories: Mapping[int, bytes] | None = None  # by broker id
     unclean_shutdown: Collection[int] = ()
     last_known_leader: int | None = None  # replaces one whose replica was emptied
     min_isr: int = 1
@@ -67,8 +70,9 @@ def leader_acceptor(
     may_lead: Callable[[int], bool] | None = None,
     directories: Mapping[int, bytes] | None = None,
 ) -> Callable[[int], bool]:
-    """Whether a broker may lead: live, and with the directory of its replica online. `directories`
-    are those of some brokers' replicas from now on.
+    """Return a predicate for brokers that may lead: active, with their replica online.
+
+    `directories` overrides the directories of some brokers' replicas.
     """
     may_lead = may_lead or image.is_active
 
@@ -93,9 +97,7 @@ def change_partition(
     change: Change,
     accepts: Callable[[int], bool] | None = None,
 ) -> PartitionChangeRecord | None:
-    """The record that brings `change` about, with the election it makes necessary; None: nothing
-    to do.
-    """
+    """Return the record for `change` and any election it needs, or None if nothing changes."""
     partition = image.topics_by_id[topic_id].partitions[partition_id]
     decision = _Decision(partition, change, accepts or leader_acceptor(image, partition))
     decision.complete_reassignment()
@@ -105,7 +107,7 @@ def change_partition(
 
 
 class _Decision:
-    """One partition's change in the making."""
+    """The working state while one partition's change is computed."""
 
     def __init__(
         self, partition: PartitionImage, change: Change, accepts: Callable[[int], bool]
@@ -127,8 +129,9 @@ class _Decision:
         self.unclean = False
 
     def complete_reassignment(self) -> None:
-        """Take the removed replicas off once all added ones are in the ISR, and where there will be
-        fewer replicas, all that stay.
+        """Drop the removing replicas once all adding replicas are in the ISR.
+
+        If the replica count shrinks, all remaining replicas must be in the ISR.
         """
         if not self.adding and not self.removing:
             return
@@ -143,12 +146,14 @@ class _Decision:
         self.adding, self.removing = [], []
 
     def settle_elr(self) -> None:
-        """Below min ISR, those who leave the ISR stay eligible: nothing is committed without
-        them. One that was moved away has no records if it comes again.
+        """Compute the new ELR.
+
+        Below min ISR nothing is committed, so replicas that leave the ISR stay eligible. A replica
+        that was reassigned away does not, because it has no records if it returns.
         """
         if not self._change.elr_enabled:
             if self._old.isr:
-                self.elr = []  # nobody keeps up who is eligible
+                self.elr = []  # the ELR is not maintained
             return
         if len(self.isr) >= self._change.min_isr:
             self.elr = []
@@ -170,7 +175,7 @@ class _Decision:
             self.settle_elr()
 
     def _winner(self) -> tuple[int, bool]:
-        """The leader, and whether it takes an unclean election to have it."""
+        """Return the new leader, and whether its election is unclean."""
         preferred, rest = self.replicas[:1], self.replicas[1:]
         if self._change.election is Election.PREFERRED:
             candidates = [*preferred, self._old.leader, *rest]
@@ -193,7 +198,7 @@ class _Decision:
         return known and self._accepts(replica)
 
     def _last_known_leader(self) -> int | None:
-        """With ISR and ELR empty, whoever led last lost the least."""
+        """Return the last known leader, which lost the least, if the ISR and ELR are empty."""
         last = self.last_known
         if not self._change.elr_enabled or self.elr or self.isr or len(last) != 1:
             return None
@@ -211,9 +216,9 @@ class _Decision:
             if old.leader_recovery_state != Recovery.RECOVERING:
                 record.leader_recovery_state = Recovery.RECOVERING
         elif record.leader == NO_LEADER_CHANGE and not set(old.replicas) <= set(self.replicas):
-            # A follower that was taken off must be fenced from the leader: that takes a new epoch.
+            # A new leader epoch fences the removed follower.
             record.leader = old.leader
-        # Where they are not kept any more, they still count until somebody leads.
+        # After the ELR feature is disabled, an ELR stays valid until a leader is elected.
         is_over = not self._change.elr_enabled and self.leader != NO_LEADER
         elr = [] if self.unclean or is_over else self.elr
         if elr != old.elr:

@@ -45,9 +45,9 @@ _UPGRADE_TYPES = frozenset(UpgradeType)
 def decide_update_features(
     context: DecisionContext, request: UpdateFeaturesRequest
 ) -> Result[UpdateFeaturesResponse]:
-    """The results by feature, which v0-1 have, are the handler's to add."""
+    """Update all requested features or none. The handler adds v0-1's per-feature results."""
     image, settings, kraft_version = context.image, context.settings, context.kraft_version
-    # Of a feature that stands there twice the last counts.
+    # If a feature is listed twice, the last entry wins.
     updates = {each.feature: each for each in request.feature_updates}
     proposed = {**image.features, **{k: each.max_version_level for k, each in updates.items()}}
     records: list[Message] = []
@@ -83,10 +83,9 @@ def _update(
     settings: ControllerSettings,
     kraft_version: int,
 ) -> Message | None:
-    """The record of one feature's level. RequestError."""
+    """Return the record for one feature update. Raises RequestError if the update is invalid."""
     name, level = update.feature, update.max_version_level
-    # v0 says with allow_downgrade what upgrade_type says since, and Kafka's controller looks at
-    # upgrade_type alone.
+    # upgrade_type replaces v0's allow_downgrade, and Kafka's controller reads only upgrade_type.
     if update.upgrade_type not in _UPGRADE_TYPES:
         raise _invalid(update, "The controller does not support the given upgrade type.")
     current = kraft_version if name == KRAFT_VERSION else image.features.get(name, 0)
@@ -127,7 +126,7 @@ def _update(
 def _supporters(
     image: MetadataImage, settings: ControllerSettings
 ) -> Iterator[tuple[str, Mapping[str, tuple[int, int]]]]:
-    """Who must be able to work at a level, and what they can."""
+    """Yield a label and the supported feature ranges of each node that must accept a level."""
     yield f"Local controller {settings.node_id}", settings.levels.supported
     for broker in image.brokers.values():
         yield f"Broker {broker.broker_id}", broker.features
@@ -140,7 +139,7 @@ def _supporters(
 def _check_voters(
     image: MetadataImage, update: FeatureUpdateKey, settings: ControllerSettings
 ) -> None:
-    """RequestError if some voter has never told what it can work with."""
+    """Raise RequestError if a voter has not registered its supported features."""
     if image.metadata_version < CONTROLLER_REGISTRATION_SINCE:
         return
     for voter in settings.static_voters:
@@ -194,7 +193,10 @@ def _invalid(update: FeatureUpdateKey, message: str) -> RequestError:
 
 
 def _forget_eligible_leaders(image: MetadataImage) -> Iterator[Message]:
-    """While the feature was off, nobody kept up who is eligible, and leaders may have gone on."""
+    """Yield records that clear the ELRs of partitions with a leader.
+
+    While the feature was off, ELRs were not maintained, and the leaders may have moved ahead.
+    """
     for topic in image.topics.values():
         for index, partition in topic.partitions.items():
             if partition.leader != NO_LEADER and (partition.elr or partition.last_known_elr):
@@ -207,8 +209,9 @@ def _forget_eligible_leaders(image: MetadataImage) -> Iterator[Message]:
 
 
 def _min_isr_of_the_cluster(image: MetadataImage, static_min_isr: int) -> Iterator[Message]:
-    """With eligible leader replicas the quorum reckons with min ISR, so brokers have none of their
-    own.
+    """Yield records that set min.insync.replicas for the cluster and unset it per broker.
+
+    With ELR enabled the controller uses the value, so brokers cannot have their own.
     """
     if MIN_INSYNC_REPLICAS not in image.configs.get((ResourceType.BROKER, CLUSTER_DEFAULT), {}):
         yield cluster_min_isr(static_min_isr)

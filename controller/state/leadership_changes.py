@@ -25,7 +25,7 @@ EVERYBODY = -2
 def when_broker_leaves(
     image: MetadataImage, schema: ConfigSchema, broker_id: int
 ) -> list[PartitionChangeRecord]:
-    """The broker is fenced or shuts down: it leaves ISRs, others lead in its stead."""
+    """Return the changes that take a fenced or stopping broker out of ISRs and leadership."""
     return _update(image, schema, _with_in_isr(image, broker_id), leaves=broker_id)
 
 
@@ -70,8 +70,9 @@ def when_all_directories_are_new(
 def when_broker_returns(
     image: MetadataImage, schema: ConfigSchema, broker_id: int
 ) -> list[PartitionChangeRecord]:
-    """The broker comes back after a clean stop. What it had in directories that had failed by then
-    may be gone with them.
+    """Return the partition changes for a broker that registers after a clean shutdown.
+
+    Its replicas in directories that had already failed may have lost data.
     """
     log_dirs = image.brokers[broker_id].log_dirs
     in_isr = _with_in_isr(image, broker_id)
@@ -94,7 +95,10 @@ def when_broker_returns(
 def when_broker_was_killed(
     image: MetadataImage, schema: ConfigSchema, broker_id: int
 ) -> list[PartitionChangeRecord]:
-    """The broker comes back without having said goodbye: what it had not synced may be gone."""
+    """Return the partition changes for a broker that registers after an unclean shutdown.
+
+    It may have lost unsynced records.
+    """
     if not image.elr_enabled:
         return when_broker_leaves(image, schema, broker_id)
     touched = [*_with_in_isr(image, broker_id), *_with_in_elr(image, broker_id)]
@@ -104,7 +108,7 @@ def when_broker_was_killed(
 def when_broker_is_unregistered(
     image: MetadataImage, schema: ConfigSchema, broker_id: int
 ) -> list[PartitionChangeRecord]:
-    """The broker is no more, though its replicas still stand where they stood."""
+    """Return the partition changes for an unregistered broker, whose replicas stay assigned."""
     touched = [*_with_in_isr(image, broker_id), *_with_in_elr(image, broker_id)]
     return _update(image, schema, touched, leaves=broker_id)
 
@@ -112,14 +116,14 @@ def when_broker_is_unregistered(
 def when_broker_arrives(
     image: MetadataImage, schema: ConfigSchema, broker_id: int
 ) -> list[PartitionChangeRecord]:
-    """The broker is unfenced: partitions without a leader may have one again."""
+    """Return the elections of leaderless partitions that an unfenced broker makes possible."""
     return _update(image, schema, sorted(image.leaderless), arrives=broker_id)
 
 
 def when_directory_fails(
     image: MetadataImage, schema: ConfigSchema, broker_id: int, directories: Iterable[bytes]
 ) -> list[PartitionChangeRecord]:
-    """The replicas in those directories of the broker are gone."""
+    """Return the changes that take a broker's replicas in failed directories out of ISRs."""
     failed = set(directories)
     touched = [
         (topic_id, partition_id)
@@ -135,7 +139,7 @@ def when_replicas_are_lost(
     broker_id: int,
     partitions: Sequence[tuple[bytes, int]],
 ) -> list[PartitionChangeRecord]:
-    """The broker's replicas of these partitions lie in directories that are not online."""
+    """Return the changes for partitions whose replica on the broker is in an offline directory."""
     return _update(image, schema, partitions, leaves=broker_id)
 
 
@@ -172,7 +176,7 @@ def _update(
 ) -> list[PartitionChangeRecord]:
     if not partitions:
         return []
-    # A first start has no partitions, and need not wait for this.
+    # Imported late: a first start has no partitions, and need not wait for the import.
     from .elections import Change, Election, change_partition, leader_acceptor
     from .topic_settings import allows_unclean_election, topic_min_isr
 

@@ -20,15 +20,16 @@ if TYPE_CHECKING:
 
 
 class PlacementError(Exception):
-    """The replication factor cannot be had; the text says why, in Kafka's words."""
+    """The replication factor cannot be met. The message gives the reason in Kafka's words."""
 
 
 def place_replicas(
     brokers: Iterable[BrokerImage], partitions: int, replication_factor: int, rng: Random
 ) -> list[list[int]]:
-    """Replica lists for so many new partitions. PlacementError; never an empty list of replicas.
+    """Return a non-empty replica list for each new partition.
 
-    Brokers that are shutting down, or whose every directory is cordoned, get no replicas.
+    Brokers that are shutting down, or whose directories are all cordoned, get no replicas. Raises
+    PlacementError if the replication factor cannot be met.
     """
     usable = [broker for broker in brokers if _is_usable(broker)]
     if replication_factor <= 0:
@@ -51,7 +52,7 @@ def place_replicas(
 
 
 def default_directory(image: MetadataImage, broker_id: int) -> bytes:
-    """The directory id a new replica is registered with: the broker's, if it has only one."""
+    """Return a new replica's directory id: the broker's only usable one, or a placeholder."""
     broker = image.brokers.get(broker_id)
     if broker is None or not broker.log_dirs:
         return MIGRATING_DIRECTORY
@@ -65,7 +66,7 @@ def _is_usable(broker: BrokerImage) -> bool:
 
 
 class _Ring:
-    """Brokers that take turns: each partition goes round once, starting one further."""
+    """A round robin over brokers, which starts one broker further for each partition."""
 
     __slots__ = ("_brokers", "_given", "_partition", "_start")
 
@@ -76,7 +77,7 @@ class _Ring:
         self._given = 0
 
     def next(self, partition: int) -> int | None:
-        """The next broker for `partition`, None once all were given."""
+        """Return the next broker for `partition`, or None once all have been returned."""
         if not self._brokers:
             return None
         if partition != self._partition:
@@ -94,7 +95,7 @@ class _Ring:
 
 
 class _Racks:
-    """The cluster while one request's partitions are placed."""
+    """The placement state for one request's partitions, by rack."""
 
     def __init__(self, brokers: list[BrokerImage], rng: Random) -> None:
         self._rng = rng
@@ -109,7 +110,7 @@ class _Racks:
         self._partition = 0
 
     def place(self, replication_factor: int) -> list[int]:
-        # After as many partitions as there are brokers the pattern would come again: mix it up.
+        # The pattern would repeat after as many partitions as there are brokers, so shuffle.
         if self._partition == self._live > 1:
             self._rng.shuffle(self._racks)
             for live, fenced in self._racks:

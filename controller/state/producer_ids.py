@@ -24,7 +24,10 @@ PRODUCER_ID_MAX: Final = (1 << 63) - 1
 def decide_allocate_producer_ids(
     context: DecisionContext, request: AllocateProducerIdsRequest
 ) -> Result[AllocateProducerIdsResponse]:
-    """The next block, for the broker in its present life. An id that is lost with it is no harm."""
+    """Allocate the next block of producer ids if the broker's epoch is current.
+
+    It does no harm if the broker dies with ids unused.
+    """
     image = context.image
     broker = image.brokers.get(request.broker_id)
     if broker is None or broker.epoch != request.broker_epoch:

@@ -48,9 +48,10 @@ if TYPE_CHECKING:
 def decide_alter_partition_reassignments(
     context: DecisionContext, request: AlterPartitionReassignmentsRequest
 ) -> Result[AlterPartitionReassignmentsResponse]:
-    """Partitions stand alone: each has its target or its error. RequestError for too many.
+    """Start or cancel the reassignment of each partition independently.
 
-    A request that allows no time is over before it begins, here as in Kafka's controller queue.
+    A request with no positive timeout times out at once, as in Kafka's controller queue. Raises
+    RequestError if there are too many changes.
     """
     if request.timeout_ms <= 0:
         return Result((), _timed_out(request))
@@ -74,7 +75,7 @@ def decide_alter_partition_reassignments(
                 what = f"AlterPartitionReassignments of {topic.name}-{target.partition_index}"
                 why = refusal(error, what)
                 answer.error_code = why.code
-                # As Kafka's: no message where it would only be the code's own text.
+                # Like Kafka, omit a message that is only the error code's default text.
                 if why.message != why.code.message:
                     answer.error_message = why.message
             else:
@@ -113,7 +114,10 @@ def _timed_out(
 def _alter(
     context: DecisionContext, topic_name: str, target: ReassignablePartition, *, may_resize: bool
 ) -> PartitionChangeRecord | None:
-    """The record of one partition; None if nothing needs to change. RequestError."""
+    """Return one partition's reassignment record, or None if nothing changes.
+
+    Raises RequestError if the partition is unknown or the change is invalid.
+    """
     image, schema = context.image, context.schema
     topic = image.topics.get(topic_name)
     if topic is None:
@@ -139,12 +143,15 @@ def _alter(
 
 
 def _reassignment(partition: PartitionImage, replicas: list[int]) -> Change:
-    """Old replicas stay, behind the new ones, until all that are added are in sync."""
+    """Return the change that starts a reassignment to `replicas`.
+
+    The old replicas stay, listed after the new ones, until all added replicas are in sync.
+    """
     removing = sorted(set(partition.replicas) - set(replicas))
     adding = sorted(set(replicas) - set(partition.replicas))
     return Change(
         replicas=[*replicas, *removing],
-        # Where there is nothing to add or remove, what is under way goes on.
+        # With nothing to add or remove, an ongoing reassignment continues.
         removing=removing or None,
         adding=adding or None,
     )
@@ -183,7 +190,7 @@ def _cancellation(
 
 
 def _check_size(partition: PartitionImage, size: int) -> None:
-    """RequestError if the target has not as many replicas as the partition will have had."""
+    """Raise RequestError if `size` is not the replica count after any ongoing reassignment."""
     current = {*partition.replicas, *partition.adding_replicas} - set(partition.removing_replicas)
     if len(current) != size:
         raise RequestError(
@@ -199,7 +206,7 @@ def _is_moving(partition: PartitionImage) -> bool:
 def decide_list_partition_reassignments(
     context: DecisionContext, request: ListPartitionReassignmentsRequest
 ) -> Result[ListPartitionReassignmentsResponse]:
-    """Null asks for all; what does not move, or is not there, is left out."""
+    """List the ongoing reassignments of the requested partitions, or of all if null."""
     image = context.image
     asked: Iterable[tuple[str, Iterable[int]]]
     if request.topics is None:

@@ -1,4 +1,4 @@
-"""What a decision returns: records and a response."""
+"""The result of a decision: records and a response."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ T_co = TypeVar("T_co", covariant=True)
 
 
 class Result(NamedTuple, Generic[T_co]):
-    """Nothing has changed yet. The records go into the log."""
+    """A decision's records, which have yet to be appended, and its response."""
 
     records: tuple[Message, ...]
     response: T_co
-    # The level at which the quorum is to run from now on; it is written before the records.
+    # A new kraft.version for the quorum. It is written before the records.
     kraft_version: int | None = None

@@ -30,9 +30,10 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Session:
-    """`epoch` is the broker's; `shutdown_offset` is where its controlled shutdown ends, or -1.
+    """One broker's session, for the broker epoch `epoch`.
 
-    `is_vacated`: nobody has listened at the broker's addresses since it was last heard of.
+    `shutdown_offset` is the last offset of its controlled shutdown, or -1. `is_vacated` is True if
+    its addresses have refused connections since its last contact.
     """
 
     epoch: int
@@ -44,11 +45,13 @@ class Session:
 
 
 class BrokerSessions:
-    """The active controller's. Times are of the controller's own monotonic clock."""
+    """The active controller's broker sessions. Times are on its own monotonic clock."""
 
     def __init__(self, timeout_ms: int, suspect_ms: int, contacts: Contacts, epoch: int) -> None:
-        """`suspect_ms`: how long the session of a broker lasts after it has lost its connections in
-        this epoch. It ends at once if new ones are refused.
+        """Create the sessions for one controller epoch.
+
+        A session lasts `suspect_ms` after the broker loses its connections in this epoch. It ends
+        at once if the broker refuses new ones.
         """
         self._timeout_ms = timeout_ms
         self._suspect_ms = suspect_ms
@@ -57,7 +60,7 @@ class BrokerSessions:
         self._sessions: dict[int, Session] = {}
 
     def begin(self, image: MetadataImage, now_ms: int) -> None:
-        """This node has begun to lead: every unfenced broker has a whole session to show up."""
+        """Give every unfenced broker a full session, when this node becomes the leader."""
         self._sessions = {
             broker.broker_id: Session(broker.epoch, now_ms)
             for broker in image.brokers.values()
@@ -68,7 +71,7 @@ class BrokerSessions:
         return self._sessions.get(broker_id)
 
     def is_valid(self, broker_id: int, epoch: int, now_ms: int) -> bool:
-        """Whether that life of the broker was heard of within the session timeout."""
+        """Return True if the broker made contact with this epoch within the session timeout."""
         session = self._sessions.get(broker_id)
         return (
             session is not None
@@ -77,7 +80,7 @@ class BrokerSessions:
         )
 
     def vacate(self, broker_id: int, epoch: int) -> None:
-        """Nobody listens where that life of the broker did."""
+        """Note that the addresses registered with this broker epoch refuse connections."""
         session = self._sessions.get(broker_id)
         if session is not None and session.epoch == epoch:
             session.is_vacated = True
@@ -87,22 +90,22 @@ class BrokerSessions:
         return session is not None and session.is_vacated
 
     def is_connected(self, broker_id: int) -> bool:
-        """Whether the connection is open on which its heartbeats came."""
+        """Return True if the connection that carried the broker's heartbeats is open."""
         return self._contacts.has_heartbeats(broker_id)
 
     def touch(self, broker_id: int, epoch: int, metadata_offset: int, now_ms: int) -> None:
-        """The broker was heard of."""
+        """Note contact from a broker, which starts or extends its session."""
         session = self._sessions.pop(broker_id, None)
         if session is None or session.epoch != epoch:
             session = Session(epoch, now_ms)
         session.last_contact_ms = now_ms
         session.metadata_offset = metadata_offset
         session.is_vacated = False
-        # At the end: the longest silent stands first.
+        # Reinsert at the end, so that the longest-silent broker comes first.
         self._sessions[broker_id] = session
 
     def renew(self, now_ms: int) -> None:
-        """Nobody could be heard of until now: every broker has a whole session again."""
+        """Give every broker a full session, after a time when no heartbeat could be received."""
         for session in self._sessions.values():
             session.last_contact_ms = now_ms
 
@@ -118,7 +121,7 @@ class BrokerSessions:
         return None if session is None else session.stopping_since_ms
 
     def note_shutdown(self, broker_id: int, offset: int) -> None:
-        """The broker's controlled shutdown is in the log, up to `offset`."""
+        """Note that the records of the broker's controlled shutdown end at `offset`."""
         session = self._sessions.get(broker_id)
         if session is not None and session.shutdown_offset < 0:
             session.shutdown_offset = offset
@@ -127,7 +130,7 @@ class BrokerSessions:
         self._sessions.pop(broker_id, None)
 
     def lowest_metadata_offset(self, image: MetadataImage) -> int | None:
-        """How far all active brokers have read the metadata; None if there are none."""
+        """Return the lowest metadata offset among active brokers, or None if there are none."""
         offsets = [
             session.metadata_offset
             for broker_id, session in self._sessions.items()
@@ -136,7 +139,7 @@ class BrokerSessions:
         return min(offsets, default=None)
 
     def expired(self, image: MetadataImage, now_ms: int) -> list[int]:
-        """Unfenced brokers that were silent for too long, or have been gone for too long."""
+        """Return the unfenced brokers that have been silent or disconnected for too long."""
         return [
             broker_id
             for broker_id, session in self._sessions.items()
@@ -144,7 +147,7 @@ class BrokerSessions:
         ]
 
     def next_expiry_ms(self, image: MetadataImage) -> int | None:
-        """When to look for expired sessions again; None: not before something happens."""
+        """Return the time at which the next session may expire, or None if none can."""
         ends = [
             loss.end_ms(self._suspect_ms)
             for broker_id, loss in self._contacts.losses(self._epoch)
@@ -157,7 +160,7 @@ class BrokerSessions:
         return min(ends, default=None)
 
     def is_gone(self, broker_id: int) -> bool:
-        """Whether the broker has lost its connections, and has not come back."""
+        """Return True if the broker has lost its connections and not reconnected."""
         return self._contacts.loss(broker_id, self._epoch) is not None
 
     def _end_ms(self, broker_id: int, session: Session) -> int:
@@ -176,7 +179,7 @@ def note_registration(
     request: BrokerRegistrationRequest,
     result: Result[BrokerRegistrationResponse],
 ) -> None:
-    """A broker has a new life, or the same one still."""
+    """Start or extend the session of a broker that has registered."""
     epoch = result.response.broker_epoch
     context.sessions.touch(request.broker_id, epoch, -1, context.now_ms)
 
@@ -186,7 +189,7 @@ def note_heartbeat(
     request: BrokerHeartbeatRequest,
     result: Result[BrokerHeartbeatResponse],
 ) -> None:
-    """A broker was heard of. It may have begun a controlled shutdown, which `result` records."""
+    """Extend a broker's session, and note the offset of a controlled shutdown it begins."""
     context.sessions.touch(
         request.broker_id, request.broker_epoch, request.current_metadata_offset, context.now_ms
     )

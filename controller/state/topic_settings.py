@@ -18,17 +18,17 @@ UNCLEAN_ELECTION: Final = "unclean.leader.election.enable"
 def topic_min_isr(
     image: MetadataImage, schema: ConfigSchema, topic: str, replication_factor: int
 ) -> int:
-    """How many in-sync replicas the topic wants, no more than it has replicas."""
+    """Return the topic's min.insync.replicas, capped at its replication factor."""
     values = _topic_values(image, topic)
     if MIN_INSYNC_REPLICAS not in values:
-        # The broker's configuration, which `schema` reads, does not have what is not committed yet.
+        # `schema` reads the broker's configuration, which lacks uncommitted changes.
         values = image.configs.get((ResourceType.BROKER, CLUSTER_DEFAULT), {})
     value = schema.topic_value(values, MIN_INSYNC_REPLICAS)
     return min(int(value), replication_factor)
 
 
 def allows_unclean_election(image: MetadataImage, schema: ConfigSchema, topic: str) -> bool:
-    """Whether the topic is rather kept online than complete."""
+    """Return the topic's effective unclean.leader.election.enable."""
     return schema.topic_value(_topic_values(image, topic), UNCLEAN_ELECTION).lower() == "true"
 
 

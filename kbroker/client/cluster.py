@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 TopicPartition = tuple[str, int]
 
-# Together 12 s: a broker that died leads until its session is over, after 9 s by default.
+# 12 s in total: a dead broker stays leader until its session expires, after 9 s by default.
 ATTEMPTS_MAX = 16
 BACKOFF_S = 0.1
 BACKOFF_MAX_S = 1.0
@@ -72,7 +72,10 @@ class Topic:
 
 
 class Cluster:
-    """Use `connect`. Tasks may share one: requests to one broker take turns."""
+    """A client's view of a cluster, created by `connect`.
+
+    Tasks may share it: requests to one broker are serialized.
+    """
 
     def __init__(self, bootstrap: Sequence[tuple[str, int]], connect: Connect) -> None:
         self._bootstrap = bootstrap
@@ -81,16 +84,19 @@ class Cluster:
         self._connections: dict[tuple[str, int], Connection] = {}
         self._opening: dict[tuple[str, int], trio.Lock] = {}
         self._coordinators: dict[tuple[int, str], int] = {}
-        self._failed_at: dict[tuple[str, int], float] = {}  # when it was last of no use
-        self._asked_last: tuple[str, int] | None = None  # what any broker could have answered
-        self.topics: dict[str, Topic] = {}  # as last asked for
-        self._names: set[str] = set()  # of those asked for, known or not
+        self._failed_at: dict[tuple[str, int], float] = {}  # time of the last failure
+        self._asked_last: tuple[str, int] | None = None  # by `ask_any`
+        self.topics: dict[str, Topic] = {}  # as of the last refresh
+        self._names: set[str] = set()  # topics looked up, existing or not
         self.controller_id = -1
 
     # --- requests
 
     async def ask_any(self, request: Message, response_class: type[ResponseT]) -> ResponseT:
-        """Ask whichever broker answers, known ones first, but last those that were of no use."""
+        """Send a request to any broker that responds.
+
+        Known brokers come before bootstrap addresses, and those that have failed come last.
+        """
         failure: ClientError | None = None
         addresses = dict.fromkeys((*self._addresses.values(), *self._bootstrap))
         for address in sorted(addresses, key=lambda each: self._failed_at.get(each, -inf)):
@@ -112,7 +118,7 @@ class Cluster:
         *,
         timeout_s: float | None = None,
     ) -> ResponseT:
-        """Ask one broker. Disconnected also where the broker is not known (any more)."""
+        """Send a request to one broker. Raises Disconnected if it is unreachable or unknown."""
         connection = await self.connection(node_id)
         return await connection.ask(request, response_class, timeout_s=timeout_s)
 
@@ -126,11 +132,11 @@ class Cluster:
         return await self._connection(address)
 
     async def retry(self, operation: Callable[[], Awaitable[T]]) -> T:
-        """Do it, and again after an error that may pass, for PATIENCE_S, and at most ATTEMPTS_MAX
-        times unless a coordinator loads its groups.
+        """Run `operation`, and retry it after a retriable error.
 
-        Before another try the metadata is asked for anew, of another broker if there is one: the
-        first may be cut off from the others, and not know it.
+        Gives up after PATIENCE_S or ATTEMPTS_MAX attempts, not counting those made while a
+        coordinator is loading. Before each retry the metadata is refreshed, from another broker if
+        possible: the first may be isolated without knowing it.
         """
         began = trio.current_time()
         attempts = 0
@@ -153,16 +159,16 @@ class Cluster:
             backoff_s = min(backoff_s * 2, BACKOFF_MAX_S)
 
     def turn_to_another(self) -> None:
-        """The broker that `ask_any` asked last is asked after all others."""
+        """Move the broker that `ask_any` used last to the end of its order."""
         if self._asked_last is not None:
             self._failed_at[self._asked_last] = trio.current_time()
 
-    # --- what is where
+    # --- metadata
 
     async def refresh(
         self, topics: Iterable[str] | None, *, allow_auto_creation: bool = False
     ) -> MetadataResponse:
-        """Ask for the brokers and some topics (None: all). `topics` keeps those that exist."""
+        """Refresh the brokers and these topics, or all if None, and cache those that exist."""
         wanted = None if topics is None else [MetadataRequestTopic(name=name) for name in topics]
         response = await self.ask_any(
             MetadataRequest(topics=wanted, allow_auto_topic_creation=allow_auto_creation),
@@ -198,8 +204,9 @@ class Cluster:
         return response
 
     async def _look_up(self, name: str, *, create: bool = False) -> int:
-        """Refresh one topic; the error code that the broker has for it. A second one is asked for
-        a topic that the first does not know: that one may be cut off from the others.
+        """Refresh one topic and return its error code.
+
+        If the topic is unknown, a second broker is asked, because the first may be isolated.
         """
         code = await self._look(name, create)
         if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and not create:
@@ -213,7 +220,7 @@ class Cluster:
         return next(codes, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
     async def has_topic(self, name: str) -> bool:
-        """ClientError where the broker does not tell."""
+        """Return True if the topic exists. Raises ClientError if the lookup fails."""
 
         async def look() -> bool:
             code = await self._look_up(name)
@@ -225,10 +232,10 @@ class Cluster:
         return await self.retry(look)
 
     async def topic(self, name: str, *, create: bool = False, needs_leaders: bool = True) -> Topic:
-        """A topic, and if it `needs_leaders`, once every partition has one. `create`: the broker
-        may create it.
+        """Look up a topic. If `create`, the broker may auto-create it.
 
-        Waits for a topic that is being created; ClientError for one that does not exist.
+        Waits while the topic is being created and, if `needs_leaders`, until every partition has a
+        leader. Raises ClientError if the topic does not exist.
         """
 
         async def look() -> Topic:
@@ -253,13 +260,13 @@ class Cluster:
             raise
 
     def leader_epoch(self, topic: str, index: int) -> int:
-        """As last known; -1 without a leader."""
+        """Return a partition's cached leader epoch, or -1 if it has no leader."""
         if not self.has_leader(topic, index):
             return -1
         return self.topics[topic].partitions[index].leader_epoch
 
     def has_leader(self, topic: str, index: int) -> bool:
-        """As last known."""
+        """Return True if the cached metadata has a leader for the partition."""
         found = self.topics.get(topic)
         return (
             found is not None
@@ -268,13 +275,13 @@ class Cluster:
         )
 
     def leader(self, topic: str, index: int) -> int:
-        """The leader as last known. Retriable where there is none."""
+        """Return a partition's cached leader. Raises a retriable BrokerError if it has none."""
         if not self.has_leader(topic, index):
             raise BrokerError(f"Partition {topic}-{index}", ErrorCode.LEADER_NOT_AVAILABLE)
         return self.topics[topic].partitions[index].leader
 
     async def coordinator(self, key: str, key_type: int = GROUP_COORDINATOR) -> int:
-        """The node that coordinates a group, or a transactional id."""
+        """Return the id of the node that coordinates a group or a transactional id."""
         known = self._coordinators.get((key_type, key))
         if known is not None:
             return known
@@ -313,7 +320,7 @@ class Cluster:
 async def connect(
     bootstrap: Sequence[tuple[str, int]], opener: Connect = open_stream
 ) -> AsyncIterator[Cluster]:
-    """The cluster behind the addresses, asked who is in it. Connections close at the end."""
+    """Connect to a cluster and discover its brokers. Connections are closed on exit."""
     cluster = Cluster(bootstrap, opener)
     try:
         await cluster.refresh([])
@@ -325,7 +332,7 @@ async def connect(
 def by_leader(
     cluster: Cluster, partitions: Iterable[TopicPartition]
 ) -> dict[int, list[TopicPartition]]:
-    """The partitions by the node that leads them, as last known. Retriable where one has none."""
+    """Group partitions by cached leader. Raises a retriable BrokerError if one has none."""
     leaders: dict[int, list[TopicPartition]] = {}
     for topic, index in partitions:
         leaders.setdefault(cluster.leader(topic, index), []).append((topic, index))
@@ -333,8 +340,10 @@ def by_leader(
 
 
 async def lost_partition(cluster: Cluster, topic: str) -> str | None:
-    """One without a leader. Of a topic of coordinators: nobody lists the groups or transactional
-    ids that are in it.
+    """Return the name of a leaderless partition of `topic`, or None.
+
+    In a coordinator's topic, the groups or transactional ids of such a partition are missing from
+    listings.
     """
     await cluster.refresh([topic])
     found = cluster.topics.get(topic)

@@ -58,14 +58,12 @@ TIMEOUT_MS = 20_000
 
 
 class ElectionType(IntEnum):
-    """ElectionType."""
-
     PREFERRED = 0
     UNCLEAN = 1
 
 
 class ClusterDescription(NamedTuple):
-    """Brokers by id; fenced ones too where the cluster tells them."""
+    """A cluster and its brokers, sorted by id. Includes fenced brokers if they are reported."""
 
     cluster_id: str
     controller_id: int
@@ -82,7 +80,7 @@ class Feature(NamedTuple):
 
 
 class Reassignment(NamedTuple):
-    """A partition on its way from some replicas to others."""
+    """An ongoing reassignment of one partition."""
 
     topic: str
     partition: int
@@ -93,7 +91,7 @@ class Reassignment(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Election:
-    """What came of one; NONE where a leader was elected."""
+    """The result of one partition's election. `error` is NONE if a leader was elected."""
 
     topic: str
     partition: int
@@ -115,7 +113,7 @@ async def describe_cluster(cluster: Cluster) -> ClusterDescription:
 
 
 async def fenced_brokers(cluster: Cluster) -> list[int]:
-    """Those that are registered and do not serve. Empty where the cluster does not tell them."""
+    """Return the ids of fenced brokers, or an empty list if the cluster cannot report them."""
     try:
         described = await describe_cluster(cluster)
     except Unsupported:
@@ -124,7 +122,7 @@ async def fenced_brokers(cluster: Cluster) -> list[int]:
 
 
 async def check_serves(cluster: Cluster, broker_id: int) -> None:
-    """ClientError for a broker that is not there, or not now."""
+    """Raise ClientError if the broker is unknown or fenced."""
     if broker_id not in cluster.node_ids:
         if broker_id in await fenced_brokers(cluster):
             raise ClientError(f"Broker {broker_id} does not serve now: it is fenced.")
@@ -132,7 +130,7 @@ async def check_serves(cluster: Cluster, broker_id: int) -> None:
 
 
 async def describe_quorum(cluster: Cluster) -> DescribeQuorumResponsePartitionData:
-    """The quorum of the controllers. ClientError where the cluster has none."""
+    """Describe the controller quorum. Raises ClientError if the cluster has none."""
 
     async def ask() -> DescribeQuorumResponse:
         response = await cluster.ask_any(
@@ -159,7 +157,7 @@ async def describe_quorum(cluster: Cluster) -> DescribeQuorumResponsePartitionDa
 
 
 async def api_versions(cluster: Cluster, node_id: int | None = None) -> ApiVersionsResponse:
-    """What a broker serves, and the features; None: any broker."""
+    """Fetch the API versions and features of a broker, or of any if `node_id` is None."""
 
     async def ask() -> ApiVersionsResponse:
         request = ApiVersionsRequest(
@@ -176,7 +174,7 @@ async def api_versions(cluster: Cluster, node_id: int | None = None) -> ApiVersi
 
 
 def features(response: ApiVersionsResponse) -> list[Feature]:
-    """By name."""
+    """Return the features in an ApiVersions response, sorted by name."""
     levels = {feature.name: feature.max_version_level for feature in response.finalized_features}
     return sorted(
         Feature(f.name, f.min_version, f.max_version, levels.get(f.name, 0))
@@ -191,7 +189,7 @@ async def update_features(
     *,
     validate_only: bool = False,
 ) -> None:
-    """Bring the features to their levels, all or none; 0 turns one off. BrokerError."""
+    """Set feature levels atomically; 0 disables a feature. Raises BrokerError if refused."""
 
     async def update() -> None:
         response = await cluster.ask_any(
@@ -218,7 +216,7 @@ async def update_features(
 async def list_reassignments(
     cluster: Cluster, partitions: Sequence[TopicPartition] | None = None
 ) -> list[Reassignment]:
-    """What is being moved; None: of all partitions."""
+    """List the ongoing reassignments of `partitions`, or of all partitions if None."""
     topics: dict[str, ListPartitionReassignmentsTopics] = {}
     for topic, index in partitions or ():
         topics.setdefault(
@@ -247,7 +245,10 @@ async def elect_leaders(
     election_type: ElectionType,
     partitions: Sequence[TopicPartition] | None = None,
 ) -> list[Election]:
-    """None: all partitions that need it. BrokerError where nothing was tried."""
+    """Elect leaders for `partitions`, or if None, for all that need an election.
+
+    Raises BrokerError if the whole request is refused.
+    """
     topics: dict[str, TopicPartitions] = {}
     for topic, index in partitions or ():
         topics.setdefault(topic, TopicPartitions(topic=topic)).partitions.append(index)
@@ -271,7 +272,7 @@ async def elect_leaders(
 
 
 async def unregister_broker(cluster: Cluster, broker_id: int) -> None:
-    """Forget a broker that is gone. BrokerError where it is unknown or still there."""
+    """Unregister a broker that is gone. Raises BrokerError if the controller refuses."""
 
     async def unregister() -> None:
         response = await cluster.ask_any(
@@ -283,7 +284,7 @@ async def unregister_broker(cluster: Cluster, broker_id: int) -> None:
 
 
 async def unregister_controller(cluster: Cluster, controller_id: int) -> None:
-    """Forget a controller that is gone. BrokerError where it is unknown, or active."""
+    """Unregister a controller that is gone. Raises BrokerError if it is unknown or active."""
 
     async def unregister() -> None:
         response = await cluster.ask_any(

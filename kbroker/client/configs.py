@@ -1,4 +1,4 @@
-"""Configurations of topics, brokers, groups and client metrics: read, changed, listed."""
+"""Reads, changes and lists the configs of topics, brokers, groups and client metrics."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 
 class Resource(NamedTuple):
-    """Whose configuration; of a broker the node id in digits, empty for the default of all."""
+    """A config resource. A broker's name is its node id, or empty for the cluster default."""
 
     type: ResourceType
     name: str
@@ -64,7 +64,7 @@ class Config:
 
 
 class Change(NamedTuple):
-    """What to do to a key; `value` is None for DELETE."""
+    """An operation on one config key. `value` is None for DELETE."""
 
     operation: ConfigOperation
     name: str
@@ -139,7 +139,7 @@ async def _ask(
 async def alter_configs(
     cluster: Cluster, resource: Resource, changes: Sequence[Change], *, validate_only: bool
 ) -> None:
-    """All of the changes or none. BrokerError where they are refused."""
+    """Change a resource's configs atomically. Raises BrokerError if the broker refuses."""
     await _check_exists(cluster, resource)
     request = IncrementalAlterConfigsRequest(
         resources=[
@@ -167,7 +167,7 @@ async def alter_configs(
 async def list_config_resources(
     cluster: Cluster, types: Iterable[ResourceType] = ()
 ) -> list[Resource]:
-    """What has, or could have, a configuration; no types: all that we know."""
+    """List the resources of these types, or of all known types, that can have configs."""
     wanted = [int(each) for each in types]
 
     async def ask() -> ListConfigResourcesResponse:
@@ -194,14 +194,14 @@ def resource_text(resource: Resource) -> str:
 
 
 def _node(resource: Resource) -> int | None:
-    """The one broker that knows its own configuration; None where any can be asked."""
+    """Return the broker that must be asked about a resource, or None if any will do."""
     if resource.type in (ResourceType.BROKER, ResourceType.BROKER_LOGGER) and resource.name:
         return int(resource.name)
     return None
 
 
 async def _check_exists(cluster: Cluster, resource: Resource) -> None:
-    # An unknown topic or broker counts as retriable, and asking again does not bring it about.
+    # The error for an unknown topic or broker is retriable, but retrying would not help.
     node = _node(resource)
     if node is not None:
         await check_serves(cluster, node)

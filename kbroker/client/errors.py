@@ -1,4 +1,4 @@
-"""What the client raises: always a sentence that a person can act on."""
+"""The client's exceptions. Each message is a sentence that a user can act on."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ class ClientError(Exception):
 
 
 class Disconnected(ClientError):
-    """The connection broke, or cannot be had: worth another try, perhaps with another broker."""
+    """The connection broke or could not be opened. Retriable, perhaps with another broker."""
 
 
 class Refused(Disconnected):
-    """The host is there, and nobody listens at the port."""
+    """The host refused the connection: nothing listens on the port."""
 
 
 class AuthenticationFailed(ClientError):
@@ -26,7 +26,7 @@ class Unsupported(ClientError):
 
 
 class BrokerError(ClientError):
-    """A broker answered with an error code."""
+    """A broker responded with an error code."""
 
     def __init__(self, what: str, code: ErrorCode, message: str | None = None) -> None:
         reason = (message or code.message or code.name).rstrip(".")
@@ -35,13 +35,13 @@ class BrokerError(ClientError):
 
 
 def check(code: int, what: str, message: str | None = None) -> None:
-    """BrokerError unless the code is 0."""
+    """Raise BrokerError unless the error code is 0."""
     if code != ErrorCode.NONE:
         raise BrokerError(what, error_code(code), message)
 
 
 def error_code(code: int) -> ErrorCode:
-    """A code that this version does not know counts as UNKNOWN_SERVER_ERROR, as in Kafka."""
+    """Convert a number to an ErrorCode; unknown ones are UNKNOWN_SERVER_ERROR, as in Kafka."""
     try:
         return ErrorCode(code)
     except ValueError:
@@ -55,5 +55,5 @@ def is_retriable(error: ClientError) -> bool:
 
 
 def is_loading(error: ClientError) -> bool:
-    """Whether a coordinator is there and loads its groups first."""
+    """Return True if the error means that a coordinator is still loading its state."""
     return isinstance(error, BrokerError) and error.code is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS

@@ -48,8 +48,8 @@ if TYPE_CHECKING:
 
 SESSION_TIMEOUT_MS = 45_000
 REBALANCE_TIMEOUT_MS = 20_000
-# The slowest member decides when a JoinGroup is answered. Java's consumers may take 5 minutes to
-# come back for records (max.poll.interval.ms).
+# The JoinGroup response waits for the slowest member. Java consumers may take 5 minutes between
+# polls (max.poll.interval.ms).
 JOIN_TIMEOUT_S = 305.0
 HEARTBEAT_S = 3.0
 JOINS_MAX = 100
@@ -63,13 +63,13 @@ _REJOIN = (
     ErrorCode.UNKNOWN_MEMBER_ID,
 )
 
-# Until a partition that was added is noticed. Apache Kafka's consumers need up to 5 minutes
+# How often to check for new partitions. Apache Kafka's consumers take up to 5 minutes
 # (metadata.max.age.ms).
 PARTITIONS_EVERY_S = 30.0
 
 
 class GroupConsumer:
-    """One member. `must_rejoin` says that the group is being shared out anew."""
+    """One group member. `must_rejoin` is True when the group is rebalancing."""
 
     def __init__(
         self, cluster: Cluster, group_id: str, topic: str, start_at: int, heartbeat_s: float
@@ -83,10 +83,13 @@ class GroupConsumer:
         self._member_id = ""
         self._generation = -1
         self._count_at_first: int | None = None  # of partitions
-        self._shared_out: dict[str, int] = {}  # by this member as leader: partitions of each topic
+        self._shared_out: dict[str, int] = {}  # partition counts last assigned as leader
 
     async def join(self) -> dict[tuple[str, int], int]:
-        """The partitions assigned to this member, and where to read each from. ClientError."""
+        """Join the group and return the start offset of each assigned partition.
+
+        Raises ClientError if joining fails.
+        """
         for _ in range(JOINS_MAX):
             try:
                 partitions = await self._cluster.retry(self._join)
@@ -149,8 +152,9 @@ class GroupConsumer:
     async def _assign(
         self, subscriptions: Mapping[str, Sequence[str]]
     ) -> list[SyncGroupRequestAssignment]:
-        """The range assignor's shares of each topic, for the members that subscribe to it:
-        consecutive partitions, the first members get one more.
+        """Assign each topic to its subscribers with the range assignor.
+
+        Each member gets consecutive partitions, and the first members get any extra ones.
         """
         await self._cluster.topic(self._topic, needs_leaders=False)
         readers: dict[str, list[str]] = {}
@@ -162,7 +166,7 @@ class GroupConsumer:
         for name, members in readers.items():
             topic = self._cluster.topics.get(name)
             self._shared_out[name] = 0 if topic is None else len(topic.partitions)
-            if topic is None:  # another member subscribes to what does not exist yet
+            if topic is None:  # another member's topic does not exist yet
                 continue
             for member, share in range_shares(len(topic.partitions), members).items():
                 if share:
@@ -182,7 +186,7 @@ class GroupConsumer:
         topic = self._cluster.topics.get(self._topic)
         if self._count_at_first is None and topic is not None:
             self._count_at_first = len(topic.partitions)
-        # Whoever wants what arrives from now on wants all of a partition that is new.
+        # A partition added since this member started is read from its beginning.
         new = {
             (name, index): self._start_at if index < (self._count_at_first or 0) else BEGINNING
             for name, index in partitions
@@ -194,7 +198,7 @@ class GroupConsumer:
         }
 
     async def commit(self, positions: Mapping[tuple[str, int], int]) -> None:
-        """Commit where reading goes on. A rebalance meanwhile is no error: it is read again."""
+        """Commit positions. A concurrent rebalance is no error: the records are read again."""
         if not positions:
             return
 
@@ -215,7 +219,7 @@ class GroupConsumer:
             self.must_rejoin = True
 
     async def heartbeats(self) -> None:
-        """Until cancelled: keeps the membership, and notices rebalances."""
+        """Send heartbeats until cancelled, and set `must_rejoin` on a rebalance."""
         while True:
             await trio.sleep(self._heartbeat_s)
             if self.must_rejoin:
@@ -229,11 +233,11 @@ class GroupConsumer:
                     raise
 
     async def look_for_partitions(self) -> None:
-        """Until cancelled: as the leader, have the group share out anew what has become more."""
+        """Watch for new partitions until cancelled. As group leader, rebalance if any appear."""
         while True:
             await trio.sleep(PARTITIONS_EVERY_S)
             if self._shared_out and not self.must_rejoin:
-                with suppress(ClientError):  # it is looked for again
+                with suppress(ClientError):  # retried in the next round
                     await self._cluster.refresh(self._shared_out)
                     self.must_rejoin = self.must_rejoin or any(
                         len(self._cluster.topics[name].partitions) > count
@@ -254,7 +258,7 @@ class GroupConsumer:
         check(response.error_code, f"Cannot stay in group {self._group_id!r}")
 
     async def leave(self) -> None:
-        """Give the partitions back at once instead of at the session's end."""
+        """Leave the group, so that it need not wait for the session to time out."""
         if not self._member_id:
             return
         coordinator = await self._cluster.coordinator(self._group_id)
@@ -274,7 +278,7 @@ LEAVE_TIMEOUT_S = 2.0
 async def joined(
     cluster: Cluster, group_id: str, topic: str, start_at: int, heartbeat_s: float = HEARTBEAT_S
 ) -> AsyncIterator[GroupConsumer]:
-    """A member that sends heartbeats inside the block and leaves the group at its end."""
+    """Yield a member that sends heartbeats inside the block and leaves the group on exit."""
     member = GroupConsumer(cluster, group_id, topic, start_at, heartbeat_s)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(member.heartbeats)
@@ -285,12 +289,12 @@ async def joined(
             nursery.cancel_scope.cancel()
             with trio.move_on_after(LEAVE_TIMEOUT_S) as scope:
                 scope.shield = True
-                with suppress(ClientError):  # else the session ends by itself
+                with suppress(ClientError):  # otherwise the session times out
                     await member.leave()
 
 
 def range_shares(partition_count: int, members: list[str]) -> dict[str, range]:
-    """Kafka's RangeAssignor for one topic; `members` sorted."""
+    """Divide one topic among the sorted `members`, like Kafka's RangeAssignor."""
     each, more = divmod(partition_count, len(members))
     shares: dict[str, range] = {}
     start = 0

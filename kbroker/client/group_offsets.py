@@ -1,4 +1,4 @@
-"""Changes to a group by somebody who is no member: sets or deletes its offsets, deletes the group.
+"""Group administration: sets or deletes a group's offsets, or deletes the group.
 
 Each function asks the coordinator once. A caller that changes one thing wraps it in
 `cluster.retry`.
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from .cluster import Cluster, TopicPartition
 
 NO_MEMBER = ""
-NO_GENERATION = -1  # of one who commits without being a member, which an active group refuses
+NO_GENERATION = -1  # for a non-member's commit, which an active group refuses
 
 
 async def commit_offsets(
@@ -42,7 +42,7 @@ async def commit_offsets(
     generation: int = NO_GENERATION,
     metadata: str = "",
 ) -> None:
-    """BrokerError for the first partition that is refused."""
+    """Commit a group's offsets. Raises BrokerError for the first partition that is refused."""
     topics: dict[str, OffsetCommitRequestTopic] = {}
     for (topic, index), offset in offsets.items():
         topics.setdefault(topic, OffsetCommitRequestTopic(name=topic)).partitions.append(
@@ -68,7 +68,10 @@ async def commit_offsets(
 async def delete_offsets(
     cluster: Cluster, group_id: str, partitions: Iterable[TopicPartition]
 ) -> None:
-    """BrokerError for the first partition that is refused, as one that a member reads is."""
+    """Delete a group's offsets.
+
+    Raises BrokerError for the first partition that is refused, such as one that a member consumes.
+    """
     topics: dict[str, OffsetDeleteRequestTopic] = {}
     for topic, index in partitions:
         topics.setdefault(topic, OffsetDeleteRequestTopic(name=topic)).partitions.append(
@@ -89,7 +92,7 @@ async def delete_offsets(
 
 
 async def delete_group(cluster: Cluster, group_id: str) -> None:
-    """BrokerError where it has members."""
+    """Delete a group. Raises BrokerError if it has members."""
     response = await cluster.ask(
         await cluster.coordinator(group_id),
         DeleteGroupsRequest(groups_names=[group_id]),

@@ -34,14 +34,14 @@ MessageT = TypeVar("MessageT", bound=Message)
 
 CONSUMER_TYPE = "consumer"  # the groups of KIP-848; older brokers have only classic ones
 CONSUMER_PROTOCOL = "consumer"
-DESCRIBED_TYPES = ("classic", CONSUMER_TYPE, "")  # the others' offsets are of another kind
+DESCRIBED_TYPES = ("classic", CONSUMER_TYPE, "")  # other types store offsets differently
 WITHOUT_MEMBERS = ("Empty", "Dead")  # states of a group
 _VERSION_BYTES = 2
 
 
 @dataclass(slots=True)
 class GroupListing:
-    """A group by its name; `type` is empty where the broker is too old to say."""
+    """A ListGroups entry. `type` is empty if the broker is too old to report it."""
 
     group_id: str
     state: str
@@ -62,9 +62,9 @@ class GroupMember:
 
 @dataclass(slots=True)
 class PartitionLag:
-    """A committed offset and how many offsets lie after it.
+    """A partition's committed offset, end offset and lag.
 
-    None where nothing is committed, and where no leader says what the end is.
+    Fields are None if nothing is committed, or if no leader reported the end offset.
     """
 
     topic: str
@@ -88,9 +88,9 @@ class GroupDescription:
 
 
 async def list_groups(cluster: Cluster) -> list[GroupListing]:
-    """The groups of every broker, by name."""
+    """List the groups of all brokers, sorted by name."""
 
-    # All anew after an error: if a broker has gone, others have its groups.
+    # Start over after an error: if a broker has gone, others now have its groups.
     async def listed() -> dict[str, GroupListing]:
         found: dict[str, GroupListing] = {}
         for node_id in cluster.node_ids:
@@ -102,8 +102,9 @@ async def list_groups(cluster: Cluster) -> list[GroupListing]:
 
 
 async def find_groups(cluster: Cluster, names: Iterable[str]) -> dict[str, GroupListing]:
-    """Those of them that exist. ClientError where a coordinator is not there to say so; other
-    brokers are not asked.
+    """Return the named groups that exist, asking only their coordinators.
+
+    Raises ClientError if a coordinator is unavailable.
     """
     wanted = list(dict.fromkeys(names))
 
@@ -130,14 +131,14 @@ async def _listed_by(cluster: Cluster, node_id: int) -> dict[str, GroupListing]:
 
 
 async def find_group(cluster: Cluster, group_id: str) -> GroupListing:
-    """ClientError where there is no such group."""
+    """Look up one group. Raises ClientError if it does not exist."""
     for listing in (await find_groups(cluster, [group_id])).values():
         return listing
     raise ClientError(f"There is no group {group_id!r}.")
 
 
 async def describe_group(cluster: Cluster, listing: GroupListing) -> GroupDescription:
-    """ClientError for a group of a type that has no committed offsets."""
+    """Return a group's members and lag. Raises ClientError if its type has no committed offsets."""
     group_id = listing.group_id
     if listing.type not in DESCRIBED_TYPES:
         raise ClientError(
@@ -213,7 +214,7 @@ async def _describe_consumer(cluster: Cluster, group_id: str) -> GroupDescriptio
 
 
 def assigned_partitions(assignment: bytes) -> list[TopicPartition]:
-    """The partitions of a consumer's assignment; none where it is not to be read."""
+    """Return the partitions in a consumer assignment, or none if it cannot be decoded."""
     decoded = _decoded(ConsumerProtocolAssignment, assignment)
     if decoded is None:
         return []
@@ -223,13 +224,13 @@ def assigned_partitions(assignment: bytes) -> list[TopicPartition]:
 
 
 def subscribed_topics(subscription: bytes) -> list[str]:
-    """The topics of a consumer's subscription; none where it is not to be read."""
+    """Return the topics in a consumer subscription, or none if it cannot be decoded."""
     decoded = _decoded(ConsumerProtocolSubscription, subscription)
     return [] if decoded is None else decoded.topics
 
 
 def _decoded(message_class: type[MessageT], content: bytes) -> MessageT | None:
-    """What consumers tell each other, with its version before it."""
+    """Decode a version-prefixed consumer protocol message, or return None if it is invalid."""
     if len(content) < _VERSION_BYTES:
         return None
     version = min(int.from_bytes(content[:_VERSION_BYTES], "big"), message_class.MAX_VERSION)

@@ -41,7 +41,7 @@ class LogDirReplica:
 
 @dataclass(slots=True, kw_only=True)
 class LogDir:
-    """A directory; None where an old broker does not say, or the directory is offline."""
+    """A log directory. Its sizes are None if it is offline or the broker is too old."""
 
     broker: int
     path: str
@@ -57,7 +57,7 @@ async def describe_log_dirs(
     brokers: Iterable[int],
     partitions: Sequence[TopicPartition] | None = None,
 ) -> list[LogDir]:
-    """Every directory of the brokers, with the replicas of these partitions (None: all)."""
+    """Describe the brokers' log directories, with replicas of `partitions` (all if None)."""
     topics: dict[str, DescribableLogDirTopic] | None = None
     if partitions is not None:
         topics = {}

@@ -1,7 +1,7 @@
-"""Computes new offsets for a group, in all the ways that kafka-consumer-groups has.
+"""Computes new offsets for a group, with every reset mode of kafka-consumer-groups.
 
-`plan_reset` asks the brokers and changes nothing; `commit_offsets` carries the plan out. As in
-Kafka's tool, an offset outside of the log becomes the nearest offset inside it.
+`plan_reset` queries the brokers and changes nothing; `commit_offsets` carries out the plan. As in
+Kafka's tool, an offset outside the log becomes the nearest offset inside it.
 """
 
 from __future__ import annotations
@@ -34,14 +34,14 @@ class ToOffset:
 
 @dataclass(frozen=True, slots=True)
 class ShiftBy:
-    """So many offsets on from what is committed; back if below 0."""
+    """The committed offset plus `count`, which may be negative."""
 
     count: int
 
 
 @dataclass(frozen=True, slots=True)
 class ToCurrent:
-    """What is committed, and the end where nothing is."""
+    """The committed offset, or the end offset if nothing is committed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +55,7 @@ Way = ToTime | ToOffset | ShiftBy | ToCurrent | ToGiven
 
 
 class PlannedOffset(NamedTuple):
-    """What would be committed for a partition; `note` says where the way was not followed."""
+    """A partition's planned offset. `note` explains any deviation from the requested mode."""
 
     topic: str
     partition: int
@@ -70,7 +70,10 @@ async def plan_reset(
     committed: Mapping[TopicPartition, int],
     way: Way,
 ) -> list[PlannedOffset]:
-    """By topic and partition. `cluster.topics` must have the topics. ClientError."""
+    """Compute the new offsets, sorted by topic and partition.
+
+    `cluster.topics` must have the topics. Raises ClientError if an offset cannot be determined.
+    """
     starts = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
     ends = await offsets_for(cluster, dict.fromkeys(partitions, END))
     found: dict[TopicPartition, int] = {}
@@ -93,7 +96,10 @@ async def plan_reset(
 def decide(
     partition: TopicPartition, way: Way, committed: int | None, start: int, end: int, at_time: int
 ) -> PlannedOffset:
-    """`at_time` is what was found for a ToTime, -1 for nothing. ClientError."""
+    """Compute one partition's new offset. `at_time` is the offset found for a ToTime, or -1.
+
+    Raises ClientError for a ShiftBy without a committed offset.
+    """
     note = ""
     match way:
         case ToTime(timestamp):

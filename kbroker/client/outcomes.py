@@ -18,19 +18,19 @@ if TYPE_CHECKING:
 
 
 class Outcomes:
-    """One partition that is refused costs nothing of the others, and what was done is known."""
+    """Tracks each partition's result, so that one failure does not affect the others."""
 
     def __init__(self, cluster: Cluster, partitions: Iterable[TopicPartition], verb: str) -> None:
-        """`verb`: what is not done to a partition that is refused, as "moved"."""
+        """Track `partitions`. `verb`, such as "moved", completes "could not be ..." in errors."""
         self._cluster = cluster
         self._verb = verb
         self.left = dict.fromkeys(partitions)
         self.done: dict[TopicPartition, int] = {}
         self.failures: list[ClientError] = []
-        self._passing: list[ClientError] = []  # of the last attempt
+        self._passing: list[ClientError] = []  # retriable errors of the last attempt
 
     async def collect(self, ask: Callable[[], Awaitable[None]]) -> None:
-        """Let `ask` take the answers for what is `left`, again after an error that may pass."""
+        """Call `ask` to process the partitions in `left`, and again after a retriable error."""
 
         async def attempt() -> None:
             self._passing = []
@@ -44,7 +44,7 @@ class Outcomes:
             self.failures += self._passing if error in self._passing else [error]
 
     def by_leader(self) -> dict[int, list[TopicPartition]]:
-        """What is left, by the node that leads it. What has no leader does not hold up others."""
+        """Group the remaining partitions by leader. Leaderless ones are left for a retry."""
         leaders: dict[int, list[TopicPartition]] = {}
         for topic, index in self.left:
             if self._cluster.has_leader(topic, index):
@@ -56,7 +56,7 @@ class Outcomes:
     async def ask(
         self, leader: int, request: Message, response_class: type[ResponseT]
     ) -> ResponseT | None:
-        """None if the broker does not answer for its partitions. That does not hold up others."""
+        """Send a request to a leader. If it is unreachable, note the error and return None."""
         try:
             return await self._cluster.ask(leader, request, response_class)
         except Disconnected as error:
@@ -64,7 +64,7 @@ class Outcomes:
             return None
 
     def take(self, topic: str, index: int, code: int, value: int = 0) -> None:
-        """A partition's answer."""
+        """Record one partition's result."""
         partition = (topic, index)
         if code == ErrorCode.NONE:
             self.done[partition] = value

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
 BATCH_BYTES = 64 * 1024
 REQUEST_BYTES_MAX = 512 * 1024
-# At most, of a record before its key: its length, attributes, timestamp and offset.
+# The maximum size of a record's fields before the key: length, attributes, timestamp and offset.
 RECORD_BEGINNING = VARINT_BYTES_MAX + 1 + VARLONG_BYTES_MAX + VARINT_BYTES_MAX
 ALL_REPLICAS = -1
 SEQUENCE_END = 1 << 31
@@ -46,7 +46,7 @@ NO_PRODUCER = -1
 
 
 class CopiedBatch:
-    """A batch as another log has it, of whole and consecutive records."""
+    """A batch copied from another log. Its records must be complete and consecutive."""
 
     __slots__ = ("_content", "record_count", "size_bytes")
 
@@ -79,7 +79,11 @@ class _NewBatch(BatchBuilder):
 
 
 class Producer:
-    """Use `start` first. `send` collects; `flush` writes, and returns once all is acknowledged."""
+    """A producer for one topic.
+
+    Call `start` first. `send` buffers a record, and `flush` writes the buffer and waits for the
+    acknowledgements.
+    """
 
     def __init__(
         self,
@@ -94,7 +98,7 @@ class Producer:
         transactional_id: str | None = None,
         batch_bytes: int = BATCH_BYTES,
     ) -> None:
-        """`batch_bytes`: what a batch takes at most, unless a record alone is larger."""
+        """Create a producer. `batch_bytes` limits a batch, unless a single record is larger."""
         self._cluster = cluster
         self._name = topic
         self._rng = rng
@@ -109,13 +113,16 @@ class Producer:
         self._producer_epoch = NO_PRODUCER
         self._sequences: dict[int, int] = {}
         self._batches: dict[int, deque[_NewBatch | CopiedBatch]] = {}
-        self._refusal: BrokerError | None = None  # the first
+        self._refusal: BrokerError | None = None  # the first non-retriable error
         self._keyless_partition = 0
         self.buffered_bytes = 0
         self.sent_count = 0
 
     async def start(self) -> None:
-        """Find the topic, creating it where the broker does so; get a producer id. ClientError."""
+        """Look up or auto-create the topic, and get a producer id.
+
+        Raises ClientError if either fails.
+        """
         self._topic = await self._cluster.topic(self._name, create=True, needs_leaders=False)
         self._keyless_partition = self._any_partition()
         if self._is_idempotent:
@@ -143,7 +150,11 @@ class Producer:
         headers: Sequence[tuple[str, bytes | None]] = (),
         partition: int | None = None,
     ) -> None:
-        """Take a record; its key chooses the partition, else any that is kept for a batch."""
+        """Buffer a record.
+
+        By default its key selects the partition. Keyless records stick to one random partition per
+        batch.
+        """
         if partition is None:
             partition = (
                 self._keyless_partition
@@ -164,7 +175,7 @@ class Producer:
         self.buffered_bytes += last.size_bytes - before
 
     def send_copied(self, timestamp_ms: int, content: bytes, partition: int) -> None:
-        """Take a record of another batch, see BatchBuilder.append_copied."""
+        """Buffer a record copied from another batch. See `BatchBuilder.append_copied`."""
         batches = self._batches.setdefault(partition, deque())
         last = batches[-1] if batches else None
         if (
@@ -181,10 +192,10 @@ class Producer:
         self.buffered_bytes += batch.size_bytes
 
     async def flush(self) -> None:
-        """Write everything; ClientError where a record cannot be written, or not in time.
+        """Write all buffered records. Raises ClientError if one cannot be written in time.
 
-        What a partition refuses for good is dropped, with what was to follow it there; all that
-        goes to others is written before the error is raised.
+        After a non-retriable error, that partition's remaining records are dropped. The other
+        partitions' records are written before the error is raised.
         """
         while self._batches:
             await self._cluster.retry(self._write_round)
@@ -194,7 +205,7 @@ class Producer:
         self._keyless_partition = self._any_partition()
 
     def _any_partition(self) -> int:
-        """One that has a leader, if there is such a one."""
+        """Pick a random partition, preferring those that have a leader."""
         index = self._rng.randrange(self.partition_count)
         if self._cluster.has_leader(self._name, index):
             return index
@@ -202,9 +213,9 @@ class Producer:
         return self._rng.choice(led) if led else index
 
     async def _write_round(self) -> None:
-        """One batch of each partition, by leader. What is written leaves the buffer at once.
+        """Send each partition's first batch to its leader, and drop it once it is written.
 
-        An error that may pass is raised after the others have theirs.
+        A retriable error is raised only after the other leaders have had their batches.
         """
         by_leader: dict[int, list[int]] = {}
         passing: list[ClientError] = []
@@ -246,7 +257,7 @@ class Producer:
         passing: BrokerError | None = None
         for topic in response.responses:
             for result in topic.partition_responses:
-                # A batch that was written by an attempt whose answer got lost counts as written.
+                # A duplicate was written by an earlier attempt whose response was lost.
                 if result.error_code in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
                     self._written(result.index)
                     continue
@@ -267,7 +278,7 @@ class Producer:
             raise passing
 
     def _next(self, partition: int) -> bytes:
-        """The first batch that waits for this partition."""
+        """Encode the first buffered batch of a partition."""
         batch = self._batches[partition][0]
         sequence = self._sequences.get(partition, 0) if self._producer_id >= 0 else NO_PRODUCER
         is_transactional = self._transactional_id is not None
@@ -298,7 +309,7 @@ class Producer:
 def _grouped(
     partitions: list[int], batches: dict[int, deque[_NewBatch | CopiedBatch]]
 ) -> list[list[int]]:
-    """Requests of at most REQUEST_BYTES_MAX, or of one larger batch."""
+    """Group partitions into requests of at most REQUEST_BYTES_MAX, or of one larger batch."""
     groups: list[list[int]] = []
     size = 0
     for partition in partitions:

@@ -1,4 +1,4 @@
-"""Reads the records of a topic from where the caller says."""
+"""Looks up offsets and reads the records of a topic."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
     from .cluster import Cluster, TopicPartition
 
-BEGINNING = -2  # ListOffsets' timestamps with a meaning of their own
+BEGINNING = -2  # special ListOffsets timestamps
 END = -1
 MAX_TIMESTAMP = -3  # the record with the largest timestamp
 EARLIEST_LOCAL = -4
@@ -41,7 +41,7 @@ LEADERS_WAIT_S = 0.1
 
 
 class Isolation(IntEnum):
-    """What of transactions a reader sees: all, or what is committed."""
+    """A reader's isolation level: all records, or only committed ones."""
 
     READ_UNCOMMITTED = 0
     READ_COMMITTED = 1
@@ -49,7 +49,7 @@ class Isolation(IntEnum):
 
 @dataclass(slots=True)
 class ConsumedRecord:
-    """A record and where it lies."""
+    """A record with its topic, partition and offset."""
 
     topic: str
     partition: int
@@ -62,7 +62,7 @@ class ConsumedRecord:
 
 
 class FoundOffset(NamedTuple):
-    """What ListOffsets found; -1 for both where no record is so new."""
+    """A ListOffsets result. Both fields are -1 if no record is that recent."""
 
     offset: int
     timestamp_ms: int
@@ -73,9 +73,9 @@ async def list_offsets(
     wanted: Mapping[TopicPartition, int],
     isolation: Isolation = Isolation.READ_UNCOMMITTED,
 ) -> dict[TopicPartition, FoundOffset]:
-    """The first offset at or after each partition's timestamp in ms, or at one with a meaning.
+    """Find the first offset at or after each partition's timestamp in milliseconds.
 
-    `cluster.topics` must have the topics.
+    Special timestamps such as END are allowed. `cluster.topics` must have the topics.
     """
 
     async def ask() -> dict[TopicPartition, FoundOffset]:
@@ -90,7 +90,7 @@ async def list_offsets(
 async def leaders_offsets(
     cluster: Cluster, wanted: Mapping[TopicPartition, int]
 ) -> dict[TopicPartition, FoundOffset]:
-    """As `list_offsets`, without partitions that have no leader, or one that does not answer."""
+    """Find offsets like `list_offsets`, omitting partitions without a responding leader."""
     found: dict[TopicPartition, FoundOffset] = {}
 
     async def ask() -> None:
@@ -126,7 +126,7 @@ async def _ask_leader(
     wanted: Mapping[TopicPartition, int],
     isolation: Isolation,
 ) -> dict[TopicPartition, FoundOffset]:
-    """BrokerError for the first partition that is refused."""
+    """Send ListOffsets to one leader. Raises BrokerError for the first refused partition."""
     topics: dict[str, ListOffsetsTopic] = {}
     for topic, index in partitions:
         topics.setdefault(topic, ListOffsetsTopic(name=topic)).partitions.append(
@@ -154,7 +154,7 @@ async def offsets_for(
     wanted: Mapping[TopicPartition, int],
     isolation: Isolation = Isolation.READ_UNCOMMITTED,
 ) -> dict[TopicPartition, int]:
-    """As `list_offsets`, but for a time after the last record the end."""
+    """Find offsets like `list_offsets`, using the end for a time after the last record."""
     found = await list_offsets(cluster, wanted, isolation)
     late = {partition: END for partition, (offset, _) in found.items() if offset < 0}
     found |= await list_offsets(cluster, late, isolation)
@@ -170,7 +170,7 @@ class FetchedBatch(NamedTuple):
     content: memoryview
 
     def records(self) -> Iterator[Record]:
-        """The new ones. StorageError."""
+        """Yield the records from `position` on. Raises StorageError if the batch is corrupt."""
         for record in formats.records(self.content, self.header, check_crc=True):
             if record.offset >= self.position:
                 yield record
@@ -178,7 +178,7 @@ class FetchedBatch(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class _Fetched:
-    """A partition's answer: batches, the first of which may begin before the position."""
+    """One partition's fetched batches. The first may begin before the fetch position."""
 
     where: TopicPartition
     batches: memoryview
@@ -195,25 +195,28 @@ class Reader:
         isolation: Isolation = Isolation.READ_COMMITTED,
         reset_to: int | None = None,
     ) -> None:
-        """`reset_to`: the ListOffsets timestamp at which reading goes on in a partition whose log
-        has no such offset (any more), as auto.offset.reset. None: it is a BrokerError.
+        """Create a reader that starts at `positions`.
+
+        `reset_to` is the ListOffsets timestamp at which to resume if a position is out of range,
+        like auto.offset.reset. If it is None, reading raises BrokerError instead.
         """
         self.positions = dict(positions)
         self._cluster = cluster
         self._isolation = isolation
         self._reset_to = reset_to
         self._out_of_range: dict[TopicPartition, int] = {}
-        self._is_outdated = False  # what is known of the leaders
+        self._is_outdated = False  # the leader metadata is stale
 
     async def read(self, max_wait_s: float) -> Iterator[list[ConsumedRecord]]:
-        """What the leaders have, a batch at a time; nothing after about max_wait_s. ClientError.
+        """Fetch records, waiting about `max_wait_s`, and return them one batch at a time.
 
-        What is not taken from the iterator is read again.
+        Batches not taken from the iterator are fetched again. Raises ClientError if the fetch
+        fails.
         """
         return _consumed(await self.read_batches(max_wait_s))
 
     async def read_batches(self, max_wait_s: float) -> Iterator[FetchedBatch]:
-        """As `read`, but batches as they lie in the log. Records may be missing from them."""
+        """Fetch like `read`, but return the batches as stored, possibly with offset gaps."""
         if not self.positions:
             await trio.sleep(max_wait_s)
             return iter(())
@@ -223,12 +226,15 @@ class Reader:
             self._out_of_range.clear()
             fetched = fetched or await self._cluster.retry(lambda: self._read(max_wait_s))
         for part in fetched:
-            # To the end of the queue: a fetch has room for so much, and the first ones fill it.
+            # Move it to the end of the queue, because the first partitions can fill a whole fetch.
             self.positions[part.where] = self.positions.pop(part.where)
         return self._unpack_all(fetched)
 
     async def _read(self, max_wait_s: float) -> list[_Fetched]:
-        """What there is where there are leaders. If that is nothing, the others are an error."""
+        """Fetch the partitions that have leaders.
+
+        Raises BrokerError if that yields nothing and some partition has no leader.
+        """
         if self._is_outdated:
             await self._cluster.refresh({topic for topic, _ in self.positions})
             self._is_outdated = False
@@ -237,13 +243,13 @@ class Reader:
         if len(led) < len(self.positions):
             self._is_outdated = True
             if not found:
-                by_leader(self._cluster, self.positions)  # says which one has none
+                by_leader(self._cluster, self.positions)  # raises, naming the leaderless partition
         return found
 
     async def _ask_leaders(
         self, leaders: dict[int, list[TopicPartition]], max_wait_s: float
     ) -> list[_Fetched]:
-        """All of them. One that waits would hold up the records of another: none does first."""
+        """Fetch from all leaders, first without waiting, so that an idle one delays no other."""
         if len(leaders) == 1:
             return await self._fetch(*leaders.popitem(), max_wait_s)
         fetched = await self._fetch_all(leaders, 0)
@@ -279,7 +285,7 @@ class Reader:
             topics.setdefault(topic, FetchTopic(topic=topic)).partitions.append(
                 FetchPartition(
                     partition=index,
-                    # Without it a former leader would answer from whatever it has (KIP-320).
+                    # Without it, a former leader would respond from its stale log (KIP-320).
                     current_leader_epoch=self._cluster.leader_epoch(topic, index),
                     fetch_offset=self.positions[topic, index],
                     partition_max_bytes=FETCH_BYTES_MAX,
@@ -329,7 +335,7 @@ class Reader:
                 yield from self._unpack(part)
 
     def _unpack(self, part: _Fetched) -> Iterator[FetchedBatch]:
-        """The batches from the position on that consumers see: no markers, nothing aborted."""
+        """Yield the batches from the position on, skipping markers and aborted transactions."""
         where = part.where
         aborting: set[int] = set()
         pending = sorted(part.aborted, key=lambda transaction: transaction[1])
@@ -368,7 +374,7 @@ def _consumed(batches: Iterator[FetchedBatch]) -> Iterator[list[ConsumedRecord]]
 
 @contextmanager
 def told_of(where: TopicPartition) -> Iterator[None]:
-    """Makes a ClientError of a StorageError: records of this partition are broken."""
+    """Convert a StorageError from corrupt records to a ClientError that names the partition."""
     try:
         yield
     except StorageError as error:

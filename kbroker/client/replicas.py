@@ -1,6 +1,7 @@
-"""What brokers say of replicas: where each ends, how large it is, and which of them may lead.
+"""Queries brokers about replicas: end offsets, sizes and eligible leaders.
 
-A broker that does not answer soon is left out: people look at replicas when a broker is gone.
+A broker that does not respond quickly is omitted, because users often look at replicas when a
+broker is down.
 """
 
 from __future__ import annotations
@@ -48,32 +49,32 @@ if TYPE_CHECKING:
 
     # The ids of brokers that have a replica of each partition.
     Holders: TypeAlias = Mapping[TopicPartition, Iterable[int]]
-    # Something of each replica, by the id of its broker.
+    # A value for each replica, by partition and broker id.
     OfReplicas: TypeAlias = dict[TopicPartition, dict[int, int]]
-    # Asks one broker about its own.
+    # Queries one broker about its own replicas.
     Ask: TypeAlias = Callable[
         [Cluster, int, Collection[TopicPartition]], Awaitable[dict[TopicPartition, int]]
     ]
 
 PATIENCE_S: Final = 2.0
-# Of one that only looks. It may ask brokers that do not lead (DEBUGGING_REPLICA_ID).
+# Kafka's DEBUGGING_REPLICA_ID, which may also query followers.
 LOOKING_REPLICA_ID: Final = -2
 MIN_ISR: Final = "min.insync.replicas"
 TOPICS_A_REQUEST_MAX: Final = 500
 
 
 async def end_offsets(cluster: Cluster, holders: Holders) -> OfReplicas:
-    """Where the logs of these brokers' replicas end."""
+    """Return the log end offset of each of these replicas."""
     return await _ask_brokers(cluster, holders, _end_offsets)
 
 
 async def sizes(cluster: Cluster, holders: Holders) -> OfReplicas:
-    """How many bytes these brokers' replicas have."""
+    """Return the size in bytes of each of these replicas."""
     return await _ask_brokers(cluster, holders, _sizes)
 
 
 async def _ask_brokers(cluster: Cluster, holders: Holders, ask: Ask) -> OfReplicas:
-    """All at once, each of its own replicas."""
+    """Query all brokers concurrently, each about its own replicas."""
     of_broker: dict[int, list[TopicPartition]] = {}
     for partition, brokers in holders.items():
         for broker in brokers:
@@ -85,7 +86,7 @@ async def _ask_brokers(cluster: Cluster, holders: Holders, ask: Ask) -> OfReplic
             try:
                 answers = await ask(cluster, broker, partitions)
             except ClientError:
-                return  # as one that does not answer
+                return  # treated like no response
             for partition, answer in answers.items():
                 found[partition][broker] = answer
 
@@ -125,20 +126,21 @@ async def _sizes(
 
 
 async def ask_being_added(cluster: Cluster) -> dict[TopicPartition, int]:
-    """`being_added` by the reassignments that there are. Empty where no controller tells."""
+    """Fetch the reassignments and return `being_added` for them, or {} if that fails."""
     with trio.move_on_after(PATIENCE_S), suppress(ClientError):
         return being_added(await list_reassignments(cluster))
     return {}
 
 
 def being_added(reassignments: Iterable[Reassignment]) -> dict[TopicPartition, int]:
-    """How many replicas each partition is being given."""
+    """Return the number of replicas that are being added to each partition."""
     return {(each.topic, each.partition): len(each.adding) for each in reassignments}
 
 
 def replica_count(topic: Topic, partition: Partition, adding: Mapping[TopicPartition, int]) -> int:
-    """Without those that are being added, which need not be in sync yet. Apache Kafka's tools count
-    in the same way.
+    """Count a partition's replicas as Apache Kafka's tools do.
+
+    Replicas that are being added are excluded, because they need not be in sync yet.
     """
     return len(partition.replicas) - adding.get((topic.name, partition.index), 0)
 
@@ -150,7 +152,7 @@ def is_under_replicated(
 
 
 async def min_isrs(cluster: Cluster, topics: Iterable[str]) -> dict[str, int]:
-    """How many replicas must be in sync for acks=all, by topic."""
+    """Fetch min.insync.replicas for each topic."""
     found: dict[str, int] = {}
     left = iter(topics)
     while names := list(islice(left, TOPICS_A_REQUEST_MAX)):
@@ -172,8 +174,9 @@ async def min_isrs(cluster: Cluster, topics: Iterable[str]) -> dict[str, int]:
 async def eligible_leaders(
     cluster: Cluster, partitions: Collection[TopicPartition]
 ) -> dict[TopicPartition, list[int]]:
-    """The replicas outside the ISR that have all that was acknowledged (KIP-966). Empty if the
-    brokers do not know of such.
+    """Fetch each partition's eligible leader replicas (KIP-966), or {} if unsupported.
+
+    These are outside the ISR, but have all acknowledged records.
     """
     found: dict[TopicPartition, list[int]] = {}
     left = set(partitions)
@@ -194,7 +197,7 @@ async def eligible_leaders(
             for each in described.partitions
         }
         found.update((each, told[each]) for each in sorted(left & told.keys()))
-        # What was asked for first and is not there has gone meanwhile.
+        # If the cursor's partition is not in the response, it has been deleted.
         left -= {(topic, index), *told}
     return found
 

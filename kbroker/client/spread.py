@@ -49,12 +49,12 @@ _FENCED = (ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_PRODUCER_EPOCH)
 
 
 class Progress(NamedTuple):
-    """`done` of `total` offsets, and the records that these had: markers have offsets too."""
+    """Progress as `done` of `total` offsets. `records` excludes markers, which have offsets."""
 
     done: int
     total: int
     records: int
-    size_bytes: int  # as they lay in the source
+    size_bytes: int  # as stored in the source
 
 
 async def spread(
@@ -89,7 +89,7 @@ async def spread(
         codec=Codec.NONE,
         batch_bytes=min(BATCH_BYTES, batch_bytes_max),
     )
-    await producer.start()  # ends the last transaction of an earlier run, before anybody reads it
+    await producer.start()  # ends an earlier run's open transaction before any read
     starts = await _starts(cluster, plan, positions_id, metadata)
     ends = await offsets_for(cluster, dict.fromkeys(starts, END), Isolation.READ_COMMITTED)
     shares = _Shares(counts)
@@ -100,7 +100,7 @@ async def spread(
         return await work.run(report)
     except BaseException as error:
         with trio.move_on_after(ABORT_PATIENCE_S, shield=True), suppress(ClientError):
-            await producer.abort()  # else readers wait for it until it times out
+            await producer.abort()  # otherwise readers wait until it times out
         if isinstance(error, BrokerError):
             raise _explained(error, plan) from error
         raise
@@ -122,7 +122,7 @@ async def _starts(
         for where in partitions:
             starts[where] = max(starts[where], offsets.get(where, 0))
     if not spread_before:
-        # Says whose target it is before there is a record in it.
+        # This commit claims the target before any record is written to it.
         await cluster.retry(
             lambda: commit_offsets(cluster, positions_id, starts, metadata=metadata)
         )
@@ -130,7 +130,7 @@ async def _starts(
 
 
 async def _counts(cluster: Cluster, topic: str) -> list[int]:
-    """How many offsets each partition has."""
+    """Return the number of offsets in each partition of a topic."""
     partitions = [(topic, each.index) for each in cluster.topics[topic].partitions]
     first = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
     ends = await offsets_for(cluster, dict.fromkeys(partitions, END))
@@ -138,7 +138,7 @@ async def _counts(cluster: Cluster, topic: str) -> list[int]:
 
 
 class _Shares:
-    """Chooses partitions so that all have about as many records."""
+    """Chooses partitions so that all get about the same number of records."""
 
     def __init__(self, counts: Sequence[int]) -> None:
         self._heap = [(count, index) for index, count in enumerate(counts)]
@@ -147,7 +147,7 @@ class _Shares:
         self._most = max(counts)
 
     def take(self, records: int) -> int:
-        """The partition that gets them."""
+        """Assign this many records to the emptiest partition and return its index."""
         count, index = self._heap[0]
         heapq.heapreplace(self._heap, (count + records, index))
         self._sum += records
@@ -155,9 +155,7 @@ class _Shares:
         return index
 
     def can_be_levelled(self, records: int, left: int) -> bool:
-        """Whether all partitions can have as much in the end, if the next one gets these and `left`
-        records follow.
-        """
+        """Return True if `left` more records can even out the partitions after these `records`."""
         most = max(self._most, self._heap[0][0] + records)
         return most * len(self._heap) - self._sum - records <= left
 
@@ -187,7 +185,7 @@ class _Spreading:
         self._ends = ends
         self._batch_bytes_max = batch_bytes_max
         self._total = sum(max(end - starts[where], 0) for where, end in ends.items())
-        # So many records in a row may go to one partition.
+        # The most consecutive records that may go to one partition.
         self._run = max(self._total // producer.partition_count // UNEVENNESS, 1)
         self._run_partition = self._run_left = 0
         self._done = 0
@@ -222,7 +220,7 @@ class _Spreading:
         return self._progress()
 
     async def _step(self) -> dict[TopicPartition, int]:
-        """Write what one fetch brings; the positions that have moved by it."""
+        """Copy the records of one fetch, and return the positions that advanced."""
         reader, producer = self._reader, self._producer
         before = dict(reader.positions)
         for batch in await reader.read_batches(READ_WAIT_S):
@@ -238,7 +236,7 @@ class _Spreading:
         return moved
 
     def _progress(self) -> Progress:
-        # A batch may go on behind the end that the source had at the beginning.
+        # A batch may extend past the end offset that the source had at the start.
         total = max(self._total, self._done)
         return Progress(self._done, total, self._records, self._size_bytes)
 
@@ -253,7 +251,7 @@ class _Spreading:
         await self._producer.commit()
 
     def _take(self, batch: FetchedBatch) -> None:
-        """Give the records of a batch to partitions of the target; as a whole where that goes."""
+        """Distribute a batch's records over the target, keeping the batch whole if possible."""
         header = batch.header
         self._size_bytes += header.size_bytes
         if not self._plan.by_key and self._is_copied(batch):
@@ -311,7 +309,7 @@ class _Spreading:
             and (count <= self._run or self._shares.can_be_levelled(count, left))
             and header.size_bytes <= self._batch_bytes_max
             and header.base_offset >= batch.position
-            # A compacted batch lacks records, and no broker takes such a one from a producer.
+            # A compacted batch has offset gaps, which no broker accepts from a producer.
             and header.record_count == header.last_offset_delta + 1
             and header.timestamp_type is TimestampType.CREATE_TIME
             and header.delete_horizon_ms is None

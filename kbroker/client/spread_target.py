@@ -1,4 +1,4 @@
-"""The temporary topic over which a backlog is spread: made, and drained before its end."""
+"""Creates, drains and deletes the temporary topic over which a backlog is spread."""
 
 from __future__ import annotations
 
@@ -140,10 +140,10 @@ async def go_back(
     deletes: bool,
     report: Callable[[int], None],
 ) -> None:
-    """Wait until the group has processed the target, and let it go on in the source behind what was
-    spread. `deletes`: then delete the target and the positions.
+    """Wait for the group to drain the target, then skip the spread records in the source.
 
-    `report` is told the lag once a second. ClientError.
+    If `deletes`, also delete the target and the stored positions. `report` is called with the lag
+    once a second. Raises ClientError if nothing was spread or a step fails.
     """
     positions_id = await positions_group(cluster, plan)
     positions = await committed_offsets(cluster, positions_id, is_stable=True)
@@ -173,7 +173,7 @@ async def go_back(
 
 
 async def _check_unread(cluster: Cluster, topic: str, group_id: str) -> None:
-    """ClientError where members of the group are assigned partitions of the topic."""
+    """Raise ClientError if a member of the group is assigned a partition of the topic."""
     described = await describe_group(cluster, await find_group(cluster, group_id))
     if any(where[0] == topic for member in described.members for where in member.partitions):
         raise ClientError(
@@ -198,7 +198,7 @@ async def _drain(cluster: Cluster, topic: str, group_id: str) -> Drain:
 async def _has_records(
     cluster: Cluster, positions: Mapping[TopicPartition, int], ends: Mapping[TopicPartition, int]
 ) -> bool:
-    """Whether there is more than ends of transactions, behind which consumers rarely commit."""
+    """Return True if records remain, ignoring markers, which consumers rarely commit past."""
     reader = Reader(cluster, positions, Isolation.READ_COMMITTED)
     while reader.positions:
         before = dict(reader.positions)

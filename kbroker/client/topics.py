@@ -33,12 +33,12 @@ if TYPE_CHECKING:
     from .cluster import Cluster, TopicPartition
 
 TIMEOUT_MS = 30_000
-DELETE_TIMEOUT_MS = 20_000  # the leader answers within a request's time
+DELETE_TIMEOUT_MS = 20_000  # so that the leader responds within the request timeout
 BROKER_DEFAULT = -1
 
 
 class CreatedTopic(NamedTuple):
-    """What came of it; -1 where an old broker does not say."""
+    """A created topic's dimensions, or -1 if the broker is too old to report them."""
 
     partitions: int
     replication_factor: int
@@ -53,7 +53,7 @@ async def create_topic(
     *,
     validate_only: bool = False,
 ) -> CreatedTopic:
-    """None: the broker's default. BrokerError where it refuses."""
+    """Create a topic; None means the broker's default. Raises BrokerError if refused."""
 
     async def create() -> CreatedTopic:
         response = await cluster.ask_any(
@@ -80,15 +80,15 @@ async def create_topic(
 
 
 async def delete_topic(cluster: Cluster, name: str) -> None:
-    """BrokerError where the broker refuses, ClientError where there is no such topic."""
+    """Delete a topic. Raises BrokerError if refused, and ClientError if it does not exist."""
 
     async def delete() -> None:
         response = await cluster.ask_any(
             DeleteTopicsRequest(topic_names=[name], timeout_ms=TIMEOUT_MS), DeleteTopicsResponse
         )
         for result in response.responses:
-            # It was there before the first attempt. That one has deleted it, and the answer was
-            # lost, or somebody else has.
+            # The topic existed before the first attempt. Either that attempt deleted it and the
+            # response was lost, or another client did.
             if result.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
                 what = f"Topic {name!r} could not be deleted"
                 check(result.error_code, what, result.error_message)
@@ -99,7 +99,7 @@ async def delete_topic(cluster: Cluster, name: str) -> None:
 
 
 async def add_partitions(cluster: Cluster, name: str, count: int) -> None:
-    """Let the topic have `count` partitions. BrokerError where the broker refuses."""
+    """Grow the topic to `count` partitions. Raises BrokerError if the broker refuses."""
 
     async def add() -> None:
         response = await cluster.ask_any(
@@ -117,9 +117,9 @@ async def add_partitions(cluster: Cluster, name: str, count: int) -> None:
 
 
 async def delete_records(cluster: Cluster, before: Mapping[TopicPartition, int]) -> Outcomes:
-    """Delete what lies before the offsets (END: everything); done: where each partition now starts.
+    """Delete the records before the given offsets, or all records for END.
 
-    `cluster.topics` must have the topics.
+    The result's `done` has the new log start offsets. `cluster.topics` must have the topics.
     """
     outcomes = Outcomes(cluster, before, "emptied")
 

@@ -1,7 +1,7 @@
-"""A producer whose records, and offsets of groups, appear together or not at all (KIP-98).
+"""A producer that commits its records and group offsets atomically (KIP-98).
 
-It goes by the protocol of transaction.version 1, which every broker since 0.11 serves: partitions
-are added before they are written to, and the epoch stays at the end of a transaction.
+It uses the protocol of transaction.version 1, which every broker since 0.11 serves: partitions are
+added before they are written to, and ending a transaction does not bump the epoch.
 """
 
 from __future__ import annotations
@@ -41,16 +41,16 @@ if TYPE_CHECKING:
 TRANSACTION_TIMEOUT_MS: Final = 60_000  # the default of Java's producer
 # Shorter ones are tried in turn if the broker's transaction.max.timeout.ms refuses it.
 TRANSACTION_TIMEOUTS_MS: Final = (TRANSACTION_TIMEOUT_MS, 30_000, 10_000, 5000, 2000)
-# A transaction can begin when the markers of the one before are written: soon, or when a leader
-# that has died has a successor.
+# A transaction can begin once the previous one's markers are written. That is quick, unless a dead
+# leader must be replaced first.
 ENDING_PATIENCE_S: Final = 60.0
 ENDING_POLL_S: Final = 0.02
 
 
 class TransactionalProducer(Producer):
-    """As Producer. What is sent before `commit` is one transaction, and `abort` takes it back.
+    """A Producer whose records form one transaction until `commit` or `abort`.
 
-    `start` ends the transaction that an earlier producer of this id left open, and fences it.
+    `start` fences any earlier producer with this id, and ends its open transaction.
     """
 
     def __init__(
@@ -78,7 +78,7 @@ class TransactionalProducer(Producer):
     async def send_offsets(
         self, group_id: str, offsets: Mapping[TopicPartition, int], metadata: str = ""
     ) -> None:
-        """Let the group have these offsets once the transaction is committed. ClientError."""
+        """Add a group's offsets to the transaction. Raises ClientError if that fails."""
 
         async def add(coordinator: int) -> int:
             request = AddOffsetsToTxnRequest(
@@ -116,12 +116,12 @@ class TransactionalProducer(Producer):
         await self._cluster.retry(commit)
 
     async def commit(self) -> None:
-        """Write what was sent, and let all of it be read. ClientError."""
+        """Flush the records and commit the transaction. Raises ClientError if that fails."""
         await self.flush()
         await self._end(is_committed=True)
 
     async def abort(self) -> None:
-        """Take back what was sent since the last `commit`. ClientError."""
+        """Discard all records since the last `commit`. Raises ClientError if that fails."""
         self._batches.clear()
         self.buffered_bytes = 0
         await self._end(is_committed=False)
@@ -180,7 +180,7 @@ class TransactionalProducer(Producer):
                 for topic in response.results_by_topic_v3_and_below
                 for result in topic.results_by_partition
             }
-            # Partitions that are in order are "not attempted" where one is refused.
+            # If one partition is refused, the valid ones get OPERATION_NOT_ATTEMPTED.
             codes -= {ErrorCode.NONE, ErrorCode.OPERATION_NOT_ATTEMPTED}
             return min(codes, default=ErrorCode.NONE)
 
@@ -189,7 +189,10 @@ class TransactionalProducer(Producer):
         self._added.update(partitions)
 
     async def _coordinated(self, ask: Callable[[int], Awaitable[int]], what: str) -> None:
-        """Ask the coordinator, and again while it ends the transaction before. ClientError."""
+        """Call the coordinator, retrying while it completes the previous transaction.
+
+        Raises ClientError if the request fails or the wait times out.
+        """
 
         async def asked() -> None:
             patient_until = trio.current_time() + ENDING_PATIENCE_S

@@ -1,4 +1,4 @@
-"""Finds transactions, and ends those that were left behind (KIP-664)."""
+"""Finds transactions and aborts hanging ones (KIP-664)."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class TransactionListing:
 
 @dataclass(slots=True)
 class TransactionDescription(TransactionListing):
-    """The transaction that is open or was the last."""
+    """A transactional id's open or most recent transaction."""
 
     producer_epoch: int
     timeout_ms: int
@@ -61,7 +61,7 @@ class TransactionDescription(TransactionListing):
 
 @dataclass(slots=True)
 class OpenTransaction:
-    """As a partition has it. Nobody may know its transactional id any more."""
+    """An open transaction as a partition reports it. Its transactional id may be unknown."""
 
     topic: str
     partition: int
@@ -81,7 +81,10 @@ async def list_transactions(
     open_for_ms: int = -1,
     pattern: str | None = None,
 ) -> list[TransactionListing]:
-    """Of all coordinators, by name. ClientError too for a state that is none."""
+    """List all coordinators' transactions, sorted by id.
+
+    Raises ClientError if a request fails or a state is unknown.
+    """
     request = ListTransactionsRequest(
         state_filters=[*states],
         producer_id_filters=[*producer_ids],
@@ -89,7 +92,7 @@ async def list_transactions(
         transactional_id_pattern=pattern,
     )
 
-    # All anew after an error: if a broker has gone, others have its transactional ids.
+    # Start over after an error: if a broker has gone, others now have its transactional ids.
     async def listed() -> list[TransactionListing]:
         found = []
         for node_id in cluster.node_ids:
@@ -109,7 +112,7 @@ async def list_transactions(
 
 
 async def describe_transaction(cluster: Cluster, transactional_id: str) -> TransactionDescription:
-    """ClientError if nobody knows it."""
+    """Describe a transactional id. Raises ClientError if it is unknown."""
 
     async def described() -> TransactionDescription:
         coordinator = await cluster.coordinator(transactional_id, TRANSACTION_COORDINATOR)
@@ -136,9 +139,7 @@ async def describe_transaction(cluster: Cluster, transactional_id: str) -> Trans
 async def open_transactions(
     cluster: Cluster, partitions: Sequence[TopicPartition]
 ) -> tuple[list[OpenTransaction], list[ClientError]]:
-    """Those that the leaders of these partitions know of, with the partitions in order; and why
-    some partitions could not be searched.
-    """
+    """Return the partitions' open transactions, sorted, and errors for those not searched."""
     outcomes = Outcomes(cluster, partitions, "searched")
     found: list[OpenTransaction] = []
 
@@ -175,10 +176,10 @@ async def open_transactions(
 async def hanging_transactions(
     cluster: Cluster, partitions: Sequence[TopicPartition], written_before_ms: int
 ) -> tuple[list[OpenTransaction], list[ClientError]]:
-    """Those that are open in a partition, and that no coordinator will end there; and what could
-    not be found out.
+    """Return the open transactions that no coordinator will end, and any lookup errors.
 
-    Only such as have not been written to since `written_before_ms`: others may just begin or end.
+    Transactions written to since `written_before_ms` are skipped: they may be just beginning or
+    ending.
     """
     found_open, failures = await open_transactions(cluster, partitions)
     suspects = [each for each in found_open if each.last_written_ms < written_before_ms]
@@ -223,7 +224,7 @@ async def _described_or_none(
 
 
 async def abort_transaction(cluster: Cluster, transaction: OpenTransaction) -> None:
-    """Write the marker that ends it in its partition. ClientError."""
+    """Write an abort marker to the transaction's partition. Raises ClientError if that fails."""
     name = f"{transaction.topic}-{transaction.partition}"
     marker = WritableTxnMarker(
         producer_id=transaction.producer_id,

@@ -41,7 +41,7 @@ _OPERATIONS = {
     "append": ConfigOperation.APPEND,
     "subtract": ConfigOperation.SUBTRACT,
 }
-# What nobody has set: the default, and what a broker's own settings are to a topic's keys.
+# The sources that count as unset: the default and, for a topic, all broker settings.
 _UNSET_FOR = {
     ResourceType.TOPIC: {
         ConfigSource.DEFAULT_CONFIG,

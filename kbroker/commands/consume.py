@@ -28,8 +28,8 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster, Topic, TopicPartition
 
 WAIT_S = 0.5  # how long a fetch waits; also how late a rebalance or --timeout may be noticed
-LEADER_EVERY_S = 1.0  # until a partition that had no leader at first is looked for again
-COMPLAIN_EVERY_S = 60.0  # of the same
+LEADER_EVERY_S = 1.0  # how often to recheck a partition that started without a leader
+COMPLAIN_EVERY_S = 60.0  # before the same warning is repeated
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -99,7 +99,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 class _Consume:
-    """What was asked for, and how far it is."""
+    """The options and progress of one `consume` command."""
 
     def __init__(self, arguments: argparse.Namespace) -> None:
         self._arguments = arguments
@@ -111,10 +111,10 @@ class _Consume:
             self._end_at = parse_time_ms(arguments.until, "--until")
         self._ends: dict[TopicPartition, int] = {}
         self._last_record_at = 0.0
-        self._found_nothing = False  # the read before
-        self._complaint = ""  # why something cannot be read
+        self._found_nothing = False  # in the previous read
+        self._complaint = ""  # the last warning printed
         self._complained_at = 0.0
-        self._look_at = 0.0  # for partitions to read
+        self._look_at = 0.0  # when to check for partitions next
 
     async def run(self, cluster: Cluster) -> None:
         arguments, output = self._arguments, self._output
@@ -140,7 +140,7 @@ class _Consume:
         total = None
         if self._ends:
             total = sum(max(end - positions[p], 0) for p, end in self._ends.items())
-        # Somebody who names an offset wants to know that it is not there.
+        # An explicit offset that is out of range is an error, not a reason to reset.
         reset_to = self._start_at if self._count_back is None else None
         reader = Reader(cluster, positions, self._isolation, reset_to)
         self._drop_finished(reader)
@@ -152,7 +152,7 @@ class _Consume:
                     await self._show_next(reader, progress)
 
     async def _read_as_member(self, cluster: Cluster) -> None:
-        """As `_read_alone`, sharing the topic; what was printed is committed."""
+        """Read the topic as a group member, and commit the records that were printed."""
         arguments = self._arguments
         with meter("consume", None, other_is_terminal=sys.stdout.isatty()) as progress:
             async with joined(cluster, arguments.group, arguments.topic, self._start_at) as member:
@@ -176,7 +176,7 @@ class _Consume:
     async def _look_for_partitions(
         self, cluster: Cluster, reader: Reader, at_first: list[TopicPartition]
     ) -> None:
-        """Now and then: read those too that have a leader at last, or are new."""
+        """Add partitions that are new or have gained a leader, if a check is due."""
         if trio.current_time() < self._look_at:
             return
         await cluster.refresh([self._arguments.topic])
@@ -188,7 +188,7 @@ class _Consume:
         led = [each for each in missing if cluster.has_leader(*each)]
         old = [each for each in led if each in at_first]
         reader.positions |= await self._positions(cluster, old)
-        # Whoever wants what arrives from now on wants all of a partition that is new.
+        # A partition added since the start is read from its beginning.
         new = dict.fromkeys((each for each in led if each not in at_first), BEGINNING)
         reader.positions |= await offsets_for(cluster, new, self._isolation)
         every_s = PARTITIONS_EVERY_S if len(led) == len(missing) else LEADER_EVERY_S
@@ -200,8 +200,10 @@ class _Consume:
 
     @contextmanager
     def _patience(self) -> Iterator[None]:
-        """As Apache Kafka's console consumer, wait for leaders as long as nothing ends the command.
-        With an end, all that lies before it was asked for: that it cannot be had is an error.
+        """Suppress retriable errors to wait for leaders, like Kafka's console consumer.
+
+        The error is raised after --timeout, or if the command has an end offset, since all records
+        before it were requested.
         """
         try:
             yield
@@ -216,14 +218,14 @@ class _Consume:
             self._complain(error)
 
     def _complain(self, error: ClientError) -> None:
-        """Not again and again."""
+        """Print a warning, unless the same one was printed recently."""
         now = trio.current_time()
         if str(error) != self._complaint or now - self._complained_at >= COMPLAIN_EVERY_S:
             print(f"{error} Waiting.", file=sys.stderr)
             self._complaint, self._complained_at = str(error), now
 
     async def _show_next(self, reader: Reader, progress: Meter) -> dict[TopicPartition, int]:
-        """Print what comes next; where reading goes on, of the partitions in which it moved."""
+        """Print the next records, and return the positions that advanced."""
         before = dict(reader.positions)
         cut: dict[TopicPartition, int] = {}
         self._found_nothing = True
@@ -248,7 +250,7 @@ class _Consume:
         return moved
 
     def _is_over(self, reader: Reader) -> bool:
-        """Asked before each read; only what a read did not find lets --timeout pass."""
+        """Return True if reading should stop. --timeout applies only after an empty read."""
         if self._output.is_done or (self._end_at is not None and not reader.positions):
             return True
         timeout: float | None = self._arguments.timeout
@@ -259,7 +261,7 @@ class _Consume:
         )
 
     def _partitions(self, topic: Topic) -> list[TopicPartition]:
-        """Those to read."""
+        """Return the partitions to read. Raises UserError if --partition is out of range."""
         count = len(topic.partitions)
         indexes = self._arguments.partition
         for index in indexes or ():
@@ -282,7 +284,7 @@ class _Consume:
         return {p: max(ends[p] + self._count_back, starts[p]) for p in partitions}
 
     async def _look_for_ends(self, cluster: Cluster, partitions: list[TopicPartition]) -> None:
-        """Once for each partition: what a group's member gets again has the end it had."""
+        """Look up each partition's end offset once, so that it stays fixed across rebalances."""
         if self._end_at is not None:
             new = [partition for partition in partitions if partition not in self._ends]
             wanted = dict.fromkeys(new, self._end_at)
@@ -295,7 +297,7 @@ class _Consume:
 
 
 def _start(arguments: argparse.Namespace) -> tuple[int, int | None]:
-    """A ListOffsets timestamp, and the --offset if it is a number."""
+    """Return the ListOffsets timestamp to start at, and --offset if it is a number."""
     text = arguments.offset
     if text is None:
         if arguments.since is not None:

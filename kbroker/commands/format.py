@@ -143,7 +143,7 @@ def _credentials(entries: list[str], metadata_version: int) -> list[Message]:
 def _initial(
     arguments: argparse.Namespace, config: BrokerConfig, rng: random.Random
 ) -> InitialVoters | None:
-    """StartupError."""
+    """Return the initial voters that the options select. Raises StartupError if invalid."""
     if arguments.standalone:
         return standalone(config, random_uuid(rng))
     if arguments.initial_controllers is not None:
@@ -154,7 +154,7 @@ def _initial(
 
 
 def _features(arguments: argparse.Namespace, release: Release) -> Mapping[str, int]:
-    """The levels that the cluster begins with. UserError."""
+    """Return the cluster's initial feature levels. Raises UserError if they are invalid."""
     levels = levels_of(release)
     asked = parse_levels(arguments.feature, "--feature", release)
     if arguments.release_version is not None:
@@ -172,7 +172,7 @@ def _features(arguments: argparse.Namespace, release: Release) -> Mapping[str, i
 
 
 def _check(features: Mapping[str, int], levels: FeatureLevels) -> None:
-    """UserError for levels at which no cluster of the release can run."""
+    """Raise UserError if the release cannot run at these feature levels."""
     for name, level in features.items():
         what = f"--feature {name}={level}"
         if name == KRAFT_VERSION:

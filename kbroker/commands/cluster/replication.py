@@ -1,5 +1,4 @@
-"""What `kbroker cluster status` says of replicas: which partitions lack some, how far each replica
-is behind its leader, and what is being moved.
+"""The replication part of `kbroker cluster status`: health, replica lag and reassignments.
 
 All partitions are counted. Only a few are shown, those in the worst state first.
 """
@@ -27,7 +26,7 @@ SHOWN_MAX: Final = 16
 
 
 class Health(Enum):
-    """Of a partition, the worst first. `topics describe` has options of these names."""
+    """A partition's health, worst first. `topics describe` has options with these names."""
 
     UNAVAILABLE = "unavailable"  # it has no leader
     UNDER_MIN_ISR = "under-min-isr"  # acks=all is refused
@@ -47,7 +46,7 @@ STYLES: Final = {
 
 
 class Replication(NamedTuple):
-    """Of the whole cluster."""
+    """The replication summary of the whole cluster."""
 
     partitions: int
     under_replicated: int
@@ -58,7 +57,7 @@ class Replication(NamedTuple):
     shown_moves: list[Move]
 
     def sections(self) -> list[Section]:
-        """For people; none about moves while there are none."""
+        """Return the tables of partitions and reassignments, omitting empty ones."""
         partitions = Section(
             f"Partitions{_share(len(self.shown), self.partitions)}",
             [
@@ -88,7 +87,7 @@ class Replication(NamedTuple):
 
 
 class ShownPartition(NamedTuple):
-    """`ends`: where the logs of its replicas end, by broker; without brokers that do not say."""
+    """A partition to display. `ends` has the log end offset of each broker that responded."""
 
     topic: str
     partition: Partition
@@ -112,7 +111,7 @@ class ShownPartition(NamedTuple):
         }
 
     def behind(self) -> str:
-        """Of each follower: 2:0 3:1520."""
+        """Format each follower's lag as broker:lag, such as "2:0 3:1520"."""
         lags = [
             (each, self._lag(each))
             for each in self.partition.replicas
@@ -127,7 +126,7 @@ class ShownPartition(NamedTuple):
 
 
 class Move(NamedTuple):
-    """A reassignment. `total_bytes` are to be copied, None if the leader does not say."""
+    """A reassignment's progress. `total_bytes` is None if the leader's size is unknown."""
 
     reassignment: Reassignment
     copied_bytes: int
@@ -148,7 +147,7 @@ class Move(NamedTuple):
 
 
 async def look_at_replicas(cluster: Cluster, reassignments: Sequence[Reassignment]) -> Replication:
-    """Of the partitions that `cluster.topics` has now. ClientError."""
+    """Summarize the replication of `cluster.topics`. Raises ClientError if a request fails."""
     adding = replicas.being_added(reassignments)
     every = [(topic, each) for topic in cluster.topics.values() for each in topic.partitions]
     unavailable = [(topic, each) for topic, each in every if each.leader < 0]
@@ -156,7 +155,7 @@ async def look_at_replicas(cluster: Cluster, reassignments: Sequence[Reassignmen
     min_isrs = await replicas.min_isrs(
         cluster, dict.fromkeys(topic.name for topic, _ in under_replicated)
     )
-    # One without a leader counts too, as in Apache Kafka's tools, whatever its ISR.
+    # A leaderless partition counts regardless of its ISR, as in Apache Kafka's tools.
     under_min_isr = unavailable + [
         (topic, each)
         for topic, each in under_replicated
@@ -171,7 +170,7 @@ async def look_at_replicas(cluster: Cluster, reassignments: Sequence[Reassignmen
         health.update(((topic.name, each.index), what) for topic, each in found)
 
     def place(partition: tuple[Topic, Partition]) -> tuple[int, bool, str, int]:
-        """The worst first, and Kafka's own topics behind others."""
+        """Return a sort key: worst health first, then user topics before internal ones."""
         topic, each = partition
         severity = SEVERITY[health.get((topic.name, each.index), Health.IN_SYNC)]
         return severity, topic.is_internal, topic.name, each.index
@@ -231,7 +230,7 @@ async def _moves(cluster: Cluster, reassignments: Sequence[Reassignment]) -> lis
 
 
 def _leader(cluster: Cluster, moving: Reassignment) -> int:
-    """-1 also if the topic has gone meanwhile, or come."""
+    """Return the leader's id, or -1 if there is none or the partition is not cached."""
     topic = cluster.topics.get(moving.topic)
     if topic is None or moving.partition >= len(topic.partitions):
         return -1
@@ -239,5 +238,5 @@ def _leader(cluster: Cluster, moving: Reassignment) -> int:
 
 
 def _share(shown: int, count: int) -> str:
-    """What a title says of a table that does not show all."""
+    """Return a title suffix such as " (16 of 40)" if a table omits rows."""
     return "" if shown == count else f" ({shown} of {count})"

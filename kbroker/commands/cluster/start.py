@@ -72,7 +72,7 @@ def run(arguments: argparse.Namespace) -> int:
     settings |= secure_setting(arguments)
     print_login_hint(settings)
     stopping = [signal.SIGTERM, signal.SIGINT]
-    if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # as nohup has it
+    if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # nohup ignores it
         stopping.append(signal.SIGHUP)
 
     def service() -> int:

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
     Row = dict[str, Json]
 
-# A controller asks the active one for news at least twice a second.
+# A standby controller fetches from the active one at least twice a second.
 AWAY_MS: Final = 3000
 NO_QUORUM: Final = "none is active; a quorum takes a majority of them"
 STYLES: Final = {
@@ -75,8 +75,9 @@ def run(arguments: argparse.Namespace) -> None:
 
 
 def controllers_now_ms(quorum: DescribeQuorumResponsePartitionData) -> int:
-    """By the clock of the active controller, which need not agree with the one here: it says that
-    it saw itself just now.
+    """Return the time on the active controller's clock, which may differ from ours.
+
+    The controller reports it as its own last fetch time.
     """
     for voter in quorum.current_voters:
         if voter.replica_id == quorum.leader_id and voter.last_fetch_timestamp > 0:
@@ -85,7 +86,7 @@ def controllers_now_ms(quorum: DescribeQuorumResponsePartitionData) -> int:
 
 
 def replica_row(replica: ReplicaState, status: str, leader: int, end: int, now: int) -> Row:
-    """One of the quorum; `end` is the largest log end offset, `now` in milliseconds."""
+    """Build a quorum replica's row. `end` is the largest log end offset; `now` is in ms."""
     directory = replica.replica_directory_id
     fetched, caught_up = replica.last_fetch_timestamp, replica.last_caught_up_timestamp
     return {
@@ -104,7 +105,7 @@ async def look(cluster: Cluster, seen_at: dict[int, float] | None = None) -> Rep
 
     `seen_at` keeps between calls when each controller was last seen, by Trio's clock.
     """
-    # First: a broker that finds the controller knows the rest too.
+    # This comes first, because a broker that reaches the controller has current metadata too.
     quorum, reassignments, trouble = await _ask_controller(cluster)
     controllers = [] if quorum is None else _controllers(quorum, {} if seen_at is None else seen_at)
     described = await cluster_state.describe_cluster(cluster)
@@ -187,7 +188,7 @@ async def look(cluster: Cluster, seen_at: dict[int, float] | None = None) -> Rep
 async def _ask_controller(
     cluster: Cluster,
 ) -> tuple[DescribeQuorumResponsePartitionData | None, list[Reassignment], str]:
-    """The quorum and what is being moved, or why there is nothing to be said of them."""
+    """Return the quorum, the reassignments, and the reason if they are unavailable."""
 
     async def ask() -> tuple[DescribeQuorumResponsePartitionData, list[Reassignment], str]:
         quorum = await cluster_state.describe_quorum(cluster)
@@ -256,7 +257,7 @@ def _controllers(
             {
                 "id": row["id"],
                 "state": state,
-                # The active controller has heard nothing of one that went away before it came.
+                # Unknown for a voter that left before the active controller was elected.
                 "log_end_offset": None if voter.log_end_offset < 0 else voter.log_end_offset,
                 "lag": None if voter.log_end_offset < 0 else row["lag"],
                 "seen_ms_ago": seen,

@@ -44,8 +44,8 @@ if TYPE_CHECKING:
 
     from .decoders import Decoder
 
-PROBLEMS_MAX = 1000  # of one file
-TABLE_ROWS = 1000  # then the headings stand again: a file may have millions
+PROBLEMS_MAX = 1000  # per file
+TABLE_ROWS = 1000  # then the headings repeat: a file may have millions of rows
 _LOG = re.compile(r"\d{20}\.log(\.deleted|\.cleaned|\.swap)?|aside-\d+-\d{20}\.log-\d+")
 _METADATA_SNAPSHOT = re.compile(r"(\d{20}-\d{10}|bootstrap)\.checkpoint")
 _OFFSET_CHECKPOINTS = (
@@ -125,7 +125,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _files(path: str) -> list[str]:
-    """A file, or what of a directory's files is known. UserError."""
+    """Return the file, or a directory's Kafka files. Raises UserError if there are none."""
     if not os.path.isdir(path):
         if not os.path.exists(path):
             raise UserError(f"{path}: No such file or directory.")
@@ -141,7 +141,7 @@ def _files(path: str) -> list[str]:
 
 
 def _reader(path: str) -> Callable[[argparse.Namespace], Iterator[dict[str, Json]]] | None:
-    """By the name; None for a file that is not known."""
+    """Choose a row reader by file name. Returns None if the name is not recognized."""
     name = os.path.basename(path)
     if _LOG.fullmatch(name) or _METADATA_SNAPSHOT.fullmatch(name):
         return lambda arguments: _segment_rows(path, arguments)
@@ -331,7 +331,7 @@ def _record_line(row: dict[str, Json]) -> str:
 
 
 def _verify(path: str, arguments: argparse.Namespace) -> int:
-    """Prints a line for what is wrong; how many there are."""
+    """Verify a file, print each problem, and return the number of problems."""
     name = os.path.basename(path)
     parsed = names.parse_file_name(name)
     count = "nothing"

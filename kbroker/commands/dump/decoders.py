@@ -59,11 +59,11 @@ if TYPE_CHECKING:
 
 
 def decode_metadata(record: Record) -> tuple[Json, Json]:
-    """A record of __cluster_metadata: it has no key. ProtocolError."""
+    """Decode a keyless __cluster_metadata record. Raises ProtocolError if it is invalid."""
     if record.value is None:
         return None, None
     message = decode_record(record.value)
-    version = record.value[2]  # behind frame version and type, each of which is one byte
+    version = record.value[2]  # after the frame version and type, one byte each
     name = re.sub(r"(?<!^)(?=[A-Z])", "_", type(message).__name__).upper()
     return None, {"type": name, "version": version, "data": message_json(message, version)}
 
@@ -96,7 +96,7 @@ def _coordinator(
 
 
 def _show_protocol(group: GroupMetadataValue, shown: dict[str, Json]) -> None:
-    """What consumers agree upon is opaque to the broker, and known to us."""
+    """Decode the members' subscriptions and assignments, opaque to the broker, into `shown`."""
     members = cast("list[dict[str, Json]]", shown["members"])
     for member, shown_member in zip(group.members, members, strict=True):
         for name, message_class, data in (
@@ -125,7 +125,7 @@ TOPIC_DECODERS = {
 
 
 def decode_control(record: Record) -> tuple[Json, Json]:
-    """A control record: what it is, and what it says. ProtocolError."""
+    """Return a control record's type and value. Raises ProtocolError if it is invalid."""
     try:
         kind = batch_format.control_type(record.key)
     except StorageError as error:
@@ -133,7 +133,7 @@ def decode_control(record: Record) -> tuple[Json, Json]:
     value_class = _CONTROL_VALUES.get(kind)
     if value_class is None or record.value is None:
         return kind.name, None
-    # Every one of them opens with its version, which is a field of its own in all but EndTxnMarker.
+    # Every value starts with its version, which is a schema field in all but EndTxnMarker.
     version = min(int.from_bytes(record.value[:_INT16_BYTES], "big"), value_class.MAX_VERSION)
     position = _INT16_BYTES if value_class is EndTxnMarker else 0
     value = codec.decode(value_class, version, record.value, position)
@@ -146,7 +146,7 @@ def message_json(message: Message, version: int) -> Json:
 
 def _struct(struct: Struct, version: int) -> Json:
     fields = schema.untagged(type(struct), version)
-    # As Kafka's converters: a tagged field that has its default is not there.
+    # Like Kafka's JSON converters, omit tagged fields that have their default value.
     fields += [
         field
         for field in schema.tagged(type(struct), version)

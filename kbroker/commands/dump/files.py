@@ -48,7 +48,7 @@ def time_index_rows(path: str, base_offset: int) -> Iterator[dict[str, Json]]:
 
 
 def _entries(path: str, entry: struct.Struct) -> Iterator[tuple[int, ...]]:
-    """Up to the zeros that an active segment's index has behind its entries."""
+    """Yield an index's entries, stopping at the zeros that pad an active segment's index."""
     with open(path, "rb") as file:
         while part := file.read(entry.size * _READ_ENTRIES):
             whole = len(part) - len(part) % entry.size
@@ -89,7 +89,7 @@ def checkpoint_rows(path: str) -> Iterator[dict[str, Json]]:
 
 
 def properties_rows(path: str) -> Iterator[dict[str, Json]]:
-    """meta.properties and partition.metadata: lines of `key=value` or `key: value`."""
+    """Yield the keys and values of meta.properties (`=`) or partition.metadata (`:`)."""
     separator = "=" if os.path.basename(path) == checkpoints.META_PROPERTIES else ":"
     for line in Path(path).read_text("utf-8").splitlines():
         key, found, value = line.partition(separator)
@@ -98,7 +98,7 @@ def properties_rows(path: str) -> Iterator[dict[str, Json]]:
 
 
 def json_rows(path: str) -> Iterator[dict[str, Json]]:
-    """quorum-state and .kafka_cleanshutdown: an object."""
+    """Yield the fields of the JSON object in quorum-state or .kafka_cleanshutdown."""
     try:
         document = json.loads(Path(path).read_bytes())
     except ValueError as error:

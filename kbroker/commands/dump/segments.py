@@ -31,7 +31,7 @@ NO_SEQUENCE = -1
 
 
 class Found(NamedTuple):
-    """A batch where it lies; `flaw` says why its CRC is wrong, if so."""
+    """A batch and its file position. `flaw` describes a CRC mismatch, if there is one."""
 
     position: int
     header: BatchHeader
@@ -40,12 +40,12 @@ class Found(NamedTuple):
 
     @property
     def base_offset(self) -> int:
-        """Of its first record, as far as that can be told."""
+        """The offset of the batch's first record, as far as it can be determined."""
         return formats.first_offset(self.batch, self.header)
 
 
 class Damage(NamedTuple):
-    """Where no batch can be read, and why; room that was set aside is none."""
+    """A position at which no batch can be read. `is_room` marks harmless preallocated space."""
 
     position: int
     reason: str
@@ -53,7 +53,7 @@ class Damage(NamedTuple):
 
 
 def batches(file: BinaryIO) -> Iterator[Found | Damage]:
-    """Every batch of an open file."""
+    """Yield the batches of an open file, ending with a Damage if one is unreadable."""
     size = os.fstat(file.fileno()).st_size
     position = 0
     while position < size:
@@ -90,7 +90,7 @@ def batches(file: BinaryIO) -> Iterator[Found | Damage]:
 
 
 def _is_zero(file: BinaryIO) -> bool:
-    """Whether the rest is room that was set aside for the log to grow."""
+    """Return True if the rest of the file is zeros, which means preallocated space."""
     while part := file.read(1 << 20):
         if any(part):
             return False
@@ -141,7 +141,7 @@ def damage_row(path: str, damage: Damage) -> dict[str, Json]:
 
 
 def record_rows(path: str, found: Found, decoder: Decoder | None) -> Iterator[dict[str, Json]]:
-    """The records of a batch; a row of damage where one is broken."""
+    """Yield a row for each record of a batch, ending with a damage row if one is corrupt."""
     header = found.header
     try:
         for index, record in enumerate(formats.records(found.batch, header)):
@@ -169,7 +169,7 @@ def record_rows(path: str, found: Found, decoder: Decoder | None) -> Iterator[di
 def _decoded(
     record: Record, header: BatchHeader, decoder: Decoder | None
 ) -> tuple[Json, Json, str | None]:
-    """Key and value, and why they could not be decoded, if so: then they are as they are."""
+    """Return (key, value, error). If decoding fails, the key and value are left raw."""
     decode = decode_control if header.is_control else decoder
     if decode is not None:
         try:

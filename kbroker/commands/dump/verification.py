@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class SegmentCheck:
-    """CRCs, records, and that offsets ascend."""
+    """Checks a segment's CRCs, records and offset order."""
 
     def __init__(self, path: str, decoder: Decoder | None) -> None:
         self.batches = 0
@@ -79,7 +79,7 @@ class SegmentCheck:
 
 
 def offset_index_problems(path: str, base_offset: int) -> Iterator[str]:
-    """Entries ascend, and each points at the beginning of a batch that is not behind its offset."""
+    """Check that entries ascend and each points to a batch starting at or before its offset."""
     log = _log_of(path)
     last_offset = last_position = -1
     with open(log, "rb") as file:
@@ -114,7 +114,7 @@ def _no_batch(file: BinaryIO, position: int, offset: int) -> str | None:
 
 
 def time_index_problems(path: str, base_offset: int) -> Iterator[str]:
-    """Entries ascend, and the largest timestamp up to an entry's offset is the entry's."""
+    """Check that entries ascend and each has the largest timestamp up to its offset."""
     last_timestamp = last_offset = -1
     largest = -1
     with open(_log_of(path), "rb") as file:

@@ -109,7 +109,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _chosen(option: str, given: list[str] | None, names: tuple[str, ...]) -> set[str]:
-    """What was given, in small letters. Raises UserError for a name that there is not."""
+    """Return the given names in lower case. Raises UserError if one is not in `names`."""
     known = {name.lower() for name in names}
     for name in given or ():
         if name.lower() not in known:
@@ -167,7 +167,7 @@ async def _delete_offsets(
     cluster: Cluster, arguments: argparse.Namespace, wanted: list[PartitionsArgument]
 ) -> None:
     group = (await find_group(cluster, arguments.group)).group_id
-    # What was committed counts, not what exists: the topic may be gone.
+    # Select from the committed offsets, because the topic may have been deleted.
     committed = await committed_offsets(cluster, group)
     chosen: list[TopicPartition] = []
     for topic, indexes in wanted:

@@ -95,7 +95,7 @@ async def _describe(cluster: Cluster, arguments: argparse.Namespace) -> None:
 
 
 class _Rates:
-    """How fast each partition's committed offset has moved since the look before."""
+    """Tracks how fast each partition's committed offset moves between refreshes."""
 
     def __init__(self) -> None:
         self._before: dict[tuple[Json, Json, Json], tuple[float, int]] = {}
@@ -216,7 +216,7 @@ def _members(group: GroupDescription, shape: dict[str, Json]) -> list[Section]:
 
 
 def _assignment(partitions: Sequence[TopicPartition]) -> list[str]:
-    """["orders:0,1", "payments:4"]"""
+    """Format partitions by topic, such as ["orders:0,1", "payments:4"]."""
     topics: dict[str, list[int]] = {}
     for topic, index in sorted(partitions):
         topics.setdefault(topic, []).append(index)

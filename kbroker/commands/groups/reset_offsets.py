@@ -1,4 +1,4 @@
-"""`kbroker groups reset-offsets`: has all ways of kafka-consumer-groups; a dry run by default."""
+"""`kbroker groups reset-offsets`: all modes of kafka-consumer-groups; a dry run by default."""
 
 from __future__ import annotations
 
@@ -202,7 +202,7 @@ async def _scope(
     committed: Mapping[TopicPartition, int],
     given: Mapping[TopicPartition, int],
 ) -> list[TopicPartition]:
-    """The partitions to reset; those of a file that --topic names, or all of it."""
+    """Return the partitions to reset. With --from-file, --topic filters the file's rows."""
     if wanted:
         chosen = await partitions_of(cluster, wanted)
         return chosen if arguments.from_file is None else [p for p in chosen if p in given]
