@@ -74,14 +74,6 @@ MUTANTS = [
         storm="consumers",
     ),
     Mutant(
-        "a consumer group tells an epoch before its record is committed",
-        "kbroker/coordinators/group/coordinator.py",
-        "self._when_committed(partition, result.response, failed)",
-        "result.response",
-        nodes=3,
-        storm="consumers",
-    ),
-    Mutant(
         "a consumer group loses its offsets when it is loaded",
         "kbroker/coordinators/group/shard.py",
         "        self.modern.on_loaded(now)\n",
@@ -307,6 +299,13 @@ MUTANTS = [
 
 # These are left to a quick deterministic test, whose path is the `scenario`.
 OF_DIRECTED_TESTS = [
+    Mutant(
+        "a consumer group tells an epoch before its record is committed",
+        "kbroker/coordinators/group/coordinator.py",
+        "self._when_committed(partition, result.response, failed)",
+        "result.response",
+        scenario="tests/kbroker/coordinators/group/consumer/test_commit_waits.py",
+    ),
     Mutant(
         "the cleaner goes up to the high watermark instead of the last stable offset",
         "kbroker/log_dirs/cleaner.py",

@@ -41,12 +41,13 @@ def assign_range(members: Members, counts: Mapping[bytes, int]) -> dict[str, Ass
         return instance_id is None, instance_id or member_id
 
     assignments: dict[str, Assignment] = {member_id: {} for member_id in members}
+    indexes = list(range(max(counts.values(), default=0)))  # all topics share these objects
     for topic_id, member_ids in _subscribers(members, sorted(members, key=rank)).items():
         share, extra = divmod(counts[topic_id], len(member_ids))
         start = 0
         for position, member_id in enumerate(member_ids[: counts[topic_id]]):
             end = start + share + (position < extra)
-            assignments[member_id][topic_id] = list(range(start, end))
+            assignments[member_id][topic_id] = indexes[start:end]
             start = end
     return assignments
 

@@ -102,6 +102,17 @@ class ConsumerGroup(ModernGroup[Member, Target, Current]):
         self._owned: dict[bytes, dict[int, int]] = {}
         self.regex_scans: dict[str, Scan] = {}  # not in the log
 
+    def put(self, kind: RecordKind[Any], name: str, value: Any) -> Any:
+        previous = self._currents.get(name) if kind is CURRENT and value is not None else None
+        if (
+            previous is None
+            or previous.assigned_partitions is not value.assigned_partitions
+            or previous.partitions_pending_revocation != value.partitions_pending_revocation
+        ):
+            return super().put(kind, name, value)
+        self._currents[name] = value  # only the epoch or the state changes, so no index does
+        return previous
+
     def index(self, kind: RecordKind[Any], name: str, value: Any, step: int) -> None:
         super().index(kind, name, value, step)
         if kind is CURRENT:

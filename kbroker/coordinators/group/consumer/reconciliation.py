@@ -24,6 +24,19 @@ def reconcile(
     """
     current = group.current(member_id)
     epoch = current.member_epoch
+    wanted = group.target(member_id)
+    if (
+        epoch != group.assignment_epoch
+        and not current.partitions_pending_revocation
+        and wanted == {each.topic_id: each.partitions for each in current.assigned_partitions}
+        and subscribed.issuperset(wanted)
+    ):
+        # The common case in a large group: the rebalance changes only the member's epoch.
+        return Current(
+            member_epoch=group.assignment_epoch,
+            previous_member_epoch=epoch,
+            assigned_partitions=current.assigned_partitions,
+        )
     assigned = read_epochs(current.assigned_partitions, epoch)
     revoking = read_epochs(current.partitions_pending_revocation, epoch)
 
@@ -31,7 +44,7 @@ def reconcile(
         return bool(partitions) and (owned is None or not owned.isdisjoint(partitions))
 
     def step(state: int, next_epoch: int, kept: Epochs, lost: Epochs) -> Current:
-        # Most members keep all their partitions in a rebalance.
+        # The stored list is reused, because Apache Kafka may have written it in another order.
         return Current(
             member_epoch=next_epoch,
             previous_member_epoch=epoch,
@@ -52,7 +65,7 @@ def reconcile(
             return step(MemberState.UNREVOKED_PARTITIONS, epoch, kept, lost)
         return step(current.state, epoch, kept, revoking)
 
-    target = [each for each in partitions_of(group.target(member_id)) if each[0] in subscribed]
+    target = [each for each in partitions_of(wanted) if each[0] in subscribed]
     kept = {each: assigned[each] for each in target if each in assigned}
     lost = _without(assigned, kept)
     if still_owns(lost):

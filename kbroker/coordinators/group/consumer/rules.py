@@ -13,9 +13,7 @@ from kbroker.coordinators.group.records import WHOLE_GROUP
 from kbroker.text import count_text
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import (
-    Assignment,
     ConsumerGroupHeartbeatResponse,
-    ConsumerGroupHeartbeatResponseTopicPartitions,
 )
 
 from .classic_members import ClassicMembers
@@ -27,14 +25,22 @@ from .group import (
     NEW_MEMBER,
     ConsumerGroup,
     held_epochs,
-    read_epochs,
     stored_epochs,
+)
+from .heartbeats import (
+    assigned_epochs,
+    has_no_news,
+    is_assigned,
+    is_full,
+    owned_partitions,
+    response_assignment,
+    updated_member,
 )
 from .migration import can_downgrade, downgrade, upgrade
 from .reconciliation import reconcile
 from .regexes import check_regex, drop_unused_regexes, refresh_regex
 from .targets import changed_targets, preferred_assignor
-from .validation import UNCHANGED_TIMEOUT, check_heartbeat
+from .validation import check_heartbeat
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -47,7 +53,7 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.offset_commit import OffsetCommitRequest
     from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup
 
-    from .group import Current, Member, Partition
+    from .group import Member, Partition
 
 log = logging.getLogger("kbroker.groups")
 
@@ -87,21 +93,43 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
             change = self.begin_join(request.group_id, now)
         else:
             change = Change(self.find(request.group_id, "Consumer group"), now)
+            if self._is_idle(change, request, client):
+                self.extend_session(change.group, request.member_id, now)
+                change.response = self._response(request, request.member_epoch)
+                return change
         with change:
-            group, member_id, owned = change.group, request.member_id, _owned(request)
+            group, member_id, owned = change.group, request.member_id, owned_partitions(request)
             self._admit(change, request, owned)
             before = group.current(member_id)
-            member = _updated(group.members.get(member_id, NEW_MEMBER), request, client)
+            member = updated_member(group.members.get(member_id, NEW_MEMBER), request, client)
             self.update_member(change, member_id, member)
             self.advance(change, member_id, owned)
             self.extend_session(group, member_id, now)
-            change.response = self._response(request, before, group.current(member_id))
+            current = group.current(member_id)
+            change.response = self._response(request, current.member_epoch)
+            if is_full(request) or current.assigned_partitions != before.assigned_partitions:
+                change.response.assignment = response_assignment(current)
             # Kafka resolves expressions in the background, so only the next heartbeat sees this.
             if regex := member.subscribed_topic_regex:
                 interval_ms = self.config.group_consumer_regex_refresh_interval_ms
                 if refresh_regex(change, regex, self.image, interval_ms, may_describe):
                     self.bump_epoch(change)
         return change
+
+    def _is_idle(
+        self, change: Change[ConsumerGroup], request: ConsumerGroupHeartbeatRequest, client: Client
+    ) -> bool:
+        """Return True if a heartbeat only extends the session, as nearly all do."""
+        group = change.group
+        member = group.members.get(request.member_id)
+        return (
+            request.member_epoch == group.epoch == group.assignment_epoch
+            and member is not None
+            and not member.subscribed_topic_regex
+            and has_no_news(request, client, member)
+            and group.is_reconciled(request.member_id)
+            and not self.have_topics_changed(change)
+        )
 
     def _admit(
         self,
@@ -117,7 +145,7 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
                 group,
                 member_id,
                 request.member_epoch,
-                lambda: _is_assigned(owned, group.current(member_id)),
+                lambda: is_assigned(owned, group.current(member_id)),
             )
         elif instance_id is not None and instance_id in group.static_members:
             owner = group.static_members[instance_id]
@@ -182,23 +210,13 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
                 change.write(CURRENT, member_id, current)
 
     def _response(
-        self, request: ConsumerGroupHeartbeatRequest, before: Current, current: Current
+        self, request: ConsumerGroupHeartbeatRequest, epoch: int
     ) -> ConsumerGroupHeartbeatResponse:
-        response = ConsumerGroupHeartbeatResponse(
+        return ConsumerGroupHeartbeatResponse(
             member_id=request.member_id,
-            member_epoch=current.member_epoch,
+            member_epoch=epoch,
             heartbeat_interval_ms=self.setting(request.group_id, "heartbeat_interval_ms"),
         )
-        if _is_full(request) or current.assigned_partitions != before.assigned_partitions:
-            response.assignment = Assignment(
-                topic_partitions=[
-                    ConsumerGroupHeartbeatResponseTopicPartitions(
-                        topic_id=topic.topic_id, partitions=topic.partitions
-                    )
-                    for topic in current.assigned_partitions
-                ]
-            )
-        return response
 
     def _leave(self, request: ConsumerGroupHeartbeatRequest, now: Now) -> Change[ConsumerGroup]:
         group, member_id = self.find(request.group_id), request.member_id
@@ -206,7 +224,7 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
         if request.member_epoch == STATIC_LEAVE_EPOCH:
             current = group.current(member_id)
             # Its successor starts at epoch 0, and must be able to commit for these partitions.
-            kept = dict.fromkeys(_assigned(current), JOIN_EPOCH)
+            kept = dict.fromkeys(assigned_epochs(current), JOIN_EPOCH)
             away = replaced(
                 current,
                 member_epoch=STATIC_LEAVE_EPOCH,
@@ -294,47 +312,3 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
 def _wrong_epoch(group: ConsumerGroup, member_id: str) -> ErrorCode:
     is_classic = group.is_classic(member_id)
     return ErrorCode.ILLEGAL_GENERATION if is_classic else ErrorCode.STALE_MEMBER_EPOCH
-
-
-def _owned(request: ConsumerGroupHeartbeatRequest) -> set[Partition] | None:
-    if request.topic_partitions is None:
-        return None
-    return {
-        (each.topic_id, index) for each in request.topic_partitions for index in each.partitions
-    }
-
-
-def _assigned(current: Current) -> dict[Partition, int]:
-    return read_epochs(current.assigned_partitions, current.member_epoch)
-
-
-def _is_assigned(owned: set[Partition] | None, current: Current) -> bool:
-    return owned is not None and owned.issubset(_assigned(current))
-
-
-def _is_full(request: ConsumerGroupHeartbeatRequest) -> bool:
-    """Return True for the request that a client sends to join, or after an error."""
-    return (
-        request.rebalance_timeout_ms != UNCHANGED_TIMEOUT
-        and request.topic_partitions is not None
-        and (request.subscribed_topic_names, request.subscribed_topic_regex) != (None, None)
-    )
-
-
-def _updated(member: Member, request: ConsumerGroupHeartbeatRequest, client: Client) -> Member:
-    """Apply a heartbeat to a member's metadata. Null fields mean that nothing has changed."""
-    names, timeout_ms = request.subscribed_topic_names, request.rebalance_timeout_ms
-    given = (
-        ("instance_id", request.instance_id),
-        ("rack_id", request.rack_id),
-        ("client_id", client.client_id),
-        ("client_host", client.host),
-        ("subscribed_topic_names", None if names is None else sorted(set(names))),
-        ("subscribed_topic_regex", request.subscribed_topic_regex),
-        ("rebalance_timeout_ms", None if timeout_ms == UNCHANGED_TIMEOUT else timeout_ms),
-        ("server_assignor", request.server_assignor),
-    )
-    news = {name: new for name, new in given if new is not None and new != getattr(member, name)}
-    if news or member.classic_member_metadata is not None:
-        return replaced(member, **news, classic_member_metadata=None)
-    return member

@@ -15,6 +15,8 @@ from tests.kbroker.coordinators.group.consumer.rig import (
 )
 from tests.kbroker.coordinators.rig import GROUP
 
+BARE = {"rebalance_timeout_ms": -1, "subscribed_topic_names": None, "topic_partitions": None}
+
 
 def pair(**settings):
     rig = ConsumerRig(**settings)
@@ -65,6 +67,18 @@ def test_idle_heartbeats_write_nothing_even_after_a_restart():
 def test_a_refused_heartbeat_changes_nothing(fields, code):
     rig, one, _ = pair()
     assert rig.refusal(lambda: one.send(**fields)).code is code
+
+
+def test_a_bare_heartbeat_extends_the_session_and_notices_changes():
+    rig, one, _ = pair()
+    rig.advance(SESSION_MS - 1)
+    assert one.send(**BARE).assignment is None
+    rig.advance(1)
+    assert one.send(**BARE).member_epoch == 4
+    rig.set_topic("t", 5)
+    assert one.send(**BARE, member_epoch=4).member_epoch == 5
+    one.send(**BARE, member_epoch=5, rack_id="r")
+    assert rig.described().members[0].rack_id == "r"
 
 
 def test_a_refused_static_member_does_not_replace_its_predecessor():
