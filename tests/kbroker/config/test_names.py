@@ -69,11 +69,9 @@ broker.id.generation.enable=true
             OF_4,
             1,
             "these settings have no effect: keys that kbroker does not use: "
-            "num.recovery.threads.per.data.dir, "
-            "share.coordinator.state.topic.min.isr, "
-            "share.coordinator.state.topic.replication.factor",
+            "num.recovery.threads.per.data.dir",
         ),
-        (OF_3_KRAFT, 1, "share.coordinator.state.topic.replication.factor"),
+        (OF_3_KRAFT, 1, "num.recovery.threads.per.data.dir"),
         (
             OF_3_ZOOKEEPER,
             0,
