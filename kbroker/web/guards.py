@@ -59,9 +59,19 @@ def error_response(status: HTTPStatus, message: str, kind: str | None = None) ->
 class Guarded:
     """An ASGI application that passes on only the HTTP requests that all guards accept."""
 
-    def __init__(self, app: ASGIApp, token: str) -> None:
+    def __init__(
+        self,
+        app: ASGIApp,
+        token: str | None,
+        *,
+        is_local: bool = True,
+        body_bytes_max: int = BODY_BYTES_MAX,
+    ) -> None:
+        """Require `token` unless it is None, and a loopback Host if the server `is_local`."""
         self._app = app
-        self._token = token.encode()
+        self._token = token
+        self._is_local = is_local
+        self._body_bytes_max = body_bytes_max
         self._in_progress = 0
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -74,7 +84,7 @@ class Guarded:
         self._in_progress += 1
         try:
             # Read even if it is refused: a client that is still sending would miss the response.
-            body = await _read_body(request, 0 if refusal else BODY_BYTES_MAX)
+            body = await _read_body(request, 0 if refusal else self._body_bytes_max)
             if refusal is None and isinstance(body, bytes):
                 await self._app(scope, _replay(body, receive), send)
             elif not isinstance(response := refusal or body, bytes):
@@ -85,18 +95,22 @@ class Guarded:
     def _check(self, headers: Headers) -> Response | None:
         host = headers.get("host", "")
         parsed = _HOST.fullmatch(host)
-        if parsed is None or not is_loopback(parsed[1] or parsed[2]):
+        if self._is_local and (parsed is None or not is_loopback(parsed[1] or parsed[2])):
             return error_response(HTTPStatus.FORBIDDEN, "The Host must be a loopback address.")
         if headers.get("origin") not in (None, f"http://{host}"):
             return error_response(HTTPStatus.FORBIDDEN, "Requests from other origins are refused.")
-        scheme, _, token = headers.get("authorization", "").partition(" ")
-        if scheme.lower() != "bearer" or not hmac.compare_digest(token.encode(), self._token):
+        if self._token is not None and not _has_token(headers, self._token):
             sentence = "The token is missing or wrong. Send it as 'Authorization: Bearer TOKEN'."
             return error_response(HTTPStatus.UNAUTHORIZED, sentence)
         if self._in_progress >= REQUESTS_MAX:
             sentence = f"{REQUESTS_MAX} requests are in progress already."
             return error_response(HTTPStatus.SERVICE_UNAVAILABLE, sentence)
         return None
+
+
+def _has_token(headers: Headers, token: str) -> bool:
+    scheme, _, given = headers.get("authorization", "").partition(" ")
+    return scheme.lower() == "bearer" and hmac.compare_digest(given.encode(), token.encode())
 
 
 async def _read_body(request: Request, bytes_max: int) -> bytes | Response:
