@@ -20,15 +20,7 @@ if TYPE_CHECKING:
 
 
 NOT_BUILT = (
-    ApiKey.SASL_HANDSHAKE,
     ApiKey.ALTER_REPLICA_LOG_DIRS,
-    ApiKey.SASL_AUTHENTICATE,
-    ApiKey.CREATE_DELEGATION_TOKEN,
-    ApiKey.RENEW_DELEGATION_TOKEN,
-    ApiKey.EXPIRE_DELEGATION_TOKEN,
-    ApiKey.DESCRIBE_DELEGATION_TOKEN,
-    ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS,
-    ApiKey.ALTER_USER_SCRAM_CREDENTIALS,
     ApiKey.SHARE_GROUP_HEARTBEAT,
     ApiKey.SHARE_GROUP_DESCRIBE,
     ApiKey.SHARE_FETCH,
@@ -85,6 +77,7 @@ CHOICES: tuple[Choice, ...] = (
     Choice("a clear error", "consumer_groups.regexes: *", "error_message", "*internal error."),
     Choice("a clear error", "metadata.by_id: * null name, no id", "*"),
     Choice("a clear error", "boundaries.*: Metadata v* topics.name=None", "*"),
+    Choice("a clear error", "boundaries.*: CreateDelegationToken v3 owner_*_type=None", "*"),
     Choice("a clear error", "metadata.described: name '' 0", "topics<0>.*"),
     Choice("a clear error", "boundaries.*: WriteTxnMarkers v* markers.producer_*=-1", "markers.*"),
     Choice(
@@ -169,6 +162,7 @@ CHOICES: tuple[Choice, ...] = (
             "of_*: * with tags out of order*",
             "of_*: * with 2 GiB of tags*",  # which Apache Kafka reads as -1, and none
             "of_*: Metadata v* ff at 0",
+            "of_*: DescribeDelegationToken v1 ff at 0",
             "of_*: DescribeLogDirs v1 ff at 0",
             "of_*: OffsetFetch v[2-5] ff at 3?",
         )

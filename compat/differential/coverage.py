@@ -27,10 +27,17 @@ VALID, INVALID, BOUNDARY = KINDS = ("valid", "invalid", "boundary")
 # What is asked of no broker, and why.
 LEFT_OUT = {
     ("UnregisterBroker", 0, VALID): "the broker would be gone for all that follows",
+    **{("DescribeAcls", v, VALID): "needs an authorizer: see test_secured.py" for v in (1, 2, 3)},
     ("AddRaftVoter", 0, VALID): "needs another controller",
     ("AddRaftVoter", 1, VALID): "needs another controller",
     ("RemoveRaftVoter", 0, VALID): "needs another controller",
     ("UnregisterController", 0, VALID): "needs another controller",
+}
+LEFT_OUT |= {
+    (name, version, VALID): "needs a SASL listener: see compat/authentication"
+    for name, api in BY_NAME.items()
+    if name.startswith("Sasl") or name.endswith("DelegationToken")
+    for version in range(api.min_version, api.max_version + 1)
 }
 
 

@@ -76,7 +76,7 @@ class TlsTransport:
                         break
                     pieces = pieces - 1 if self._fill() == len(self._scratch) else 0
                     self.has_buffered = True
-                count: int = self._tls.read(size - filled, buffer[filled:])  # type: ignore[assignment,arg-type]
+                count: int = self._tls.read(size - filled, buffer[filled:])  # type: ignore[assignment]
             except ssl.SSLWantReadError:
                 self.has_buffered = False
                 continue

@@ -1,0 +1,1 @@
+"""TLS, SASL and delegation tokens, with stock clients, Kafka's tools and single frames."""
