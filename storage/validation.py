@@ -144,7 +144,6 @@ def prepare(
                 or max_timestamp < NO_TIMESTAMP
                 or config.message_timestamp_before_max_ms != INT64_MAX
             )
-    is_rebuilt = False
     if reads_records:
         record_bytes_max = config.max_decompressed_message_bytes
         max_bytes = config.max_decompressed_batch_bytes
@@ -153,21 +152,20 @@ def prepare(
             raise oversized(count, record_bytes_max)
         found = _check_records(content, header, config, now_ms, is_client)
         max_timestamp = found.max_timestamp
-        # Kafka renumbers the records of a compressed batch whose offset deltas are wrong.
-        is_misnumbered = config.strict_records and codec_id != 0 and not found.is_sequential
-        is_rebuilt = codec_wanted != codec_id or is_misnumbered
-        if is_rebuilt:
+        if config.strict_records and 0 != codec_id == codec_wanted and not found.is_sequential:
+            raise InvalidRecord("the offset deltas of compressed records must be 0, 1, 2, ...")
+        if codec_wanted != codec_id:
             view = _rebuild(content, header, config, Codec(codec_wanted), found)
             header = BatchHeader(view)
             if len(view) > config.max_message_bytes:
                 raise _too_large(len(view), config)
     if is_append_time:
         set_max_timestamp(view, TimestampType.LOG_APPEND_TIME, now_ms)
-        return Prepared(view, BatchHeader(view), now_ms, is_rebuilt)
+        return Prepared(view, BatchHeader(view), now_ms, codec_wanted != codec_id)
     if header.attributes & TIMESTAMP_TYPE_MASK or header.max_timestamp != max_timestamp:
         set_max_timestamp(view, TimestampType.CREATE_TIME, max_timestamp)
         header = BatchHeader(view)
-    return Prepared(view, header, NO_TIMESTAMP, is_rebuilt)
+    return Prepared(view, header, NO_TIMESTAMP, codec_wanted != codec_id)
 
 
 # The batch.

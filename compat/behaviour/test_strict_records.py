@@ -3,7 +3,7 @@
 import time
 
 import pytest
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Producer
 
 from compat.raw import RawClient
 from kbroker.storage.builder import encode_batch
@@ -18,8 +18,8 @@ from kbroker.wire.messages.produce import (
 
 
 def record(offset_delta, value=b"\2v", headers=b"\0"):
-    """Encode a record without a key. All varints here are one byte: twice the number."""
-    body = bytes([0, 0, 2 * offset_delta, 1]) + value + headers
+    """Encode a record with an empty key. All varints here are one byte: twice the number."""
+    body = bytes([0, 0, 2 * offset_delta, 0]) + value + headers
     return bytes([2 * len(body)]) + body
 
 
@@ -69,7 +69,7 @@ def produce(broker, topic, second, codec):
 def topic(strict, unique):
     name = unique("strict")
     producer = Producer({"bootstrap.servers": strict.bootstrap})
-    producer.produce(name, b"from a stock client", partition=0)
+    producer.produce(name, b"from a stock client", key=b"k", partition=0)
     assert producer.flush(60) == 0
     return name
 
@@ -81,10 +81,10 @@ def test_a_batch_with_a_broken_record_is_refused(strict, topic, codec):
     assert errors == dict.fromkeys(BROKEN, "INVALID_RECORD")
 
 
-def test_a_compressed_batch_with_wrong_offset_deltas_is_renumbered(strict, topic):
-    assert produce(strict, topic, record(7), Codec.GZIP) == "NONE"
-    consumer = Consumer({"bootstrap.servers": strict.bootstrap, "group.id": topic})
-    consumer.assign([TopicPartition(topic, 0, 0)])
-    offsets = [each.offset() for each in consumer.consume(3, 60)]
-    consumer.close()
-    assert offsets == [0, 1, 2]
+def test_a_compressed_batch_with_wrong_offset_deltas_is_refused(strict, topic):
+    # Apache Kafka fails on it; see docs/differences.md.
+    assert produce(strict, topic, record(7), Codec.GZIP) in (
+        "INVALID_RECORD",
+        "UNKNOWN_SERVER_ERROR",
+    )
+    assert produce(strict, topic, record(7), Codec.NONE) == "NONE"

@@ -42,6 +42,8 @@ if TYPE_CHECKING:
     from .channel import Channel, Message
 
 OUTPUT = "output"  # what the process prints, in its directory: stacks, where it is ended
+# The keys with which a broker leaves files outside of its process's directory.
+OWN_FILES = frozenset(("log.dir", "log.dirs", "metadata.log.dir", "kbroker.pid.file"))
 RECORDS_MAX = 1000
 TEXT_MAX = 10_000
 
@@ -59,25 +61,26 @@ def serve(channel: Channel, request: Message, directory: str) -> None:
     faulthandler.dump_traceback_later(request["start_timeout_s"], exit=True, file=output)
     records = _Records()
     logging.basicConfig(level=request["log_level"], handlers=[records])
-    work = _Work(channel, records, request["stop_timeout_s"])
+    work = _Work(channel, records, request["stop_timeout_s"], directory)
     work.send({"pid": os.getpid()})
-    failed, trace = work.run(request, directory)
-    shutil.rmtree(directory, ignore_errors=True)
-    work.send({"failed": failed, "trace": trace})
+    work.finish(*work.run(request))
 
 
 class _Work:
-    def __init__(self, channel: Channel, records: _Records, stop_timeout_s: float) -> None:
+    def __init__(
+        self, channel: Channel, records: _Records, stop_timeout_s: float, directory: str
+    ) -> None:
+        self._directory = directory
         self._channel = channel
         self._stop_timeout_s = stop_timeout_s
         self._records = records
         self._lock = threading.Lock()
         self._is_up = False
 
-    def run(self, request: Message, directory: str) -> tuple[str | None, str]:
+    def run(self, request: Message) -> tuple[str | None, str]:
         """Until the end: what failed, as a sentence, and where if that is for us to mend."""
         try:
-            _move(request, directory)
+            _move(request, self._directory)
             place = None if request["place"] is None else NodePlace(**request["place"])
             settings = settings_of(request["topics"], request["settings"], place)
             trio.run(self._serve, settings, place, request["seed"])
@@ -86,6 +89,11 @@ class _Work:
             is_plain = isinstance(error, UserError | BrokerStopped)
             return sentence, "" if is_plain else traceback.format_exc()
         return None, ""
+
+    def finish(self, failed: str | None, trace: str) -> None:
+        """Remove the directory, and send the last message."""
+        shutil.rmtree(self._directory, ignore_errors=True)
+        self.send({"failed": failed, "trace": trace})
 
     def send(self, message: Message) -> None:
         # A broker that fails says so here while a thread may answer there.
@@ -104,6 +112,10 @@ class _Work:
             await trio.to_thread.run_sync(
                 self._answer, abandon_on_cancel=True, limiter=trio.CapacityLimiter(1)
             )
+            if OWN_FILES.isdisjoint(settings.config.set_names):
+                # All its files are about to be deleted, so an orderly stop would only cost time.
+                self.finish(None, "")
+                os._exit(0)
 
     def _answer(self) -> None:
         with suppress(OSError):  # as the end: the test's process has gone, and was not read to

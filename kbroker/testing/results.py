@@ -62,7 +62,8 @@ class Group:
 
 
 def record_from(fields: dict[str, Any]) -> Record:
-    return Record(**fields | {"headers": [tuple(each) for each in fields["headers"]]})
+    fields["headers"] = [tuple(each) for each in fields["headers"]]
+    return Record(**fields)
 
 
 def group_from(fields: dict[str, Any]) -> Group:

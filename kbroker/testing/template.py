@@ -202,7 +202,8 @@ class _Template:
             copy.socket.settimeout(REPORT_TIMEOUT_S)
             with suppress(OSError):
                 copy.channel.send(message)
-            shutil.rmtree(copy.directory, ignore_errors=True)
+        # Also after a clean exit: a thread may have written while the copy removed it.
+        shutil.rmtree(copy.directory, ignore_errors=True)
         copy.socket.close()
 
     def _end(self) -> None:

@@ -69,6 +69,7 @@ ASKED = frozenset(
 def for_a_start() -> None:
     """A tenth of a second at most: the first broker waits for it."""
     import_module("kbroker.controller.snapshot")
+    import_module("kbroker.controller.state.cluster_stop")
     "localhost".encode("idna")  # the resolver's, which comes with its first use
     for record in RECORDS:
         for version in range(record.MIN_VERSION, record.MAX_VERSION + 1):

@@ -40,7 +40,7 @@ class WebServer:
         try:
             self._socket = socket.create_server((host, port), family=family)
         except OSError as error:
-            reason = os.strerror(error.errno) if (error.errno or 0) > 0 else error.strerror
+            reason = os.strerror(error.errno) if error.errno and error.errno > 0 else error.strerror
             raise UserError(f"Cannot listen on {address_text(host, port)}: {reason}.") from error
         host, port = self._socket.getsockname()[:2]
         self.url = f"http://{address_text(dialled_host(host), port)}"

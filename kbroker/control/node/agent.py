@@ -178,8 +178,9 @@ class Agent:
     async def do_begin(self) -> None:
         """Start the broker, unless it runs."""
         if self._run is None:
-            # A running broker writes its dynamic configs into the object that it is given.
-            settings = replace(self._settings, config=BrokerConfig(self._settings.config.static))
+            settings = self._settings
+            if self.addresses:  # the first run has written its dynamic configs into that object
+                settings = replace(settings, config=BrokerConfig(settings.config.static))
             broker = Broker(
                 settings, disk=self._disk, network=self._network, on_assembled=self._on_assembled
             )

@@ -32,6 +32,8 @@ def check_filter(hub: Hub, wanted: Filter) -> None:
     apis = {each.name: each for each in APIS}
     if wanted.api not in apis:
         raise unknown("API", wanted.api, apis)
+    if wanted.api in ("SaslHandshake", "SaslAuthenticate"):
+        raise InvalidArgument("Logins pass neither the fault rules nor the journal.")
     named = named_kinds(apis[wanted.api].request)
     if wanted.api == "Metadata":
         named.add("partition")  # its response has them
