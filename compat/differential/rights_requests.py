@@ -183,9 +183,12 @@ def _admin(names: Names) -> Requests:
             resource(ResourceType.GROUP, each, "consumer.session.timeout.ms", "50000")
             for each in names.ids
         ),
-        resource(ResourceType.BROKER, "1", "log.cleaner.threads", "${env:HOME}"),
+        resource(ResourceType.BROKER, "1", "log.cleaner.threads", "1"),
         resource(ResourceType.BROKER_LOGGER, "1", "no.such.logger", "INFO"),
         resource(ResourceType.CLIENT_METRICS, names.ids[1], "interval.ms", "5000"),
+    ]
+    without_logger = [
+        each for each in others if each["resource_type"] != ResourceType.BROKER_LOGGER
     ]
     changes = [{"resources": topics}, {"resources": others, "validate_only": True}]
     new = names.by_name("-new", num_partitions=1, replication_factor=1)[:2]
@@ -193,7 +196,7 @@ def _admin(names: Names) -> Requests:
     doomed = names.by_name("-doomed")
     return {
         ApiKey.DESCRIBE_CONFIGS: [{"resources": topics + others}],
-        ApiKey.ALTER_CONFIGS: changes,
+        ApiKey.ALTER_CONFIGS: [changes[0], {"resources": without_logger, "validate_only": True}],
         ApiKey.INCREMENTAL_ALTER_CONFIGS: changes,
         ApiKey.CREATE_TOPICS: [{"topics": each, **TIMEOUT} for each in (new, new[:1] * 2)],
         ApiKey.CREATE_PARTITIONS: [{"topics": each, **TIMEOUT} for each in (grown, grown[:1] * 2)],

@@ -14,7 +14,7 @@ from kbroker.security.acl import (
     Permission,
     is_selected,
 )
-from kbroker.security.hosts import parse_range
+from kbroker.security.hosts import parse_address, parse_range
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_acls import (
     AclCreation,
@@ -156,8 +156,23 @@ def _check_host(host: str, context: DecisionContext) -> None:
             ErrorCode.UNSUPPORTED_VERSION,
             f"CIDR-based ACL host patterns require metadata version {level} or higher.",
         )
-    if parse_range(host) is None:
-        raise _invalid(f"Invalid CIDR notation '{host}': Could not parse [{host}]")
+    problem = _range_problem(host)
+    if problem is not None:
+        raise _invalid(f"Invalid CIDR notation '{host}': {problem}")
+
+
+def _range_problem(host: str) -> str | None:
+    text, _, bits = host.partition("/")
+    address = parse_address(text)
+    if address is not None and address.version == 4 and ":" in text:
+        return f"Could not parse [{text}] - not an IPv6 address"
+    if parse_range(host) is not None:
+        return None
+    if address is None or not bits.isdigit():
+        return f"Could not parse [{host}]"
+    if address.version == 4:
+        return f"Value [{bits}] not in range [0,32]"
+    return f"Could not parse [{host}] - prefix length must be between 0 and 128"
 
 
 def _filter_problem(wanted: DeleteAclsFilter) -> str | None:

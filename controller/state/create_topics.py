@@ -82,7 +82,7 @@ def decide_create_topics(
                     _claim_spelling(spellings, topic.name)
             except Exception as error:
                 why = refusal(error, f"CreateTopics of {topic.name!r}")
-                results.append(_refusal(topic.name, why.code, why.message))
+                results.append(_refusal(topic.name, why.code, why.message or None))
                 continue
             results.append(result)
             records += made

@@ -120,7 +120,9 @@ class _Decision:
                 quota.charge(len(self._image.topics[name].partitions))
             except RequestError as error:
                 del self.doomed[topic_id]
-                self._refuse(name, topic_id, error.code)
+                self.results.append(
+                    DeletableTopicResult(name=name, topic_id=topic_id, error_code=error.code)
+                )
 
     def _read_ids(self, ids: dict[bytes, int]) -> None:
         for topic_id, times in ids.items():

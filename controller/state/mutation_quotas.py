@@ -56,4 +56,4 @@ class MutationQuota:
         if tokens < 0 and (is_refused or not self._refuses):
             self.throttle_ms = round(min(-tokens / limit * 1000, THROTTLE_MS_MAX))
         if is_refused:
-            raise RequestError(ErrorCode.THROTTLING_QUOTA_EXCEEDED)
+            raise RequestError(ErrorCode.THROTTLING_QUOTA_EXCEEDED, "")  # Kafka sends no message

@@ -9,6 +9,7 @@ from kbroker.security.acl import AclOperation
 
 from .rules import (
     CLUSTER,
+    DENIED,
     DESCRIBE,
     Call,
     Rule,
@@ -22,14 +23,30 @@ if TYPE_CHECKING:
         DescribeClusterResponse,
     )
 
+# The APIs whose refusal in Kafka does not name the missing right.
+_MESSAGES: Final[dict[str, str | None]] = {
+    **dict.fromkeys(("DescribeClientQuotas", "DescribeUserScramCredentials")),
+    **dict.fromkeys(
+        (
+            "AlterClientQuotas",
+            "DescribeQuorum",
+            "AddRaftVoter",
+            "RemoveRaftVoter",
+            "ControllerRegistration",
+            *(f"{verb}ShareGroupState" for verb in ("Initialize", "Read", "Write", "Delete")),
+            "ReadShareGroupStateSummary",
+        ),
+        DENIED[CLUSTER].message,
+    ),
+}
+
 
 def _needs(operation: AclOperation) -> Rule:
     def rule(request: Message, call: Call) -> Result:
         if call.access.allows(operation, CLUSTER):
             return call.proceed(request)
-        return call.refuse(
-            request, CLUSTER, f"Request {call.api.name} needs {operation.name} permission."
-        )
+        usual = f"Request {call.api.name} needs {operation.name} permission."
+        return call.refuse(request, CLUSTER, _MESSAGES.get(call.api.name, usual))
 
     return rule
 

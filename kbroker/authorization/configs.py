@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.requests.parts import completed
 from kbroker.requests.results import amended
 from kbroker.security.acl import CLUSTER_NAME, AclOperation, AclResource
+from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codes import ResourceType
 
 from .rules import (
@@ -38,6 +39,7 @@ _PROTECTED_AS: Final[Mapping[int, AclResource]] = {
     ResourceType.BROKER_LOGGER: CLUSTER,
     ResourceType.CLIENT_METRICS: CLUSTER,
 }
+_OF_A_BROKER: Final = (ResourceType.BROKER, ResourceType.BROKER_LOGGER)
 
 
 def describe(request: DescribeConfigsRequest, call: Call) -> Result:
@@ -67,11 +69,19 @@ def _check(request: Any, operation: AclOperation, call: Call) -> tuple[Message, 
     refusals: list[Any] = []
     for resource in request.resources:
         kind = _PROTECTED_AS.get(resource.resource_type)
+        needed = operation
+        if resource.resource_type == ResourceType.BROKER_LOGGER:
+            if call.api.key == ApiKey.ALTER_CONFIGS:
+                kind = None  # this API refuses loggers for everybody
+            elif operation is AclOperation.ALTER_CONFIGS and not call.ctx.services.is_broker:
+                needed = AclOperation.CLUSTER_ACTION
         name = CLUSTER_NAME if kind is CLUSTER else resource.resource_name
-        if kind is None or call.access.allows(operation, kind, name):
+        if kind is None or call.access.allows(needed, kind, name):
             allowed.append(resource)
             refusals.append(None)
         else:
             alone = changed(request, resources=[resource])
-            refusals.append(call.refusal(alone, kind, DENIED[kind].message))
+            # Kafka's broker refuses these itself, without the message that its controller adds.
+            is_local = call.ctx.services.is_broker and resource.resource_type in _OF_A_BROKER
+            refusals.append(call.refusal(alone, kind, None if is_local else DENIED[kind].message))
     return changed(request, resources=allowed), refusals

@@ -134,7 +134,7 @@ async def test_connections_above_the_rate_of_their_address_are_closed(autojump_c
     machine = Machine()
 
     async def connect():
-        return await log_in(await machine.network.connect("broker", LOGIN_PORT))
+        return await log_in(await machine.network.connect("broker", LOGIN_PORT, "::1"))
 
     async with running(machine, WINDOWS) as (admin, _):
         await set_quota(admin, {"ip": None}, connection_creation_rate=1)
@@ -144,6 +144,6 @@ async def test_connections_above_the_rate_of_their_address_are_closed(autojump_c
         with pytest.raises(ConnectionEnded):
             await connect()
         assert trio.current_time() - began == pytest.approx(1)
-        await set_quota(admin, {"ip": None}, connection_creation_rate=100)
+        await set_quota(admin, {"ip": "0::01"}, connection_creation_rate=100)
         for _ in range(5):
             await connect()

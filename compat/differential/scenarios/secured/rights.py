@@ -67,6 +67,10 @@ PROFILES: dict[str, Rights] = {
 }
 # The other users send the first and the last version of each API.
 AT_EVERY_VERSION = ("nothing", "everything")
+# These profiles also see the groups of other scenarios.
+SEE_ALL_GROUPS = ("cluster_describe", "cluster_alter", "cluster_delete")
+# Kafka's controller advertises these two, but has no handler for them.
+NOT_AT_CONTROLLER = (ApiKey.DESCRIBE_DELEGATION_TOKEN, ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS)
 LOGINS = (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
 # Kafka prints the whole request there, with its connection and its buffers.
 REQUEST_TEXT = re.compile(r"Request .* (needs \w+ permission\.)", re.DOTALL)
@@ -131,7 +135,7 @@ def _prepare(peer: Peer) -> Names:
 def _send(
     user: User, peer: Peer, key: int, version: int, table: list[dict[str, Any]] | None, where: str
 ) -> None:
-    if key in LOGINS:
+    if key in LOGINS or (where and key in NOT_AT_CONTROLLER):
         return
     api = API_TABLE[key]
     if table is None:
@@ -143,7 +147,8 @@ def _send(
     for number, request in enumerate(sent):
         user.probe(f"{where}{api.name} v{version} #{number}", request, version)
         answer = _comparable(peer.transcript[-1].answer, user, peer)
-        if key == ApiKey.LIST_GROUPS and user.user == USER_OF["cluster_describe"]:
+        _sort_hashed(peer.transcript[-1].step, answer)
+        if key == ApiKey.LIST_GROUPS and user.user in map(USER_OF.get, SEE_ALL_GROUPS):
             answer["groups"] = [
                 each
                 for each in answer["groups"]
@@ -152,6 +157,14 @@ def _send(
         if table is None and isinstance(answer, dict) and "AUTHORIZATION_FAILED" not in str(answer):
             answer = "not refused"
         peer.transcript[-1] = replace(peer.transcript[-1], answer=answer)
+
+
+def _sort_hashed(step: str, answer: Any) -> None:
+    """Sort the lists that Kafka fills from a hash set in these scenarios only."""
+    if step.removeprefix("controller ").startswith(("DescribeTopicPartitions", "CreateTopics")):
+        answer["topics"].sort(key=lambda each: each["name"])
+    elif step.startswith("controller") and "AlterConfigs" in step:
+        answer["responses"].sort(key=lambda each: (each["resource_type"], each["resource_name"]))
 
 
 def _comparable(value: Any, user: User, peer: Peer) -> Any:

@@ -1,0 +1,34 @@
+"""kbroker with an authorizer and quotas, against the recorded responses of Apache Kafka."""
+
+import pytest
+
+from compat.apache import chosen
+from compat.brokers import Kbroker
+from kbroker.apis import apis_of
+from kbroker.controller_apis import controller_apis_of
+from kbroker.releases.release import NEWEST
+
+from .recording import read
+from .report import as_text
+from .run import compare_with_recording
+from .scenarios import secured_scenarios
+from .scenarios.secured.rights import LOGINS
+from .secured import recorded_secured, secured_broker
+
+
+@pytest.mark.skipif(chosen() is not NEWEST, reason="only the newest release is recorded")
+def test_every_api_refuses_and_throttles_as_apache_kafka_does(tmp_path):
+    broker = secured_broker(Kbroker, tmp_path)
+    broker.start()
+    try:
+        run = compare_with_recording(read(recorded_secured(NEWEST)), broker, secured_scenarios())
+        assert "Traceback" not in broker.log.read_text()
+    finally:
+        broker.wipe()
+    assert not run.report.differences, as_text(run.report)
+    assert not run.report.lacking, "python -m compat.differential record --secured"
+    sent = {entry.step for entry in run.right["rights.nothing"].transcript}
+    for where, apis in (("", apis_of(NEWEST)), ("controller ", controller_apis_of(NEWEST))):
+        for api in apis:
+            if api.is_advertised and api.key not in LOGINS:
+                assert f"{where}{api.name} v{api.max_version} #0" in sent
