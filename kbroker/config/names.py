@@ -35,7 +35,8 @@ _PLUGIN_CLASSES = (
     *("remote.log.storage.manager.class.name", "remote.log.metadata.manager.class.name"),
     *("ssl.engine.factory.class",),
 )
-_SECRETS = ("password", "secret", "jaas", "token", "credential", "key")
+# A JAAS entry on several lines without backslashes turns its `user_NAME` options into keys.
+_SECRETS = ("user_", "scram", "password", "secret", "jaas", "token", "credential", "key")
 
 
 def is_known(name: str) -> bool:

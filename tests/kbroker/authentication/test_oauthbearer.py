@@ -160,3 +160,17 @@ async def test_keys_and_tokens_come_over_http_without_redirects(provider):
             b"grant_type=client_credentials&scope=a+b",
         ),
     ]
+
+
+async def test_the_claim_of_the_name_and_the_clock_skew_can_be_set(tmp_path):
+    (tmp_path / "jwks").write_text(jwks())
+    settings = validating((tmp_path / "jwks").as_uri()) | {
+        "sasl.oauthbearer.sub.claim.name": "login",
+        "sasl.oauthbearer.clock.skew.seconds": "2000",
+        "sasl.oauthbearer.expected.audience": None,
+        "sasl.oauthbearer.allow.unverified.audience": "true",
+    }
+    async with running("SASL_PLAINTEXT", settings) as rig:
+        now_s = rig.clock.wall_ms() // 1000
+        content = claims(now_s, sub="7", login="alice", aud="web", nbf=now_s + 1000)
+        assert await is_accepted(rig, tmp_path, signed(content))

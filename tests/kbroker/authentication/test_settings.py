@@ -46,6 +46,7 @@ async def start_error(settings):
     ("key", "value"),
     [
         (PLAIN_JAAS, None),
+        ("user_alice", '"sesame";'),
         (PLAIN_JAAS, jaas("PLAIN", user_alice=PASSWORD).rstrip(";")),
         (PLAIN_JAAS, 'com.sun.security.auth.module.JndiLoginModule required a="sesame";'),
         ("listener.name.in.plain.sasl.server.callback.handler.class", "os.system"),
