@@ -1,6 +1,6 @@
-"""Logs trouble that lasts only once, when it begins.
+"""Logs a persistent problem only once, when it begins.
 
-It does not matter how many requests, connections or partitions meet it.
+It does not matter how many requests, connections or partitions run into it.
 """
 
 from __future__ import annotations
@@ -10,20 +10,20 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from collections.abc import Callable, Hashable
 
-# Trouble that nobody has met for so long is over; what comes then is told again.
+# A problem that has not occurred for this long is over, and is logged again if it recurs.
 CALM_S: Final = 60.0
 KEPT_MAX: Final = 1000
 
 
 class Complaints:
-    """Remembers what was told; `now_s` is any clock that goes forward."""
+    """Remembers which problems were logged. `now_s` is any monotonic clock."""
 
     def __init__(self, now_s: Callable[[], float]) -> None:
         self._now_s = now_s
-        self._met_s: dict[Hashable, float] = {}  # whatever was met last is last
+        self._met_s: dict[Hashable, float] = {}  # most recent last
 
     def is_news(self, what: Hashable) -> bool:
-        """Somebody meets it now: whether it is to be told."""
+        """Note an occurrence of a problem, and return True if it should be logged."""
         now_s = self._now_s()
         met_s = self._met_s.pop(what, None)
         if met_s is None and len(self._met_s) >= KEPT_MAX:

@@ -1,7 +1,7 @@
-"""The API table of a controller's listeners, as `apis.py` is that of a broker's.
+"""The API table for controller listeners, the counterpart of `apis.py`.
 
-Requests that any broker takes for the controller are served as there. The others come from brokers
-and from the nodes of the quorum.
+Requests that brokers forward to the controller use the same handlers as there. The others come from
+brokers and quorum nodes.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ def _serve(
     *,
     rule: str,
 ) -> Api:
-    """A row. Dispatch gives its handler a ControllerContext."""
+    """Build a table row whose handler receives a ControllerContext."""
     return serve(request, min_version, max_version, cast("Any", handle), rule=rule)
 
 
@@ -89,7 +89,7 @@ CONTROLLER_APIS: tuple[Api, ...] = (
 
 @cache
 def controller_apis_of(release: Release) -> tuple[Api, ...]:
-    """The rows that a release has, each up to the latest version of that release."""
+    """Return the APIs that `release` has, each capped at that release's latest version."""
     return tuple(
         replace(api, max_version=min(api.max_version, versions[1]))
         for api in CONTROLLER_APIS

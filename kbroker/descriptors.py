@@ -13,14 +13,14 @@ from typing import Final
 
 UNLIMITED: Final = 1 << 30
 _MACOS_OPEN_MAX: Final = 10_240
-# With more in use than this share of the limit, logs that may be idle give theirs back.
+# Above this share of the limit, logs that may be idle close their files.
 LOGS_SHARE_MAX: Final = 0.75
-# With more in use, connections are refused: with none left for log files nothing could be written.
+# Above this share, connections are refused, so that descriptors remain for writing logs.
 CONNECTIONS_SHARE_MAX: Final = 0.875
 
 
 def limit() -> int:
-    """How many this process may have."""
+    """Return this process's limit on open file descriptors."""
     try:
         import resource
     except ImportError:  # not a POSIX system
@@ -44,12 +44,12 @@ def raise_limit() -> None:
 
 
 def is_short() -> bool:
-    """Whether logs should give some back."""
+    """Return True if so many descriptors are in use that logs should close files."""
     return in_use() > limit() * LOGS_SHARE_MAX
 
 
 def in_use() -> int:
-    """About how many this process has; what it may have where none is left."""
+    """Estimate the number of open descriptors. Returns the limit if none is free."""
     try:
         descriptor = os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
     except OSError as error:

@@ -16,7 +16,7 @@ ROOT = Path(__file__).resolve().parent.parent
 
 
 def api_table() -> str:
-    """What the broker serves, a row an API."""
+    """Render the served APIs and their versions as a Markdown table."""
     from kbroker.apis import APIS, apis_of
     from kbroker.releases.release import RELEASES
 
@@ -32,7 +32,7 @@ def api_table() -> str:
 
 
 def replaced(document: str, name: str, content: str) -> str:
-    """`document` with `content` between its markers `<!-- name -->` and `<!-- /name -->`."""
+    """Replace the text between the markers `<!-- name -->` and `<!-- /name -->`."""
     begin, end = f"<!-- {name} -->", f"<!-- /{name} -->"
     head, found, rest = document.partition(begin)
     _, found_end, tail = rest.partition(end)
@@ -42,7 +42,7 @@ def replaced(document: str, name: str, content: str) -> str:
 
 
 def documents() -> Iterator[tuple[Path, str]]:
-    """Every document that has something made from code, as it should be."""
+    """Yield the path and up-to-date text of each document that has generated parts."""
     from kbroker.config.reference import reference
 
     readme = ROOT / "README.md"

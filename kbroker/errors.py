@@ -36,8 +36,9 @@ STORAGE_ERRORS: Mapping[type[Exception], ErrorCode] = {
 
 
 def code_of(error: storage.StorageError) -> ErrorCode:
-    """The code of the nearest class in the table; UNKNOWN_SERVER_ERROR for one that no client
-    should see.
+    """Return the error code of the nearest class in the table.
+
+    Errors that no client should see become UNKNOWN_SERVER_ERROR.
     """
     for cls in type(error).__mro__:
         code = STORAGE_ERRORS.get(cls)
@@ -47,9 +48,9 @@ def code_of(error: storage.StorageError) -> ErrorCode:
 
 
 def refusal(error: Exception, what: str) -> RequestError:
-    """What a client is told of `error`, which ended `what`: a request, or one part of it.
+    """Convert `error` to the RequestError for the client. `what` names the failed work.
 
-    An error of storage has its code in the table. All others are as `wire.errors.refusal` says.
+    Storage errors get their code from the table. `wire.errors.refusal` handles all others.
     """
     if isinstance(error, storage.StorageError):
         code = code_of(error)

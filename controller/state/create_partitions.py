@@ -39,9 +39,9 @@ TOO_MANY_PARTITIONS: Final = "Excessively large number of additional partitions 
 def decide_create_partitions(
     context: DecisionContext, request: CreatePartitionsRequest
 ) -> Result[CreatePartitionsResponse]:
-    """Topics stand alone, but for the bound of the request, which refuses them all.
+    """Add partitions to each topic independently, unless the request exceeds its limit.
 
-    A request that allows no time is over before it begins, here as in Kafka's controller queue.
+    A request with no positive timeout times out at once, as in Kafka's controller queue.
     """
     if request.timeout_ms <= 0:
         return _refuse_all(request, ErrorCode.REQUEST_TIMED_OUT, None)
@@ -75,7 +75,7 @@ def _refuse_all(
 
 
 def _wanted(image: MetadataImage, asked: list[CreatePartitionsTopic]) -> int:
-    """How many new partitions they would have, whether or not they can."""
+    """Count the new partitions that are requested, whether or not they can be created."""
     total = 0
     for each in asked:
         topic = image.topics.get(each.name)
@@ -89,7 +89,10 @@ def _result(name: str, code: ErrorCode, message: str | None) -> CreatePartitions
 
 
 def _grow(context: DecisionContext, asked: CreatePartitionsTopic) -> list[Message]:
-    """The records of the new partitions. RequestError."""
+    """Return the records of a topic's new partitions.
+
+    Raises RequestError if the topic is unknown, or the count or assignment is invalid.
+    """
     image = context.image
     topic = image.topics.get(asked.name)
     if topic is None:
@@ -123,7 +126,7 @@ def _assign(
 ) -> list[list[int]]:
     image = context.image
     present = len(topic.partitions)
-    # New partitions are replicated as the first one is.
+    # New partitions get the replication factor of the first partition.
     replication_factor = len(topic.partitions[min(topic.partitions)].replicas)
     if asked.assignments is None:
         try:

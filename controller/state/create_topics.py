@@ -49,9 +49,9 @@ if TYPE_CHECKING:
 def decide_create_topics(
     context: DecisionContext, request: CreateTopicsRequest
 ) -> Result[CreateTopicsResponse]:
-    """Topics of one request stand alone, but for its bounds, which refuse them all.
+    """Create each topic independently. If the request exceeds a limit, all of them fail.
 
-    A request that allows no time is over before it begins, here as in Kafka's controller queue.
+    A request with no positive timeout times out at once, as in Kafka's controller queue.
     """
     if request.timeout_ms <= 0:
         return _refuse_all(request, ErrorCode.REQUEST_TIMED_OUT, None)
@@ -60,7 +60,7 @@ def decide_create_topics(
     records: list[Message] = []
     quota = MutationQuota(context, refuses_since=6)
     wanted, twice = _by_name(request)
-    # A thousand topics in one request mostly set nothing, and their answers say the same.
+    # In a large request most topics have no overrides, so their results share one config list.
     plain = cache(lambda: _described(context.schema, {}))
     spellings = _spellings(context.image) if context.settings.disk_ignores_case else None
     try:
@@ -105,7 +105,7 @@ def _refuse_all(
 
 
 def _by_name(request: CreateTopicsRequest) -> tuple[list[CreatableTopic], list[str]]:
-    """The topics named once, and the names that come twice."""
+    """Return the topics that are named once, and the names that are repeated."""
     seen: dict[str, int] = {}
     for topic in request.topics:
         seen[topic.name] = seen.get(topic.name, 0) + 1
@@ -134,9 +134,9 @@ def _create(
     topic: CreatableTopic,
     plain: Callable[[], list[CreatableTopicConfigs]],
 ) -> tuple[list[Message], CreatableTopicResult]:
-    """The records and the result of one topic; `plain` describes one that sets nothing.
+    """Return one topic's records and result. Raises RequestError if it cannot be created.
 
-    RequestError.
+    `plain` returns the config list of a topic without overrides.
     """
     image, schema, rng = context.image, context.schema, context.rng
     _check_name(image, topic.name)
@@ -220,7 +220,7 @@ def _check_configs(topic: CreatableTopic, schema: ConfigSchema) -> dict[str, str
             ErrorCode.INVALID_CONFIG,
             f"Null value not supported for topic configs: {','.join(without_value)}",
         )
-    # Of a key that is given twice the last counts, as in Kafka.
+    # If a key is given twice, the last value wins, as in Kafka.
     values = {c.name: c.value for c in topic.configs if c.value is not None}
     problem = schema.check(ResourceType.TOPIC, topic.name, values)
     if problem is not None:
@@ -229,7 +229,7 @@ def _check_configs(topic: CreatableTopic, schema: ConfigSchema) -> dict[str, str
 
 
 def _assign(context: DecisionContext, topic: CreatableTopic) -> list[list[int]]:
-    """The replicas of each partition."""
+    """Return the replica list of each of a new topic's partitions."""
     if topic.assignments:
         return _assigned_by_hand(context, topic)
     if topic.replication_factor < -1 or topic.replication_factor == 0:

@@ -25,9 +25,9 @@ if TYPE_CHECKING:
 def decide_delete_topics(
     context: DecisionContext, request: DeleteTopicsRequest
 ) -> Result[DeleteTopicsResponse]:
-    """Answers come in random order, so that absent topics look like those one may not see.
+    """Delete topics. Results are shuffled, so that absent and hidden topics look alike.
 
-    A request that allows no time is over before it begins, here as in Kafka's controller queue.
+    A request with no positive timeout times out at once, as in Kafka's controller queue.
     """
     decision = _Decision(context.image)
     decision.read(request)

@@ -101,7 +101,7 @@ async def _look(
     arguments: argparse.Namespace,
     partitions: Sequence[TopicPartition] | None = None,
 ) -> tuple[list[LogDir], list[str]]:
-    """The directories of the chosen brokers, and why some brokers did not tell theirs."""
+    """Return the chosen brokers' log directories, and an error for each broker that failed."""
     for broker in arguments.broker or ():
         await check_serves(cluster, broker)
     if not arguments.broker:

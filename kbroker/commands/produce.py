@@ -129,7 +129,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 class _Lines:
-    """From lines to records."""
+    """Converts input lines to records."""
 
     def __init__(self, arguments: argparse.Namespace) -> None:
         headers = parse_settings(arguments.header, "--header")
@@ -200,7 +200,7 @@ class _Lines:
 
 
 def _encoded(text: str | None) -> bytes | None:
-    """As it came from the command line, which need not be UTF-8."""
+    """Return the original bytes of a command-line argument, which need not be UTF-8."""
     return None if text is None else text.encode("utf-8", "surrogateescape")
 
 
@@ -283,7 +283,11 @@ async def _send_with_progress(
 async def _send_all(
     producer: Producer, splitter: LineSplitter, lines: _Lines, source: Source, progress: Meter
 ) -> None:
-    """UserError for what cannot be read, or is no record; what came before may wait in buffers."""
+    """Send every input line as a record.
+
+    Raises UserError if the input is unreadable or invalid; earlier records may then still be
+    buffered.
+    """
     read_bytes = 0
     count = producer.partition_count
     while True:

@@ -37,7 +37,7 @@ BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
 FREE_PORT = 0
 NOT_FOUND_STATUS = 127
 NOT_EXECUTABLE_STATUS = 126
-INTERRUPTED_STATUS = 130  # before there was a command
+INTERRUPTED_STATUS = 130  # interrupted before the command started
 PASSED_ON = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT)
 
 
@@ -136,7 +136,7 @@ async def _run_command(command: _Command, bootstrap: str, signals: AsyncIterator
             status = await process.wait()
             nursery.cancel_scope.cancel()
     finally:
-        if process.returncode is None:  # the broker failed under it
+        if process.returncode is None:  # the broker failed while the command ran
             process.kill()
     return status if status >= 0 else 128 - status
 

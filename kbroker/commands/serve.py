@@ -41,8 +41,9 @@ if TYPE_CHECKING:
 
     from kbroker.node.settings import BrokerSettings
 
-# How long a thread that cleans a log may keep the event loop from running. With Python's 5 ms, one
-# produce in a hundred took 6 ms meanwhile, and with 0.1 ms 2 ms; now it takes 0.5 ms.
+# How long a log cleaner thread may keep the event loop from running. During cleaning, the 99th
+# percentile of produce latency is 6 ms with Python's default of 5 ms, 2 ms with 0.1 ms, and 0.5 ms
+# with this value.
 SWITCH_S = 0.00003
 LISTEN_DEFAULT = "127.0.0.1:9092"
 
@@ -98,13 +99,13 @@ def _main_directory(settings: BrokerSettings) -> str | None:
 def _run_broker(settings: BrokerSettings, companions: Companions) -> int:
     switch_s = sys.getswitchinterval()
     sys.setswitchinterval(SWITCH_S)
-    # What a start makes stays. To look through it for garbage as it grows took a fifth of a start
-    # with 10,000 partitions, so nobody looks until it is over (`_keep`).
+    # Objects created at startup are long-lived. Collecting garbage meanwhile costs a fifth of the
+    # startup time with 10,000 partitions, so the collector is off until `_keep`.
     gc.disable()
     try:
         trio.run(_serve, settings, companions)
     except BaseExceptionGroup as group:
-        # Not `except*`: what is raised in one comes out in a group before Python 3.11.4.
+        # Not `except*`: before Python 3.11.4, an exception raised in it is wrapped in a group.
         stopped, others = group.split((BrokerStopped, UserError))
         if stopped is None or others is not None:
             raise
@@ -123,12 +124,11 @@ def serve_file(config: str) -> int:
 
 
 async def _keep(broker: Serving) -> None:
-    """Once the start is over, and all groups are loaded: what that made is left out of every later
-    look for garbage.
+    """Exempt startup's objects from garbage collection, once all groups are loaded.
 
-    With 10,000 partitions such a look took 0.2 s, and with a million committed offsets 0.4, in
-    which nobody was answered. What is in no cycle goes with its last reference all the same, and
-    nothing that comes and goes is in one.
+    Scanning them blocks all requests for 0.2 s with 10,000 partitions, and for 0.4 s with a million
+    committed offsets. Reference counting still frees objects outside cycles, and no short-lived
+    object is in a cycle.
     """
     await broker.wait_loaded()
     gc.freeze()
@@ -136,7 +136,7 @@ async def _keep(broker: Serving) -> None:
 
 
 def _settings(arguments: argparse.Namespace) -> BrokerSettings:
-    """The file, the environment, --set, then the options that have a name of their own."""
+    """Merge the file, the environment, --set and the dedicated options, in that order."""
     keys, environment = configured_keys(arguments)
     options = parse_settings(arguments.set, "--set")
     is_advertised_anew = arguments.advertise is not None or "advertised.listeners" in options
@@ -161,15 +161,15 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
 
 
 async def _serve(settings: BrokerSettings, companions: Companions) -> None:
-    """Until SIGTERM or SIGINT; one that comes while the broker starts gives the start up."""
+    """Run the broker until SIGTERM or SIGINT. A signal during startup cancels the startup."""
     start = trio.CancelScope()
     serving, stop = trio.Event(), trio.Event()
 
     async def watch(signals: AsyncIterator[int]) -> None:
         async for number in signals:
             logging.getLogger("kbroker").info("received %s, stopping", signal.Signals(number).name)
-            # Whatever comes after the first is taken too: one that is left over would end the
-            # process by itself, and with another status.
+            # Keep consuming signals after the first: an unhandled one would kill the process with a
+            # different exit status.
             stop.set()
             if not serving.is_set():
                 start.cancel()
@@ -187,7 +187,7 @@ async def _serve(settings: BrokerSettings, companions: Companions) -> None:
 
 
 def _say_ready(addresses: Sequence[tuple[str, int]], announcement: str) -> None:
-    """Where nobody can be told, clients are served all the same; the log has the addresses."""
+    """Print the `ready:` line, or log it if standard output cannot be written."""
     ready = f"ready: {','.join(address_text(host, port) for host, port in addresses)}"
     try:
         print(announcement + ready, flush=True)

@@ -132,7 +132,11 @@ def _warn(message: str) -> None:
 
 
 async def _make_target(cluster: Cluster, plan: Plan, partitions: str | None) -> int:
-    """The number of partitions that the target has, made if need be. ClientError, UserError."""
+    """Create the target topic if necessary, and return its partition count.
+
+    Raises UserError if --partitions is missing or does not match, and ClientError if a request
+    fails.
+    """
     source = await cluster.topic(plan.source)
     wanted = None if partitions is None else _count(partitions, len(source.partitions))
     if not await cluster.has_topic(plan.target):

@@ -360,7 +360,7 @@ async def _list(cluster: Cluster, arguments: argparse.Namespace) -> None:
 
 
 async def _adding(cluster: Cluster, topics: Iterable[Topic]) -> dict[TopicPartition, int]:
-    """As `ask_being_added`. Asked only if it matters: it may take a while without a controller."""
+    """Call `ask_being_added` only if an ISR is incomplete: it is slow without a controller."""
     if any(len(each.isr) < len(each.replicas) for topic in topics for each in topic.partitions):
         return await ask_being_added(cluster)
     return {}
@@ -419,7 +419,7 @@ async def _describe(cluster: Cluster, arguments: argparse.Namespace) -> None:
 
 
 def _is_chosen(partition: Partition, min_isr: int, arguments: argparse.Namespace) -> bool:
-    """Every filter that is given holds, apart from --under-replicated."""
+    """Return True if the partition passes all given filters except --under-replicated."""
     in_sync = len(partition.isr)
     return (
         (not arguments.under_min_isr or in_sync < min_isr or _is_unavailable(partition))
@@ -562,7 +562,10 @@ def _delete_records(arguments: argparse.Namespace) -> None:
 
 
 def _read_offsets(path: str) -> dict[TopicPartition, int]:
-    """{"partitions": [{"topic": "t", "partition": 0, "offset": 5}]}; offset -1 is the end."""
+    """Read the offsets in a kafka-delete-records file, in which -1 means the end.
+
+    The format is {"partitions": [{"topic": "t", "partition": 0, "offset": 5}]}.
+    """
     option = f"--offset-json-file {path}"
     try:
         document = json.loads(read_text(path, "--offset-json-file"))

@@ -1,4 +1,4 @@
-"""`kbroker transactions`: shows transactions, and ends those that were left behind."""
+"""`kbroker transactions`: shows transactions and aborts hanging ones."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from kbroker.client.transactions import OpenTransaction, TransactionDescription
     from kbroker.commands.shared.output import Json
 
-# transaction.max.timeout.ms: whoever is silent for longer has been timed out.
+# The default transaction.max.timeout.ms: a transaction idle for longer has timed out.
 OLDER_THAN = "15m"
 
 

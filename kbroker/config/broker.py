@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
     from kbroker.releases.release import Release
 
-# What Kafka requires to be set. Here they have defaults, which count as set in the properties file.
+# Keys that Kafka requires. Here they have defaults, which count as set in the properties file.
 _REQUIRED = ("node.id", "process.roles", "controller.listener.names")
 
 _LISTENER_PREFIX = "listener.name."
@@ -61,10 +61,10 @@ class BrokerConfig(
         for name in _REQUIRED:
             static.setdefault(name, text_of(BROKER_KEYS[name].default) or "")
         static.setdefault("broker.id", static["node.id"])
-        self.static = static  # the properties file, completed
+        self.static = static  # the properties file, plus the required keys
         self.dynamic_defaults: Mapping[str, str] = {}
         self.dynamic: Mapping[str, str] = {}
-        self.updates = 0  # how often dynamic values were taken over
+        self.updates = 0  # number of dynamic updates applied
         self._texts = static
         self._values = self._parse_all(static)
         self.check()
@@ -73,21 +73,21 @@ class BrokerConfig(
         return cast("T", self._values.get(key.name, key.default))
 
     def value(self, name: str) -> Value:
-        """The value of a key by Kafka's name."""
+        """Return the value of a key by its Kafka name."""
         return self.resolve(BROKER_KEYS[name])
 
     def for_listener(self, listener: str, key: Key[T]) -> T:
-        """The key's value for one listener: its own, `listener.name.NAME.KEY`, or everybody's."""
+        """Return a listener's `listener.name.NAME.KEY` override, or else the key's value."""
         own = f"{_LISTENER_PREFIX}{listener.lower()}.{key.name}"
         return cast("T", self._values[own]) if own in self._values else self.resolve(key)
 
     def text(self, name: str) -> str | None:
-        """What a key, known or not, is set to; None where it is not."""
+        """Return the text that a known or unknown key is set to, or None if it is unset."""
         return self._texts.get(name)
 
     @staticmethod
     def is_required(name: str) -> bool:
-        """Whether Kafka has no default for the key."""
+        """Return True if Kafka has no default for the key."""
         return name in _REQUIRED
 
     @property
@@ -112,10 +112,10 @@ class BrokerConfig(
         )
 
     def update_dynamic(self, defaults: Mapping[str, str], own: Mapping[str, str]) -> frozenset[str]:
-        """Take over the dynamic values; the names of the keys whose values changed, those of single
-        listeners among them.
+        """Apply dynamic values and return the changed keys, including per-listener ones.
 
-        An invalid value, which no controller stores, raises ConfigError and changes nothing.
+        Raises ConfigError, changing nothing, if a value is invalid. No controller stores such a
+        value.
         """
         texts = dict(self.static)
         for layer in (defaults, own):
@@ -139,14 +139,14 @@ class BrokerConfig(
         return changed
 
     def find_key(self, name: str) -> Key[Value] | None:
-        """The key that gives `name` its type: itself, or what a listener's key stands for."""
+        """Return the definition of `name`, or of its base key if it is per-listener."""
         key = self.keys.get(name) or OWN_KEYS.get(name)
         if key is None and name.startswith(_LISTENER_PREFIX):
             key = self.keys.get(_base_name(name))
         return key
 
     def synonyms(self, name: str, *, match_listener: bool = True) -> tuple[str, ...]:
-        """The keys that are read for `name`, best first.
+        """Return the keys that are read for `name`, in order of precedence.
 
         Source: DynamicBrokerConfig.brokerConfigSynonyms.
         """
@@ -158,7 +158,7 @@ class BrokerConfig(
         return (name,)
 
     def is_dynamic(self, name: str) -> bool:
-        """Whether the key can be set while the broker runs."""
+        """Return True if the key can be set while the broker runs."""
         key = self.keys.get(name)
         return key is not None and key.scope is not READ_ONLY
 
@@ -170,7 +170,7 @@ class BrokerConfig(
         }
 
     def check(self) -> None:
-        """ConfigError for values that do not go together."""
+        """Raise ConfigError if the values conflict or need an unsupported feature."""
         check_broker(self)
         _check_built(self)
 
@@ -185,25 +185,25 @@ RACK_AWARE_SELECTOR = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 @cache
 def broker_keys(release: Release) -> Mapping[str, Key[Value]]:
-    """The broker keys that a release has."""
+    """Return the broker keys that a release has."""
     return known_keys(BROKER_KEYS, release, "BROKER")
 
 
 def is_broker_key(name: str) -> bool:
-    """Whether any release has the key, be it for one listener."""
+    """Return True if any release has the key, with or without a listener prefix."""
     return name in BROKER_KEYS or (
         name.startswith(_LISTENER_PREFIX) and _base_name(name) in BROKER_KEYS
     )
 
 
 def _base_name(name: str) -> str:
-    """The key that `listener.name.NAME.[MECHANISM.]KEY` sets for one listener."""
+    """Extract KEY from `listener.name.NAME.[MECHANISM.]KEY`."""
     _, _, base = name.removeprefix(_LISTENER_PREFIX).partition(".")
     return next((key for key in _MECHANISM_KEYS if base.endswith(key)), base)
 
 
 def _check_built(config: BrokerConfig) -> None:
-    """What this broker cannot do yet, and where going on without it would be a lie."""
+    """Raise ConfigError for unsupported settings that it would be misleading to ignore."""
     authorizer_settings(config)
     selector = config.replica_selector_class
     if selector not in (None, RACK_AWARE_SELECTOR):

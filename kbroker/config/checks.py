@@ -17,24 +17,24 @@ if TYPE_CHECKING:
     from .broker import BrokerConfig
 
 _MEGABYTE = 1 << 20
-_AS_THE_WHOLE = -2  # of log.local.retention.*: what log.retention.* says
+_AS_THE_WHOLE = -2  # in log.local.retention.*: use log.retention.*
 _CODECS = range(5)  # none, gzip, snappy, lz4, zstd
 
-# (key, relation, key); the relation's name is what the sentence says.
+# The relations in (key, relation, key) rules, worded as in the error message.
 _NOT_LESS, _NOT_MORE, _LESS = (
     "greater than or equal to",
     "less than or equal to",
     "less than",
 )
 
-# Nobody could connect any more to change them again.
+# At zero, no client could connect to change them back.
 _NEVER_ZERO = ("max.connections", "max.connection.creation.rate")
 
 _TAGS = "group.streams.rack.aware.assignment.tags"
 
 
 def check_broker(config: BrokerConfig) -> None:
-    """ConfigError for the first rule that the values break."""
+    """Raise ConfigError for the first rule that the values break."""
     _check_codec(config.offsets_topic_compression_codec)
     _check_codec(config.share_coordinator_state_topic_compression_codec)
     if "classic" not in config.group_coordinator_rebalance_protocols:
@@ -63,12 +63,13 @@ def check_broker(config: BrokerConfig) -> None:
 
 
 def check_update(config: BrokerConfig, names: Iterable[str]) -> None:
-    """ConfigError for dynamic values that only a start may have; `names` are the keys that are set.
+    """Raise ConfigError if a dynamic update sets a value that is allowed only at startup.
 
-    Kafka's BrokerReconfigurables: SocketServer, DynamicLogConfig.
+    `names` are the keys being set. Source: Kafka's BrokerReconfigurables SocketServer and
+    DynamicLogConfig.
     """
     for name in names:
-        key = config.find_key(name)  # be it for one listener
+        key = config.find_key(name)  # also finds per-listener keys
         if key is not None and key.name in _NEVER_ZERO and not key.parse(config.text(name) or ""):
             raise ConfigError(f"Invalid {key.name} 0")
     for kind in ("ms", "bytes"):
@@ -100,13 +101,13 @@ def _check_copy_lag(config: BrokerConfig, kind: str) -> None:
 
 
 def has_repeated(text: str) -> bool:
-    """Whether a list has an entry twice. As a value it has each entry once."""
+    """Return True if a list's text has duplicates, which parsing would remove."""
     entries = [each.strip() for each in text.split(",")]
     return len(set(entries)) < len(entries)
 
 
 def _retention(config: BrokerConfig, kind: str) -> int:
-    """log.retention.ms (with the keys behind it) or log.retention.bytes; negative: no limit."""
+    """Return the effective log.retention.ms or .bytes. Negative means no limit."""
     if kind == "bytes":
         return config.log_retention_bytes
     if config.log_retention_ms is not None:
@@ -172,7 +173,7 @@ def _check_logs(config: BrokerConfig) -> None:
         config, "log.retention.ms", retention, 1, "unlimited (-1) or, greater than or equal to 1"
     )
     if config.log_cleaner_threads == 0:
-        # Apache Kafka refuses it too, by a division.
+        # Apache Kafka rejects it too, through a division by zero.
         raise ConfigError("log.cleaner.threads must be at least 1")
     if config.log_cleaner_dedupe_buffer_size // config.log_cleaner_threads <= _MEGABYTE:
         raise ConfigError("log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread.")
@@ -181,7 +182,7 @@ def _check_logs(config: BrokerConfig) -> None:
 def _check_time(
     config: BrokerConfig, name: str, others: tuple[str, ...], least: int, rule: str
 ) -> None:
-    """The first of the keys that is set must be `least` or more; retention may be negative too."""
+    """Raise ConfigError if the first set key is below `least`. Retention may be negative."""
     for candidate in (name, *others):
         value = config.value(candidate)
         if value is not None:

@@ -15,7 +15,7 @@ _HOST = r"[0-9a-zA-Z\-%._:]+"  # Utils.validHostPattern
 
 
 def host_limits(text: str) -> dict[str, int]:
-    """Host, as it is written, to its most connections; ConfigError."""
+    """Parse the connection limit of each host, as written. Raises ConfigError if malformed."""
     limits: dict[str, int] = {}
     for entry in filter(None, map(str.strip, text.split(","))):
         # The host may be an IPv6 address: the last colon counts.

@@ -54,7 +54,7 @@ ALL: Container[str] = _All()
 
 
 def describe_topic(topic: TopicConfig, wanted: Container[str] = ALL) -> Iterator[DescribedConfig]:
-    """A topic's keys; internal ones only where they are set."""
+    """Yield a topic's configs. Internal keys are included only if they are set."""
     for name, key in topic_keys(topic.broker.release).items():
         if name not in wanted or (key.internal and name not in topic.overrides):
             continue
@@ -68,7 +68,7 @@ def describe_topic(topic: TopicConfig, wanted: Container[str] = ALL) -> Iterator
 
 
 def describe_group(group: GroupConfig, wanted: Container[str] = ALL) -> Iterator[DescribedConfig]:
-    """A group's keys; internal ones only where they are set, be it on the broker."""
+    """Yield a group's configs. Internal keys must be set, on it or the broker, to appear."""
     for name, key in group_keys(group.broker.release).items():
         if name not in wanted or (key.internal and not _is_set(group, key)):
             continue
@@ -91,7 +91,7 @@ def _is_set(group: GroupConfig, key: Key[Value]) -> bool:
 def describe_client_metrics(
     subscription: ClientMetricsConfig, wanted: Container[str] = ALL
 ) -> Iterator[DescribedConfig]:
-    """A subscription's keys."""
+    """Yield the configs of a client metrics subscription."""
     for name, key in CLIENT_METRICS_KEYS.items():
         if name not in wanted:
             continue
@@ -104,7 +104,7 @@ def describe_client_metrics(
 def describe_broker(
     config: BrokerConfig, wanted: Container[str] = ALL
 ) -> Iterator[DescribedConfig]:
-    """This broker's keys: every public one, and whatever else is set."""
+    """Yield this broker's configs: every public key, and any other key that is set."""
     names = {name: None for name, key in config.keys.items() if not key.internal}
     names.update(dict.fromkeys(config.set_names))
     for name in names:
@@ -115,7 +115,7 @@ def describe_broker(
 def describe_cluster_default(
     config: BrokerConfig, wanted: Container[str] = ALL
 ) -> Iterator[DescribedConfig]:
-    """The dynamic values that count for every broker."""
+    """Yield the dynamic defaults that apply to every broker."""
     for name in config.dynamic_defaults:
         if name in wanted:
             described = _describe_broker_key(config, name)
@@ -131,7 +131,7 @@ def _describe_broker_key(config: BrokerConfig, name: str) -> DescribedConfig:
         config_type = key.type
     else:
         config_type = ConfigType.LONG if name in QUOTA_KEYS else ConfigType.UNKNOWN
-    # What cannot be told to be harmless is kept back, as Kafka does.
+    # Like Kafka, hide a value of unknown type, since it may be sensitive.
     sensitive = config_type in (ConfigType.PASSWORD, ConfigType.UNKNOWN)
     if sensitive:
         value = None
@@ -152,7 +152,7 @@ def _describe_broker_key(config: BrokerConfig, name: str) -> DescribedConfig:
 
 
 def _broker_synonyms(config: BrokerConfig, name: str, sensitive: bool) -> list[SynonymValue]:
-    """Where the broker key or its synonyms are set; nothing that ranks before `name` itself is."""
+    """List where a broker key or its synonyms are set, from the first entry for `name` on."""
     names = config.synonyms(name)
     found: list[SynonymValue] = []
     for values, source in (

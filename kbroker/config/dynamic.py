@@ -48,7 +48,7 @@ class DynamicConfigs:
         # Each gets the name and the new values of a broker resource, and may raise ConfigError.
         self.checks: list[Callable[[str, Mapping[str, str]], None]] = []
         self._values = values
-        # With the image's own values, whose identity tells a topic from a later one of its name.
+        # Each entry keeps the image's mapping, whose identity reveals a recreated topic.
         self._topics: dict[str, tuple[Mapping[str, str], TopicConfig]] = {}
         self._topic_default = TopicConfig(_NOTHING, broker)
         self._topic_listeners: list[Callable[[str | None], None]] = []
@@ -59,11 +59,11 @@ class DynamicConfigs:
             self._tell_without_effect(resource_type, name)
 
     def overrides(self, resource_type: int, name: str) -> Mapping[str, str]:
-        """The dynamic values of one resource; empty where it has none."""
+        """Return a resource's dynamic values, which may be empty."""
         return self._values.get((resource_type, name), _NOTHING)
 
     def topic(self, name: str) -> TopicConfig:
-        """The topic's configuration: one object until it changes, shared where nothing is set."""
+        """Return a topic's config, cached until it changes and shared if it has no overrides."""
         overrides = self._values.get((ResourceType.TOPIC, name))
         if not overrides:
             self._topics.pop(name, None)
@@ -76,11 +76,11 @@ class DynamicConfigs:
         return config
 
     def group(self, group_id: str) -> GroupConfig:
-        """The group's configuration, made anew on each call."""
+        """Build a group's config. It is not cached."""
         return GroupConfig(self.overrides(ResourceType.GROUP, group_id), self.broker)
 
     def throttle(self, key: str) -> int | None:
-        """The value of one of QUOTA_KEYS: bytes a second, at least 1; None: no limit."""
+        """Return the rate of a key in QUOTA_KEYS in bytes/s, at least 1, or None if unlimited."""
         for name in (self._node, CLUSTER_DEFAULT):
             value = self.overrides(ResourceType.BROKER, name).get(key)
             if value is not None:
@@ -88,20 +88,20 @@ class DynamicConfigs:
         return None
 
     def on_topic_change(self, listener: Callable[[str | None], None]) -> None:
-        """`listener(topic)` after a topic's configuration changed; None: after any may have."""
+        """Call `listener(topic)` after a topic's config changes, or with None if any may have."""
         self._topic_listeners.append(listener)
 
     def on_broker_change(self, listener: Callable[[frozenset[str]], None]) -> None:
-        """`listener(keys)` after broker keys took new values."""
+        """Call `listener(keys)` after broker keys get new values."""
         self._broker_listeners.append(listener)
 
     def apply(self, resources: Iterable[tuple[int, str]]) -> None:
-        """The image's values of these resources (type code, name) have changed."""
+        """Handle config changes in the image for these (type code, name) resources."""
         for resource_type, name in resources:
             self.changed(resource_type, name)
 
     def changed(self, resource_type: int, name: str) -> None:
-        """The image's values of a resource have changed (or its topic is gone)."""
+        """Handle a change of one resource's config in the image, or its topic's deletion."""
         self._tell_without_effect(resource_type, name)
         if resource_type == ResourceType.TOPIC:
             self._topics.pop(name, None)
@@ -126,12 +126,13 @@ class DynamicConfigs:
         try:
             return self.broker.update_dynamic(defaults, own)
         except ConfigError as error:
-            # Another version of Kafka may have stored what this one refuses: serve as before.
+            # Another Kafka version may have stored a value that this one rejects. Keep the old
+            # values.
             logger.error("Dynamic broker configuration is not applied: %s", error)
             return frozenset()
 
     def _tell_without_effect(self, resource_type: int, name: str) -> None:
-        """Warn of keys that are set and change nothing here, of each key of a type once."""
+        """Warn about set keys that have no effect, once per resource type and key."""
         found = []
         for key_name, text in self.overrides(resource_type, name).items():
             key = self._find(resource_type, key_name)

@@ -27,9 +27,9 @@ _CLUSTER_IDS = (CLUSTER_ID, "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID")
 IMAGE_CLUSTER_ID = "5L6g3nShT-eMCtK--X86sw"  # the default of Apache's image
 _QUORUM_KEYS = ("controller.quorum.voters", "controller.quorum.bootstrap.servers")
 _PREFIX = "KAFKA_"
-_EVERY_IPV4, _EVERY_IPV6 = "0.0.0.0", "[::]"  # the latter is both
+_EVERY_IPV4, _EVERY_IPV6 = "0.0.0.0", "[::]"  # the latter covers IPv4 too
 _OTHER_PREFIX = "KAFKA_CFG_"
-# What the images' scripts, JVMs and clients read, and no broker.
+# Variables for the images' scripts, JVMs and clients, not for the broker.
 _NOT_KEYS = (
     *("KAFKA_BOOTSTRAP_SERVERS", *_CLUSTER_IDS, "KAFKA_DEBUG", "KAFKA_GC_LOG_OPTS"),
     *("KAFKA_HEAP_OPTS", "KAFKA_HOME", "KAFKA_JVM_PERFORMANCE_OPTS", "KAFKA_OPTS", "KAFKA_VERSION"),
@@ -39,17 +39,19 @@ _NOT_KEYS_PREFIXES = ("KAFKA_JMX_", "KAFKA_LOG4J_", "KAFKA_TOOLS_LOG4J_")
 
 
 class Environment(NamedTuple):
-    """What the variables say."""
+    """The settings found in environment variables."""
 
     settings: dict[str, str]
     variables: dict[str, str]  # by key, the name of the variable it came from
-    listeners: str | None  # derived, where `listeners` is not set and what is advertised is
-    ignored: tuple[str, ...]  # variables that are like settings, and name no key; what was meant
+    listeners: str | None  # derived if only advertised.listeners is set
+    ignored: tuple[str, ...]  # KAFKA_* variables that name no key, with suggestions
 
 
 def read_environment(environment: Mapping[str, str]) -> Environment:
-    """A variable whose key no Kafka knows is no error: it may be an application's, whose container
-    has them all. ConfigError for a value that is no text of a properties file.
+    """Extract the broker settings from environment variables.
+
+    An unknown key is no error, since it may belong to an application in the same container. Raises
+    ConfigError if a value is not valid properties-file text.
     """
     settings: dict[str, str] = {}
     variables: dict[str, str] = {}
@@ -91,9 +93,10 @@ def cluster_id_from(environment: Mapping[str, str]) -> str | None:
 
 
 def derived_listeners(advertised: str) -> str | None:
-    """The names and ports of what is advertised, on every interface: its hosts need not be ours.
+    """Derive `listeners` from advertised listeners, or return None if they are malformed.
 
-    None where that is no list of listeners.
+    The names and ports are kept, but on every interface, because the advertised hosts need not be
+    local.
     """
     derived = []
     for entry in filter(None, (part.strip() for part in advertised.split(","))):
@@ -115,7 +118,7 @@ def _variable(key: str) -> str:
 
 
 def _value(text: str) -> str:
-    """As the image writes it into a properties file: with its escapes."""
+    """Process a value's escapes, since the image would write it into a properties file."""
     if "\n" in text or "\r" in text:
         return text
     return parse_properties("value=" + text)["value"]

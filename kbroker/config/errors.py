@@ -8,5 +8,5 @@ class ConfigError(ValueError):
 
 
 def invalid_value(name: str, shown: str, reason: str) -> ConfigError:
-    """Kafka's ConfigException(name, value, message)."""
+    """Build an error worded like Kafka's ConfigException(name, value, message)."""
     return ConfigError(f"Invalid value {shown} for configuration {name}: {reason}")

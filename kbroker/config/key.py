@@ -96,7 +96,7 @@ class Key(Generic[T]):
         return self.type is PASSWORD
 
     def parse(self, text: str) -> T:
-        """The valid value of `text`, or ConfigError."""
+        """Parse and validate `text`. Raises ConfigError if it is invalid."""
         value = parse(self.name, self.type, text)
         if isinstance(self.validator, ListOf) and isinstance(value, tuple):
             value = tuple(dict.fromkeys(value))  # repeated entries count once (KIP-1161)
@@ -121,14 +121,14 @@ class Keyed:
     """A class whose attributes are Keys; in its instances they are the keys' values."""
 
     def resolve(self, key: Key[T]) -> T:
-        """The key's value for this holder."""
+        """Return the key's value in this configuration."""
         raise NotImplementedError
 
 
 def known_keys(
     keys: Mapping[str, Key[Value]], release: Release, resource: ConfiguredResource
 ) -> Mapping[str, Key[Value]]:
-    """Those of `keys` that the release has. `keys` are all that any release has."""
+    """Filter `keys`, which cover all releases, to those that `release` has."""
     if release is NEWEST:
         return keys
     known = release.keys(resource)
@@ -136,7 +136,7 @@ def known_keys(
 
 
 def keys_of(holder: type[Keyed]) -> dict[str, Key[Value]]:
-    """Every key that `holder` and its bases define, by Kafka's name, in order of definition."""
+    """Return the keys of `holder` and its bases by Kafka name, in order of definition."""
     found: dict[str, Key[Value]] = {}
     for base in reversed(holder.__mro__):
         for attribute in base.__dict__.values():

@@ -21,12 +21,12 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
 SUGGESTIONS_MAX = 4
-_WORD_LIKENESS_MIN = 0.65  # of difflib: a letter less, more, another, or two exchanged
+_WORD_LIKENESS_MIN = 0.65  # difflib ratio: one letter dropped, added, changed or swapped
 _SEPARATORS = re.compile(r"[._\-]+")
 
 
 def nearest(name: str) -> tuple[str, ...]:
-    """The keys that `name` most probably stands for, best first; none where that is not clear."""
+    """Return the keys that `name` probably means, best first, or none if that is unclear."""
     topic_key = TOPIC_KEYS.get(name)
     if topic_key is not None and topic_key.synonyms:
         return (topic_key.synonyms[0].name,)
@@ -40,7 +40,7 @@ def nearest(name: str) -> tuple[str, ...]:
 
 
 def meant(names: tuple[str, ...]) -> str:
-    """The question that suggests these keys; empty without any."""
+    """Format "did you mean ...?" for these keys, or "" if there are none."""
     if not names:
         return ""
     *others, last = names
@@ -48,7 +48,7 @@ def meant(names: tuple[str, ...]) -> str:
 
 
 def _written_otherwise(words: list[str], known: Iterable[str]) -> tuple[str, ...]:
-    """The same letters with other separators, or the same words in another order."""
+    """Return the keys that differ only in their separators or word order."""
     letters, in_order = "".join(words), sorted(words)
     return tuple(
         key
@@ -58,7 +58,7 @@ def _written_otherwise(words: list[str], known: Iterable[str]) -> tuple[str, ...
 
 
 def _misspelt(name: str, words: list[str], known: Collection[str]) -> tuple[str, ...]:
-    """The most alike of those that differ by typos alone."""
+    """Return the closest of the keys that differ from `name` only by typos."""
     from difflib import get_close_matches  # 5 ms, for a mistake only
 
     vocabulary = {word for key in (*known, *TOPIC_KEYS) for word in _words(key)}
@@ -67,7 +67,7 @@ def _misspelt(name: str, words: list[str], known: Collection[str]) -> tuple[str,
 
 
 def _is_typo(words: list[str], others: list[str], vocabulary: set[str]) -> bool:
-    """Whether each word is the other one, or one that nobody writes on purpose."""
+    """Return True if each word matches its counterpart or is a plausible typo of it."""
     if len(words) != len(others):
         return False
     wrong = [
@@ -83,7 +83,7 @@ def _is_typo(words: list[str], others: list[str], vocabulary: set[str]) -> bool:
 
 
 def _cut_short(words: list[str]) -> tuple[str, ...]:
-    """Keys that have one word more, before these or behind them."""
+    """Return the keys that have one more word, at the start or the end."""
     if len(words) < 2:
         return ()
     found = tuple(
@@ -100,7 +100,7 @@ def _same(words: list[str], others: list[str]) -> bool:
 
 
 def _ends(word: str, other: str) -> bool:
-    """Whether they are one word with two endings: topic and topics, enable and enabled."""
+    """Return True if the words differ by a final s or d, like enable and enabled."""
     return any(word + end == other or other + end == word for end in "sd")
 
 

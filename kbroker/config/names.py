@@ -1,6 +1,6 @@
-"""Names of keys that this broker does not know: of older Kafkas, of plugins, or mistakes.
+"""Classifies unknown keys: from older Kafka releases, for plugins, or mistakes.
 
-A mistake ends the start, because otherwise a setting would have no effect and nobody would notice.
+A mistake fails startup, because otherwise the setting would be silently ignored.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from .broker import BrokerConfig
 
-# Keys that Kafka's own plugins, and those that are met most, read from a broker's configuration.
+# Keys that Kafka's own plugins, and the most common others, read from a broker's configuration.
 _PLUGIN_KEYS = (SUPER_USERS, ALLOW_WITHOUT_ACL)
 _PLUGIN_PREFIXES = (
     *("config.providers.", "rsm.config.", "rlmm.config.", "listener.name."),
@@ -40,24 +40,24 @@ _SECRETS = ("user_", "scram", "password", "secret", "jaas", "token", "credential
 
 
 def is_known(name: str) -> bool:
-    """Whether kbroker, some Kafka, or a plugin that comes with it, knows the key."""
+    """Return True if kbroker, any Kafka release or a bundled plugin knows the key."""
     return is_broker_key(name) or any(
         name in keys for keys in (OWN_KEYS, FORMER_KEYS, QUOTA_KEYS, _PLUGIN_KEYS)
     )
 
 
 def is_of_plugin(name: str) -> bool:
-    """Whether the key's prefix says that it is a plugin's."""
+    """Return True if the key has a known plugin prefix."""
     return name.startswith(_PLUGIN_PREFIXES)
 
 
 def _shown_value(name: str, text: str) -> str:
-    """The value of an unknown key, for a message: it may be a secret."""
+    """Return an unknown key's value for a message, hidden if it may be a secret."""
     return "[hidden]" if any(part in name for part in _SECRETS) else text
 
 
 def check_names(config: BrokerConfig) -> None:
-    """ConfigError for a key that is a mistake, with its value and the key that it is most like."""
+    """Raise ConfigError for a mistaken key, with its value and the most similar valid key."""
     has_plugins = any(config.value(name) != BROKER_KEYS[name].default for name in _PLUGIN_CLASSES)
     for name, text in config.static.items():
         if is_known(name):
@@ -73,7 +73,7 @@ def check_names(config: BrokerConfig) -> None:
 
 
 def notice(config: BrokerConfig) -> str | None:
-    """What is set and changes nothing here, in one sentence; None: nothing is."""
+    """Return a sentence that lists the settings without effect, or None if there are none."""
     parts = [f"{what}: {', '.join(sorted(names))}" for what, names in _ignored(config) if names]
     return f"these settings have no effect: {'; '.join(parts)}" if parts else None
 

@@ -22,7 +22,7 @@ _ESCAPED = {ord(plain): "\\" + letter for letter, plain in _ESCAPES.items()} | {
 
 
 def parse_properties(text: str) -> dict[str, str]:
-    """Keys and values; the last of a repeated key counts; ConfigError for a bad escape."""
+    """Parse properties; a repeated key's last value wins. Raises ConfigError on a bad escape."""
     return dict(_split(line) for line in _logical_lines(text))
 
 
@@ -69,14 +69,14 @@ def _warn_of_utf8(path: str, content: bytes, properties: Mapping[str, str]) -> N
 
 
 def properties_text(properties: Mapping[str, str]) -> str:
-    """A line for each key, in ASCII; `parse_properties` gives the same back."""
+    """Format properties as ASCII lines that `parse_properties` reads back unchanged."""
     return "".join(
         f"{_escaped(key, ' =:#!')}={_escaped(value)}\n" for key, value in properties.items()
     )
 
 
 def _escaped(text: str, marks: str = "") -> str:
-    """With a blank at its beginning and any of `marks` escaped too."""
+    """Escape text for a properties file, including a leading space and any of `marks`."""
     text = text.translate(_ESCAPED | {ord(mark): "\\" + mark for mark in marks})
     if text.startswith(" "):
         text = "\\" + text
@@ -88,11 +88,11 @@ def _escaped(text: str, marks: str = "") -> str:
 
 
 def _logical_lines(text: str) -> Iterator[str]:
-    """Lines with their continuations joined; no blank ones, no comments."""
+    """Yield lines with their continuations joined, skipping blank lines and comments."""
     joined = ""
     for natural in text.replace("\r\n", "\n").replace("\r", "\n").split("\n"):
         line = natural.lstrip(_BLANKS)
-        # A continuation of nothing is a line of its own.
+        # The continuation of an empty line counts as a new line.
         if not joined and (not line or line[0] in "#!"):
             continue
         backslashes = len(line) - len(line.rstrip("\\"))

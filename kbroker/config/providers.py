@@ -26,7 +26,7 @@ Lookup = Callable[[str, str], str | None]
 
 
 def resolve(settings: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, str]:
-    """The settings with their variables replaced; ConfigError for a provider that there is not."""
+    """Substitute the variables in `settings`. Raises ConfigError if a provider is unknown."""
     names = parse("config.providers", ConfigType.LIST, settings.get("config.providers", ""))
     assert isinstance(names, tuple)
     if not names:

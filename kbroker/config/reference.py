@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def reference() -> str:
-    """Every key of every resource, and the keys of older Kafkas."""
+    """Render the keys of every resource, and those of older Kafka releases, as Markdown."""
     parts = [
         "## Topics",
         _table("TOPIC", TOPIC_KEYS, "broker's key", _synonyms),
@@ -67,7 +67,7 @@ def _table(
 
 
 def _since(resource: ConfiguredResource, name: str) -> str:
-    """The release that brought the key, unless the oldest one has it already."""
+    """Return a note on the release that added the key, or "" if the oldest one has it."""
     having = [each.name for each in RELEASES.values() if name in each.keys(resource)]
     return f" (since {having[0]})" if having and having[0] != NAMES[0] else ""
 

@@ -15,12 +15,12 @@ BROKER, CONTROLLER = "broker", "controller"
 
 
 def meets_others(config: BrokerConfig) -> bool:
-    """Whether this node can belong to a cluster with other nodes; ConfigError."""
+    """Return True if this node can join other nodes. Raises ConfigError on invalid listeners."""
     return CONTROLLER not in config.process_roles or bool(controller_listeners(config))
 
 
 def check_roles(config: BrokerConfig) -> None:
-    """ConfigError for a quorum or listeners that do not suit the node's roles."""
+    """Raise ConfigError if the quorum or the listeners do not suit the node's roles."""
     voters = [java_integer(each.partition("@")[0]) or 0 for each in config.controller_quorum_voters]
     listed = f"controller.quorum.voters=Set({', '.join(map(str, sorted(voters)))})"
     if CONTROLLER in config.process_roles:

@@ -41,9 +41,9 @@ if TYPE_CHECKING:
     from collections.abc import Container, Mapping
 
 _TAGS = "streams.rack.aware.assignment.tags"
-# Kafka opens and closes listeners while it runs; here they are those of the start.
+# Kafka can open and close listeners at run time. Here they are fixed at startup.
 _FIXED_AT_START = ("listeners", "listener.security.protocol.map")
-# What SslConfigs calls reconfigurable: a listener's stores, which the whole broker does not have.
+# The reconfigurable keys of SslConfigs. They can be updated only per listener.
 STORE_KEYS = (
     *("ssl.key.password", "ssl.keystore.certificate.chain", "ssl.keystore.key"),
     *("ssl.keystore.location", "ssl.keystore.password", "ssl.keystore.type"),
@@ -70,27 +70,27 @@ class ConfigSchema:
             ResourceType.GROUP: group_keys(broker.release),
             ResourceType.CLIENT_METRICS: CLIENT_METRICS_KEYS,
         }
-        # What a topic has that sets nothing, in the order of names, and since which update of the
-        # broker's values.
+        # The cached configs of a topic without overrides, sorted by name, and the broker's update
+        # count when they were computed.
         self._plain_topic: dict[str, EffectiveConfig] = {}
         self._plain_topic_since = -1
 
     def is_list(self, resource_type: int, key: str) -> bool:
-        """Whether APPEND and SUBTRACT work on the key."""
+        """Return True if APPEND and SUBTRACT work on the key."""
         found = self._keys.get(resource_type, {}).get(key)
         return found is not None and found.type is ConfigType.LIST
 
     def default_text(self, resource_type: int, key: str) -> str | None:
-        """What the key has where nothing is set, as text: what APPEND and SUBTRACT start from."""
+        """Return the key's default as text, from which APPEND and SUBTRACT start."""
         found = self._keys.get(resource_type, {}).get(key)
         if resource_type == ResourceType.TOPIC and found is not None:
             return text_of(TopicConfig({}, self._broker).resolve(found))
         return None if found is None else text_of(found.default)
 
     def effective_topic(self, values: Mapping[str, str]) -> list[EffectiveConfig]:
-        """All keys of a topic with these overrides, sorted by name.
+        """Return the effective configs of a topic with these overrides, sorted by name.
 
-        An override's text is as it was given, blanks and capitals and all (KafkaConfigSchema).
+        An override keeps its original text, including whitespace and case (KafkaConfigSchema).
         """
         if self._plain_topic_since != self._broker.updates:
             self._plain_topic = self._effective({})
@@ -115,13 +115,13 @@ class ConfigSchema:
         }
 
     def topic_value(self, values: Mapping[str, str], key: str) -> str:
-        """The text of one key of a topic with these overrides."""
+        """Return the effective value of `key`, as text, for a topic with these overrides."""
         return text_of(TopicConfig(values, self._broker).resolve(TOPIC_KEYS[key])) or ""
 
     def check(
         self, resource_type: int, resource_name: str, values: Mapping[str, str]
     ) -> ConfigProblem | None:
-        """What is wrong with the values that a resource would have, all together; None: nothing."""
+        """Validate a resource's full config. Return the problem, or None if it is valid."""
         try:
             match resource_type:
                 case ResourceType.TOPIC:
@@ -188,7 +188,7 @@ class ConfigSchema:
             if fixed:
                 return _not_dynamic(fixed)
             if name != CLUSTER_DEFAULT and int(name) != self._broker.node_id:
-                return None  # it has another properties file, and has judged by that itself
+                return None  # that broker has checked against its own properties file
             trial = BrokerConfig(self._broker.static)
             if name == CLUSTER_DEFAULT:
                 trial.update_dynamic(values, {})
@@ -241,7 +241,7 @@ class ConfigSchema:
 
 
 def _check_group_bounds(broker: BrokerConfig, key: str, value: Value) -> None:
-    """The broker's minimum and maximum for a group's key, where it has them."""
+    """Raise ConfigError if a group's value is outside the broker's bounds for the key."""
     kind, _, rest = key.partition(".")
     if rest in ("num.standby.replicas", "num.warmup.replicas"):
         rest = rest.removeprefix("num.")
@@ -264,7 +264,10 @@ def _check_group_bounds(broker: BrokerConfig, key: str, value: Value) -> None:
 
 
 def _check_group_lists(config: GroupConfig) -> None:
-    """Names that a group may not have in keys of Kafka 4.4. Source: GroupConfig.validate."""
+    """Raise ConfigError for an invalid DLQ topic or assignor name, keys of Kafka 4.4.
+
+    Source: GroupConfig.validate.
+    """
     if config.errors_deadletterqueue_topic_name.startswith("__"):
         raise ConfigError(
             "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'"

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class Overrides(Keyed):
-    """A resource's own values over the broker's keys that are their synonyms, over the defaults."""
+    """Resolves a key from a resource's own value, then broker synonyms, then the default."""
 
     def __init__(self, overrides: Mapping[str, str], broker: BrokerConfig) -> None:
         self.overrides = overrides
@@ -44,7 +44,7 @@ class Overrides(Keyed):
 
 
 class TopicConfig(Overrides, TopicKeys):
-    """The typed values of one topic's keys; made anew when they or the broker's change."""
+    """A topic's typed config values. Rebuilt when they or the broker's change."""
 
     def resolve(self, key: Key[T]) -> T:
         value = super().resolve(key)
@@ -69,18 +69,18 @@ GROUP_KEYS = keys_of(GroupConfig)
 
 @cache
 def topic_keys(release: Release) -> Mapping[str, Key[Value]]:
-    """The keys of topics that a release has."""
+    """Return the topic keys that a release has."""
     return known_keys(TOPIC_KEYS, release, "TOPIC")
 
 
 @cache
 def group_keys(release: Release) -> Mapping[str, Key[Value]]:
-    """The keys of groups that a release has."""
+    """Return the group keys that a release has."""
     return known_keys(GROUP_KEYS, release, "GROUP")
 
 
 def check_topic(config: TopicConfig) -> None:
-    """What Kafka checks between a topic's keys; ConfigError."""
+    """Raise ConfigError if a topic's values conflict under Kafka's rules."""
     low, high = config.min_compaction_lag_ms, config.max_compaction_lag_ms
     if low > high:
         raise ConfigError(
@@ -90,14 +90,14 @@ def check_topic(config: TopicConfig) -> None:
 
 
 def _segment_ms(topic: TopicConfig) -> int:
-    """A compacted log closes its segments in time for `max.compaction.lag.ms`."""
+    """Return segment.ms, capped at max.compaction.lag.ms for a compacted topic."""
     if "compact" in topic.cleanup_policy:
         return min(topic.segment_ms, topic.max_compaction_lag_ms)
     return topic.segment_ms
 
 
 def log_config(topic: TopicConfig) -> LogConfig:
-    """The settings of the topic's logs."""
+    """Convert a topic's config to the storage layer's LogConfig."""
     internal = topic.internal_segment_bytes
     return LogConfig(
         cleanup_policy=frozenset(topic.cleanup_policy),

@@ -1,6 +1,6 @@
-"""What values a key accepts: one function for each rule, with the messages of Kafka's ConfigDef.
+"""Validators for config values, one per rule, with the messages of Kafka's ConfigDef.
 
-A validator gets the key's name and its parsed value. It raises ConfigError or returns.
+A validator gets the key's name and its parsed value. It raises ConfigError if the value is invalid.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ Check = Callable[[str, Value], None]
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """A check, and what Kafka's documentation says of the values it lets through."""
+    """A check, with the description of valid values from Kafka's documentation."""
 
     check: Check
     text: str
@@ -30,7 +30,7 @@ class Rule:
 
 _REPLICAS = r"([0-9]+:[0-9]+)?"
 _HOST_PORT = r"(?:[0-9a-zA-Z\-%._]*://)?\[?([0-9a-zA-Z\-%._:]*)\]?:([0-9]+)"  # Utils.getHost
-# Compiled when first used, as every pattern of this package: a start needs none of them.
+# Compiled on first use, like every pattern in this package, since startup needs none of them.
 _DURATION = (
     r"([-+]?)P(?:([-+]?[0-9]+)D)?"
     r"(T(?:([-+]?[0-9]+)H)?(?:([-+]?[0-9]+)M)?(?:([-+]?[0-9]+)(?:[.,]([0-9]{0,9}))?S)?)?"
@@ -87,7 +87,7 @@ def one_of_any_case(*allowed: str) -> Rule:
 
 @dataclass(frozen=True, slots=True)
 class ListOf:
-    """A list, of the allowed values where there are any (ConfigDef.ValidList)."""
+    """Validates a list, whose entries must be in `allowed` if given (ConfigDef.ValidList)."""
 
     allowed: tuple[str, ...] = ()
     empty: bool = False
@@ -145,7 +145,7 @@ def gzip_level(name: str, value: Value) -> None:
 
 @rule("[partitionId]:[brokerId],[partitionId]:[brokerId],...")
 def throttled_replicas(name: str, value: Value) -> None:
-    """`*`, or partition:broker pairs (ThrottledReplicaListValidator)."""
+    """Accept `*` or partition:broker pairs (ThrottledReplicaListValidator)."""
     assert isinstance(value, tuple)
     if value == ("*",) or all(re.fullmatch(_REPLICAS, entry) for entry in value):
         return
@@ -158,7 +158,7 @@ def throttled_replicas(name: str, value: Value) -> None:
 
 @rule("[latest, earliest, by_duration:PnDTnHnMn.nS]")
 def share_offset_reset(name: str, value: Value) -> None:
-    """earliest, latest or by_duration:<ISO 8601 duration, not negative>."""
+    """Accept earliest, latest or by_duration:<non-negative ISO 8601 duration>."""
     assert isinstance(value, str)
     if value in ("latest", "earliest") or (
         value.startswith("by_duration:")
@@ -197,7 +197,7 @@ def _is_long(number: int) -> bool:
 
 @rule("non-empty list")
 def quorum_voters(name: str, value: Value) -> None:
-    """id@host:port entries (QuorumConfig.parseVoterConnections)."""
+    """Accept id@host:port entries (QuorumConfig.parseVoterConnections)."""
     assert isinstance(value, tuple)
     for entry in value:
         form = " Each entry should be in the form `{id}@{host}:{port}`."
@@ -214,7 +214,7 @@ def quorum_voters(name: str, value: Value) -> None:
 
 @rule("non-empty list")
 def quorum_servers(name: str, value: Value) -> None:
-    """host:port entries (QuorumConfig.parseBootstrapServers)."""
+    """Accept host:port entries (QuorumConfig.parseBootstrapServers)."""
     assert isinstance(value, tuple)
     for entry in value:
         if not _is_endpoint(entry):
@@ -225,7 +225,7 @@ def quorum_servers(name: str, value: Value) -> None:
 
 
 def _is_endpoint(text: str) -> bool:
-    """Whether there are a host, which may be empty, and a port; ConfigError for a port too high."""
+    """Return True if `text` is [host]:port. Raises ConfigError if the port is too high."""
     match = re.fullmatch(_HOST_PORT, text)
     if match is None:
         return False

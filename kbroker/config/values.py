@@ -16,7 +16,7 @@ Value = bool | int | float | str | tuple[str, ...] | None
 
 INT_MAX = (1 << 31) - 1
 LONG_MAX = (1 << 63) - 1
-ARRAY_MAX = INT_MAX - 8  # how many bytes an array of Java may have
+ARRAY_MAX = INT_MAX - 8  # the maximum length of a Java array
 DOUBLE_MAX = sys.float_info.max
 
 _JAVA_BLANKS = "".join(map(chr, range(33)))  # what String.trim() removes
@@ -47,7 +47,7 @@ _BITS = {ConfigType.SHORT: 15, ConfigType.INT: 31, ConfigType.LONG: 63}
 
 
 def parse(name: str, config_type: ConfigType, text: str) -> Value:
-    """The value of `text`; ConfigError names the key, the text and the reason."""
+    """Parse `text` as `config_type`. Raises ConfigError if it is not a value of that type."""
     trimmed = text.strip(_JAVA_BLANKS)
     match config_type:
         case ConfigType.INT | ConfigType.LONG | ConfigType.SHORT:
@@ -76,7 +76,7 @@ def parse(name: str, config_type: ConfigType, text: str) -> Value:
 
 
 def java_integer(text: str, bits: int = _BITS[ConfigType.INT]) -> int | None:
-    """What Java's parseInt (or parseLong: 63 bits) reads; None where it throws."""
+    """Parse like Java's parseInt (parseLong with 63 bits). Return None where Java throws."""
     digits = text[1:] if text[:1] in ("+", "-") else text
     if not digits.isdecimal():  # of any script, as in Java
         return None
@@ -95,7 +95,7 @@ def _hex_double(text: str) -> float:
 
 
 def text_of(value: Value) -> str | None:
-    """The value as DescribeConfigs and a properties file show it."""
+    """Format a value as DescribeConfigs and a properties file show it."""
     if value is None or isinstance(value, str):
         return value
     if isinstance(value, tuple):
@@ -106,14 +106,14 @@ def text_of(value: Value) -> str | None:
 
 
 def shown_in_error(value: Value) -> str:
-    """The value as Java's string concatenation shows it in a message."""
+    """Format a value for an error message, as Java's string concatenation would."""
     if isinstance(value, tuple):
         return "[" + ", ".join(value) + "]"
     return text_of(value) or ("null" if value is None else "")
 
 
 def _double_text(value: float) -> str:
-    """Java's Double.toString."""
+    """Format a number like Java's Double.toString."""
     if value != value:
         return "NaN"
     if value in (float("inf"), float("-inf")):
@@ -129,6 +129,6 @@ def _double_text(value: float) -> str:
 
 
 def _scientific(value: float) -> str:
-    """The shortest digits that read back as `value`, in scientific notation."""
+    """Format `value` in scientific notation, with the fewest digits that round-trip."""
     digits = len(repr(abs(value)).replace(".", "").strip("0")) or 1
     return f"{value:.{max(digits - 1, 1)}e}"

@@ -1,7 +1,8 @@
-"""AddPartitionsToTxn (key 24), v0-5: partitions become part of a transaction (KIP-98, KIP-890).
+"""AddPartitionsToTxn (key 24), v0-5: adds partitions to a transaction (KIP-98, KIP-890).
 
-Up to v3 a producer asks, for its own transaction. From v4 on brokers ask, for several: for those of
-producers that leave it to them, or only whether partitions have been added.
+Up to v3, a producer sends it for its own transaction. From v4, brokers send it for several
+transactions, either to add partitions on a producer's behalf or to verify that they were added.
+
 v2 PRODUCER_FENCED - v4 several transactions, verification - v5 TRANSACTION_ABORTABLE
 """
 

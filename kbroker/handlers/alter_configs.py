@@ -31,10 +31,10 @@ if TYPE_CHECKING:
 
 
 async def handle(request: AlterConfigsRequest, ctx: NodeContext) -> AlterConfigsResponse:
-    """One answer a resource, in the order of the request.
+    """Return one result per resource, in request order.
 
-    Of a resource that is named twice Apache Kafka 4.3.0 never answers at all; here both mentions
-    are refused, which is what it means to do.
+    If a resource is named twice, Apache Kafka 4.3.0 never responds. Here both entries are refused,
+    as Kafka intends.
     """
     mentions = count_mentions(request.resources)
     answers = [_settle(each, mentions, ctx.services) for each in request.resources]
@@ -59,7 +59,7 @@ def refuse(
 def _settle(
     resource: AlterConfigsResource, mentions: Mapping[tuple[int, str], int], services: NodeServices
 ) -> AlterConfigsResourceResponse | None:
-    """What is wrong with a resource as far as this broker can say; None: the controller decides."""
+    """Validate a resource locally. Return its error, or None to let the controller decide."""
     try:
         check_mentions(resource, mentions)
         check_values(resource.configs)

@@ -1,9 +1,9 @@
-"""AlterReplicaLogDirs (key 34), v1-2 (KIP-113): moves replicas between the log directories of
-this broker.
+"""AlterReplicaLogDirs (key 34), v1-2 (KIP-113): moves replicas between log directories.
 
-The answer is sent when the move has begun. DescribeLogDirs shows its progress: it reports the copy
-as a future replica until the copy has replaced the log. A partition that does not exist yet gets an
-error, and will be created in that directory.
+The response is sent once the move has begun on this broker. DescribeLogDirs shows its progress: it
+reports the copy as a future replica until the copy replaces the log. A partition that does not
+exist yet gets an error, and will be created in that directory.
+
 v2 flexible
 """
 
@@ -26,7 +26,7 @@ from kbroker.wire.messages.alter_replica_log_dirs import (
 if TYPE_CHECKING:
     from kbroker.requests.services import RequestContext, Services
 
-# A copy's directory is called topic-partition.<32 digits>-future, and a name has so many bytes.
+# A copy's directory is named topic-partition.<32 digits>-future, which must fit in a file name.
 NAME_BYTES_MAX: Final = 255
 FUTURE_SUFFIX_BYTES: Final = len(".") + 32 + len("-future")
 
@@ -34,7 +34,7 @@ log = logging.getLogger("kbroker.moves")
 
 
 def handle(request: AlterReplicaLogDirsRequest, ctx: RequestContext) -> AlterReplicaLogDirsResponse:
-    # Of a partition that is there twice, Kafka knows the last.
+    # If a partition is listed twice, Kafka uses the last entry.
     wanted = {
         (topic.name, index): directory.path
         for directory in request.dirs
@@ -78,7 +78,7 @@ def refuse(
 
 
 def _alter(topic: str, index: int, path: str, services: Services) -> None:
-    """RequestError, each in the order in which Kafka looks."""
+    """Start moving one replica. Raises RequestError if a check fails, in Kafka's order."""
     store, moves = services.log_store, services.moves
     if len(f"{topic}-{index}") + FUTURE_SUFFIX_BYTES > NAME_BYTES_MAX:
         raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION, "The topic name is too long.")
@@ -106,7 +106,7 @@ def _alter(topic: str, index: int, path: str, services: Services) -> None:
     if store.directory_of(partition.log) is directory:
         return
     if store.offline_paths:
-        # A copy may lie in one of them, and there must not be two.
+        # An offline directory may already hold a copy, and there must not be two.
         raise RequestError(
             ErrorCode.KAFKA_STORAGE_ERROR, f"{' and '.join(store.offline_paths)} is offline"
         )

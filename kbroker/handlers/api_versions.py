@@ -66,7 +66,7 @@ def handle(request: ApiVersionsRequest, ctx: NodeContext) -> ApiVersionsResponse
 
 
 def _check_destination(request: ApiVersionsRequest, ctx: NodeContext) -> ErrorCode:
-    """Whether the client meant this broker; versions before v5 do not say."""
+    """Return an error code if the client meant another broker, which it can say from v5."""
     cluster_id, node_id = request.cluster_id, request.node_id
     if cluster_id is None and node_id == NO_NODE_ID:
         return ErrorCode.NONE
@@ -79,7 +79,7 @@ def _check_destination(request: ApiVersionsRequest, ctx: NodeContext) -> ErrorCo
 
 
 def unsupported_version(min_version: int, max_version: int) -> ApiVersionsResponse:
-    """For a request newer than ours: what the client may ask with instead (KIP-511)."""
+    """Build the response to a too-new request, listing the supported versions (KIP-511)."""
     return ApiVersionsResponse(
         error_code=ErrorCode.UNSUPPORTED_VERSION,
         api_keys=[
@@ -91,7 +91,7 @@ def unsupported_version(min_version: int, max_version: int) -> ApiVersionsRespon
 
 
 def rows(served: Sequence[tuple[int, int, int]]) -> tuple[ApiVersion, ...]:
-    """Response rows for (key, min version, max version)."""
+    """Convert (key, min version, max version) tuples to response entries."""
     return tuple(
         ApiVersion(api_key=k, min_version=low, max_version=high) for k, low, high in served
     )

@@ -1,7 +1,8 @@
 """CreatePartitions (key 37), v0-3: adds partitions to topics.
 
-Decided in `controller/state/create_partitions.py`. When the answer is sent, the new partitions of
+Decided in `controller/state/create_partitions.py`. When the response is sent, the new partitions on
 this broker have leaders.
+
 v2 flexible
 """
 

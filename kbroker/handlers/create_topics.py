@@ -1,9 +1,10 @@
 """CreateTopics (key 19), v2-7: creates topics.
 
-Decided in `controller/state/create_topics.py`. Apache Kafka answers when the topics are in the
-metadata log. Here the answer is sent when the partitions on this broker have leaders, so that a
-client may produce at once.
-v4 -1 for the default number of partitions and replicas (KIP-464) - v5 configs in the answer
+Decided in `controller/state/create_topics.py`. Apache Kafka responds once the topics are in the
+metadata log. kbroker responds once the partitions on this broker have leaders, so that a client can
+produce at once.
+
+v4 -1 for the default number of partitions and replicas (KIP-464) - v5 configs in the response
 (KIP-525), flexible - v7 topic ids (KIP-516)
 """
 

@@ -1,7 +1,8 @@
 """DeleteRecords (key 21), v0-2 (KIP-107): deletes the records of partitions below an offset.
 
-The log starts at that offset at once. The next pass of retention frees the room. The answer waits
-until the logs of all live replicas start there. Source: DelayedDeleteRecords.
+The log start offset moves at once, and the next retention pass frees the disk space. The response
+waits until the logs of all live replicas start there. Source: DelayedDeleteRecords.
+
 v1 no change in content - v2 flexible
 """
 
@@ -36,7 +37,7 @@ UNKNOWN_LOW_WATERMARK: Final = -1
 def handle(
     request: DeleteRecordsRequest, ctx: RequestContext
 ) -> DeleteRecordsResponse | Coroutine[object, object, DeleteRecordsResponse]:
-    """One answer a partition: of several mentions the last one counts."""
+    """Return one result per partition. If a partition is listed twice, the last entry wins."""
     wanted: dict[str, dict[int, int]] = {}
     for topic in request.topics:
         for each in topic.partitions:
@@ -80,7 +81,7 @@ def refuse(
 def _answer(
     topic: str, index: int, offset: int, waiting: Waiting, ctx: RequestContext
 ) -> DeleteRecordsPartitionResult:
-    """Added to `waiting` if there are replicas that still have the records."""
+    """Delete one partition's records, adding it to `waiting` if replicas still have them."""
     answer = DeleteRecordsPartitionResult(partition_index=index)
     try:
         wait = _partition(topic, index, ctx).delete_records(offset)
@@ -93,7 +94,7 @@ def _answer(
 
 
 def _partition(topic: str, index: int, ctx: RequestContext) -> Partition:
-    """RequestError unless its records can be deleted here."""
+    """Return the partition. Raises RequestError if it is unknown, internal or not led here."""
     known = ctx.services.image.topics.get(topic)
     if known is None or index not in known.partitions:
         raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)

@@ -1,7 +1,8 @@
 """DeleteTopics (key 20), v1-6: deletes topics.
 
-Decided in `controller/state/delete_topics.py`. When the answer is sent, the topics are gone from
+Decided in `controller/state/delete_topics.py`. When the response is sent, the topics are gone from
 this broker.
+
 v3 TOPIC_DELETION_DISABLED - v4 flexible - v5 error messages (KIP-599) - v6 topic ids (KIP-516)
 """
 

@@ -53,7 +53,7 @@ def handle(request: DescribeClusterRequest, ctx: RequestContext) -> DescribeClus
 def handle_at_controller(
     request: DescribeClusterRequest, ctx: ControllerContext
 ) -> DescribeClusterResponse:
-    """The controllers that have the listener of this connection."""
+    """Describe the controllers that have this connection's listener."""
     if request.endpoint_type != CONTROLLER_ENDPOINT:
         return _wrong_endpoint_type(request.endpoint_type, CONTROLLER_ENDPOINT)
     services = ctx.services

@@ -63,7 +63,7 @@ def refuse(
         results=[
             DescribeConfigsResult(
                 error_code=code,
-                error_message=code.message,  # Kafka says no more here, whatever it was
+                error_message=code.message,  # Kafka always sends the default message
                 resource_type=resource.resource_type,
                 resource_name=resource.resource_name,
             )
@@ -179,7 +179,7 @@ def _result(
 ) -> DescribeConfigsResourceResult:
     documentation = None
     if entry.source is ConfigSource.DYNAMIC_BROKER_LOGGER_CONFIG:
-        documentation = ""  # Kafka never sets a logger's, and so says it is empty
+        documentation = ""  # Kafka leaves it empty for loggers
     elif request.include_documentation and entry.type is not ConfigType.UNKNOWN:
         documentation = entry.doc or NO_EFFECT
     return DescribeConfigsResourceResult(

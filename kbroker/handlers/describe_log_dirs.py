@@ -1,5 +1,4 @@
-"""DescribeLogDirs (key 35), v1-5: the log directories of this broker, the replicas in them, and
-the room on their disks.
+"""DescribeLogDirs (key 35), v1-5: this broker's log directories, replicas and disk space.
 
 v2 flexible - v3 top-level error code - v4 total and usable bytes (KIP-827) - v5 cordoned (KIP-1066)
 """
@@ -34,13 +33,13 @@ UNKNOWN_LAG: Final = -1
 
 
 async def handle(request: DescribeLogDirsRequest, ctx: RequestContext) -> DescribeLogDirsResponse:
-    """Null asks for all partitions; what is asked for and not here is left out."""
+    """Describe the requested partitions that this broker has, or all if the list is null."""
     wanted = None
     if request.topics is not None:
-        # A dict, since a partition that is asked for twice is told of once.
+        # A dict, so that a partition requested twice is reported once.
         wanted = {(each.topic, index): None for each in request.topics for index in each.partitions}
     services = ctx.services
-    # Before anything is waited for: a directory that fails meanwhile is told once, as it was.
+    # Read this before any await, so that a directory that fails meanwhile is reported only once.
     offline_paths = services.log_store.offline_paths
     results = [await _describe(each, wanted, services) for each in services.log_store.directories]
     results += [
@@ -103,7 +102,7 @@ def _topics(
 
 
 def _lag(log: Log, partition: Partition | None, is_future: bool) -> int:
-    """Of a copy behind the log, and of a log behind its high watermark."""
+    """Return a future replica's lag behind the log, or a log's behind its high watermark."""
     if partition is None:
         return UNKNOWN_LAG
     if is_future:

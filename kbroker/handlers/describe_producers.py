@@ -1,6 +1,4 @@
-"""DescribeProducers (key 61), v0 (KIP-664): the producers that this broker's replicas
-of partitions remember, also where it only follows.
-"""
+"""DescribeProducers (key 61), v0 (KIP-664): producer state, on leaders and followers alike."""
 
 from __future__ import annotations
 
@@ -71,7 +69,7 @@ def _topic_error(name: str, ctx: RequestContext) -> tuple[ErrorCode, str | None]
 
 
 def _partition(topic: str, index: int, ctx: RequestContext) -> PartitionResponse:
-    """Errors of a partition have no message, as Kafka's have none."""
+    """Describe one partition's producers. Errors have no message, as in Kafka."""
     answer = PartitionResponse(partition_index=index)
     try:
         entries = ctx.services.partitions.replica(topic, index).log.producers.producers

@@ -1,7 +1,8 @@
-"""EndTxn (key 26), v0-5: a producer commits its transaction, or aborts it (KIP-98).
+"""EndTxn (key 26), v0-5: commits or aborts a producer's transaction (KIP-98).
 
-The answer is sent once the decision is committed. The partitions of the transaction get their
-markers then, perhaps after the answer.
+The response is sent once the decision is committed. The markers are written next, possibly after
+the response.
+
 v2 PRODUCER_FENCED - v5 the producer id and epoch of the next transaction (KIP-890)
 """
 

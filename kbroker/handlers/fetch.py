@@ -1,10 +1,11 @@
 """Fetch (key 1), v4-18: reads partitions from their logs, and waits for min_bytes.
 
 A consumer gets records below the high watermark, or with read_committed below the last stable
-offset. A follower gets all there are, and its leader learns how far it is. The first batch is
-answered whole even if it exceeds the limits (KIP-74). If one partition has an error, the fetch is
-answered at once. Records are answered as ranges of files; their bytes do not pass through this
-process.
+offset. A follower reads up to the log end offset, and its fetch tells the leader its progress. The
+first batch is returned whole even if it exceeds the limits (KIP-74). If any partition has an error,
+the response is sent at once. Records are sent as file ranges, so their bytes do not pass through
+this process.
+
 v7 fetch sessions (KIP-227) - v11 rack (KIP-392) - v12 diverging epoch (KIP-595) - v13 topic ids
 (KIP-516) - v15 replica state (KIP-903) - v16 leader hints (KIP-951) - v17 replica directory
 (KIP-853) - v18 high watermark (KIP-1166)
@@ -50,10 +51,10 @@ STORAGE_ERROR_VERSION = 6
 CONSUMERS_READ_REPLICAS_VERSION = 11
 TOPIC_IDS_VERSION = 13
 EMPTY = b""
-# How long an answer to a follower waits at most for more appends: a request costs it more than
-# they do.
+# The longest that a response to a follower waits for more appends. Another request costs the
+# follower more than the extra batches do.
 GATHER_S = 0.002
-# What most answers say in fields that only some versions have. Never changed in place.
+# Shared defaults for response fields that only some versions have. Never mutated.
 _NOT_DIVERGING = EpochEndOffset()
 _NO_LEADER = LeaderIdAndEpoch()
 _NO_SNAPSHOT = SnapshotId()
@@ -94,7 +95,7 @@ def handle(
         or ctx.services.stopping.is_set()
     ):
         return reader.respond()
-    # Looked after from now on: others may append before the answer begins to wait.
+    # Register the waiter now, because other tasks may append before the coroutine starts.
     return _wait(reader, _Waiter(reader), request.max_wait_ms)
 
 
@@ -127,7 +128,7 @@ def refuse(
 
 
 async def _wait(reader: _Reader, waiter: _Waiter, max_wait_ms: int) -> FetchResponse:
-    """Answer when enough has been appended, when a partition changes, or when the time is over."""
+    """Respond once enough is appended, a partition changes, or `max_wait_ms` has passed."""
     deadline = trio.current_time() + max_wait_ms / 1000
     reader.has_waited = True
     with trio.CancelScope(deadline=deadline) as scope:
@@ -146,7 +147,7 @@ async def _wait(reader: _Reader, waiter: _Waiter, max_wait_ms: int) -> FetchResp
 
 
 class _Waiter:
-    """Counts what is appended to the partitions of one fetch, until it leaves them."""
+    """Counts the bytes appended to one fetch's partitions, until `leave` is called."""
 
     __slots__ = ("_context", "_partitions", "_scope", "changed", "event", "missing_bytes")
 
@@ -155,11 +156,11 @@ class _Waiter:
         self.changed = False
         self.event = trio.Event()
         self._partitions: list[Partition] = []
-        self._scope: trio.CancelScope | None = None  # until there is enough
+        self._scope: trio.CancelScope | None = None  # cleared once min_bytes is reached
         self._context = reader.context
         session = reader.context.session
         if session is not None:
-            session.waiter = self  # its partitions tell it anyway
+            session.waiter = self  # the session already watches its partitions
             return
         for want in reader.context.wanted.values():
             if want.partition is not None:
@@ -183,13 +184,13 @@ class _Waiter:
             self._gather()
 
     def begin(self, scope: trio.CancelScope) -> None:
-        """`scope`: of the task that waits from now on."""
+        """Start waiting. `scope` is the cancel scope of the waiting task."""
         self._scope = scope
         if self.missing_bytes <= 0:
             self._gather()
 
     def _gather(self) -> None:
-        """There is enough to answer. A follower gets what comes right after it too."""
+        """Wake the fetch at min_bytes, or let a follower wait briefly for expected appends."""
         if not self._context.expects_appends:
             self.event.set()
         elif self._scope is not None:
@@ -198,7 +199,7 @@ class _Waiter:
 
 
 class _Reader:
-    """One fetch: may read several times while it waits, answers once."""
+    """One fetch, which may read several times while it waits, and responds once."""
 
     __slots__ = (
         "answers",
@@ -227,7 +228,7 @@ class _Reader:
             request.replica_state.replica_id if ctx.api_version >= 15 else request.replica_id
         )
         self.replica_epoch = request.replica_state.replica_epoch
-        # Of a consumer that may be sent to a replica near it.
+        # Set only for a consumer that may be redirected to a nearby replica.
         self.rack = ""
         if self.replica_id < 0 and ctx.services.config.replica_selector_class:
             self.rack = request.rack_id
@@ -237,8 +238,9 @@ class _Reader:
         self.has_waited = False
 
     def read(self) -> None:
-        """Read what is due anew, as far as the limits allow. What Kafka finds unknown before it
-        reads comes last: ids that nobody knows, then partitions that are not there.
+        """Read the due partitions afresh, within the size limits.
+
+        As in Kafka, unknown topic ids and then unknown partitions come last in the response.
         """
         self.answers = []
         unknown: dict[ErrorCode, list[tuple[FetchPartition, PartitionData]]] = {}
@@ -335,7 +337,7 @@ class _Reader:
         if self.replica_id >= 0 and (
             partition.followers is None or self.replica_id not in partition.followers
         ):
-            # With an epoch that is the right one, the broker that asks knows more than this one.
+            # If its leader epoch matches, the fetching broker has newer metadata than this one.
             raise RequestError(
                 ErrorCode.NOT_LEADER_OR_FOLLOWER
                 if want.current_leader_epoch == NO_LEADER_EPOCH
@@ -348,7 +350,7 @@ class _Reader:
         diverging = None
         if want.last_fetched_epoch >= 0:
             diverging = _diverging_epoch(log, want)
-        # A request that waits says nothing new: its sender may have lost the log since.
+        # A fetch that has waited is not fresh evidence: the follower may have lost its log since.
         if self.replica_id >= 0 and diverging is None and not want.is_noted and not self.has_waited:
             self._note_follower(partition, want)
             want.is_noted = True
@@ -404,11 +406,15 @@ class _Reader:
         return answer
 
     def _is_settled(self, want: FetchPartition) -> bool:
-        """Whether the next request of the session need not look at it unless there is news."""
+        """Return True if the session can skip this partition until it changes."""
         return want.has_read_all and (self.replica_id < 0 or want.is_noted)
 
     def _note_follower(self, partition: Partition, want: FetchPartition) -> None:
-        """The leader learns of it what the follower has. RequestError, OffsetOutOfRange."""
+        """Report a follower's fetch position to the partition.
+
+        Raises OffsetOutOfRange if it is outside the log, and RequestError if the partition refuses
+        the follower.
+        """
         log = partition.log
         if not log.log_start_offset <= want.fetch_offset <= log.log_end_offset:
             raise OffsetOutOfRange(want.fetch_offset, log.log_start_offset, log.log_end_offset)
@@ -423,14 +429,14 @@ class _Reader:
         self, want: FetchPartition, code: ErrorCode, partition: Partition | None
     ) -> PartitionData:
         if code is ErrorCode.KAFKA_STORAGE_ERROR and self.ctx.api_version < STORAGE_ERROR_VERSION:
-            # Old consumers would give up, and are to look for another leader.
+            # Old consumers would give up on this error instead of looking for another leader.
             code = ErrorCode.NOT_LEADER_OR_FOLLOWER
         answer = PartitionData(
             partition_index=want.index,
             error_code=code,
             high_watermark=-1,
-            # Kafka: null, but empty where it finds no partition to read. One that goes while a
-            # fetch waits for it was found.
+            # Kafka sends null, or an empty list if the partition was not found. A partition deleted
+            # during the wait counts as found.
             aborted_transactions=[] if code in _UNKNOWN and not self.has_waited else None,
             records=EMPTY,
         )
@@ -447,7 +453,7 @@ class _Reader:
         return answer
 
     def respond(self) -> FetchResponse:
-        """The answer; from here on the session counts it as given."""
+        """Build the response, and record it as sent in the fetch session."""
         session = self.context.session
         response = FetchResponse(responses=_grouped(self.answers))
         if session is not None:
@@ -517,7 +523,7 @@ def _wanted(request: FetchRequest, ctx: RequestContext, by_id: bool) -> dict[Key
                 p.partition,
                 p.fetch_offset,
                 p.partition_max_bytes,
-                max(p.current_leader_epoch, -1),  # negative is none here, not in ListOffsets
+                max(p.current_leader_epoch, -1),  # unlike ListOffsets, any negative is none
                 p.last_fetched_epoch,
                 p.log_start_offset,
             )
@@ -525,7 +531,10 @@ def _wanted(request: FetchRequest, ctx: RequestContext, by_id: bool) -> dict[Key
 
 
 def _diverging_epoch(log: Log, want: FetchPartition) -> EpochEndOffset | None:
-    """Where the two logs part, if they do (KIP-595). RequestError if that cannot be said."""
+    """Return where the fetcher's log diverges from ours, or None (KIP-595).
+
+    Raises RequestError (OFFSET_OUT_OF_RANGE) if that cannot be determined.
+    """
     epoch, end_offset = log.epochs.end_offset_for(want.last_fetched_epoch, log.log_end_offset)
     if epoch < 0 or end_offset < 0 or want.fetch_offset < log.log_start_offset:
         raise RequestError(ErrorCode.OFFSET_OUT_OF_RANGE)
@@ -541,7 +550,7 @@ def _forgotten(request: FetchRequest, by_id: bool) -> Iterable[Key]:
 
 
 def _grouped(answers: list[tuple[FetchPartition, PartitionData]]) -> list[FetchableTopicResponse]:
-    """Runs of one topic together, in the order of the partitions (FetchResponse.of)."""
+    """Group consecutive partitions of the same topic, keeping their order (FetchResponse.of)."""
     topics: list[FetchableTopicResponse] = []
     for want, answer in answers:
         if topics and topics[-1].topic == want.topic and topics[-1].topic_id == want.topic_id:

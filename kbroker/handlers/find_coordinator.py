@@ -35,16 +35,14 @@ NO_NODE: Final = (-1, "", -1)
 
 
 async def handle(request: FindCoordinatorRequest, ctx: RequestContext) -> FindCoordinatorResponse:
-    """Waits until the coordinator serves, so that a client's next request finds it. All keys
-    together wait no longer than one may.
-    """
+    """Find coordinators, waiting until they can serve. All keys share one deadline."""
     deadline_s = trio.current_time() + FIND_TIMEOUT_S
     if ctx.api_version < VERSION_WITH_KEYS:
         error, (node_id, host, port) = await _find(request.key_type, request.key, deadline_s, ctx)
         return FindCoordinatorResponse(
             error_code=error, error_message=error.message, node_id=node_id, host=host, port=port
         )
-    # As Kafka answers: only the error that refuses the whole request comes with its text.
+    # As in Kafka, only an error that fails the whole request has a message.
     has_text = request.key_type not in (GROUP, TRANSACTION, SHARE)
     response = FindCoordinatorResponse()
     for key in request.coordinator_keys:

@@ -49,7 +49,7 @@ UNEXPECTED_BROKER: Final = "Unexpected broker id, expected {}, but received {}"
 async def handle(
     request: IncrementalAlterConfigsRequest, ctx: NodeContext
 ) -> IncrementalAlterConfigsResponse:
-    """One answer a resource, in the order of the request."""
+    """Return one result per resource, in request order."""
     mentions = count_mentions(request.resources)
     answers = [
         _settle(each, mentions, ctx.services, validate_only=request.validate_only)
@@ -80,8 +80,9 @@ def _settle(
     *,
     validate_only: bool,
 ) -> AlterConfigsResourceResponse | None:
-    """The answer to a resource that is not the controller's to decide, or that this broker refuses;
-    None: the controller decides.
+    """Return a resource's result if this broker handles or refuses it.
+
+    Returns None to let the controller decide.
     """
     try:
         check_mentions(resource, mentions)
@@ -106,7 +107,10 @@ def _answer(
 def _preprocess(
     resource: AlterConfigsResource, services: NodeServices, validate_only: bool
 ) -> bool:
-    """True if nothing is left for the controller to do. RequestError."""
+    """Validate a resource and apply logger changes. Return True if the controller is not needed.
+
+    Raises RequestError if the change is invalid.
+    """
     name = resource.resource_name
     check_changes(resource.configs)
     if resource.resource_type == ResourceType.BROKER_LOGGER:
@@ -132,8 +136,10 @@ def check_broker(
     services: NodeServices,
     values: Callable[[ConfigSchema], Mapping[str, str]],
 ) -> None:
-    """RequestError if a client asks a broker to change another one, or to have `values` that do not
-    go with its properties file, which the controller does not know. The controller changes all.
+    """Raise RequestError if a broker resource is another broker's, or has invalid values.
+
+    `values` are checked against this broker's properties file, which the controller does not know.
+    A controller skips this check, since it may change any broker.
     """
     if resource_type != ResourceType.BROKER or not isinstance(services, Services):
         return
@@ -152,7 +158,7 @@ def check_broker(
 
 
 def check_node(name: str, node_id: int, unexpected: str) -> None:
-    """RequestError unless the resource of that name is this node's."""
+    """Raise RequestError unless `name` is this node's id."""
     asked = java_integer(name)
     if asked is None:
         raise RequestError(

@@ -1,9 +1,10 @@
 """InitProducerId (key 22), v0-5: a producer id and an epoch (KIP-98, KIP-360).
 
-Without a transactional id, every request gets a new id with epoch 0. With one, the coordinator of
-that id answers. It aborts what the producer, or the one before it, has left open, and the new epoch
-fences whoever had the id before.
-v3 the producer says which id and epoch it has - v4 PRODUCER_FENCED
+Without a transactional id, every request gets a new id with epoch 0. With one, that id's
+coordinator responds. It aborts any open transaction, and the new epoch fences the previous
+producer.
+
+v3 the producer sends its current id and epoch - v4 PRODUCER_FENCED
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ FENCED_VERSION: Final = 4
 
 
 async def handle(request: InitProducerIdRequest, ctx: RequestContext) -> InitProducerIdResponse:
-    # Other negative numbers Kafka lets pass, and does not look at either.
+    # Only -1 means none. Kafka does not check for other negative numbers either.
     expected = ProducerAndEpoch(request.producer_id, request.producer_epoch)
     if (expected.producer_id == NONE) != (expected.epoch == NONE):
         return _failed(ErrorCode.INVALID_REQUEST)

@@ -52,14 +52,14 @@ async def _wait(
 
 
 def _fit(response: JoinGroupResponse, api_version: int) -> JoinGroupResponse:
-    """No protocol is null where null can be said, and empty before (JoinGroupResponse)."""
+    """Set a missing protocol name to null from v7, and to "" before (JoinGroupResponse)."""
     has_null = api_version >= VERSION_WITH_NULL_PROTOCOL
     response.protocol_name = response.protocol_name or (None if has_null else "")
     return response
 
 
 def java_address(host: str) -> str:
-    """An address as Java's InetAddress.toString prints it: "/127.0.0.1", "/0:0:0:0:0:0:0:1"."""
+    """Format an address like Java's InetAddress.toString: "/127.0.0.1", "/0:0:0:0:0:0:0:1"."""
     if ":" not in host:
         return f"/{host}"
     import socket

@@ -35,7 +35,7 @@ async def _wait(answer: Coroutine[Any, Any, LeaveGroupResponse]) -> LeaveGroupRe
 
 
 def _flatten(response: LeaveGroupResponse) -> LeaveGroupResponse:
-    """The one member's error is the whole response's."""
+    """Move the single member's error to the top level, for versions before v3."""
     for member in response.members:
         return LeaveGroupResponse(error_code=member.error_code)
     return response

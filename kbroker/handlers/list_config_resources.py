@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from kbroker.requests.services import RequestContext
 
 TYPES_SINCE: Final = 1
-# In the order of Kafka's answer.
+# In the order of Kafka's response.
 TYPES: Final = (
     ResourceType.GROUP,
     ResourceType.CLIENT_METRICS,
@@ -34,7 +34,10 @@ TYPES: Final = (
 
 
 def handle(request: ListConfigResourcesRequest, ctx: RequestContext) -> ListConfigResourcesResponse:
-    """No types ask for all. Topics and brokers are listed whether or not they have values."""
+    """List resources of the requested types, or of all types if none is given.
+
+    Topics and brokers are listed even if they have no overrides.
+    """
     if ctx.api_version < TYPES_SINCE:
         wanted: set[int] = {ResourceType.CLIENT_METRICS}
     else:

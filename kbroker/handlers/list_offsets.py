@@ -67,7 +67,7 @@ def handle(request: ListOffsetsRequest, ctx: RequestContext) -> ListOffsetsRespo
         for wanted in topic.partitions:
             key = (topic.name, wanted.partition_index)
             if key in twice:
-                # One answer for all of its mentions, as Kafka's maps by topic and partition give.
+                # One result covers all duplicates, because Kafka keys its results by partition.
                 if key in seen:
                     seen.remove(key)
                     answers.append(_failure(wanted, ErrorCode.INVALID_REQUEST))
@@ -112,7 +112,7 @@ def _answer(
 def _look_up(
     topic: str, wanted: ListOffsetsPartition, request: ListOffsetsRequest, ctx: RequestContext
 ) -> tuple[int, int, int]:
-    """(offset, timestamp, leader epoch), each -1 where there is none."""
+    """Return (offset, timestamp, leader epoch), with -1 for any that is not available."""
     partitions = ctx.services.partitions
     find = partitions.replica if request.replica_id == DEBUGGING_REPLICA_ID else partitions.leader
     partition = find(topic, wanted.partition_index, wanted.current_leader_epoch)

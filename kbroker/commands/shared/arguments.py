@@ -45,21 +45,21 @@ Actions: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
 
 
 def add_actions(parser: argparse.ArgumentParser, dest: str = "action") -> Actions:
-    """For commands that are a noun: what follows it is a verb."""
+    """Add the required ACTION sub-parsers to a command such as `topics`."""
     return parser.add_subparsers(dest=dest, metavar="ACTION", required=True)
 
 
 def add_action(
     actions: Actions, name: str, help_text: str, example: str = ""
 ) -> argparse.ArgumentParser:
-    """A verb; `help_text` is a clause without a full stop."""
+    """Add one action's parser. `help_text` is a clause without a full stop."""
     description = help_text[:1].upper() + help_text[1:] + "."
     epilog = f"example:\n  {example}" if example else None
     return actions.add_parser(name, description=description, help=help_text, epilog=epilog)
 
 
 def at_least(minimum: int) -> Callable[[str], int]:
-    """For `type=`: a whole number, not below the minimum."""
+    """Return an argparse type that accepts integers of at least `minimum`."""
 
     def parse(text: str) -> int:
         try:
@@ -74,7 +74,7 @@ def at_least(minimum: int) -> Callable[[str], int]:
 
 
 def seconds(text: str) -> float:
-    """For `type=`: a finite number of seconds, not below 0."""
+    """Parse a finite, non-negative number of seconds, as an argparse type."""
     try:
         number = float(text)
     except ValueError:
@@ -85,14 +85,14 @@ def seconds(text: str) -> float:
 
 
 class PartitionsArgument(NamedTuple):
-    """TOPIC[:PARTITIONS]; None: all of them."""
+    """A TOPIC[:PARTITIONS] argument. `partitions` is None for all partitions."""
 
     topic: str
     partitions: tuple[int, ...] | None
 
 
 def parse_partitions(text: str, option: str) -> PartitionsArgument:
-    """TOPIC, or TOPIC:0,2,4-6."""
+    """Parse TOPIC or TOPIC:0,2,4-6. Raises UserError if the text is malformed."""
     topic, colon, listed = text.partition(":")
     if not topic:
         raise UserError(
@@ -114,7 +114,7 @@ def parse_partitions(text: str, option: str) -> PartitionsArgument:
 
 
 def parse_settings(pairs: Iterable[str], option: str) -> dict[str, str]:
-    """KEY=VALUE of a repeated option."""
+    """Parse the KEY=VALUE pairs of a repeated option. Raises UserError if one is malformed."""
     settings: dict[str, str] = {}
     for pair in pairs:
         key, equals, value = pair.partition("=")

@@ -60,7 +60,7 @@ def configured_keys(arguments: argparse.Namespace) -> tuple[dict[str, str], Envi
 
 
 def _tell_of(environment: Environment) -> None:
-    """A line that names what the environment sets: nothing of it is to surprise."""
+    """Log which environment variables are used and ignored, to avoid surprises."""
     log = logging.getLogger("kbroker")
     if environment.variables:
         log.info("keys set by the environment: %s", ", ".join(environment.variables.values()))

@@ -19,7 +19,7 @@ LEVEL_MAX: Final = 32_767  # an int16
 
 
 def parse_levels(pairs: Iterable[str], where: str, release: Release) -> dict[str, int]:
-    """By feature. `where` is the option or the action that the pairs belong to. UserError."""
+    """Parse FEATURE=LEVEL pairs. Raises UserError, naming the option `where`, if invalid."""
     levels: dict[str, int] = {}
     for pair in pairs:
         ((name, text),) = parse_settings([pair], where).items()
@@ -35,7 +35,7 @@ def parse_levels(pairs: Iterable[str], where: str, release: Release) -> dict[str
 
 
 def named_level(text: str, where: str, release: Release) -> int:
-    """The level of metadata.version that a name or a release stands for. UserError."""
+    """Return the metadata.version for a level name or release. Raises UserError if unknown."""
     level = metadata_level(text, release)
     if level is None:
         first, *_, last = release.metadata_level_names.values()

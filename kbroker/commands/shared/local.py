@@ -30,7 +30,7 @@ def add_broker_options(parser: argparse.ArgumentParser) -> None:
 
 
 def add_settings(parser: argparse.ArgumentParser) -> None:
-    """For commands that need a broker's configuration."""
+    """Add --set and --as, for commands that need a broker's configuration."""
     parser.add_argument(
         "--set",
         metavar="KEY=VALUE",

@@ -22,14 +22,14 @@ if TYPE_CHECKING:
 Json = Union[None, bool, int, float, str, "Sequence[Json]", "Mapping[str, Json]"]
 Row = "Mapping[str, Json]"
 
-# At a terminal nothing that comes from elsewhere may move the cursor or change the colours.
+# Text from elsewhere must not move a terminal's cursor or change its colours.
 _CONTROLS = {code: f"\\x{code:02x}" for code in (*range(32), *range(127, 160)) if code != 9}
 
 GOOD, WARNING, BAD, FAINT = "green", "yellow", "bold red", "dim"
 
 
 def plain(value: Json) -> str:
-    """No style of its own."""
+    """Return the empty style for any value."""
     return ""
 
 
@@ -52,7 +52,7 @@ def is_terminal() -> bool:
 
 
 def print_json(value: Json) -> None:
-    """One document."""
+    """Print a value as one indented JSON document."""
     print(json.dumps(value, indent=2, ensure_ascii=False))
 
 
@@ -61,12 +61,12 @@ def json_line(value: Json) -> str:
 
 
 def printable(text: str) -> str:
-    """The text with control characters spelled out."""
+    """Escape the control characters in `text`."""
     return text.translate(_CONTROLS)
 
 
 def print_heading(text: str) -> None:
-    """A line over a table, in bold at a terminal."""
+    """Print a table's heading, in bold on a terminal."""
     if not is_terminal():
         print(text)
         return
@@ -76,7 +76,7 @@ def print_heading(text: str) -> None:
 
 
 def print_table(columns: Sequence[Column], rows: Iterable[Mapping[str, Json]]) -> None:
-    """Aligned columns; numbers to the right."""
+    """Print rows in aligned columns, with numbers right-aligned."""
     shown = list(rows)
     if not is_terminal():
         for line in table_lines(columns, shown):
@@ -88,7 +88,7 @@ def print_table(columns: Sequence[Column], rows: Iterable[Mapping[str, Json]]) -
 
 
 def table_lines(columns: Sequence[Column], rows: Sequence[Mapping[str, Json]]) -> list[str]:
-    """The table as plain text."""
+    """Format a table as lines of plain text."""
     texts = [[column.heading for column in columns]]
     texts += [[cell_text(row.get(column.field)) for column in columns] for row in rows]
     numeric = [_is_numeric(column, rows) for column in columns]
@@ -103,7 +103,7 @@ def table_lines(columns: Sequence[Column], rows: Sequence[Mapping[str, Json]]) -
 
 
 def rich_table(columns: Sequence[Column], rows: Sequence[Mapping[str, Json]]) -> Table:
-    """The same for a terminal: what does not fit into its width goes on in the next line."""
+    """Build a table for a terminal. Cells that do not fit wrap onto the next line."""
     from rich.table import Table
     from rich.text import Text
 
@@ -123,7 +123,7 @@ def rich_table(columns: Sequence[Column], rows: Sequence[Mapping[str, Json]]) ->
 
 
 def _is_numeric(column: Column, rows: Iterable[Mapping[str, Json]]) -> bool:
-    """Numbers, and perhaps cells without one."""
+    """Return True if the column has only numbers, apart from empty cells."""
     kinds = {type(row.get(column.field)) for row in rows} - {type(None)}
     return bool(kinds) and kinds <= {int, float}
 
@@ -139,7 +139,7 @@ def cell_text(value: Json) -> str:
 
 
 def size_text(size_bytes: float) -> str:
-    """1536 -> 1.5 KiB."""
+    """Format a size in binary units, such as 1536 as "1.5 KiB"."""
     for unit in ("B", "KiB", "MiB", "GiB"):
         if size_bytes < 1024:
             return f"{size_bytes:.0f} B" if unit == "B" else f"{size_bytes:.1f} {unit}"

@@ -12,15 +12,15 @@ if TYPE_CHECKING:
 
     from rich.progress import Progress, TaskID
 
-DELAY_S = 0.5  # what is done sooner needs no picture
+DELAY_S = 0.5  # shorter work shows no progress bar
 EVERY_S = 0.1
 
 
 class Meter:
-    """Tells of records and bytes; draws nothing until the work is long."""
+    """A progress display for records and bytes, which appears only after DELAY_S."""
 
     def __init__(self, what: str, total: int | None, is_shown: bool) -> None:
-        """`total`: of what `done` counts, None where nobody knows."""
+        """Create a meter. `total` is the final value of `done`, or None if it is unknown."""
         self._what = what
         self.total = total
         self._began_at = time.monotonic()
@@ -76,7 +76,7 @@ class Meter:
 
 @contextmanager
 def meter(what: str, total: int | None, *, other_is_terminal: bool) -> Iterator[Meter]:
-    """`other_is_terminal`: a person types or reads there, and a picture would be in the way."""
+    """Yield a Meter, hidden if `other_is_terminal`: the user types or reads output there."""
     shown = Meter(what, total, sys.stderr.isatty() and not other_is_terminal)
     try:
         yield shown

@@ -60,7 +60,7 @@ class RecordOutput:
         return self._left == 0
 
     def show(self, records: Sequence[ConsumedRecord]) -> Sequence[ConsumedRecord]:
-        """Print as many as are still wanted, and return those."""
+        """Print records up to the --max limit, and return those printed."""
         if self._left is not None:
             records = records[: self._left]
             self._left -= len(records)
@@ -72,7 +72,7 @@ class RecordOutput:
         lines = "".join(line(record) + "\n" for record in records)
         rest = memoryview(lines.encode("utf-8", "surrogateescape"))
         self.size_bytes += len(rest)
-        while rest:  # with PYTHONUNBUFFERED there is no buffer, and a write may take a part
+        while rest:  # with PYTHONUNBUFFERED, a write may be partial
             rest = rest[sys.stdout.buffer.write(rest) :]
         return records
 
@@ -83,7 +83,7 @@ class RecordOutput:
         return self._separator.join(text for text, _ in self._cells(record))
 
     def _cells(self, record: ConsumedRecord) -> list[tuple[str, str]]:
-        """Text and style."""
+        """Return (text, style) for each of a record's selected fields."""
         cells = []
         if self._timestamps:
             cells.append((time_text(record.timestamp_ms), "dim"))
@@ -113,5 +113,5 @@ class RecordOutput:
 
 
 def _text(data: bytes | None) -> str:
-    """UTF-8 as it is, any other bytes unchanged on their way out."""
+    """Decode UTF-8 so that invalid bytes are written out unchanged."""
     return "null" if data is None else data.decode("utf-8", "surrogateescape")

@@ -112,7 +112,7 @@ def run_client(task: Callable[[], Awaitable[T]]) -> T:
 
 
 def first_of(errors: BaseExceptionGroup[BaseException]) -> BaseException:
-    """The first leaf of a group."""
+    """Return the first leaf of an exception group."""
     error: BaseException = errors
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
@@ -122,15 +122,16 @@ def first_of(errors: BaseExceptionGroup[BaseException]) -> BaseException:
 async def existing_topics(
     cluster: Cluster, names: Sequence[str], *, internal: bool = False
 ) -> list[Topic]:
-    """Those named, with or without leaders; all (`internal`: Kafka's own too) where none is.
+    """Return the named topics, with or without leaders, or all topics if none is named.
 
-    ClientError where one does not exist.
+    "All" includes internal topics only if `internal`. Raises ClientError if a named topic does not
+    exist.
     """
     if names:
         await cluster.refresh(names)
         for name in names:
             if name not in cluster.topics:
-                # Says why, or waits for one that comes to be.
+                # This raises with the reason, or waits for a topic that is being created.
                 await cluster.topic(name, needs_leaders=False)
         return [cluster.topics[name] for name in dict.fromkeys(names)]
     await cluster.refresh(None)
@@ -140,7 +141,10 @@ async def existing_topics(
 async def partitions_of(
     cluster: Cluster, wanted: Sequence[PartitionsArgument]
 ) -> list[TopicPartition]:
-    """Each once. ClientError for a topic that does not exist, UserError for such a partition."""
+    """Expand arguments to distinct partitions.
+
+    Raises ClientError if a topic does not exist, and UserError if a partition does not.
+    """
     found: dict[TopicPartition, None] = {}
     for name, indexes in wanted:
         count = len((await cluster.topic(name, needs_leaders=False)).partitions)
@@ -154,14 +158,14 @@ async def partitions_of(
 
 
 async def say_what_is_missing(cluster: Cluster, topic: str, what: str) -> None:
-    """On standard error, where a partition of the topic that has them has no leader."""
+    """Warn that a listing may be incomplete if a partition of `topic` has no leader."""
     lost = await lost_partition(cluster, topic)
     if lost is not None:
         print(f"{what} may be missing: partition {lost} has no leader.", file=sys.stderr)
 
 
 async def chosen_groups(cluster: Cluster, arguments: argparse.Namespace) -> list[GroupListing]:
-    """Those of GROUP... or --all-groups. ClientError where one does not exist."""
+    """Return the groups of GROUP... or --all-groups. Raises ClientError if one is unknown."""
     if arguments.all_groups:
         return await list_groups(cluster)
     found = await find_groups(cluster, arguments.groups)

@@ -30,14 +30,14 @@ class OutputError(Exception):
 
     def __init__(self, error: OSError) -> None:
         super().__init__(error.strerror or str(error))
-        # Whoever read our output has gone, as `head` does.
+        # The reader closed the pipe, as `head` does.
         self.is_unread = isinstance(error, BrokenPipeError)
 
 
 def take_over() -> None:
-    """Comes before anything opens a file. Streams that are not the interpreter's own stay."""
+    """Wrap the interpreter's own standard streams. Call this before any file is opened."""
     codecs.register_error(_ESCAPE, _escape)
-    # In the order of their numbers: each opens the lowest that is free.
+    # In descriptor order, because each open takes the lowest free number.
     if sys.stdin is sys.__stdin__ is None:
         sys.stdin = _stand_in(os.O_WRONLY, "r")
     if sys.stdout is sys.__stdout__:
@@ -58,17 +58,20 @@ def _escape(error: UnicodeError) -> tuple[str | bytes, int]:
 
 
 def _stand_in(flags: int, mode: str) -> TextIO:
-    """For a closed descriptor. Opened for the other direction only, it fails as that one does."""
+    """Open /dev/null for a closed descriptor.
+
+    With `flags` for the opposite direction, I/O fails as it would on the closed one.
+    """
     descriptor = os.open(os.devnull, flags)
     return cast("TextIO", open(descriptor, mode, errors="backslashreplace", closefd=False))
 
 
 class _Over(io.RawIOBase):
-    """Another layer of bytes over a text stream's own, which is kept open."""
+    """A raw stream that wraps a text stream's raw layer and keeps it open."""
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
-        # Without a buffer, as with PYTHONUNBUFFERED, the bytes' layer is the file itself.
+        # When unbuffered, as with PYTHONUNBUFFERED, `buffer` is the raw file itself.
         buffer: Any = stream.buffer
         self._raw: io.RawIOBase = getattr(buffer, "raw", buffer)
 
@@ -88,7 +91,7 @@ class _Output(_Over):
         self._has_failed = False
 
     def write(self, data: ReadableBuffer, /) -> int:
-        """All of it: nobody looks at how much was taken where there is no buffer above."""
+        """Write all of `data`, because an unbuffered text layer ignores short writes."""
         rest = memoryview(data).cast("B")
         size = len(rest)
         while rest and not self._has_failed:
@@ -97,7 +100,7 @@ class _Output(_Over):
             except OSError as error:
                 self._has_failed = True
                 raise OutputError(error) from error
-            if written is None:  # a pipe that does not block, as who shares it may have made it
+            if written is None:  # another process may have set the pipe non-blocking
                 select.select([], [self._raw], [])
             else:
                 rest = rest[written:]
@@ -114,10 +117,10 @@ class _Errors(_Over):
 
 
 def _over(stream: TextIO, kind: type[_Over], errors: str) -> TextIO:
-    """The same text stream, its bytes through one of ours."""
+    """Return an equivalent text stream whose bytes pass through a `kind` layer."""
     assert isinstance(stream, io.TextIOWrapper)
     layer = kind(stream)
-    # No buffer where there was none.
+    # An unbuffered stream stays unbuffered.
     buffer: Any = io.BufferedWriter(layer) if hasattr(stream.buffer, "raw") else layer
     return io.TextIOWrapper(
         buffer,

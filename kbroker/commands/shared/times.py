@@ -16,7 +16,7 @@ TIME_MS_MAX = (1 << 63) - 1
 
 _UNITS_MS = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000, "w": 604_800_000}
 _DURATION = re.compile(r"(\d+(?:\.\d+)?)(ms|[smhdw])")
-# Java's Duration.parse, which Kafka's --by-duration takes; weeks are ours.
+# The format of Java's Duration.parse, which Kafka's --by-duration takes, plus weeks.
 _ISO_DURATION = re.compile(
     r"(-)?P(?:(\d+)W)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?"
 )
@@ -28,7 +28,10 @@ def now_ms() -> int:
 
 
 def parse_time_ms(text: str, option: str, now: int | None = None) -> int:
-    """Milliseconds since 1970, from 0 to TIME_MS_MAX. UserError."""
+    """Parse a time as milliseconds since 1970.
+
+    Raises UserError if it is malformed, negative or above TIME_MS_MAX.
+    """
     current = now_ms() if now is None else now
     try:
         time_ms = _time_ms(text, current)
@@ -45,7 +48,7 @@ def parse_time_ms(text: str, option: str, now: int | None = None) -> int:
 
 
 def _time_ms(text: str, now: int) -> int:
-    """ValueError, OverflowError."""
+    """Parse any of TIME_FORMS. Raises ValueError or OverflowError if the text is invalid."""
     if text == "now":
         return now
     if text.isascii() and text.isdigit():
@@ -57,7 +60,7 @@ def _time_ms(text: str, now: int) -> int:
 
 
 def parse_duration_ms(text: str, option: str) -> int:
-    """10m, 1.5h, or ISO 8601 as PT10M. UserError."""
+    """Parse a duration such as 10m, 1.5h or ISO 8601's PT10M. Raises UserError if invalid."""
     try:
         found = _duration_ms(text)
     except OverflowError:
@@ -68,7 +71,7 @@ def parse_duration_ms(text: str, option: str) -> int:
 
 
 def _duration_ms(text: str) -> int | None:
-    """None where it is no duration. OverflowError."""
+    """Parse a duration, or return None if malformed. Raises OverflowError if too large."""
     match = _DURATION.fullmatch(text)
     if match is not None:
         return int(float(match[1]) * _UNITS_MS[match[2]])
@@ -81,7 +84,7 @@ def _duration_ms(text: str) -> int | None:
 
 
 def time_text(timestamp_ms: int) -> str:
-    """ISO 8601 in UTC; a number where there is no such year."""
+    """Format a timestamp as ISO 8601 in UTC, or as a number if the year is out of range."""
     try:
         moment = datetime.fromtimestamp(timestamp_ms / 1000, UTC)
     except (ValueError, OverflowError, OSError):

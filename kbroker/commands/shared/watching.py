@@ -35,7 +35,7 @@ WATCH_S_MIN: Final = 0.1
 
 
 class Section(NamedTuple):
-    """A table; one with a title begins something new."""
+    """A table in a report. Without a title, it continues the previous section."""
 
     title: str | None
     columns: Sequence[Column]
@@ -43,7 +43,7 @@ class Section(NamedTuple):
 
 
 class Report(NamedTuple):
-    """The same for people and for programs."""
+    """A report in two forms: `sections` for people, and `shape` as JSON."""
 
     sections: Sequence[Section]
     shape: Json
@@ -61,7 +61,7 @@ def add_watch(parser: argparse.ArgumentParser) -> None:
 
 
 def check_watch(every_s: float | None) -> None:
-    """UserError for what would ask without a pause."""
+    """Raise UserError if the --watch interval is too short."""
     if every_s is not None and every_s < WATCH_S_MIN:
         raise UserError(f"--watch {every_s}: the minimum is {WATCH_S_MIN}.")
 
@@ -77,7 +77,7 @@ def print_sections(sections: Sequence[Section]) -> None:
 
 
 async def watch(look: Callable[[], Awaitable[Report]], every_s: float, *, as_json: bool) -> None:
-    """At a terminal one picture that changes, elsewhere one report after the other."""
+    """Show reports repeatedly: in place on a terminal, otherwise one after another."""
     if as_json:
         while True:
             report = await look()

@@ -18,7 +18,7 @@ def _known_release(name: str, value: Value) -> None:
 
 
 class OwnKeys(Keyed):
-    """What only kbroker has."""
+    """Keys that only kbroker has."""
 
     kbroker_release = Key(
         "kbroker.release",

@@ -1,4 +1,4 @@
-"""Keys of brokers that exist only as dynamic values: bytes a second for what copies replicas.
+"""Broker keys that can only be set dynamically: replication throttles in bytes per second.
 
 Source: QuotaConfig.
 """

@@ -48,8 +48,9 @@ LAST_TIMESTAMP: Final = (1 << 63) - 1
 
 
 class _LoggedOffset:
-    """A committed offset, and where in the log it was committed: the later one wins at the end of
-    a transaction.
+    """A committed offset and its record's log offset.
+
+    When a transaction commits, the later record wins.
     """
 
     __slots__ = ("record_offset", "value")
@@ -60,14 +61,14 @@ class _LoggedOffset:
 
 
 class CommittedOffsets:
-    """group -> topic -> partition -> offset."""
+    """One shard's committed offsets, by group, topic and partition."""
 
     def __init__(self, config: BrokerConfig, topic_id_of: Callable[[str], bytes]) -> None:
-        """`topic_id_of(name)`: the id of the topic that has this name now, or ZERO_UUID."""
+        """Create an empty store. `topic_id_of` returns a topic's current id, or ZERO_UUID."""
         self._config = config
         self._topic_id_of = topic_id_of
         self._groups: dict[str, _GroupOffsets] = {}
-        # What open transactions committed, by producer id; and by group, who they are.
+        # The offsets of open transactions by producer id, and those producer ids by group.
         self._pending: dict[int, dict[str, _GroupOffsets]] = {}
         self._open: dict[str, set[int]] = {}
         self._replaced: Replaced[_Place, _LoggedOffset] = Replaced()
@@ -86,8 +87,10 @@ class CommittedOffsets:
     def decide_commit(
         self, request: OffsetCommitRequest, now: Now
     ) -> GroupResult[OffsetCommitResponse]:
-        """Topics have their names and ids, and exist: the handler has seen to that, the shard to
-        the group.
+        """Build the records and the response for an OffsetCommit.
+
+        The handler has checked that the topics exist, and filled in their names and ids. The shard
+        has validated the group.
         """
         result: GroupResult[OffsetCommitResponse] = Result(now)
         metadata_max = self._config.offset_metadata_max_bytes
@@ -139,7 +142,7 @@ class CommittedOffsets:
         require_stable: bool,
         committed_end: int = LATEST,
     ) -> OffsetFetchResponseGroup:
-        """As records below `committed_end` say, of topics with their names."""
+        """Fetch offsets as of log offset `committed_end`. The topics must have their names."""
         group = self._as_of(committed_end, group_id)
         unstable = self._unstable(group_id, of_old_topics=False) if require_stable else frozenset()
         response = OffsetFetchResponseGroup(group_id=group_id)
@@ -184,14 +187,16 @@ class CommittedOffsets:
         return response
 
     def _is_of_another_topic(self, name: str, committed: CommittedOffset) -> bool:
-        """A topic may be deleted while no broker coordinates the group. Kafka then takes what was
-        committed for offsets of the next topic of that name.
+        """Return True if the offset belongs to a deleted topic that had the same name.
+
+        A topic may be deleted while no broker coordinates the group. Kafka then applies its offsets
+        to the next topic of that name.
         """
         topic_id = self._topic_id_of(name)
         return committed.topic_id != topic_id and ZERO_UUID not in (committed.topic_id, topic_id)
 
     def _as_of(self, committed_end: int, group_id: str) -> _GroupOffsets:
-        """What the group had committed where the log ended then."""
+        """Return the group's offsets according to the records below `committed_end`."""
         latest = self._groups.get(group_id, {})
         replaced = [each for each in self._replaced.since(committed_end) if each[0][0] == group_id]
         if not replaced:
@@ -205,8 +210,9 @@ class CommittedOffsets:
         return {topic: partitions for topic, partitions in offsets.items() if partitions}
 
     def _unstable(self, group_id: str, *, of_old_topics: bool = True) -> frozenset[tuple[str, int]]:
-        """Partitions for which a transaction that is still open has offsets; also for those of a
-        deleted topic whose name another one has now, `of_old_topics`.
+        """Return the partitions for which an open transaction has offsets.
+
+        With `of_old_topics`, include those of a deleted topic whose name has been reused.
         """
         return frozenset(
             (topic, partition)
@@ -219,13 +225,13 @@ class CommittedOffsets:
     # --- removal
 
     def removals(self, group_id: str) -> list[OffsetRemoved]:
-        """Tombstones for all that the group committed, in open transactions too."""
+        """Return tombstones for all of a group's offsets, also those in open transactions."""
         keys = {(topic, partition): None for topic, partition, _ in self.of_group(group_id)}
         keys.update(dict.fromkeys(sorted(self._unstable(group_id))))
         return [OffsetRemoved(group_id, topic, partition) for topic, partition in keys]
 
     def removal(self, group_id: str, topic: str, partition: int) -> OffsetRemoved | None:
-        """The tombstone for one partition; None if there is nothing to remove."""
+        """Return the tombstone for one partition's offset, or None if there is no offset."""
         if self.get(group_id, topic, partition) is None and (
             group_id not in self._open or (topic, partition) not in self._unstable(group_id)
         ):
@@ -233,8 +239,10 @@ class CommittedOffsets:
         return OffsetRemoved(group_id, topic, partition)
 
     def removals_of_topics(self, deleted: Mapping[str, bytes]) -> Iterator[list[OffsetRemoved]]:
-        """Tombstones for deleted topics, by name and id, of every group. None where something is
-        committed for a younger topic of the same name: it would be removed too.
+        """Yield tombstones for all groups' offsets of the `deleted` topics (name to id).
+
+        A partition is skipped if it has an offset for a newer topic of the same name, which the
+        tombstone would remove too.
         """
         for group_id in [*self._groups, *(each for each in self._open if each not in self._groups)]:
             places = {
@@ -246,7 +254,7 @@ class CommittedOffsets:
             }
             yield []  # a turn may end here
             for topic, partition in places:
-                # Others may have committed something since the last one was taken.
+                # Offsets may have been committed since the last yield.
                 entries = [
                     topics[topic][partition]
                     for topics in self._all_of(group_id)
@@ -258,7 +266,7 @@ class CommittedOffsets:
                     yield [OffsetRemoved(group_id, topic, partition)]
 
     def _all_of(self, group_id: str) -> list[_GroupOffsets]:
-        """What it has committed, and what open transactions have."""
+        """Return the group's committed offsets, followed by those of each open transaction."""
         return [
             self._groups.get(group_id, {}),
             *(
@@ -270,11 +278,10 @@ class CommittedOffsets:
     def expired(
         self, group: ClassicGroup | AnyGroup, wall_ms: int
     ) -> tuple[list[OffsetRemoved], bool]:
-        """Tombstones for what has expired, at most REST_AT_ONCE_MAX, and whether the group has
-        no offsets beyond that.
+        """Return tombstones for expired offsets, and whether they cover all of the group's.
 
-        Retention runs from the commit, or from when a group with members lost the last one;
-        offsets of topics that members subscribe to stay (KIP-211).
+        There are at most REST_AT_ONCE_MAX. Retention runs from the commit, or from when the group
+        lost its last member. Offsets of subscribed topics are kept (KIP-211).
         """
         group_id = group.group_id
         has_open_transactions = group_id in self._open
@@ -303,12 +310,10 @@ class CommittedOffsets:
                     is_all = False
         return removals, is_all and not has_open_transactions
 
-    # --- the only changes
+    # --- replay, the only source of changes
 
     def keep_replaced(self, place: _Place, record_offset: int, committed_end: int) -> None:
-        """Before a record is replayed that is not committed yet: readers are told what it replaces
-        until it is.
-        """
+        """Save the offset that an uncommitted record replaces, for readers until its commit."""
         before = self._groups.get(place[0], {}).get(place[1], {}).get(place[2])
         self._replaced.keep(place, before, record_offset, committed_end)
 
@@ -337,8 +342,9 @@ class CommittedOffsets:
         marker_offset: int = 0,
         committed_end: int = LATEST,
     ) -> None:
-        """A transaction's marker: its offsets count from here on, or are gone. Readers are told so
-        once the marker is committed, that is, below `committed_end`.
+        """Apply or discard a transaction's offsets at its marker.
+
+        Readers see the change once the marker is below `committed_end`.
         """
         groups = self._pending.pop(producer_id, {})
         for group_id in groups:
@@ -399,7 +405,7 @@ def _fetch_failed(topic: str, index: int, error: Exception) -> OffsetFetchRespon
 
 
 def utf16_length(text: str) -> int:
-    """In UTF-16 units, as Java's String.length counts."""
+    """Return the length in UTF-16 code units, like Java's String.length."""
     return len(text) if text.isascii() else len(text.encode("utf-16-le", "surrogatepass")) // 2
 
 

@@ -64,8 +64,8 @@ if TYPE_CHECKING:
     from .deadlines import GroupEvent
     from .types import GroupType, RulesT
 
-# Records of a partition that may wait to be committed when another commit is taken. While too few
-# replicas are in sync clients go on trying, and each time it would be written again.
+# The most uncommitted records in a partition before offset commits are refused. While too few
+# replicas are in sync, clients keep retrying, and every attempt would be appended.
 UNCOMMITTED_MAX: Final = 100_000
 
 log = logging.getLogger("kbroker.groups")
@@ -86,7 +86,9 @@ class GroupCoordinator(GroupAdministration):
         image: MetadataImage,
         ensure_topic: Callable[[str], Awaitable[object]],
     ) -> None:
-        """`ensure_topic(name)` returns when the internal topic exists in `image`; it raises
+        """Create the coordinator.
+
+        `ensure_topic(name)` must return once the internal topic is in `image`, or raise
         RequestError.
         """
         super().__init__(
@@ -102,7 +104,7 @@ class GroupCoordinator(GroupAdministration):
         self._rng = rng
 
     def on_topics_deleted(self, topics: Iterable[tuple[str, bytes]]) -> None:
-        """Forget what groups committed for them too."""
+        """Handle deleted topics, and remove the offsets committed for them."""
         topics = list(topics)
         super().on_topics_deleted(topics)
         self._runtime.decide_in_all(partial(_decide_topics_deleted, dict(topics)))
@@ -112,7 +114,7 @@ class GroupCoordinator(GroupAdministration):
     def join_group(
         self, request: JoinGroupRequest, client: Client
     ) -> JoinGroupResponse | Coroutine[Any, Any, JoinGroupResponse]:
-        """Waits for the rebalance."""
+        """Handle a JoinGroup. The response may wait for the rebalance."""
         if not request.group_id:
             return JoinGroupResponse(
                 member_id=request.member_id, error_code=ErrorCode.INVALID_GROUP_ID
@@ -144,7 +146,7 @@ class GroupCoordinator(GroupAdministration):
     def sync_group(
         self, request: SyncGroupRequest
     ) -> SyncGroupResponse | Coroutine[Any, Any, SyncGroupResponse]:
-        """Waits for the leader's assignment."""
+        """Handle a SyncGroup. The response may wait for the leader's assignment."""
         partition = self._partition_of_named(request.group_id)
         if isinstance(partition, ErrorCode):
             return SyncGroupResponse(error_code=partition)
@@ -172,7 +174,7 @@ class GroupCoordinator(GroupAdministration):
     ) -> HeartbeatResponse | Coroutine[Any, Any, HeartbeatResponse]:
         partition = self._partition_of_named(request.group_id)
         if isinstance(partition, ErrorCode):
-            # While groups are loaded nobody knows better: the member may go on.
+            # The member cannot be checked while groups are loading, so it may continue.
             is_loading = partition is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
             return HeartbeatResponse(error_code=ErrorCode.NONE if is_loading else partition)
         error = partition.shard.decide_heartbeat(request, self._runtime.now())
@@ -226,7 +228,10 @@ class GroupCoordinator(GroupAdministration):
     def commit_offsets(
         self, request: OffsetCommitRequest, api_version: int, writer: Writer | None = None
     ) -> OffsetCommitResponse | Coroutine[Any, Any, OffsetCommitResponse]:
-        """Of topics that exist, with their names and ids. With a `writer`, in its transaction."""
+        """Commit offsets, in the transaction of `writer` if given.
+
+        The topics must exist, and have both their names and ids set.
+        """
         partition = self._partition(request.group_id)
         if isinstance(partition, ErrorCode):
             return commit_error(request, partition)
@@ -245,11 +250,11 @@ class GroupCoordinator(GroupAdministration):
     def fetch_offsets(
         self, request: OffsetFetchRequestGroup, api_version: int, *, require_stable: bool
     ) -> OffsetFetchResponseGroup | Coroutine[Any, Any, OffsetFetchResponseGroup]:
-        """Of topics with their names; all that the group has if `topics` is None."""
+        """Fetch a group's offsets for topics given by name, or all if `topics` is None."""
 
         def failed(error: ErrorCode) -> OffsetFetchResponseGroup:
             if error is ErrorCode.COORDINATOR_NOT_AVAILABLE:
-                # Consumers before Kafka 3.9 do not know here that this passes.
+                # Consumers before Kafka 3.9 do not retry this error here.
                 error = ErrorCode.NOT_COORDINATOR
             return fetch_error(request, api_version, error)
 
@@ -296,14 +301,15 @@ class GroupCoordinator(GroupAdministration):
         return self._when_committed(partition, result.response, offset_delete_error)
 
     def _partition_of_named(self, group_id: str) -> GroupPartition | ErrorCode:
-        """For requests that the group "" may not make. It can hold offsets, for old clients'
-        sake.
+        """Return a group's partition, or INVALID_GROUP_ID for the group "".
+
+        That group may only hold offsets, for the sake of old clients.
         """
         return self._partition(group_id) if group_id else ErrorCode.INVALID_GROUP_ID
 
 
 def _consumer_offsets(config: BrokerConfig, image: MetadataImage) -> CoordinatedTopic[GroupShard]:
-    """__consumer_offsets, as the runtime sees it."""
+    """Describe __consumer_offsets to the coordinator runtime."""
 
     def new_shard(index: int, deadlines: Deadlines[GroupEvent]) -> GroupShard:
         return GroupShard(index, config, deadlines, image)
@@ -327,7 +333,7 @@ def _decide_topics_deleted(
 
 
 def _uuid_text(bits: int) -> str:
-    """A random UUID (version 4) as Java prints it."""
+    """Format 128 random bits as a version 4 UUID, as Java prints it."""
     bits = bits & ~(0xF << 76) | 4 << 76
     bits = bits & ~(3 << 62) | 2 << 62
     text = f"{bits:032x}"

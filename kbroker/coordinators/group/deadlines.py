@@ -7,9 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class SessionDue:
-    """A member was not heard of for its session timeout, or a new one did not come back with its
-    id.
-    """
+    """A member's session has timed out, or a pending member did not join with its id."""
 
     group_id: str
     member_id: str

@@ -1,4 +1,4 @@
-"""The response to each kind of request about a group, when one error answers all of it."""
+"""Builds the responses that fail a whole group request with one error."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ VERSION_WITH_GROUP_ERROR_ON_FETCH: Final = 2
 
 
 def commit_error(request: OffsetCommitRequest, error: ErrorCode) -> OffsetCommitResponse:
-    """The same error for every partition."""
+    """Build an OffsetCommit response with the same error for every partition."""
     return OffsetCommitResponse(
         topics=[
             OffsetCommitResponseTopic(
@@ -51,7 +51,7 @@ def commit_error(request: OffsetCommitRequest, error: ErrorCode) -> OffsetCommit
 def fetch_error(
     request: OffsetFetchRequestGroup, api_version: int, error: ErrorCode
 ) -> OffsetFetchResponseGroup:
-    """An error of the whole group; v1 can only say it of each partition."""
+    """Build a group's OffsetFetch error, which v1 can only report per partition."""
     if api_version >= VERSION_WITH_GROUP_ERROR_ON_FETCH:
         return OffsetFetchResponseGroup(group_id=request.group_id, error_code=error)
     return OffsetFetchResponseGroup(

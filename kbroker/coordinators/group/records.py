@@ -57,7 +57,7 @@ class UnknownRecord(Exception):
 
 
 class CommittedOffset(NamedTuple):
-    """What a group committed for a partition (Kafka's OffsetAndMetadata)."""
+    """A group's committed offset for one partition (Kafka's OffsetAndMetadata)."""
 
     offset: int
     leader_epoch: int  # NO_LEADER_EPOCH if the client knew none
@@ -125,7 +125,7 @@ Record = OffsetStored | OffsetRemoved | GroupStored | GroupRemoved | ModernRecor
 
 
 def encode(record: Record) -> tuple[bytes, bytes | None]:
-    """Key and value; None is a tombstone."""
+    """Encode a record as (key, value). The value of a tombstone is None."""
     match record:
         case OffsetStored(group_id, topic, partition, value):
             return _offset_key(group_id, topic, partition), _offset_value(value)
@@ -140,7 +140,7 @@ def encode(record: Record) -> tuple[bytes, bytes | None]:
 
 
 def decode(key: bytes | memoryview, value: bytes | memoryview | None) -> Record:
-    """The record of a key and value. Raises UnknownRecord, ProtocolError."""
+    """Decode a record. Raises UnknownRecord if unsupported, and ProtocolError if malformed."""
     record_type, body = _split(key)
     if record_type in (OFFSET_COMMIT, LEGACY_OFFSET_COMMIT):
         return _decode_offset(body, value)
@@ -161,12 +161,12 @@ def decode(key: bytes | memoryview, value: bytes | memoryview | None) -> Record:
 
 
 def is_known(key: bytes) -> bool:
-    """Whether `decode` knows the type of the key. The rest of the key may be anything."""
+    """Return True if `decode` knows the key's type. The rest of the key is not checked."""
     return key[:2] in _KNOWN_TYPES
 
 
 def modern_key(key: bytes) -> bytes:
-    """The key as later logs have it: the oldest ones have another type for committed offsets."""
+    """Convert a legacy offset commit key to the current type. Other keys are unchanged."""
     return _OFFSET_COMMIT_TYPE + key[2:] if key[:2] == _LEGACY_TYPE else key
 
 

@@ -1,14 +1,15 @@
-"""Replays a partition's log into a group shard, from its start to its end.
+"""Replays a partition's whole log into a group shard.
 
-Of each key only the last value counts, and most values in a log are replaced by later ones. Plain
-commits and groups are therefore kept as bytes by their keys, and decoded at the end (`flush`).
-Records whose order matters are replayed at their place. A tombstone first replays the kept value of
-its key, so that the group of a commit exists. All records of transactions are replayed at their
-place, because their commits count from the transaction's marker on.
+Only a key's last value matters, and most values are superseded. So non-transactional commits and
+group records are buffered as bytes by key, and decoded at the end (`flush`).
 
-The state is the same as if each record had been replayed, with one exception: if the last value of
-a key cannot be read, an earlier one is still in force. `UnreadableValue` reports that, and the
-loader starts over with `keeps_latest` off.
+Records whose order matters are replayed in place. A tombstone first replays its key's buffered
+value, so that a commit's group exists. All transactional records are replayed in place, because
+they take effect at their marker.
+
+The result is the same as replaying every record, with one exception: if a key's last value is
+unreadable, an earlier one still applies. `UnreadableValue` reports that, and the loader starts over
+with `keeps_latest` off.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ class GroupReplay:
         self.skipped: Counter[str] = Counter()  # records that are not used, by reason
 
     def take(self, records: Iterable[KeyValue]) -> None:
-        """(offset, key, value) of records of no producer, in their order."""
+        """Process (offset, key, value) records that have no producer id, in log order."""
         latest = self._latest
         for offset, key, value in records:
             if value is not None and key in latest:
@@ -51,9 +52,9 @@ class GroupReplay:
                 self._take_other(offset, key, value)
 
     def take_batch(self, header: BatchHeader, records: Iterable[KeyValue]) -> Iterator[None]:
-        """Any batch, record by record. What is before a broken record is taken."""
+        """Process any batch, yielding after each record. Those before a corrupt one are kept."""
         if header.is_control:
-            # What is kept is later than what the transaction committed, and is taken over it.
+            # Buffered values are newer than the transaction's offsets, and override them later.
             for _, key, _ in records:
                 kind = record_batch.control_type(key)
                 if kind in (ControlType.COMMIT, ControlType.ABORT):
@@ -71,13 +72,13 @@ class GroupReplay:
             yield
 
     def flush(self) -> Iterator[None]:
-        """Take what is kept into the shard. UnreadableValue."""
-        for key in list(self._latest):  # in their order, and each let go of in its step
+        """Replay the buffered values. Raises UnreadableValue if one cannot be decoded."""
+        for key in list(self._latest):  # in order, releasing each as it is replayed
             self._replay_kept(key, *self._latest.pop(key))
             yield
 
     def _take_other(self, offset: int, key: bytes | None, value: bytes | None) -> None:
-        """A tombstone, or the first value of a key."""
+        """Process a tombstone, or the first value of a key."""
         if key is None or not self._keeps_latest:
             self._replay(offset, key, value, NO_PRODUCER_ID)
             return

@@ -1,6 +1,4 @@
-"""What all coordinators have in common: a topic that they keep their state in, and the partitions
-of it that this broker leads.
-"""
+"""The base class of coordinators, which keep their state in an internal topic."""
 
 from __future__ import annotations
 
@@ -29,7 +27,10 @@ T = TypeVar("T")
 
 
 class Coordinator(Generic[ShardT]):
-    """A subclass offers its shards' decisions to handlers."""
+    """Serves the partitions of an internal topic that this broker leads.
+
+    A subclass exposes its shards' decisions to handlers.
+    """
 
     def __init__(
         self,
@@ -41,8 +42,9 @@ class Coordinator(Generic[ShardT]):
         image: MetadataImage,
         ensure_topic: Callable[[str], Awaitable[object]],
     ) -> None:
-        """`partition_count`: how many partitions the topic gets when it is created.
-        `ensure_topic(name)` returns when it exists in `image`, and raises RequestError.
+        """Create a coordinator. `partition_count` applies if the topic has to be created.
+
+        `ensure_topic(name)` must return once the topic is in `image`, or raise RequestError.
         """
         self._topic = topic
         self._runtime = CoordinatorRuntime(topic, clock)
@@ -62,57 +64,56 @@ class Coordinator(Generic[ShardT]):
         return self._runtime
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Loading and deadlines, until cancelled."""
+        """Load partitions and fire timers until cancelled."""
         await self._runtime.run(task_status=task_status)
 
     # --- partitions of the topic
 
     def on_elected(self, index: int, replica: LeaderReplica, leader_epoch: int) -> None:
-        """This broker became the leader of a partition."""
+        """Start coordinating a partition that this broker now leads."""
         self._runtime.on_elected(index, replica, leader_epoch)
 
     def on_resigned(self, index: int) -> None:
-        """This broker no longer leads it, or it is gone."""
+        """Stop coordinating a partition that has another leader or was deleted."""
         self._runtime.on_resigned(index)
 
     def on_topics_deleted(self, topics: Iterable[tuple[str, bytes]]) -> None:
-        """(name, id) of topics that are no more."""
+        """Handle deleted topics, given as (name, id)."""
         for name, _ in topics:
             if name == self._topic.name:
                 self._finder.on_topic_deleted()
 
     async def wait_loaded(self, bytes_max: int | None = None) -> None:
-        """Wait until the smallest of the partitions that this broker was elected for by now are
-        loaded and serve, up to `bytes_max` bytes together; all of them with None.
+        """Wait for the smallest partitions that this broker now leads to load.
+
+        `bytes_max` limits their total size. If it is None, wait for all.
         """
         await self._runtime.wait_loaded(bytes_max)
 
     def begin_large_loads(self) -> None:
-        """Clients are served from now on: load large partitions beside them."""
+        """Start loading large partitions in the background, now that clients are served."""
         self._runtime.begin_large_loads()
 
     def shutdown(self) -> None:
-        """This broker stops: whoever waits must look for another coordinator."""
+        """Resign from all partitions, so that waiting clients look for another coordinator."""
         for partition in self._runtime.partitions():
             self.on_resigned(partition.index)
 
     def partition_for(self, key: str) -> int:
-        """The partition of the topic that a key belongs to."""
+        """Return the index of the partition that holds a key's state."""
         return self._finder.partition_for(key)
 
     async def find(self, key: str, deadline_s: float = math.inf) -> tuple[ErrorCode, int]:
-        """The broker that coordinates a key. If that is this one, it serves the key by now, or has
-        much to load first.
+        """Return an error code and the id of the broker that coordinates `key`.
 
-        Creates the topic on first use. COORDINATOR_NOT_AVAILABLE if that takes too long; what need
-        not be waited for is found after the deadline too.
+        Creates the topic on first use. See `CoordinatorFinder.find` for waiting and timeouts.
         """
         return await self._finder.find(key, deadline_s)
 
     # --- for subclasses
 
     def _partition(self, key: str) -> CoordinatedPartition[ShardT] | ErrorCode:
-        """The loaded partition of a key, or why there is none."""
+        """Return a key's loaded partition, or an error code if it is not available."""
         return self._runtime.partition(self._finder.partition_for(key))
 
     def _when_committed(
@@ -121,7 +122,7 @@ class Coordinator(Generic[ShardT]):
         response: T,
         failed: Callable[[ErrorCode], T],
     ) -> T | Coroutine[Any, Any, T]:
-        """The response, once all that the partition's shard knows is committed."""
+        """Return `response`, or a coroutine that first waits for the shard's writes to commit."""
         if partition.is_all_committed:
             return response
         return self._wait_and_answer(

@@ -1,8 +1,8 @@
 """The deadlines of a coordinator, in one heap.
 
-Most deadlines are put off again and again, so that costs nothing: it only writes the new time. The
-heap keeps the earlier time. When that has come, it finds the new one and puts the deadline there.
-Times are milliseconds of a monotonic clock.
+Most deadlines are postponed repeatedly, so postponing only stores the new time. The heap entry
+keeps the old time, and is reinserted at the new one when it comes up. Times are milliseconds on a
+monotonic clock.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ class DeadlineOwner(Protocol):
 
     @property
     def index(self) -> int:
-        """Of its partition."""
+        """The index of the shard's partition."""
         ...
 
 
@@ -52,7 +52,7 @@ class Deadlines(Generic[EventT]):
         return len(self._heap)
 
     def set(self, deadline: Deadline[EventT], due_ms: int) -> None:
-        """Put a deadline at due_ms, wherever it was. O(1) if that is no earlier than before."""
+        """Set or move a deadline. Postponing one takes O(1) time."""
         deadline.due_ms = due_ms
         if due_ms < deadline.armed_ms:
             if deadline.armed_ms != NEVER:
@@ -74,12 +74,13 @@ class Deadlines(Generic[EventT]):
         return list(dict.fromkeys(each for *_, each in self._heap if each.due_ms != NEVER))
 
     def next_ms(self) -> int:
-        """When `expired` may have something to say; NEVER if nothing is set."""
+        """Return the earliest time at which a deadline may be due, or NEVER."""
         return self._heap[0][0] if self._heap else NEVER
 
     def expired(self, now_ms: int) -> Iterator[Deadline[EventT]]:
-        """The deadlines that are due. What is set to a time already past meanwhile is for the
-        next call.
+        """Yield the deadlines that are due.
+
+        Any set in the past meanwhile wait for the next call.
         """
         for _ in range(len(self._heap)):
             if not self._heap or self._heap[0][0] > now_ms:

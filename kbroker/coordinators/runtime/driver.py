@@ -1,9 +1,8 @@
-"""Drives the shards of one coordinator over the partitions of its internal topic that this broker
-leads (Kafka's CoordinatorRuntime).
+"""Drives a coordinator's shards, one per partition led here (Kafka's CoordinatorRuntime).
 
-One decision is one step without an await: the coordinator decides, the runtime appends the records
-as one batch, has the shard apply them, and answers parked requests. What must wait for the high
-watermark waits in a task of its own.
+A decision is one step without an await: the coordinator decides, then the runtime appends the
+records as one batch, has the shard apply them, and responds to parked requests. Work that must wait
+for the high watermark gets its own task.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ if TYPE_CHECKING:
     from .shard import CoordinatedTopic
 
 
-# What became of a write, as clients of a coordinator are told
+# Maps write errors to the codes that a coordinator's clients get
 # (CoordinatorOperationExceptionHelper).
 _COORDINATOR_ERRORS: Final = {
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -49,7 +48,7 @@ _COORDINATOR_ERRORS: Final = {
 
 
 class Waiter(Parked[ResponseT]):
-    """A parked request and the task that waits for its answer."""
+    """A parked request whose response wakes a waiting task."""
 
     __slots__ = ("_event",)
 
@@ -68,9 +67,7 @@ class Waiter(Parked[ResponseT]):
 
 
 class CoordinatorRuntime(Generic[ShardT]):
-    """All partitions of one topic that this broker coordinates; their deadlines; loading and
-    unloading.
-    """
+    """Loads, unloads and runs timers for the partitions of one topic that are led here."""
 
     def __init__(self, topic: CoordinatedTopic[ShardT], clock: Clock) -> None:
         self._topic = topic
@@ -91,7 +88,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         return Now(round(trio.current_time() * 1000), self._clock.wall_ms() + self.advanced_ms)
 
     def partition(self, index: int) -> CoordinatedPartition[ShardT] | ErrorCode:
-        """The loaded partition, or why there is none."""
+        """Return a loaded partition, or an error code if it is not available."""
         partition = self._partitions.get(index)
         if partition is None:
             return ErrorCode.NOT_COORDINATOR
@@ -113,9 +110,7 @@ class CoordinatorRuntime(Generic[ShardT]):
     # --- elections
 
     def on_elected(self, index: int, replica: LeaderReplica, leader_epoch: int) -> None:
-        """This broker leads the partition. An empty log is ready at once, any other is loaded by
-        `run`.
-        """
+        """Start coordinating a partition. An empty log is ready at once; `run` loads others."""
         current = self._partitions.get(index)
         if current is not None:
             if current.leader_epoch >= leader_epoch:
@@ -136,7 +131,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         self._elected = trio.Event()
 
     def on_resigned(self, index: int) -> None:
-        """Another broker leads now: forget everything, and send those who wait to look for it."""
+        """Drop a partition's state, and tell waiting clients to find the new coordinator."""
         partition = self._partitions.pop(index, None)
         if partition is None:
             return
@@ -147,9 +142,7 @@ class CoordinatorRuntime(Generic[ShardT]):
             _answer(partition.shard.on_unloaded(self.now()))
 
     async def wait_elected(self, index: int) -> None:
-        """Wait until this broker coordinates the partition, and has loaded it if that takes little
-        time.
-        """
+        """Wait until this broker coordinates the partition and, if it is small, has loaded it."""
         while True:
             partition = self._partitions.get(index)
             if partition is None:
@@ -160,8 +153,9 @@ class CoordinatorRuntime(Generic[ShardT]):
                 return
 
     async def wait_loaded(self, bytes_max: int | None) -> None:
-        """Wait until the smallest of the partitions that this broker coordinates now are loaded,
-        up to `bytes_max` bytes together; all of them with None.
+        """Wait for the smallest partitions that this broker now coordinates to load.
+
+        `bytes_max` limits their total size. If it is None, wait for all.
         """
         bytes_loaded = 0
         for partition in sorted(self._partitions.values(), key=lambda each: each.load_bytes):
@@ -171,12 +165,13 @@ class CoordinatorRuntime(Generic[ShardT]):
             await partition.load_over.wait()
 
     def begin_large_loads(self) -> None:
-        """From now on large partitions are loaded too: the start is over, and is not held up."""
+        """Start loading large partitions, now that they cannot delay startup."""
         self._loader.begin_large()
 
     def decide_in_all(self, decide: Callable[[ShardT, Now], Result[Any, Any, Any]]) -> None:
-        """Decide something in every partition, for which nobody waits. A partition that is being
-        loaded does so when it is loaded, so that nothing in its log undoes it.
+        """Apply a decision that no request waits for to every partition.
+
+        A loading partition defers it until loaded, so that its log cannot undo the decision.
         """
         for partition in self.partitions():
             if partition.is_loading:
@@ -196,10 +191,10 @@ class CoordinatorRuntime(Generic[ShardT]):
     def apply(
         self, partition: CoordinatedPartition[ShardT], result: Result[Any, Any, Any]
     ) -> ErrorCode:
-        """Write what was decided and answer parked requests. NONE, or why it could not be written.
+        """Write a decision's records and respond to parked requests.
 
-        The response to the request itself goes out when `partition.is_all_committed` (see
-        `wait_committed`).
+        Returns NONE, or the error if the write failed. The caller sends its own response once
+        `partition.is_all_committed` (see `wait_committed`).
         """
         error = ErrorCode.NONE
         if result.records:
@@ -238,7 +233,7 @@ class CoordinatorRuntime(Generic[ShardT]):
     def _apply_part(
         self, partition: CoordinatedPartition[ShardT], rest: Iterator[Sequence[Any]], now: Now
     ) -> bool:
-        """As much of the `rest` of a result as takes a short turn; whether there may be more."""
+        """Apply one short turn of a result's `rest`. Return True if more may remain."""
         part: Result[Any, Any, Any] = Result(now)
         steps = 0
         has_more = False
@@ -257,7 +252,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         return self.apply(partition, part) is ErrorCode.NONE and has_more
 
     def commit_deadline_s(self) -> float:
-        """Until when the answer to a request that is decided now may wait."""
+        """Return the commit deadline for a request that is decided now."""
         return trio.current_time() + self._topic.commit_timeout_ms / 1000
 
     async def wait_committed(
@@ -282,7 +277,7 @@ class CoordinatorRuntime(Generic[ShardT]):
     ) -> None:
         error = await self.wait_committed(partition, last_written)
         if self._partitions.get(partition.index) is not partition:
-            return  # resigned meanwhile, which has answered everybody
+            return  # resigned meanwhile, which responded to all requests
         shard, now = partition.shard, self.now()
         if error is ErrorCode.NONE:
             self.apply(partition, shard.committed(on_commit, now))
@@ -327,7 +322,7 @@ class CoordinatorRuntime(Generic[ShardT]):
     # --- deadlines
 
     def deadlines_changed(self) -> None:
-        """Wake the task that waits for deadlines if one is now earlier than it knows. O(1)."""
+        """Wake the timer task if a deadline now precedes its wake-up time. Takes O(1) time."""
         if self._deadlines.next_ms() < self._sleeps_until_ms:
             self._deadlines_changed.set()
 
@@ -370,7 +365,7 @@ class CoordinatorRuntime(Generic[ShardT]):
             except AssertionError:
                 raise
             except Exception:
-                # It must not keep the other deadlines from their owners.
+                # One failure must not stop the other timers from firing.
                 self._topic.log.exception("%s: the timer %s failed", partition, deadline.event)
                 continue
             self.apply(partition, result)
@@ -378,7 +373,7 @@ class CoordinatorRuntime(Generic[ShardT]):
     # --- background
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Load what is elected and let time pass, until cancelled."""
+        """Load elected partitions and fire timers until cancelled."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             nursery.start_soon(self._loader.run_small, self._serve)

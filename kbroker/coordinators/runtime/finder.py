@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
     from kbroker.controller.image import MetadataImage
 
-FIND_TIMEOUT_S: Final = 10.0  # a client asks again
-LOOK_AGAIN_S: Final = 0.1  # whether another broker leads, while this one does not serve yet
+FIND_TIMEOUT_S: Final = 10.0  # then the client retries
+LOOK_AGAIN_S: Final = 0.1  # how often to recheck the leader while waiting for the local load
 PARTITIONS_CACHED_MAX: Final = 10_000
 
 _INT_MIN: Final = -(1 << 31)
@@ -39,9 +39,11 @@ class CoordinatorFinder:
         wait_elected: Callable[[int], Awaitable[None]],
         log: logging.Logger,
     ) -> None:
-        """`partition_count`: how many the topic gets when it is created. `ensure_topic(name)`
-        returns when the topic exists in `image`; it raises RequestError. `wait_elected(index)`
-        returns when this broker, which leads the partition, serves it or has much to load first.
+        """Create a finder. `partition_count` applies if the topic has to be created.
+
+        `ensure_topic(name)` must return once the topic is in `image`, or raise RequestError.
+        `wait_elected(index)` must return once this broker serves that partition, or has a large
+        load ahead.
         """
         self._topic = topic
         self._new_partition_count = partition_count
@@ -53,10 +55,10 @@ class CoordinatorFinder:
         self._creation = trio.Lock()  # one attempt to create the topic at a time
         self._complaints = Complaints(trio.current_time)
         self._partition_count = 0  # 0: not known yet
-        self._partitions: dict[str, int] = {}  # of keys, computed before
+        self._partitions: dict[str, int] = {}  # cache, by key
 
     def partition_for(self, key: str) -> int:
-        """The partition of the topic that a key belongs to."""
+        """Return the index of the partition that holds a key's state."""
         index = self._partitions.get(key)
         if index is None:
             topic = self._image.topics.get(self._topic)
@@ -71,16 +73,16 @@ class CoordinatorFinder:
         return index
 
     def on_topic_deleted(self) -> None:
-        """The topic may be created again with another number of partitions."""
+        """Clear the cache, since the topic may be recreated with another partition count."""
         self._partition_count = 0
         self._partitions.clear()
 
     async def find(self, key: str, deadline_s: float = math.inf) -> tuple[ErrorCode, int]:
-        """The broker that coordinates a key. If that is this one, it serves the key by now, or has
-        much to load first.
+        """Return an error code and the id of the broker that coordinates `key`.
 
-        Creates the topic on first use. COORDINATOR_NOT_AVAILABLE if that takes too long; what need
-        not be waited for is found after the deadline too.
+        Creates the topic on first use. If this broker is the coordinator, waits until it serves the
+        key, unless the load is large. Returns COORDINATOR_NOT_AVAILABLE on a timeout. A lookup that
+        needs no waiting succeeds even after the deadline.
         """
         await trio.lowlevel.checkpoint()
         with trio.move_on_at(min(deadline_s, trio.current_time() + FIND_TIMEOUT_S)):
@@ -100,7 +102,7 @@ class CoordinatorFinder:
         return ErrorCode.COORDINATOR_NOT_AVAILABLE, NO_LEADER
 
     async def _create(self) -> ErrorCode:
-        if self._topic not in self._image.topics:  # perhaps it is by now
+        if self._topic not in self._image.topics:  # another task may have created it
             try:
                 await self._ensure_topic(self._topic)
             except RequestError as error:
@@ -110,14 +112,14 @@ class CoordinatorFinder:
         return ErrorCode.NONE
 
     def leader_of(self, index: int) -> int:
-        """The broker that leads this partition of the topic; NO_LEADER if none does."""
+        """Return the leader of one of the topic's partitions, or NO_LEADER."""
         topic = self._image.topics.get(self._topic)
         partition = None if topic is None else topic.partitions.get(index)
         return NO_LEADER if partition is None else partition.leader
 
 
 def partition_for(key: str, partition_count: int) -> int:
-    """The partition that holds a key's state (GroupCoordinatorService.partitionFor)."""
+    """Hash a key to its partition, like GroupCoordinatorService.partitionFor."""
     value = string_hash(key)
-    # Utils.abs: the one number whose absolute value is no int counts as 0.
+    # Kafka's Utils.abs maps Integer.MIN_VALUE to 0.
     return 0 if value == _INT_MIN else abs(value) % partition_count

@@ -13,10 +13,10 @@ if TYPE_CHECKING:
 
 
 def internal_topic(name: str, config: BrokerConfig) -> CreatableTopic:
-    """The topic of a coordinator, with Kafka's configuration.
+    """Build the CreateTopics entry for a coordinator's topic, with Kafka's configuration.
 
-    It has one replica if there can be no other broker. Otherwise the topic has to wait until there
-    are as many brokers as its replication factor says, for it would keep fewer for good.
+    It has one replica if there can be no other broker. Otherwise creation must wait for as many
+    brokers as the replication factor, or the topic would have too few replicas permanently.
     """
     if name == CONSUMER_OFFSETS:
         return _consumer_offsets(config)
@@ -27,7 +27,7 @@ def internal_topic(name: str, config: BrokerConfig) -> CreatableTopic:
 
 
 def _consumer_offsets(config: BrokerConfig) -> CreatableTopic:
-    """GroupCoordinatorService.groupMetadataTopicConfigs."""
+    """Configure __consumer_offsets like GroupCoordinatorService.groupMetadataTopicConfigs."""
     configs = {
         "cleanup.policy": "compact",
         "compression.type": "producer",
@@ -42,8 +42,9 @@ def _consumer_offsets(config: BrokerConfig) -> CreatableTopic:
 
 
 def _transaction_state(config: BrokerConfig) -> CreatableTopic:
-    """TransactionCoordinator.transactionStateTopicConfigs. Alone, a broker is as many in sync as
-    there can be.
+    """Configure __transaction_state like TransactionCoordinator.transactionStateTopicConfigs.
+
+    A single broker satisfies min ISR, since no more replicas can be in sync.
     """
     configs = {
         "cleanup.policy": "compact",

@@ -27,12 +27,12 @@ if TYPE_CHECKING:
 
 TURN_S: Final = 0.001
 READ_BYTES_MAX: Final = 256 * 1024
-STEP_RECORDS: Final = 64  # between two looks at the clock
+STEP_RECORDS: Final = 64  # between clock checks
 LARGE_BATCH_BYTES: Final = 16 * 1024  # compressed: it may take milliseconds to decompress
 
 
 class Loaded(NamedTuple):
-    """How much a load was."""
+    """The offset range and size of a completed load."""
 
     start_offset: int
     end_offset: int
@@ -41,9 +41,7 @@ class Loaded(NamedTuple):
 
 
 class Load:
-    """One load of one partition. A state that is only half loaded, because `run` was cancelled, is
-    to be dropped.
-    """
+    """One load of one partition. If `run` is cancelled, discard the half-loaded state."""
 
     def __init__(
         self,
@@ -63,9 +61,7 @@ class Load:
         self._bytes = 0
 
     async def run(self, turn: TimedTurn) -> Loaded:
-        """When it returns there is nothing in the log that is not in the state. After a
-        StorageError it may be called again, and goes on where it was.
-        """
+        """Replay the log up to its end. After a StorageError, calling this again resumes."""
         replica = self._replica
         while True:
             end_offset = replica.log_end_offset
@@ -80,7 +76,7 @@ class Load:
                 return Loaded(self._start_offset, end_offset, self._records, self._bytes)
 
     async def _take(self, chunk: bytes, turn: TimedTurn) -> None:
-        """Its whole batches."""
+        """Replay the complete batches in `chunk`."""
         position = 0
         while True:
             step = lone_records(chunk, position, self._offset, STEP_RECORDS)
@@ -102,7 +98,7 @@ class Load:
         self._bytes += position
 
     async def _take_batch(self, header: BatchHeader, batch: memoryview, turn: TimedTurn) -> None:
-        """One that cannot be read is left where it is."""
+        """Replay one batch, or log and skip it if it is unreadable."""
         try:
             if header.is_compressed and len(batch) >= LARGE_BATCH_BYTES:
                 records = await trio.to_thread.run_sync(

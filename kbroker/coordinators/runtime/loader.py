@@ -1,5 +1,6 @@
-"""Loads the partitions that this broker was elected for, in an order in which clients wait least:
-first those that somebody asks for, then the smallest.
+"""Loads the partitions that this broker leads, in the order that keeps waits shortest.
+
+Partitions that clients have asked for come first, then the smallest.
 """
 
 from __future__ import annotations
@@ -27,13 +28,13 @@ if TYPE_CHECKING:
     from .replay import Replay
     from .shard import CoordinatedTopic
 
-# What takes some tens of milliseconds to load: clients are not sent away for it.
+# A log up to this size loads in tens of milliseconds, so clients wait instead of being refused.
 SMALL_LOAD_BYTES: Final = 4 << 20
-RETRY_S: Final = 1.0  # a load that got no descriptor for the log's file
+RETRY_S: Final = 1.0  # after a load runs out of file descriptors
 
 
 class LoadQueue(Generic[ShardT]):
-    """What waits to be loaded: first what somebody asks for, then the smallest."""
+    """Partitions waiting to be loaded: requested ones first, then the smallest."""
 
     def __init__(self) -> None:
         self._partitions: list[CoordinatedPartition[ShardT]] = []
@@ -61,7 +62,7 @@ class Loader(Generic[ShardT]):
         deadlines: Deadlines[Any],
         partitions: Mapping[int, CoordinatedPartition[ShardT]],
     ) -> None:
-        """`partitions`: those that the runtime coordinates at the time."""
+        """Create a loader. `partitions` is the runtime's live map of coordinated partitions."""
         self._topic = topic
         self._deadlines = deadlines
         self._partitions = partitions
@@ -77,15 +78,15 @@ class Loader(Generic[ShardT]):
         return any(partition.is_loading for partition in self._partitions.values())
 
     def put(self, partition: CoordinatedPartition[ShardT]) -> None:
-        """Load it, as soon as those before it are."""
+        """Queue a partition for loading."""
         try:
             partition.load_bytes = partition.replica.log_size
         except StorageError as error:
-            self._topic.log.debug("%s: %s", partition, error)  # the load will meet it too
+            self._topic.log.debug("%s: %s", partition, error)  # the load will report it
         (self._small if is_small(partition) else self._large).put(partition)
 
     def begin_large(self) -> None:
-        """From now on large partitions are loaded too: the start is over, and is not held up."""
+        """Start loading large partitions, now that they cannot delay startup."""
         self._large_may_begin.set()
 
     async def run_small(self, serve: Callable[[CoordinatedPartition[ShardT]], None]) -> None:
@@ -113,7 +114,7 @@ class Loader(Generic[ShardT]):
             await turn.next()
 
     async def _load(self, partition: CoordinatedPartition[ShardT], turn: TimedTurn) -> bool:
-        """Whether the partition can be served. Cancelled when this broker resigns."""
+        """Load a partition and return True if it can be served. Resigning cancels this."""
         await trio.lowlevel.checkpoint_if_cancelled()
         began = trio.current_time()
         try:
@@ -149,9 +150,7 @@ class Loader(Generic[ShardT]):
         return True
 
     async def _replay_log(self, partition: CoordinatedPartition[ShardT], turn: TimedTurn) -> Loaded:
-        """Records that cannot be read, or are of no use here, are counted and left where they
-        are.
-        """
+        """Replay a partition's log, counting and skipping unreadable or unused records."""
         replay = self._topic.new_replay(partition.shard, keeps_latest=True)
         try:
             loaded = await self._run_load(partition, replay, turn)
@@ -180,7 +179,7 @@ class Loader(Generic[ShardT]):
 
     def _log_skipped(self) -> None:
         skipped, self._skipped = self._skipped, Counter()
-        if skipped and skipped != self._logged:  # every election loads the same again
+        if skipped and skipped != self._logged:  # each election skips the same records
             self._logged = skipped
             self._topic.log.warning(
                 "%s: %s kept but not used: %s",
@@ -191,5 +190,5 @@ class Loader(Generic[ShardT]):
 
 
 def is_small(partition: CoordinatedPartition[ShardT]) -> bool:
-    """Whether its load takes so little time that clients wait for it."""
+    """Return True if the partition loads quickly enough for clients to wait for it."""
     return partition.load_bytes <= SMALL_LOAD_BYTES

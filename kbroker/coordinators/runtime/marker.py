@@ -1,4 +1,4 @@
-"""What ends a transaction in each of its partitions."""
+"""The marker that ends a transaction in each of its partitions."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ if TYPE_CHECKING:
 
 
 class Marker(NamedTuple):
-    """Everything but the partition."""
+    """A commit or abort marker, which can be appended to any partition."""
 
     producer_id: int
     producer_epoch: int
     is_commit: bool
     coordinator_epoch: int  # the leader epoch of the coordinator's partition
-    transaction_version: int  # by which the producer goes (KIP-890)
+    transaction_version: int  # the one that the producer uses (KIP-890)
 
     def append_to(self, replica: LeaderReplica, now_ms: int) -> Wait:
         """Append the marker and return the wait for its commit.

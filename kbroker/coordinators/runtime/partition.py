@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class LeaderReplica(Protocol):
-    """What a coordinator needs of a partition that this broker leads."""
+    """The interface that a coordinator needs to a partition that this broker leads."""
 
     @property
     def log_start_offset(self) -> int: ...
@@ -32,22 +32,23 @@ class LeaderReplica(Protocol):
 
     @property
     def high_watermark(self) -> int:
-        """Everything below it is committed."""
+        """The offset below which all records are committed."""
         ...
 
     @property
     def log_size(self) -> int:
-        """Bytes of batches. StorageError."""
+        """The log's size in bytes. Raises StorageError if the log is unreadable."""
         ...
 
     def read_local(self, offset: int, bytes_max: int) -> FileRange | None:
-        """Batches from the one that holds `offset`, the last of them perhaps cut; None at the end.
-        StorageError.
+        """Read batches from the one that contains `offset`, or return None at the log's end.
+
+        The last batch may be incomplete. Raises StorageError if the log is unreadable.
         """
         ...
 
     def note_unreadable(self, error: StorageError) -> None:
-        """The log could not be read."""
+        """Report that the log could not be read."""
         ...
 
     def append_local(
@@ -68,7 +69,7 @@ class LeaderReplica(Protocol):
         ...
 
     def check_min_isr(self) -> None:
-        """RequestError while too few replicas are in sync to commit anything."""
+        """Raise RequestError if too few replicas are in sync to commit records."""
         ...
 
     def log_end_wait(self) -> Wait:
@@ -109,8 +110,8 @@ class CoordinatedPartition(Generic[ShardT]):
         self.load_bytes = 0
         self.loading = trio.CancelScope()
         self.load_over = trio.Event()
-        self.is_wanted = False  # a request for it came while it was loaded
-        # Decisions that came while it was loaded, and are due afterwards.
+        self.is_wanted = False  # a request arrived during loading
+        # Decisions deferred until loading is complete.
         self.after_load: list[Callable[[ShardT, Now], Result[Any, Any, Any]]] = []
 
     def __repr__(self) -> str:
@@ -122,7 +123,7 @@ class CoordinatedPartition(Generic[ShardT]):
 
     @property
     def is_coordinated(self) -> bool:
-        """Whether it serves, or will once it is loaded: this broker has not resigned since."""
+        """True if the partition is being served or loaded."""
         return self.error is not ErrorCode.NOT_COORDINATOR
 
     def end_load(self, error: ErrorCode) -> None:
@@ -131,10 +132,10 @@ class CoordinatedPartition(Generic[ShardT]):
 
     @property
     def uncommitted_count(self) -> int:
-        """How many of its records are not committed; below 0 if it has none."""
+        """The number of uncommitted records. May be negative if there are none."""
         return self.last_written.last_offset + 1 - self.replica.high_watermark
 
     @property
     def is_all_committed(self) -> bool:
-        """Whether all that its shard knows is committed, so that clients may be told of it."""
+        """True if all of the shard's state is committed, and so may be shown to clients."""
         return self.last_written.has_succeeded

@@ -1,4 +1,4 @@
-"""How coordinators reach other brokers. `node/broker_channel.py` does it."""
+"""The coordinators' interface to other brokers, implemented in `node/broker_channel.py`."""
 
 from __future__ import annotations
 
@@ -14,5 +14,8 @@ class Peers(Protocol):
     """The other brokers of the cluster."""
 
     async def ask(self, broker_id: int, request: Request[ResponseT]) -> ResponseT:
-        """RequestError NETWORK_EXCEPTION if there is no answer, or nobody knows the broker."""
+        """Send a request to a broker and return its response.
+
+        Raises RequestError (NETWORK_EXCEPTION) if the broker is unknown or does not respond.
+        """
         ...

@@ -1,7 +1,7 @@
-"""What a shard knew before records that are not committed yet.
+"""Keeps the values that a shard's uncommitted records have replaced.
 
-Readers are told that until they are. Too few replicas may be in sync for hours, and the next
-coordinator may not know of the records.
+Readers see the old values until the records are committed. Too few replicas may be in sync for
+hours, and the next coordinator may not have the records.
 """
 
 from __future__ import annotations
@@ -15,26 +15,27 @@ if TYPE_CHECKING:
 KeyT = TypeVar("KeyT")
 ValueT = TypeVar("ValueT")
 
-LATEST: Final = (1 << 63) - 1  # an end of the log above all records
+LATEST: Final = (1 << 63) - 1  # an end offset above all records
 
 
 class Replaced(Generic[KeyT, ValueT]):
     """Values that records have replaced, by key; None where there was none."""
 
     def __init__(self) -> None:
-        # With the records' offsets, which ascend.
+        # (record offset, key, old value), in ascending offset order.
         self._values: deque[tuple[int, KeyT, ValueT | None]] = deque()
 
     def keep(self, key: KeyT, value: ValueT | None, offset: int, committed_end: int) -> None:
-        """The record at `offset` replaces it. What lies below `committed_end` is forgotten."""
+        """Save the value replaced at `offset`, and drop entries below `committed_end`."""
         values = self._values
         while values and values[0][0] < committed_end:
             values.popleft()
         values.append((offset, key, value))
 
     def since(self, committed_end: int) -> Iterator[tuple[KeyT, ValueT | None]]:
-        """What records from `committed_end` on have replaced, the latest first: whoever puts one
-        after the other back knows what there was where the log ended then.
+        """Yield (key, old value) for the records from `committed_end` on, newest first.
+
+        Restoring them in this order gives the state at `committed_end`.
         """
         for offset, key, value in reversed(self._values):
             if offset < committed_end:
@@ -42,14 +43,14 @@ class Replaced(Generic[KeyT, ValueT]):
             yield key, value
 
     def value_at(self, committed_end: int, key: KeyT, latest: ValueT | None) -> ValueT | None:
-        """The value of one key where the log ended then; `latest`: the one that it has now."""
+        """Return a key's value as of `committed_end`, given its `latest` value."""
         for changed, value in self.since(committed_end):
             if changed == key:
                 latest = value
         return latest
 
     def all_at(self, committed_end: int, latest: dict[KeyT, ValueT]) -> Mapping[KeyT, ValueT]:
-        """All that there was where the log ended then; `latest`: all that there is now."""
+        """Return all values as of `committed_end`, given the `latest` ones."""
         values = latest
         for key, value in self.since(committed_end):
             if values is latest:

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
     from kbroker.storage.batch import BatchHeader, KeyValue
 
-REASONS_NAMED_MAX: Final = 32  # to skip a record, in the one line that is logged of it
+REASONS_NAMED_MAX: Final = 32  # skip reasons listed in the warning
 
 
 class UnreadableValue(Exception):
@@ -26,15 +26,18 @@ class Replay(Protocol):
     """Records that the coordinator does not use, by reason (see `count_skipped`)."""
 
     def take(self, records: Iterable[KeyValue]) -> None:
-        """(offset, key, value) of records of no producer, in their order."""
+        """Process (offset, key, value) records that have no producer id, in log order."""
         ...
 
     def take_batch(self, header: BatchHeader, records: Iterable[KeyValue]) -> Iterator[None]:
-        """Any batch, a record at a time. InvalidRecord where its records are broken."""
+        """Process any batch, yielding after each record. Raises InvalidRecord if corrupt."""
         ...
 
     def flush(self) -> Iterator[None]:
-        """Put into the shard what was kept back, a step at a time. UnreadableValue."""
+        """Replay the buffered values, yielding after each.
+
+        Raises UnreadableValue if one cannot be decoded.
+        """
         ...
 
 

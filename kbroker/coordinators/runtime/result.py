@@ -1,4 +1,4 @@
-"""What goes into a decision of a coordinator's state machine, and what comes out of it."""
+"""The inputs and outputs of a coordinator's decisions."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Now(NamedTuple):
     """The time of a decision."""
 
     timer_ms: int  # of the monotonic clock that deadlines run on
-    wall_ms: int  # since the Unix epoch: what records and retention go by
+    wall_ms: int  # since the Unix epoch, for records and retention
 
 
 class Writer(NamedTuple):
@@ -36,7 +36,7 @@ class Writer(NamedTuple):
 
 
 class Parked(Generic[ResponseT]):
-    """A request whose answer comes later. The runtime makes one that wakes the waiting task."""
+    """A request whose response comes later. The runtime's subclass wakes the waiting task."""
 
     __slots__ = ("response",)
 
@@ -49,14 +49,15 @@ class Parked(Generic[ResponseT]):
 
 @dataclass(slots=True)
 class Result(Generic[RecordT, OnCommitT, ResponseT]):
-    """What a decision produced.
+    """The outcome of a decision.
 
-    `response` goes out once `records` are committed, `answers` at once. No response: the request is
-    parked, or there was none. `on_commit` goes to the shard's `committed` or `failed` when it is
-    known what became of the records. `writer`: the records are part of its transaction.
+    `response` is sent once `records` are committed. It is None if the request is parked, or there
+    was no request. `answers` to parked requests are sent at once. `on_commit` is passed to the
+    shard's `committed` or `failed` when the write's outcome is known. With a `writer`, the records
+    are part of its transaction.
 
-    `rest`: many more records that do not depend on each other, such as what has expired. The
-    runtime takes them in turns, and each list is decided on only when it is taken. One that has
+    `rest` yields many further, independent records, such as tombstones for expired state. The
+    runtime takes them in turns, and each list is computed only when it is taken. A list of
     REST_AT_ONCE_MAX records is written before the next is taken.
     """
 

@@ -1,5 +1,7 @@
-"""What a coordinator gives to its runtime: the topic that it keeps its state in, and the state
-machine of each partition (Kafka's CoordinatorShard).
+"""The interface between a coordinator and its runtime.
+
+A coordinator supplies its internal topic and a state machine for each partition (Kafka's
+CoordinatorShard).
 """
 
 from __future__ import annotations
@@ -27,41 +29,39 @@ class Shard(Protocol):
 
     @property
     def index(self) -> int:
-        """Of the partition."""
+        """The index of the shard's partition."""
         ...
 
     def replay_written(
         self, result: Result[Any, Any, Any], first_offset: int, committed_end: int
     ) -> None:
-        """Apply the records of a decision of this shard: they are in the log now. What is below
-        `committed_end` is committed.
-        """
+        """Apply a decision's appended records. Offsets below `committed_end` are committed."""
         ...
 
     def committed(self, on_commit: Any, now: Now) -> Result[Any, Any, Any]:
-        """The records of the result that had this `on_commit` are committed."""
+        """Handle the commit of the records whose result had this `on_commit`."""
         ...
 
     def failed(
         self, on_commit: Any, error: ErrorCode, now: Now, *, is_appended: bool
     ) -> Result[Any, Any, Any]:
-        """The records could not be appended; or they were, but are not committed in time."""
+        """Handle records that could not be appended, or were not committed in time."""
         ...
 
     def on_deadline(self, event: Any, now: Now) -> Result[Any, Any, Any]:
-        """The time of a deadline that this shard has set has come."""
+        """Handle the expiry of a deadline that this shard set."""
         ...
 
     def on_loaded(self, now: Now) -> Result[Any, Any, Any]:
-        """The whole log is replayed; requests come from now on."""
+        """Prepare to serve requests, now that the whole log is replayed."""
         ...
 
     def on_unloaded(self, now: Now) -> Result[Any, Any, Any]:
-        """Another broker coordinates the partition now: answer those who wait, set no deadline."""
+        """Respond to parked requests after losing the partition. Must not set deadlines."""
         ...
 
     def summary(self) -> str:
-        """How much it holds, for the log line of a load: "3 groups"."""
+        """Describe the shard's size for the log, such as "3 groups"."""
         ...
 
 
@@ -70,10 +70,10 @@ ShardT_contra = TypeVar("ShardT_contra", bound=Shard, contravariant=True)
 
 
 class NewReplay(Protocol[ShardT_contra]):
-    """Makes the Replay of one load."""
+    """A factory for the Replay of one load."""
 
     def __call__(self, shard: ShardT_contra, *, keeps_latest: bool) -> Replay:
-        """`keeps_latest` off: it must replay each record at its place."""
+        """Create a Replay. Without `keeps_latest`, it must replay every record in order."""
         ...
 
 
@@ -82,10 +82,10 @@ class CoordinatedTopic(Generic[ShardT]):
     """An internal topic, as its coordinator describes it to the runtime."""
 
     name: str
-    new_shard: Callable[[int, Deadlines[Any]], ShardT]  # of the partition of that index
+    new_shard: Callable[[int, Deadlines[Any]], ShardT]  # takes the partition index
     new_replay: NewReplay[ShardT]
     encode: Callable[[Any], tuple[bytes, bytes | None]]  # a record's key and value
     codec: Codec  # of the batches that are written
-    commit_timeout_ms: int  # how long an answer waits for its records to be committed
+    commit_timeout_ms: int  # how long a response waits for its records to be committed
     read_bytes_max: int  # at a time, while a log is loaded
     log: logging.Logger

@@ -1,8 +1,8 @@
-"""Transactions, as handlers ask for them (Kafka's TransactionCoordinator).
+"""The handlers' interface to transactions (Kafka's TransactionCoordinator).
 
-A method decides before it returns, and so in the order of a connection's requests. It returns a
-coroutine if the answer has to wait for the high watermark, or for a new producer id. What is
-refused is a RequestError, or a code in the response.
+A method decides before it returns, which preserves the order of a connection's requests. It returns
+a coroutine if the response must wait for the high watermark or for a new producer id. A refusal is
+a RequestError, or an error code in the response.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         self._nursery: trio.Nursery | None = None
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Loading, timeouts and markers, until cancelled."""
+        """Load partitions, enforce timeouts and send markers until cancelled."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             await nursery.start(self._markers.run)
@@ -98,7 +98,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
             task_status.started()
 
     def leader_for(self, transactional_id: str) -> int:
-        """The broker that coordinates a transactional id; -1 if none does now."""
+        """Return the broker that coordinates a transactional id, or -1 if none does."""
         return self._finder.leader_of(self.partition_for(transactional_id))
 
     # --- producers
@@ -106,7 +106,10 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
     async def init_producer(
         self, transactional_id: str, timeout_ms: int, expected: ProducerAndEpoch | None
     ) -> Transaction:
-        """The producer id and epoch are those of what it returns. RequestError."""
+        """Initialize a producer, and return the state with its producer id and epoch.
+
+        Raises RequestError if the request is refused.
+        """
         if not transactional_id:
             raise RequestError(ErrorCode.INVALID_REQUEST)  # whatever the timeout
         if not 0 < timeout_ms <= self._config.transaction_max_timeout_ms:
@@ -128,7 +131,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         partitions: Iterable[TopicPartition],
         client_version: int,
     ) -> ErrorCode | Coroutine[Any, Any, ErrorCode]:
-        """Partitions become part of the transaction."""
+        """Add partitions to a transaction, and return the error code."""
         try:
             partition = self._coordinated(transactional_id)
         except RequestError as error:
@@ -152,7 +155,10 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         producer: ProducerAndEpoch,
         partitions: Sequence[TopicPartition],
     ) -> Verified | Coroutine[Any, Any, Verified]:
-        """Whether each partition is part of the transaction. RequestError."""
+        """Return a code for each partition, which is NONE if it is in the transaction.
+
+        Raises RequestError if the id is empty or not served here.
+        """
         partition = self._coordinated(transactional_id)
         try:
             codes = partition.shard.verify(transactional_id, producer, partitions)
@@ -172,8 +178,10 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         *,
         is_commit: bool,
     ) -> Transaction | Coroutine[Any, Any, Transaction]:
-        """Commit or abort: what the transactional id will be once all partitions have their marker.
-        RequestError, from the coroutine too.
+        """Commit or abort a transaction, and return its new state.
+
+        The markers may still be pending. Raises RequestError, directly or from the coroutine, if
+        the request is refused.
         """
 
         def decide(shard: TransactionShard, new_id: int, now: Now) -> TransactionResult:
@@ -196,15 +204,16 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
             return result.response
         return self._once_committed(partition, result.response)
 
-    # --- inside
+    # --- internals
 
     async def _decide_with_id(
         self,
         transactional_id: str,
         decide: Callable[[TransactionShard, int, Now], TransactionResult],
     ) -> Transaction:
-        """Make a decision, with a new producer id if it needs one, and wait until it is committed.
-        RequestError.
+        """Run a decision, with a new producer id if it needs one, and wait for its commit.
+
+        Raises RequestError if it is refused or not committed.
         """
         new_id = NO_PRODUCER_ID
         while True:
@@ -221,7 +230,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
             return await self._once_committed(partition, result.response)
 
     def _coordinated(self, transactional_id: str) -> TransactionPartition:
-        """RequestError."""
+        """Return an id's partition. Raises RequestError if the id is empty or not served here."""
         if not transactional_id:
             raise RequestError(ErrorCode.INVALID_REQUEST)
         partition = self._partition(transactional_id)
@@ -230,7 +239,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         return partition
 
     def _apply(self, partition: TransactionPartition, result: TransactionResult) -> None:
-        """RequestError if it could not be written, or could not be committed now."""
+        """Apply a decision. Raises RequestError if the write fails or the ISR is too small."""
         if result.records:
             _check_replicas(partition)
         error = self._runtime.apply(partition, result)
@@ -238,7 +247,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
             raise RequestError(error)
 
     async def _once_committed(self, partition: TransactionPartition, response: T) -> T:
-        """RequestError."""
+        """Return `response` once all writes are committed. Raises RequestError if that fails."""
         if not partition.is_all_committed:
             error = await self._runtime.wait_committed(partition, partition.last_written)
             if error is not ErrorCode.NONE:
@@ -256,15 +265,15 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         return super()._when_committed(partition, response, failed)
 
     async def _refuse(self, partition: TransactionPartition, error: RequestError) -> NoReturn:
-        """RequestError: this one, once what it goes by is committed. Errors that pass do not wait.
+        """Raise `error`, waiting first for the state to be committed unless it is retriable.
 
-        Else a coordinator that others have replaced could have a producer give up for good.
+        Otherwise a deposed coordinator could make a producer fail permanently.
         """
         if not error.code.retriable:
             await self._once_committed(partition, None)
         raise error
 
-    # --- what the state machine wants done
+    # --- tasks from the state machine
 
     def _do(self, task: Task) -> None:
         partition = self._runtime.partition(task.partition)
@@ -279,14 +288,14 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
                 self._nursery.start_soon(self._abort, transactional_id)
 
     def _complete(self, ending: Ending) -> bool:
-        """All partitions have their marker. Whether that could be written."""
+        """Complete a transaction whose markers are written. Return False if the write fails."""
         partition = ending.partition
         now = self._runtime.now()
         result = partition.shard.decide_completion(ending.transactional_id, ending.transaction, now)
         return result is None or self._runtime.apply(partition, result) is ErrorCode.NONE
 
     async def _abort(self, transactional_id: str) -> None:
-        """One that has been open for too long. If it fails, it is noticed again."""
+        """Abort a timed-out transaction. If that fails, its timer fires again."""
 
         def decide(shard: TransactionShard, new_id: int, now: Now) -> TransactionResult:
             if not shard.is_overdue(transactional_id, now):
@@ -302,7 +311,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
     # --- administration
 
     async def describe(self, transactional_ids: list[str]) -> list[DescribedTransaction]:
-        """One after the other, but all together wait no longer than one may."""
+        """Describe transactional ids in sequence, under one shared deadline."""
         deadline_s = self._runtime.commit_deadline_s()
         described = []
         for transactional_id in transactional_ids:
@@ -316,7 +325,10 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         return described
 
     async def _describe(self, transactional_id: str, deadline_s: float) -> DescribedTransaction:
-        """As committed records say; what was loaded must be committed. RequestError."""
+        """Describe an id from committed state, once the loaded records are committed.
+
+        Raises RequestError if the id is unknown or its partition is unavailable.
+        """
         partition = self._coordinated(transactional_id)
         found = partition.shard.get_as_of(partition.replica.high_watermark, transactional_id)
         error = await self._runtime.wait_committed(partition, partition.last_loaded, deadline_s)
@@ -337,7 +349,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         return described
 
     async def list_transactions(self, request: ListTransactionsRequest) -> ListTransactionsResponse:
-        """Of this broker's partitions. RequestError."""
+        """List this broker's transactions. Raises RequestError if the pattern is invalid."""
         if self._runtime.is_loading:
             return ListTransactionsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         is_wanted = _filter(request, self._runtime.now().wall_ms)
@@ -368,7 +380,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
             if error is ErrorCode.NOT_COORDINATOR:
                 continue  # another broker lists them now
             if error is ErrorCode.COORDINATOR_NOT_AVAILABLE:
-                # Clients take that for the end of this broker, and do not ask again.
+                # Clients treat that code as final for this broker, and would not retry.
                 error = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
             if error is not ErrorCode.NONE:
                 return ListTransactionsResponse(error_code=error)
@@ -377,7 +389,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
 
 
 class _Tasks(Parked["Task"]):
-    """Where the state machine says what is to be done outside of it."""
+    """Receives the tasks that the state machine hands to the coordinator."""
 
     __slots__ = ("_do",)
 
@@ -390,7 +402,7 @@ class _Tasks(Parked["Task"]):
 
 
 def _filter(request: ListTransactionsRequest, now_ms: int) -> Callable[[str, Transaction], bool]:
-    """Which transactions are asked for. RequestError for a pattern that is none."""
+    """Build a predicate from the request's filters. Raises RequestError on an invalid pattern."""
     producer_ids = frozenset(request.producer_id_filters)
     states = {STATES_BY_TEXT[each] for each in request.state_filters if each in STATES_BY_TEXT}
     pattern = _pattern(request.transactional_id_pattern)
@@ -423,7 +435,7 @@ def _pattern(text: str | None) -> Pattern | None:
 def _transaction_state(
     config: BrokerConfig, image: MetadataImage, tasks: Parked[Task]
 ) -> CoordinatedTopic[TransactionShard]:
-    """__transaction_state, as the runtime sees it."""
+    """Describe __transaction_state to the coordinator runtime."""
 
     def transaction_version() -> int:
         return image.features.get(TRANSACTION_VERSION, 0)
@@ -440,8 +452,8 @@ def _transaction_state(
         new_replay=TransactionReplay,
         encode=encode,
         codec=Codec.NONE,
-        # Who asks waits for `request.timeout.ms`, and of a broker that asks for many producers all
-        # would be refused if the answer came later.
+        # The caller waits for `request.timeout.ms`. A later response would fail all the producers
+        # that a broker batched into one request.
         commit_timeout_ms=config.request_timeout_ms // 2,
         read_bytes_max=config.transaction_state_log_load_buffer_size,
         log=log,
@@ -449,8 +461,9 @@ def _transaction_state(
 
 
 def _check_replicas(partition: TransactionPartition) -> None:
-    """RequestError while nothing can be committed there. Nobody is to wait for it: a broker asks
-    for many producers at once, also for those of other partitions.
+    """Raise RequestError if the partition has too few in-sync replicas to commit.
+
+    Waiting is no option, because a broker's request also covers producers of other partitions.
     """
     try:
         partition.replica.check_min_isr()

@@ -1,10 +1,10 @@
-"""Lets records into a transaction: before the first ones of a partition are written, the partition
-has to belong to it (KIP-890; Kafka's AddPartitionsToTxnManager).
+"""Ensures that a partition is in a transaction before its first records are written.
 
-Producers that go by transaction.version 2 leave it to the leader to add the partition. For older
-ones, which have added it themselves, the leader asks whether it belongs to the transaction. If
-another broker coordinates the transaction, it gets one request at a time, which takes along what
-has gathered meanwhile.
+Producers at transaction.version 2 leave it to the leader to add the partition. Older ones add it
+themselves, and the leader verifies that. A remote coordinator gets one request at a time, with the
+entries that have queued up meanwhile.
+
+Source: KIP-890, Kafka's AddPartitionsToTxnManager.
 """
 
 from __future__ import annotations
@@ -44,11 +44,11 @@ class Entry(NamedTuple):
     transactional_id: str
     producer: ProducerAndEpoch
     partitions: Sequence[TopicPartition]
-    adds: bool  # or only asks whether they were added
+    adds: bool  # False to only verify that they were added
 
 
 class _Gathered:
-    """An entry that another broker decides on."""
+    """An entry that waits for a remote coordinator's decision."""
 
     __slots__ = ("codes", "entry", "is_decided")
 
@@ -59,7 +59,7 @@ class _Gathered:
 
 
 class TransactionGate:
-    """One broker's."""
+    """Adds this broker's partitions to transactions, or verifies that they were added."""
 
     def __init__(
         self,
@@ -76,17 +76,17 @@ class TransactionGate:
         self._gathered: dict[int, list[_Gathered]] = {}  # by broker
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Until cancelled."""
+        """Run the tasks that send to remote coordinators, until cancelled."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             task_status.started()
             await trio.sleep_forever()
 
     def enter(self, entry: Entry) -> Codes | Coroutine[Any, Any, Codes]:
-        """NONE for each partition to which the records may be written, or why they may not.
+        """Return an error code for each partition, which is NONE if it may be written to.
 
-        While the markers of the producer's last transaction are written, a partition cannot be
-        added. That is tried again for `add.partitions.to.txn.retry.backoff.max.ms`.
+        A partition cannot be added while the previous transaction's markers are being written. That
+        is retried for `add.partitions.to.txn.retry.backoff.max.ms`.
         """
         codes = self._ask(entry)
         if isinstance(codes, dict) and not (entry.adds and _has_to_wait(codes)):
@@ -137,7 +137,7 @@ class TransactionGate:
         return mine.codes
 
     async def _send_gathered(self, broker_id: int) -> None:
-        """Until there is nothing more for this broker."""
+        """Send a broker's queued entries, one request at a time, until none remain."""
         while gathered := self._gathered[broker_id]:
             sent: dict[str, _Gathered] = {}
             left: list[_Gathered] = []
@@ -157,7 +157,7 @@ class TransactionGate:
         del self._gathered[broker_id]
 
     async def _answer_of(self, broker_id: int, entries: list[Entry]) -> dict[str, Codes]:
-        """By transactional id."""
+        """Send AddPartitionsToTxn to a broker, and return the codes by transactional id."""
         request = AddPartitionsToTxnRequest(transactions=[_transaction(each) for each in entries])
         try:
             response = await self._peers.ask(broker_id, request)
@@ -185,7 +185,7 @@ def _has_to_wait(codes: Codes) -> bool:
 
 
 def _told(codes: Codes) -> Codes:
-    """A producer hears of its epoch what partitions tell it, not what coordinators do."""
+    """Translate the coordinator's PRODUCER_FENCED to a partition's INVALID_PRODUCER_EPOCH."""
     return {
         key: ErrorCode.INVALID_PRODUCER_EPOCH if code is ErrorCode.PRODUCER_FENCED else code
         for key, code in codes.items()

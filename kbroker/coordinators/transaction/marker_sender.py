@@ -1,9 +1,8 @@
-"""Sees to it that each partition of a transaction that is decided gets its marker (Kafka's
-TransactionMarkerChannelManager).
+"""Delivers a decided transaction's markers (Kafka's TransactionMarkerChannelManager).
 
-Markers for partitions of this broker are written at once. The others are sent to the leaders, one
-request at a time to each broker, which takes along what has gathered meanwhile. Where it does not
-work, it is tried again until it does, or until another broker coordinates the transaction.
+Markers for local partitions are written at once. Others are sent to the leaders, one request at a
+time per broker, with the markers that have queued up meanwhile. Failures are retried until they
+succeed, or until another broker coordinates the transaction.
 """
 
 from __future__ import annotations
@@ -44,7 +43,7 @@ MARKERS_A_REQUEST_MAX: Final = 10_000  # partitions
 
 # Another producer or coordinator has taken over: nobody waits for these markers.
 FENCED: Final = (ErrorCode.INVALID_PRODUCER_EPOCH, ErrorCode.TRANSACTION_COORDINATOR_FENCED)
-# Nothing of the transaction can be there.
+# The partition cannot contain any of the transaction's records.
 UNMARKED: Final = (ErrorCode.UNSUPPORTED_FOR_MESSAGE_FORMAT, ErrorCode.UNSUPPORTED_VERSION)
 
 
@@ -59,7 +58,7 @@ class Ending:
         transactional_id: str,
         transaction: Transaction,
     ) -> None:
-        """`partition` of the coordinator's topic."""
+        """Track a transaction that is stored in `partition` of __transaction_state."""
         self.partition = partition
         self.transactional_id = transactional_id
         self.transaction = transaction
@@ -67,7 +66,7 @@ class Ending:
 
     @property
     def is_current(self) -> bool:
-        """Whether this broker still has to end it."""
+        """True if this broker is still responsible for completing the transaction."""
         shard = self.partition.shard
         return (
             self.partition.is_coordinated
@@ -87,7 +86,7 @@ class Ending:
 
 
 class MarkerSender:
-    """One coordinator's."""
+    """Sends and retries the markers of one coordinator."""
 
     def __init__(
         self,
@@ -98,8 +97,9 @@ class MarkerSender:
         complete: Callable[[Ending], bool],
         log: logging.Logger,
     ) -> None:
-        """`complete` is called when all partitions have their marker. Not if it says so, it is
-        called again later.
+        """Create a sender that calls `complete` once a transaction has all its markers.
+
+        If that returns False, it is called again later.
         """
         self._node_id = node_id
         self._image = image
@@ -108,13 +108,13 @@ class MarkerSender:
         self._complete = complete
         self._log = log
         self._nursery: trio.Nursery | None = None
-        # By broker: what the request after the one in flight takes along.
+        # By broker: the markers queued behind the request in flight.
         self._gathered: dict[int, dict[Ending, list[TopicPartition]]] = {}
         self._again: dict[Ending, list[TopicPartition]] = {}
         self._is_again = trio.Event()
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Until cancelled."""
+        """Run the sending tasks and retry failed markers, until cancelled."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             task_status.started()
@@ -129,7 +129,7 @@ class MarkerSender:
                     self.send(ending, partitions)
 
     def send(self, ending: Ending, partitions: Iterable[TopicPartition]) -> None:
-        """Have these partitions get their marker."""
+        """Write or send the transaction's marker to these partitions."""
         if not ending.is_current:
             return
         by_leader: dict[int, list[TopicPartition]] = {}
@@ -162,7 +162,7 @@ class MarkerSender:
         self._is_again.set()
 
     def _take(self, ending: Ending, codes: Iterable[tuple[TopicPartition, ErrorCode]]) -> None:
-        """What became of some markers."""
+        """Record the results of marker writes, and schedule retries for failures."""
         failed = []
         for key, code in codes:
             if code is ErrorCode.NONE or code in UNMARKED:
@@ -202,7 +202,7 @@ class MarkerSender:
             self._write(ending, [key])
         self._settle(ending)
 
-    # Partitions of others
+    # Other brokers' partitions
 
     def _gather(self, broker_id: int, ending: Ending, partitions: list[TopicPartition]) -> None:
         gathered = self._gathered.get(broker_id)
@@ -213,7 +213,7 @@ class MarkerSender:
         gathered.setdefault(ending, []).extend(partitions)
 
     async def _send_gathered(self, broker_id: int) -> None:
-        """Until there is nothing more for this broker."""
+        """Send a broker's queued markers, one request at a time, until none remain."""
         while gathered := self._gathered[broker_id]:
             sent: dict[Ending, list[TopicPartition]] = {}
             room = MARKERS_A_REQUEST_MAX
@@ -261,7 +261,7 @@ def _writable(marker: Marker, partitions: list[TopicPartition]) -> WritableTxnMa
 
 
 def _codes(response: WriteTxnMarkersResponse) -> dict[tuple[int, TopicPartition], ErrorCode]:
-    """By producer id and partition."""
+    """Return the response's error codes by producer id and partition."""
     return {
         (marker.producer_id, (topic.name, partition.partition_index)): ErrorCode(
             partition.error_code

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     TopicPartition = tuple[str, int]
 
-# The sender looks for the leader again.
+# Errors after which the sender should look up the leader again.
 _ELSEWHERE: Final = frozenset(
     (
         ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -34,7 +34,7 @@ _ELSEWHERE: Final = frozenset(
 
 
 class Written:
-    """What became of one marker in several partitions."""
+    """The results of writing one marker to several partitions."""
 
     __slots__ = ("_gives_up_at", "codes", "waiting")
 
@@ -52,7 +52,7 @@ class Written:
 
 
 class MarkerWriter:
-    """One broker's."""
+    """Appends transaction markers to this broker's partitions."""
 
     def __init__(
         self,
@@ -67,7 +67,7 @@ class MarkerWriter:
         self._config = config
 
     def write(self, marker: Marker, partitions: Iterable[TopicPartition]) -> Written:
-        """To each of them, before this returns."""
+        """Append the marker to each partition, without waiting for it to be committed."""
         # A coordinator on another broker waits for `request.timeout.ms`, and has to hear in time of
         # those markers that are committed.
         written = Written(trio.current_time() + self._config.request_timeout_ms / 2000)
@@ -95,8 +95,8 @@ class MarkerWriter:
         """Append the marker and return the wait for its commit."""
         if -1 in (marker.producer_id, marker.producer_epoch):  # which no producer has
             raise RequestError(ErrorCode.INVALID_REQUEST)
-        # In __consumer_offsets too, unlike Kafka: the answer would wait for replicas, and with it
-        # the markers of other transactions.
+        # Unlike Kafka, check this for __consumer_offsets too. Otherwise the response would wait for
+        # replicas, and hold up the markers of other transactions.
         partition.check_min_isr()
         if partition.topic != CONSUMER_OFFSETS:
             return marker.append_to(partition, self._clock.wall_ms())

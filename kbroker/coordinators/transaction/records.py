@@ -40,7 +40,7 @@ class UnknownRecord(Exception):
 
 
 def encode(record: Record, transaction_version: int) -> tuple[bytes, bytes | None]:
-    """Key and value; None is a tombstone. `transaction_version` is that of the cluster."""
+    """Encode (key, value) at the cluster's transaction.version. A tombstone's value is None."""
     key = _INT16.pack(TRANSACTION_LOG) + codec.encode(
         TransactionLogKey(transactional_id=record.transactional_id), KEY_VERSION
     )
@@ -72,7 +72,7 @@ def encode(record: Record, transaction_version: int) -> tuple[bytes, bytes | Non
 
 
 def decode(key: bytes, value: bytes | None) -> Record:
-    """The record of a key and value. UnknownRecord, ProtocolError."""
+    """Decode a record. Raises UnknownRecord if unsupported, and ProtocolError if malformed."""
     record_type, body = _split(key)
     if record_type != TRANSACTION_LOG:
         raise UnknownRecord(f"unknown record type {record_type}")

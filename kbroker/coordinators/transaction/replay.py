@@ -1,7 +1,7 @@
-"""Replays a partition's log into a shard of transactions.
+"""Replays a partition's log into a transaction shard.
 
-Of each key only the last value counts: it is the whole state of a transactional id. Values are
-therefore kept as bytes and decoded at the end.
+Only a key's last value matters, because it is the whole state of a transactional id. So values are
+buffered as bytes and decoded at the end.
 """
 
 from __future__ import annotations
@@ -33,20 +33,20 @@ class TransactionReplay:
         self.skipped: Counter[str] = Counter()  # records that are not used, by reason
 
     def take(self, records: Iterable[KeyValue]) -> None:
-        """(offset, key, value) in their order."""
+        """Process (offset, key, value) records in log order."""
         latest = self._latest
         for _, key, value in records:
             if key is None or not self._keeps_latest:
                 self._replay(key, value)
                 continue
-            latest.pop(key, None)  # the order is that of the last values
+            latest.pop(key, None)  # keeps keys ordered by their last write
             if value is None:
                 self._replay(key, None)
             else:
                 latest[key] = value
 
     def take_batch(self, header: BatchHeader, records: Iterable[KeyValue]) -> Iterator[None]:
-        """A control batch says nothing here."""
+        """Process a batch, yielding after each record. Control batches are ignored."""
         if header.is_control:
             return
         for record in records:
@@ -54,7 +54,7 @@ class TransactionReplay:
             yield
 
     def flush(self) -> Iterator[None]:
-        """Take what is kept into the shard. UnreadableValue."""
+        """Replay the buffered values. Raises UnreadableValue if one cannot be decoded."""
         for key in list(self._latest):
             value = self._latest.pop(key)
             try:

@@ -1,8 +1,8 @@
-"""What a transactional id becomes by each request: pure functions from one Transaction to the next.
+"""The state transitions of a transactional id, as pure functions on Transaction.
 
-A function returns the Transaction that it was given if nothing changes, and raises RequestError
-where the coordinator refuses. Producers that go by transaction.version 2 get another epoch with
-each end of a transaction (KIP-890); for older ones an epoch serves until it is fenced.
+A function returns its argument if nothing changes, and raises RequestError if the coordinator
+refuses. At transaction.version 2, a producer gets a new epoch whenever a transaction ends
+(KIP-890). Older producers keep their epoch until it is fenced.
 """
 
 from __future__ import annotations
@@ -32,11 +32,11 @@ if TYPE_CHECKING:
 
 
 class NeedsProducerId(Exception):
-    """The decision is to be made once more, with a new producer id at hand."""
+    """The decision must be repeated with a new producer id."""
 
 
 class ProducerAndEpoch(NamedTuple):
-    """As a producer believes to be known."""
+    """The producer id and epoch that a producer claims to have."""
 
     producer_id: int
     epoch: int
@@ -49,9 +49,10 @@ def initialized(
     new_producer_id: int,
     now_ms: int,
 ) -> Transaction:
-    """A producer begins, or goes on after an error as the one that it `expected` to be (KIP-360).
+    """Return the state after InitProducerId. For an open transaction, use `fenced` instead.
 
-    Not for an id whose transaction is open: see `fenced`. RequestError, NeedsProducerId.
+    `expected` identifies a producer that recovers from an error (KIP-360). Raises RequestError if
+    the request is refused, and NeedsProducerId if a new id is required but not given.
     """
     if current is None:
         current = Transaction(
@@ -70,7 +71,7 @@ def initialized(
     epoch = current.producer_epoch
     if current.is_exhausted:
         if expected is not None and expected.epoch != epoch:
-            raise RequestError(ErrorCode.UNKNOWN_SERVER_ERROR)  # as Kafka, which cannot go on here
+            raise RequestError(ErrorCode.UNKNOWN_SERVER_ERROR)  # Kafka fails here too
         return following._replace(
             producer_id=_needed(new_producer_id),
             producer_epoch=0,
@@ -82,11 +83,11 @@ def initialized(
         return following._replace(producer_epoch=epoch + 1, last_epoch=epoch)
     if expected.epoch != current.last_epoch:
         raise RequestError(ErrorCode.PRODUCER_FENCED)
-    return following  # it asks again, since it has not got the answer
+    return following  # a retry after a lost response
 
 
 def check_expected(current: Transaction, expected: ProducerAndEpoch | None) -> None:
-    """RequestError for a producer that another one has replaced, or while markers are written."""
+    """Raise RequestError if the producer was replaced, or markers are being written."""
     check_marked(current)
     if not (
         expected is None
@@ -101,15 +102,16 @@ def check_expected(current: Transaction, expected: ProducerAndEpoch | None) -> N
 
 
 def check_marked(current: Transaction | None) -> None:
-    """RequestError while markers are written. Nothing else counts then: the producer has been told
-    who it is next, and may go on as that one.
+    """Raise RequestError (CONCURRENT_TRANSACTIONS) while markers are being written.
+
+    This overrides other checks, because the producer may already be using its next id and epoch.
     """
     if current is not None and current.state in PREPARED:
         raise RequestError(ErrorCode.CONCURRENT_TRANSACTIONS)
 
 
 def check_producer(current: Transaction | None, producer_id: int, epoch: int) -> Transaction:
-    """The transaction of a producer, if it is this one's. RequestError."""
+    """Return `current`. Raises RequestError unless it has this producer id and epoch."""
     if current is None or current.producer_id != producer_id:
         raise RequestError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
     if current.producer_epoch != epoch:
@@ -120,7 +122,7 @@ def check_producer(current: Transaction | None, producer_id: int, epoch: int) ->
 def joined(
     current: Transaction, partitions: Iterable[TopicPartition], client_version: int, now_ms: int
 ) -> Transaction:
-    """Partitions become part of the transaction, which begins with the first."""
+    """Return the state with `partitions` added. The first one begins the transaction."""
     is_open = current.state is State.ONGOING
     if is_open and all(each in current.partitions for each in partitions):
         return current
@@ -137,7 +139,10 @@ def joined(
 def fenced(
     current: Transaction, transaction_version: int, new_producer_id: int, now_ms: int
 ) -> Transaction:
-    """The abort of an open transaction whose producer must not go on. NeedsProducerId."""
+    """Return the state that aborts an open transaction and fences its producer.
+
+    Raises NeedsProducerId if a new id is required but not given.
+    """
     if transaction_version >= BUMPS_EPOCH_SINCE:
         return _decided(current, State.PREPARE_ABORT, new_producer_id, now_ms)
     return current._replace(
@@ -159,7 +164,11 @@ def ended(
     *,
     is_commit: bool,
 ) -> Transaction:
-    """The producer commits or aborts. RequestError, NeedsProducerId."""
+    """Return the state after the producer commits or aborts.
+
+    Raises RequestError if that is refused, and NeedsProducerId if a new id is required but not
+    given.
+    """
     if current is None:
         raise RequestError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
     if client_version < BUMPS_EPOCH_SINCE:
@@ -185,7 +194,8 @@ def ended(
         return _repeated(current, is_commit=is_commit)
     if is_commit:
         raise RequestError(ErrorCode.INVALID_TXN_STATE)
-    # A transaction without partitions: the producer may have sent some that have not joined.
+    # Abort a transaction without partitions: the producer may have sent to some that were not
+    # added.
     return _decided(
         current._replace(started_ms=now_ms), State.PREPARE_ABORT, new_producer_id, now_ms
     )
@@ -215,14 +225,14 @@ def _ended_in_epoch(
 
 
 def _repeated(current: Transaction, *, is_commit: bool) -> Transaction:
-    """The transaction has ended, and its end is asked for again."""
+    """Accept a retried EndTxn. Raises RequestError if it asks for the opposite outcome."""
     if current.is_commit is not is_commit:
         raise RequestError(ErrorCode.INVALID_TXN_STATE)
     return current
 
 
 def _decided(current: Transaction, state: State, new_producer_id: int, now_ms: int) -> Transaction:
-    """With a new epoch, and where there is none left, with a new producer id to follow."""
+    """Enter a prepare state with a bumped epoch, and a next producer id if epochs run out."""
     epoch = current.producer_epoch
     return current._replace(
         previous_producer_id=current.producer_id,

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from .state import TopicPartition, Transaction
 
 EXPIRED_AT_ONCE_MAX: Final = 1_000
-EXPIRED_PAUSE_MS: Final = 10  # before more of them are looked for
+EXPIRED_PAUSE_MS: Final = 10  # between chunks of expired ids
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +73,7 @@ TransactionResult: TypeAlias = "Result[Record, Decided, Transaction]"
 
 
 class TransactionShard:
-    """What has to be done outside of it is told to `tasks`."""
+    """One partition's transactional ids. Work outside the state machine goes to `tasks`."""
 
     def __init__(
         self,
@@ -83,7 +83,7 @@ class TransactionShard:
         tasks: Parked[Task],
         transaction_version: Callable[[], int],
     ) -> None:
-        """`transaction_version`: the level of that feature in the cluster."""
+        """Create an empty shard. `transaction_version` returns the cluster's feature level."""
         self.index = index
         # In the order of their latest records, so that those that expire are in front.
         self.transactions: dict[str, Transaction] = {}
@@ -105,8 +105,9 @@ class TransactionShard:
         new_producer_id: int,
         now: Now,
     ) -> TransactionResult:
-        """InitProducerId. If a transaction is open it is aborted first, and the producer is to ask
-        again. RequestError, NeedsProducerId.
+        """Decide InitProducerId. An open transaction is aborted, and the producer must retry.
+
+        Raises RequestError if the request is refused, and NeedsProducerId if a new id is required.
         """
         current = self.transactions.get(transactional_id)
         if current is None or current.state is not State.ONGOING:
@@ -120,7 +121,7 @@ class TransactionShard:
     def decide_fence(
         self, transactional_id: str, new_producer_id: int, now: Now
     ) -> TransactionResult:
-        """Abort a transaction that is open. NeedsProducerId."""
+        """Abort an open transaction. Raises NeedsProducerId if a new id is required."""
         version = self._transaction_version()
         current = self.transactions[transactional_id]
         following = rules.fenced(current, version, new_producer_id, now.wall_ms)
@@ -134,7 +135,7 @@ class TransactionShard:
         client_version: int,
         now: Now,
     ) -> TransactionResult:
-        """AddPartitionsToTxn, AddOffsetsToTxn. RequestError."""
+        """Decide AddPartitionsToTxn or AddOffsetsToTxn. Raises RequestError if refused."""
         found = self.transactions.get(transactional_id)
         rules.check_marked(found)
         current = rules.check_producer(found, *producer)
@@ -147,7 +148,10 @@ class TransactionShard:
         producer: ProducerAndEpoch,
         partitions: Iterable[TopicPartition],
     ) -> dict[TopicPartition, ErrorCode]:
-        """Whether each partition is part of the transaction. RequestError."""
+        """Return a code for each partition, which is NONE if it is in the transaction.
+
+        Raises RequestError if the producer does not match, or markers are being written.
+        """
         current = rules.check_producer(self.transactions.get(transactional_id), *producer)
         rules.check_marked(current)
         return {
@@ -165,7 +169,10 @@ class TransactionShard:
         *,
         is_commit: bool,
     ) -> TransactionResult:
-        """EndTxn. RequestError, NeedsProducerId."""
+        """Decide EndTxn.
+
+        Raises RequestError if the request is refused, and NeedsProducerId if a new id is required.
+        """
         following = rules.ended(
             self.transactions.get(transactional_id),
             producer,
@@ -179,7 +186,7 @@ class TransactionShard:
     def decide_completion(
         self, transactional_id: str, decided: Transaction, now: Now
     ) -> TransactionResult | None:
-        """All partitions have the markers of `decided`. None if that is no longer what stands."""
+        """Complete `decided` once its markers are written. Return None if it is superseded."""
         if self.transactions.get(transactional_id) is not decided:
             return None
         return self._become(transactional_id, decided.completed(now.wall_ms), now)
@@ -192,7 +199,7 @@ class TransactionShard:
                 result.on_commit = Decided((transactional_id,))
         return result
 
-    # --- what became of records
+    # --- outcomes of writes
 
     def committed(self, on_commit: Decided, now: Now) -> TransactionResult:
         result: TransactionResult = Result(now)
@@ -206,7 +213,7 @@ class TransactionShard:
     def failed(
         self, on_commit: Decided, error: ErrorCode, now: Now, *, is_appended: bool
     ) -> TransactionResult:
-        """What is in the log may be committed yet: go on waiting for it."""
+        """Keep waiting if the records were appended, since they may still be committed."""
         result: TransactionResult = Result(now)
         if is_appended and error is ErrorCode.COORDINATOR_NOT_AVAILABLE:
             result.on_commit = on_commit
@@ -234,18 +241,18 @@ class TransactionShard:
             self.transactions[transactional_id] = record.value
 
     def get_as_of(self, committed_end: int, transactional_id: str) -> Transaction | None:
-        """As records below `committed_end` say."""
+        """Return one id's state according to the records below `committed_end`."""
         latest = self.transactions.get(transactional_id)
         return self._replaced.value_at(committed_end, transactional_id, latest)
 
     def all_as_of(self, committed_end: int) -> Mapping[str, Transaction]:
-        """As records below `committed_end` say."""
+        """Return every id's state according to the records below `committed_end`."""
         return self._replaced.all_at(committed_end, self.transactions)
 
     # --- time
 
     def _watch(self, transactional_id: str, transaction: Transaction, now: Now) -> None:
-        """Have the timeout of an open transaction noticed when Kafka would look for it."""
+        """Schedule an open transaction's timeout, rounded up to Kafka's check interval."""
         deadline = self._timeouts.get(transactional_id)
         if deadline is None:
             event = TimeoutDue(transactional_id)
@@ -256,7 +263,7 @@ class TransactionShard:
         self._deadlines.set(deadline, -(-due_ms // interval_ms) * interval_ms)
 
     def is_overdue(self, transactional_id: str, now: Now) -> bool:
-        """Whether a transaction has been open for longer than its producer allows."""
+        """Return True if the transaction has been open for longer than its timeout."""
         found = self.transactions.get(transactional_id)
         return (
             found is not None
@@ -284,7 +291,7 @@ class TransactionShard:
         oldest_ms = now.wall_ms - self._config.transactional_id_expiration_ms
         for transactional_id, transaction in self.transactions.items():
             if transaction.updated_ms > now.wall_ms:
-                continue  # the clock was wrong then: those behind may be older
+                continue  # the clock was wrong, so later entries may be older
             if transaction.updated_ms > oldest_ms or len(result.records) == EXPIRED_AT_ONCE_MAX:
                 break
             if transaction.state in ENDED:
@@ -294,13 +301,13 @@ class TransactionShard:
             pause_ms = min(pause_ms, EXPIRED_PAUSE_MS)
         self._deadlines.set(self._expiry, now.timer_ms + pause_ms)
 
-    # --- life
+    # --- lifecycle
 
     def summary(self) -> str:
         return count_text(len(self.transactions), "transactional id")
 
     def on_loaded(self, now: Now) -> TransactionResult:
-        """Transactions go on where the last coordinator left them."""
+        """Resume the timeouts and pending markers that the previous coordinator left."""
         result: TransactionResult = Result(now)
         decided = []
         for transactional_id, transaction in self.transactions.items():

@@ -22,7 +22,7 @@ NO_PARTITIONS: Final[Mapping[TopicPartition, None]] = {}
 
 
 def by_topic(partitions: Iterable[TopicPartition]) -> dict[str, list[int]]:
-    """Partitions as messages have them: the indexes of each topic."""
+    """Group partition indexes by topic, as requests and records list them."""
     topics: dict[str, list[int]] = {}
     for topic, index in partitions:
         topics.setdefault(topic, []).append(index)
@@ -30,7 +30,7 @@ def by_topic(partitions: Iterable[TopicPartition]) -> dict[str, list[int]]:
 
 
 class State(Enum):
-    """Its value is the number in records (Kafka's TransactionState)."""
+    """A transaction's state, numbered as in records (Kafka's TransactionState)."""
 
     EMPTY = 0
     ONGOING = 1
@@ -43,7 +43,7 @@ class State(Enum):
 
     @property
     def text(self) -> str:
-        """As clients are told: CompleteCommit."""
+        """The name that clients see, such as CompleteCommit."""
         return "".join(word.capitalize() for word in self.name.split("_"))
 
 
@@ -53,7 +53,7 @@ STATES_BY_TEXT: Final = {state.text: state for state in State}
 
 
 class Transaction(NamedTuple):
-    """What the coordinator stores of a transactional id. Never changed in place."""
+    """The immutable state that the coordinator stores for a transactional id."""
 
     producer_id: int
     producer_epoch: int
@@ -63,10 +63,10 @@ class Transaction(NamedTuple):
     partitions: Mapping[TopicPartition, None] = NO_PARTITIONS  # in the order in which they joined
     started_ms: int = NO_TIMESTAMP
     previous_producer_id: int = NO_PRODUCER_ID
-    next_producer_id: int = NO_PRODUCER_ID  # from the end of the transaction on
-    # What a producer that comes back may still believe to have. It is not stored.
+    next_producer_id: int = NO_PRODUCER_ID  # takes effect when the transaction ends
+    # The previous epoch, which a retrying producer may still send. It is not stored.
     last_epoch: int = NO_PRODUCER_EPOCH
-    client_version: int = 0  # the transaction.version that its client goes by
+    client_version: int = 0  # the transaction.version that the producer uses
 
     @property
     def is_exhausted(self) -> bool:
@@ -75,11 +75,11 @@ class Transaction(NamedTuple):
 
     @property
     def is_commit(self) -> bool:
-        """Of one that is decided."""
+        """True if the transaction is committing or has committed."""
         return self.state in (State.PREPARE_COMMIT, State.COMPLETE_COMMIT)
 
     def completed(self, now_ms: int) -> Transaction:
-        """What it becomes when all its partitions have their markers."""
+        """Return the state after all partitions have their markers."""
         is_renewed = (
             self.client_version >= BUMPS_EPOCH_SINCE and self.next_producer_id != NO_PRODUCER_ID
         )

@@ -1,4 +1,4 @@
-"""Makes groups and the sessions of their members, with deadlines that are their shard's."""
+"""Creates groups and member sessions whose deadlines belong to their shard."""
 
 from __future__ import annotations
 
@@ -17,10 +17,9 @@ if TYPE_CHECKING:
 
 
 class GroupFactory:
-    """The maker of the groups of one shard."""
+    """Creates the groups of one shard, which is the `owner` of their deadlines."""
 
     def __init__(self, owner: DeadlineOwner) -> None:
-        """`owner`: the shard."""
         self._owner = owner
 
     def new_group(
@@ -50,7 +49,7 @@ class GroupFactory:
         return Deadline(self._owner, SessionDue(group_id, member_id))
 
     def from_record(self, record: GroupStored) -> ClassicGroup:
-        """A group as the log knows it."""
+        """Rebuild a group from its record in the log."""
         value = record.value
         group = self.new_group(
             record.group_id,

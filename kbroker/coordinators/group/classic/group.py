@@ -30,13 +30,13 @@ log = logging.getLogger("kbroker.groups")
 
 
 class GroupState(Enum):
-    """The values are what DescribeGroups and ListGroups say."""
+    """A group's state, spelled as in DescribeGroups and ListGroups."""
 
     EMPTY = "Empty"  # no members; offsets may linger
     PREPARING_REBALANCE = "PreparingRebalance"  # waiting for members to join
     COMPLETING_REBALANCE = "CompletingRebalance"  # waiting for the leader's assignment
     STABLE = "Stable"
-    DEAD = "Dead"  # no such group: never the state of one
+    DEAD = "Dead"  # only reported, for a group that does not exist
 
 
 _MAY_COME_FROM: Final = {
@@ -52,8 +52,9 @@ _MAY_COME_FROM: Final = {
 
 
 class ClassicGroup:
-    """A group and its members. Methods keep its counts true; the rules of the protocol are in the
-    other modules.
+    """A group and its members.
+
+    The methods keep its counts consistent. The protocol's rules are in the other modules.
     """
 
     __slots__ = (
@@ -97,26 +98,26 @@ class ClassicGroup:
         self.previous_state = GroupState.DEAD
         self.state_timestamp_ms = state_timestamp_ms  # -1: not known, in records of old versions
         self.generation_id = generation_id
-        self.assigned_generation = -1  # the last whose assignment was handed in
+        self.assigned_generation = -1  # the last generation with an assignment
         self.protocol_type = protocol_type  # None: nobody ever joined, the group only holds offsets
         self.protocol_name = protocol_name
         self.leader_id = leader_id
         self.members: dict[str, Member] = {}
         self.static_members: dict[str, str] = {}  # group.instance.id -> member id
-        # Member ids that were given out, and with which their clients must come back.
+        # Member ids that were issued, and with which their clients must join again.
         self.pending_joins: dict[str, Deadline[GroupEvent]] = {}
         self.pending_syncs: set[str] = set()
         self.awaiting_join_count = 0
         # Topics the members subscribe to; None if they are not known (another protocol, metadata
         # we cannot read).
         self.subscribed_topics: set[str] | None = None
-        self.new_member_added = False  # while the initial delay ran: it may be prolonged
+        self.new_member_added = False  # during the initial delay, which may then be extended
         self.initial_delay: tuple[int, int] | None = None  # (this delay, what remains), ms
         self.join_due = join_due
         self.sync_due = sync_due
         self._supported: dict[str, int] = {}  # protocol -> how many members have it
 
-    # --- what it is
+    # --- queries
 
     @property
     def uses_consumer_protocol(self) -> bool:
@@ -146,7 +147,7 @@ class ClassicGroup:
 
     @property
     def rebalance_timeout_ms(self) -> int:
-        """The longest of its members'."""
+        """The longest rebalance timeout of any member."""
         return max((member.rebalance_timeout_ms for member in self.members.values()), default=0)
 
     @property
@@ -159,8 +160,10 @@ class ClassicGroup:
         return topic in self.subscribed_topics
 
     def validate_member(self, member_id: str, instance_id: str | None) -> ErrorCode:
-        """NONE, UNKNOWN_MEMBER_ID, or FENCED_INSTANCE_ID: another process has taken the instance
-        id.
+        """Check a member's identity.
+
+        Returns NONE, UNKNOWN_MEMBER_ID, or FENCED_INSTANCE_ID if another process has taken the
+        instance id.
         """
         if instance_id is not None:
             current = self.static_members.get(instance_id)
@@ -173,12 +176,15 @@ class ClassicGroup:
     def validate_offset_commit(
         self, request: OffsetCommitRequest, *, is_transactional: bool = False
     ) -> ErrorCode:
-        """NONE, or why the group refuses the commit. Producers may leave out who they are."""
+        """Return the error for an offset commit, or NONE.
+
+        A transactional commit may omit the member's identity.
+        """
         generation_id = request.generation_id_or_member_epoch
         if generation_id < 0 and self.state is GroupState.EMPTY:
             return ErrorCode.NONE
         if generation_id < 0 and not request.member_id and request.group_instance_id is None:
-            # Not even an admin may move the offsets of members that are there.
+            # Not even an admin may change the offsets of a group that has members.
             return ErrorCode.NONE if is_transactional else ErrorCode.UNKNOWN_MEMBER_ID
         error = self.validate_member(request.member_id, request.group_instance_id)
         if error is not ErrorCode.NONE:
@@ -190,7 +196,7 @@ class ClassicGroup:
         return ErrorCode.NONE
 
     def supports(self, protocol_type: str, protocols: Sequence[tuple[str, bytes]]) -> bool:
-        """Whether a member with these protocols could talk to all others."""
+        """Return True if one of these protocols is supported by every current member."""
         names = _named_once(protocols)
         if self.state is GroupState.EMPTY:
             return protocol_type != "" and len(names) > 0
@@ -208,7 +214,7 @@ class ClassicGroup:
         self.state_timestamp_ms = wall_ms
 
     def next_generation(self, wall_ms: int) -> None:
-        """All who joined form the next generation; EMPTY if nobody did."""
+        """Start the next generation with the joined members, or become EMPTY without any."""
         self.generation_id += 1
         self.protocol_name = self.select_protocol() if self.members else None
         self.subscribed_topics = self.compute_subscribed_topics()
@@ -234,7 +240,7 @@ class ClassicGroup:
         self.pending_joins.pop(member.member_id, None)
 
     def remove(self, member_id: str) -> Member | None:
-        """Forget a member, or one that was to become a member. The next one becomes the leader."""
+        """Remove a member or pending member. If it was the leader, the next member takes over."""
         member = self.members.pop(member_id, None)
         if member is not None:
             self._count(member, -1)
@@ -250,8 +256,9 @@ class ClassicGroup:
     def replace_static(
         self, member: Member, new_member_id: str, session: Deadline[GroupEvent]
     ) -> Member:
-        """A process with the same instance id takes a member's place; who waits is the caller's
-        to answer.
+        """Replace a static member with a new one that has the same instance id.
+
+        The caller must respond to the old member's parked requests.
         """
         assert member.instance_id is not None
         del self.members[member.member_id]
@@ -282,7 +289,7 @@ class ClassicGroup:
         session_timeout_ms: int,
         parked: Parked[JoinGroupResponse] | None,
     ) -> None:
-        """What a member says of itself when it joins again."""
+        """Update the protocols and timeouts of a member that joins again."""
         self._count(member, -1)
         member.protocols = protocols
         self._count(member, 1)
@@ -291,12 +298,12 @@ class ClassicGroup:
         self.park_join(member, parked)
 
     def park_join(self, member: Member, parked: Parked[JoinGroupResponse] | None) -> None:
-        """A member waits for the rebalance to complete; with None, no longer."""
+        """Set the member's JoinGroup that waits for the rebalance, or clear it with None."""
         self.awaiting_join_count += (parked is not None) - (member.awaiting_join is not None)
         member.awaiting_join = parked
 
     def elect_joined_leader(self) -> bool:
-        """Keep a leader who has joined, or take one who has; False if nobody has."""
+        """Ensure that the leader is a member that has rejoined. Return False if none has."""
         if self.leader_id is None:
             return False
         if self.members[self.leader_id].awaiting_join is not None:
@@ -322,7 +329,7 @@ class ClassicGroup:
                 del self._supported[name]
 
     def select_protocol(self) -> str | None:
-        """Of the protocols everybody has, the one that most members like best."""
+        """Return the protocol with the most votes among those that all members support."""
         size = len(self.members)
         candidates = {name for name, count in self._supported.items() if count == size}
         votes: dict[str, int] = {}
@@ -356,7 +363,7 @@ class ClassicGroup:
         return topics
 
     def joined_members(self) -> list[JoinGroupResponseMember]:
-        """What the leader is told to compute assignments from."""
+        """Return the member list from which the leader computes assignments."""
         protocol = self.protocol_name
         assert protocol is not None
         return [
@@ -370,8 +377,10 @@ class ClassicGroup:
 
 
 def _named_once(protocols: Sequence[tuple[str, bytes]]) -> list[str]:
-    """The protocols that a group may agree on. Kafka counts one that a member names twice for two
-    members, and so takes another; where there is none it never answers.
+    """Return the protocol names that appear exactly once, the only ones that can be chosen.
+
+    Kafka counts a repeated name as two members, and so picks another. If there is none, it never
+    responds.
     """
     times = Counter(name for name, _ in protocols)
     return [name for name, count in times.items() if count == 1]

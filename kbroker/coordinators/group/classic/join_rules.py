@@ -43,14 +43,14 @@ UNKNOWN_MEMBER: Final = ""
 VERSION_WITH_REQUIRED_ID: Final = 4
 VERSION_WITH_SKIP_ASSIGNMENT: Final = 9
 
-# How many new members of a group may have been given an id and not have come back with it. Kafka
-# has no such bound. It keeps a broken client from filling the memory within a session timeout.
+# The most pending members per group: those that were issued an id but have not joined with it.
+# Kafka has no such limit. It keeps a broken client from filling memory within a session timeout.
 PENDING_JOINS_MAX: Final = 10_000
 
 
 @dataclass(frozen=True, slots=True)
 class Client:
-    """Who asks: what a member's description says of its client, and the version it speaks."""
+    """The client behind a JoinGroup request, and the request's version."""
 
     client_id: str
     host: str  # as Java prints an address: "/127.0.0.1"
@@ -82,8 +82,9 @@ class JoinRules:
         member_uuid: str,
         now: Now,
     ) -> GroupResult[JoinGroupResponse]:
-        """`member_uuid` makes the id of a new member. `parked` is answered later if the result
-        has no response.
+        """Handle a JoinGroup. If the result has no response, `parked` gets one later.
+
+        `member_uuid` is used in the id of a new member.
         """
         result: GroupResult[JoinGroupResponse] = Result(now)
         group = self._groups.get(request.group_id)
@@ -105,14 +106,16 @@ class JoinRules:
             else:
                 self._known_member(group, join, result)
         if is_new_group and not result.records:
-            # So that the group is there after a restart, as its member may come back then.
+            # Store the group, because its member may come back after a restart.
             result.records.append(empty_group_record(group))
             result.on_commit = GroupCreated(group)
         return result
 
     def _accepts(self, group: ClassicGroup, member_id: str) -> bool:
-        """group.max.size. While a rebalance is prepared those who have joined count, so that the
-        last ones to come are the ones to go; later the members do.
+        """Return True if group.max.size leaves space for this member.
+
+        While a rebalance is being prepared, only members that have joined count, so the last to
+        arrive are rejected. In other states all members count.
         """
         size_max = self._config.group_max_size
         member = group.members.get(member_id)
@@ -200,7 +203,7 @@ class JoinRules:
         member_id: str,
         result: GroupResult[JoinGroupResponse],
     ) -> None:
-        """A static member started again: it takes over from its former self, which is fenced."""
+        """Let a restarted static member take over from its previous instance, which is fenced."""
         request = join.request
         assert request.group_instance_id is not None
         old_leader_id = group.leader_id or ""
@@ -231,8 +234,8 @@ class JoinRules:
         self._update(group, replacement, join)
         match group.state:
             case GroupState.STABLE if group.select_protocol() == (group.protocol_name or ""):
-                # The assignment stays as it is: no rebalance, only the new id in the log. Kafka
-                # forgets the topics that are new until it loads the group again.
+                # The assignment is unchanged, so only store the new id, without a rebalance. Kafka
+                # overlooks newly subscribed topics until it reloads the group.
                 group.subscribed_topics = group.compute_subscribed_topics()
                 assignment = {name: other.assignment for name, other in group.members.items()}
                 result.records.append(group_record(group, assignment))
@@ -276,12 +279,12 @@ class JoinRules:
                 self._update(group, member, join)
                 self._rebalance_rules.maybe_complete_join(group, result)
             case GroupState.COMPLETING_REBALANCE if not has_changed:
-                # It seems to have lost the answer to its JoinGroup.
+                # The member has probably lost its JoinGroup response.
                 result.response = join_response(group, member_id, with_members=is_leader)
             case GroupState.STABLE if not has_changed and not is_leader:
                 result.response = join_response(group, member_id, with_members=False)
             case GroupState.COMPLETING_REBALANCE | GroupState.STABLE:
-                # A leader may join to make a rebalance: it may know of new partitions.
+                # A leader may rejoin to trigger a rebalance, for example for new partitions.
                 self._update(group, member, join)
                 reason = f"{'leader' if is_leader else 'member'} {member_id} rejoined{join.reason}"
                 self._rebalance_rules.prepare_or_complete(group, reason, result)
@@ -304,7 +307,7 @@ class JoinRules:
             join.parked,
         )
 
-    # --- what became of the records
+    # --- outcomes of writes
 
     def static_member_stored(
         self, stored: StaticMemberStored, result: GroupResult[JoinGroupResponse]
@@ -331,8 +334,9 @@ class JoinRules:
         *,
         is_appended: bool,
     ) -> None:
-        """The new id is not in the log: back to the old one. If it is, the next attempt replaces
-        it.
+        """Fail a static member's join, and restore its old id unless the new one was appended.
+
+        An appended id is replaced by the member's next attempt.
         """
         group = stored.group
         member = group.members.get(stored.new_member_id)
@@ -359,7 +363,7 @@ class JoinRules:
 
 
 class _Join:
-    """One request, with what every branch needs of it."""
+    """A JoinGroup request and its context."""
 
     __slots__ = ("client", "parked", "protocols", "request")
 
@@ -377,7 +381,7 @@ class _Join:
 
     @property
     def rebalance_timeout_ms(self) -> int:
-        """v0 has none and means its session timeout (KIP-62)."""
+        """The rebalance timeout. v0 has none, and uses the session timeout (KIP-62)."""
         if self.client.api_version == 0:
             return self.request.session_timeout_ms
         return self.request.rebalance_timeout_ms

@@ -52,7 +52,7 @@ class Member:
         self.rebalance_timeout_ms = rebalance_timeout_ms
         self.session_timeout_ms = session_timeout_ms
         self.protocol_type = protocol_type
-        self.protocols = protocols  # name and metadata, the most wanted first
+        self.protocols = protocols  # (name, metadata), in order of preference
         self.assignment = assignment
         self.session = session
         self.awaiting_join: Parked[JoinGroupResponse] | None = None
@@ -66,12 +66,15 @@ class Member:
         raise KeyError(f"member {self.member_id} has no protocol {protocol}")
 
     def vote(self, candidates: set[str]) -> str | None:
-        """The candidate this member likes best."""
+        """Return this member's most preferred protocol among the candidates."""
         return next((name for name, _ in self.protocols if name in candidates), None)
 
     @property
     def has_satisfied_heartbeat(self) -> bool:
-        """Whether its session may pass: it waits for us. A new member may not wait forever."""
+        """True if the member outlives its session because it awaits a response.
+
+        A new member does not, so that it cannot wait forever.
+        """
         if self.is_new:
             return False
         return self.awaiting_join is not None or self.awaiting_sync is not None

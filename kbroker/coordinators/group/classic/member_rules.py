@@ -29,7 +29,7 @@ log = logging.getLogger("kbroker.groups")
 
 
 class MemberRules:
-    """What members do between joins, over the groups of one shard."""
+    """Handles SyncGroup, Heartbeat and LeaveGroup for the groups of one shard."""
 
     def __init__(self, groups: dict[str, ClassicGroup], rebalance_rules: RebalanceRules) -> None:
         self._groups = groups
@@ -40,7 +40,7 @@ class MemberRules:
     def decide_sync(
         self, request: SyncGroupRequest, parked: Parked[SyncGroupResponse], now: Now
     ) -> GroupResult[SyncGroupResponse]:
-        """`parked` is answered later if the result has no response."""
+        """Handle a SyncGroup. If the result has no response, `parked` gets one later."""
         result: GroupResult[SyncGroupResponse] = Result(now)
         group = self._groups.get(request.group_id)
         if group is None or group.state is GroupState.EMPTY:
@@ -56,8 +56,8 @@ class MemberRules:
             result.response = sync_response(group, member)
             return result
         member.awaiting_sync = parked
-        # A leader may lose its connection and come again. Its first assignment is the one that
-        # members are told, so the log must not end with another one, as Kafka's does.
+        # A leader may reconnect and sync again. The members get its first assignment, so the log
+        # must not end with a different one, as Kafka's does.
         if group.leader_id == member.member_id and group.assigned_generation != group.generation_id:
             self._store_assignment(group, request, result)
             group.assigned_generation = group.generation_id
@@ -102,7 +102,7 @@ class MemberRules:
     def decide_leave(
         self, request: LeaveGroupRequest, identities: list[MemberIdentity], now: Now
     ) -> GroupResult[LeaveGroupResponse]:
-        """`identities`: who leaves; before v3 the request's one member."""
+        """Remove the members in `identities`, which before v3 is the request's one member."""
         result: GroupResult[LeaveGroupResponse] = Result(now)
         group = self._groups.get(request.group_id)
         responses = []
@@ -132,7 +132,7 @@ class MemberRules:
                 elif group.state is GroupState.PREPARING_REBALANCE:
                     self._rebalance_rules.maybe_complete_join(group, result)
             except Exception as failure:
-                # They have left, and are told so.
+                # The members have left regardless, and the response says so.
                 refusal(failure, f"the rebalance of group {request.group_id!r}")
         return result
 

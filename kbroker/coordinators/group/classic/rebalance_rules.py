@@ -38,18 +38,18 @@ NEW_MEMBER_JOIN_TIMEOUT_MS: Final = 5 * 60 * 1000
 
 
 class RebalanceRules:
-    """The rules. The groups themselves hold the state."""
+    """The rebalance logic. The state is in the groups themselves."""
 
     def __init__(self, config: BrokerConfig, deadlines: Deadlines[GroupEvent]) -> None:
         self._config = config
         self._deadlines = deadlines
 
     def put_off_session(self, member: Member, now: Now) -> None:
-        """A member was heard of."""
+        """Restart a member's session timeout."""
         self._deadlines.set(member.session, now.timer_ms + member.session_timeout_ms)
 
     def remove(self, group: ClassicGroup, member_id: str) -> None:
-        """Forget a member, or one that was to become a member: nothing is awaited of it."""
+        """Remove a member or pending member, and cancel its deadlines."""
         pending = group.pending_joins.get(member_id)
         if pending is not None:
             self._deadlines.cancel(pending)
@@ -62,16 +62,14 @@ class RebalanceRules:
     def prepare_or_complete(
         self, group: ClassicGroup, reason: str, result: GroupResult[Any]
     ) -> None:
-        """Something changed that the members must hear of."""
+        """Start a rebalance after a change, or try to complete the one being prepared."""
         if group.can_rebalance:
             self.prepare(group, reason, result)
         else:
             self.maybe_complete_join(group, result)
 
     def prepare(self, group: ClassicGroup, reason: str, result: GroupResult[Any]) -> None:
-        """Start a rebalance. The first of an empty group waits a little, so that more members
-        make it.
-        """
+        """Start a rebalance. An empty group's first one is delayed, so that more can join."""
         if group.state is GroupState.COMPLETING_REBALANCE:
             self._reset_assignment(group, ErrorCode.REBALANCE_IN_PROGRESS, result)
         group.pending_syncs.clear()
@@ -97,7 +95,7 @@ class RebalanceRules:
             self._reschedule_join(group, result.now)
 
     def maybe_complete_join(self, group: ClassicGroup, result: GroupResult[Any]) -> None:
-        """Go on if the last one has joined; an initial rebalance always waits for its delay."""
+        """Complete the join phase if all have joined, unless it is an initial rebalance."""
         if (
             group.state is GroupState.PREPARING_REBALANCE
             and group.previous_state is not GroupState.EMPTY
@@ -106,7 +104,7 @@ class RebalanceRules:
             self.complete_join(group, result)
 
     def complete_join(self, group: ClassicGroup, result: GroupResult[Any]) -> None:
-        """Everybody is there, or time is over: dynamic members who are not there are removed."""
+        """End the join phase, removing the dynamic members that have not rejoined."""
         now = result.now
         self._deadlines.cancel(group.join_due)
         group.initial_delay = None
@@ -122,7 +120,7 @@ class RebalanceRules:
             log.info("group %s: removed members who did not rejoin: %s", group.group_id, names)
 
         if not group.elect_joined_leader() and group.members:
-            # Static members only, none of them here: wait until their sessions are over.
+            # Only static members remain, and none has rejoined. Wait for their sessions to expire.
             log.warning("group %s: no member rejoined", group.group_id)
             self._reschedule_join(group, now)
             return
@@ -164,18 +162,18 @@ class RebalanceRules:
         response: JoinGroupResponse,
         result: GroupResult[Any],
     ) -> None:
-        """Answer a member's JoinGroup, if it has one waiting."""
+        """Respond to a member's parked JoinGroup, if it has one."""
         if member.awaiting_join is not None:
             result.answer(member.awaiting_join, response)
             group.park_join(member, None)
 
     def answer_removed(self, group: ClassicGroup, member: Member, result: GroupResult[Any]) -> None:
-        """A member that is being removed may still wait for us: it joins anew if it is there."""
+        """Fail the parked requests of a member being removed, so that it rejoins if alive."""
         self.answer_join(
             group, member, JoinGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID), result
         )
         if member.awaiting_sync is not None:
-            # Kafka leaves this one without an answer.
+            # Kafka never responds to this request.
             gone = SyncGroupResponse(error_code=ErrorCode.UNKNOWN_MEMBER_ID)
             result.answer(member.awaiting_sync, gone)
             member.awaiting_sync = None
@@ -183,7 +181,7 @@ class RebalanceRules:
     # --- the sync phase
 
     def assignment_stored(self, stored: AssignmentStored, result: GroupResult[Any]) -> None:
-        """The assignment is committed. A rebalance since then has made it void."""
+        """Distribute a committed assignment, unless another rebalance has superseded it."""
         group = stored.group
         if not _still_completing(stored):
             return
@@ -209,8 +207,9 @@ class RebalanceRules:
         self._propagate(group, error, result)
 
     def _propagate(self, group: ClassicGroup, error: ErrorCode, result: GroupResult[Any]) -> None:
-        """Answer every parked SyncGroup. Sessions begin anew: they may have passed while the
-        members waited for us.
+        """Respond to every parked SyncGroup, and restart those members' sessions.
+
+        The sessions may have run out during the wait.
         """
         for member in group.members.values():
             if member.awaiting_sync is None:
@@ -225,7 +224,7 @@ class RebalanceRules:
             self.put_off_session(member, result.now)
 
     def note_synced(self, group: ClassicGroup, member_id: str) -> None:
-        """A member has sent its SyncGroup; the last one ends the wait."""
+        """Note a member's SyncGroup, and cancel the sync deadline after the last one."""
         group.pending_syncs.discard(member_id)
         if not group.pending_syncs:
             self._deadlines.cancel(group.sync_due)
@@ -284,7 +283,7 @@ def _still_completing(stored: AssignmentStored) -> bool:
 
 
 def join_response(group: ClassicGroup, member_id: str, *, with_members: bool) -> JoinGroupResponse:
-    """The current generation, as a member is told of it."""
+    """Build a member's JoinGroup response for the current generation."""
     return JoinGroupResponse(
         members=group.joined_members() if with_members else [],
         member_id=member_id,
@@ -297,7 +296,7 @@ def join_response(group: ClassicGroup, member_id: str, *, with_members: bool) ->
 
 
 def sync_response(group: ClassicGroup, member: Member) -> SyncGroupResponse:
-    """The current assignment of a member."""
+    """Build the SyncGroup response with a member's current assignment."""
     return SyncGroupResponse(
         protocol_type=group.protocol_type,
         protocol_name=group.protocol_name,
@@ -307,7 +306,7 @@ def sync_response(group: ClassicGroup, member: Member) -> SyncGroupResponse:
 
 
 def group_record(group: ClassicGroup, assignment: dict[str, bytes]) -> GroupStored:
-    """The record of a group's current generation with this assignment."""
+    """Build the record of a group's current generation with this assignment."""
     protocol = group.protocol_name
     assert protocol is not None or not group.members
     return GroupStored(
@@ -336,7 +335,7 @@ def group_record(group: ClassicGroup, assignment: dict[str, bytes]) -> GroupStor
 
 
 def empty_group_record(group: ClassicGroup) -> GroupStored:
-    """The record of a group that was only just made."""
+    """Build the record of a newly created group."""
     return GroupStored(
         group.group_id,
         GroupMetadataValue(

@@ -1,4 +1,4 @@
-"""What decisions about groups come back with once their records are committed."""
+"""The follow-ups of group decisions, which are processed once their records are committed."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from .group import ClassicGroup
 
-# Each holds its group itself: one of the same name may have been made since.
+# Each holds the group object, because another group with the same id may have been created since.
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,6 +1,4 @@
-"""What a consumer says of itself in the metadata of its protocol (Kafka's
-ConsumerProtocolSubscription).
-"""
+"""Parses a consumer's protocol metadata (Kafka's ConsumerProtocolSubscription)."""
 
 from __future__ import annotations
 
@@ -14,10 +12,9 @@ _INT32 = Struct(">i")
 
 
 def subscription_topics(metadata: bytes) -> list[str]:
-    """The topics of a ConsumerProtocolSubscription of any version: they are all newer ones'
-    prefix too.
+    """Return the topics of a ConsumerProtocolSubscription. Every version starts with them.
 
-    Raises struct.error or ValueError on anything else.
+    Raises struct.error or ValueError if the metadata is malformed.
     """
     view = memoryview(metadata)
     if _INT16.unpack_from(view)[0] < 0:
