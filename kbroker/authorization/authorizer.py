@@ -47,8 +47,7 @@ _IMPLIED_BY: Final[Mapping[int, tuple[int, ...]]] = {
     AclOperation.DESCRIBE_CONFIGS: (AclOperation.ALTER_CONFIGS,),
 }
 
-# Looking up an enum member is too slow for each partition of each Fetch.
-_READ, _TOPIC = AclOperation.READ, AclResource.TOPIC
+_LOADING: Final = object()  # the revision of the ACLs until they are loaded
 
 log = logging.getLogger("kbroker.authorizer")
 
@@ -72,17 +71,23 @@ class Authorizer:
         principal = connection.principal
         revision = self.image.kept.acls.revision
         if revision is not self._revision:
-            if not self._has_loaded():
-                return Access(self, principal, connection.peer_host, has_loaded=False)
-            self._revision = revision
-            self._clients.clear()
-            self._cached = 0
+            self._start_cache(revision if self._has_loaded() else _LOADING)
         key = (principal.name, principal.type, connection.peer_host)
         access = self._clients.get(key)
         if access is None:
+            has_loaded = self._revision is not _LOADING
             self.reserve_cache_entry()
-            access = self._clients[key] = Access(self, principal, key[2], has_loaded=True)
+            access = self._clients[key] = Access(self, principal, key[2], has_loaded=has_loaded)
         return access
+
+    def _start_cache(self, revision: object) -> None:
+        if revision is self._revision:
+            return
+        self._revision = revision
+        for access in self._clients.values():
+            access.forget()  # a fetch session may keep the object for long
+        self._clients.clear()
+        self._cached = 0
 
     def reserve_cache_entry(self) -> bool:
         """Return whether one more entry fits. If not, the next request starts a new cache."""
@@ -95,7 +100,15 @@ class Authorizer:
 class Access:
     """The rights of one principal at one address."""
 
-    __slots__ = ("_authorizer", "_decisions", "_fixed", "_host", "_logged", "_principal")
+    __slots__ = (
+        "_authorizer",
+        "_decisions",
+        "_fixed",
+        "_host",
+        "_logged",
+        "_principal",
+        "readable",
+    )
 
     def __init__(
         self, authorizer: Authorizer, principal: Principal, host: str, *, has_loaded: bool
@@ -109,6 +122,13 @@ class Access:
         # The name None stands for "some resource of the type".
         self._decisions: dict[tuple[int, int, str | None], bool] = {}
         self._logged: set[tuple[int, int, str]] = set()
+        self.readable: set[str] = set()  # topics that `allows_fetch` has allowed to a consumer
+
+    def forget(self) -> None:
+        """Drop the cached decisions."""
+        self._decisions.clear()
+        self._logged.clear()
+        self.readable.clear()
 
     def allows(
         self, operation: AclOperation, resource: AclResource, name: str = CLUSTER_NAME
@@ -151,7 +171,16 @@ class Access:
         """Return whether the client may fetch a topic as that replica, or else as a consumer."""
         if replica_id >= 0:
             return self.allows(AclOperation.CLUSTER_ACTION, AclResource.CLUSTER)
-        return self.allows(_READ, _TOPIC, topic)
+        if not self.allows(AclOperation.READ, AclResource.TOPIC, topic):
+            return False
+        # Never the empty name: in a fetch it stands for a topic id that is not resolved yet.
+        if (
+            0 < len(topic) <= CACHED_NAME_LENGTH_MAX
+            and topic not in self.readable
+            and self._authorizer.reserve_cache_entry()
+        ):
+            self.readable.add(topic)
+        return True
 
     def _decide(self, operation: AclOperation, resource: AclResource, name: str) -> bool:
         acls = list(self._authorizer.image.kept.acls.covering(resource, name))

@@ -256,7 +256,9 @@ class _Reader:
             want.has_read_all = False
             partition = None
             try:
-                if access is not None:
+                if access is not None and (
+                    self.replica_id >= 0 or want.topic not in access.readable
+                ):
                     self._authorize(want, access)
                 partition = self._partition(want)
                 if session is None:

@@ -88,6 +88,7 @@ async def test_a_fetch_that_names_a_replica_needs_cluster_action():
     async with running() as (admin, alice):
         await add(admin, acl("ALL"))
         asked = MetadataRequest(topics=[MetadataRequestTopic(name="t")])
+        await alice.fetch("t", 0)  # a cached right to read must not count
         by_id = fetching()
         by_id.replica_state.replica_id = 2
         by_id.topics[0].topic_id = (await admin.call(asked, MetadataResponse)).topics[0].topic_id
