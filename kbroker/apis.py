@@ -77,6 +77,9 @@ from kbroker.handlers import (
     share_group_describe,
     share_group_heartbeat,
     share_group_state,
+    streams_group_describe,
+    streams_group_heartbeat,
+    streams_group_topology_description_update,
     sync_group,
     txn_offset_commit,
     unregister_broker,
@@ -157,6 +160,11 @@ from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
 from kbroker.wire.messages.share_fetch import ShareFetchRequest
 from kbroker.wire.messages.share_group_describe import ShareGroupDescribeRequest
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest
+from kbroker.wire.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
+from kbroker.wire.messages.streams_group_topology_description_update import (
+    StreamsGroupTopologyDescriptionUpdateRequest,
+)
 from kbroker.wire.messages.sync_group import SyncGroupRequest
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
@@ -529,6 +537,21 @@ APIS: tuple[Api, ...] = (
         rule="cluster:action",
     ),
     serve(
+        StreamsGroupHeartbeatRequest,
+        0,
+        1,
+        streams_group_heartbeat.handle,
+        rule="streams_groups:heartbeat",
+    ),
+    serve(
+        StreamsGroupDescribeRequest,
+        0,
+        1,
+        streams_group_describe.handle,
+        streams_group_describe.refuse,
+        rule="streams_groups:describe",
+    ),
+    serve(
         DescribeShareGroupOffsetsRequest,
         0,
         1,
@@ -551,6 +574,13 @@ APIS: tuple[Api, ...] = (
         delete_share_group_offsets.handle,
         refuse_with_message,
         rule="share_groups:delete_offsets",
+    ),
+    serve(
+        StreamsGroupTopologyDescriptionUpdateRequest,
+        0,
+        0,
+        streams_group_topology_description_update.handle,
+        rule="groups:read",
     ),
     serve(UnregisterControllerRequest, 0, 0, unregister_controller.handle, rule="cluster:alter"),
 )

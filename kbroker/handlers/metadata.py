@@ -127,7 +127,7 @@ async def _create(
             topics.append(_creatable_topic(name, config))
         except Exception as error:
             answer.refused[name] = refusal(error, f"Metadata of topic {name}").code
-    for result in await _created(topics, ctx):
+    for result in await auto_create(topics, ctx):
         if result.error_code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
             reason = result.error_message or f"error {result.error_code}"
             log.info("cannot create topic %s: %s", result.name, reason)
@@ -138,12 +138,12 @@ async def _create(
     return answer.response()
 
 
-async def _created(topics: list[CreatableTopic], ctx: RequestContext) -> list[CreatableTopicResult]:
-    """The controller's results. What it refuses as a whole it refuses each: of the topics that are
-    there already the client learns nevertheless.
-    """
+async def auto_create(
+    topics: list[CreatableTopic], ctx: RequestContext
+) -> list[CreatableTopicResult]:
+    """Create topics for the client and return a result for each, within CREATION_S_MAX."""
     request = CreateTopicsRequest(topics=topics, timeout_ms=ctx.services.config.request_timeout_ms)
-    what = "the creation of topics for Metadata"
+    what = "the automatic creation of topics"
     with trio.move_on_after(CREATION_S_MAX):
         response = await forward_or_refuse(request, ctx, create_topics.refuse, what, version=None)
         return response.topics

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 DEFAULTS = {
     # No wait for group members that will not come.
     "group.initial.rebalance.delay.ms": "0",
+    "group.streams.initial.rebalance.delay.ms": "0",
     # Members of a consumer group learn of a new assignment only with their next heartbeat.
     "group.consumer.heartbeat.interval.ms": "100",
     "group.consumer.min.heartbeat.interval.ms": "1",
@@ -26,6 +27,9 @@ DEFAULTS = {
     "group.share.heartbeat.interval.ms": "100",
     "group.share.min.heartbeat.interval.ms": "1",
     "group.share.assignment.interval.ms": "0",
+    "group.streams.heartbeat.interval.ms": "100",
+    "group.streams.min.heartbeat.interval.ms": "1",
+    "group.streams.assignment.interval.ms": "0",
     # A test may have set its clock ahead; a record from there is no mistake.
     "log.message.timestamp.after.max.ms": str(2**63 - 1),
 }

@@ -49,6 +49,15 @@ class Behaviour(NamedTuple):
     refuses_negative_share_epochs: bool = True
     """The share coordinator refuses negative leader and state epochs. Otherwise -1 matches any."""
 
+    has_static_streams_members: bool = True
+    """A member of a streams group can have an instance id."""
+
+    tracks_task_offsets: bool = True
+    """Members of a streams group are asked for their task offsets, and may report warm-up tasks."""
+
+    changes_task_roles_in_place: bool = True
+    """A streams task changes between active and standby on one member without being closed."""
+
 
 BEHAVIOUR: Final[Mapping[str, Behaviour]] = {
     "4.3": Behaviour(
@@ -63,6 +72,9 @@ BEHAVIOUR: Final[Mapping[str, Behaviour]] = {
         checks_classic_joins_of_consumer_groups=False,
         shares_added_partitions_from_start=False,
         refuses_negative_share_epochs=False,
+        has_static_streams_members=False,
+        tracks_task_offsets=False,
+        changes_task_roles_in_place=False,
     ),
     "4.4": Behaviour(),
 }

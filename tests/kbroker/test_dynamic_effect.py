@@ -369,7 +369,8 @@ def test_every_dynamic_key_with_an_effect_is_tried() -> None:
         for name, key in (*BROKER_KEYS.items(), *TOPIC_KEYS.items())
         if key.has_effect and (name in TOPIC_KEYS or key.scope is not READ_ONLY)
     }
-    of_groups = {"group.consumer.assignment.interval.ms"}  # see the tests of its handler
+    # See the tests of their handlers.
+    of_groups = {"group.consumer.assignment.interval.ms", "group.streams.assignment.interval.ms"}
     dynamic -= {name for name in dynamic if name.startswith(("ssl.", "sasl."))}  # authentication/
     # See coordinators/share/.
     dynamic -= {name for name in dynamic if name.startswith(("group.share.", "errors."))}

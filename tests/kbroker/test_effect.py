@@ -592,6 +592,8 @@ def test_every_key_with_a_sentence_is_tried() -> None:
     # The tests in authentication/ cover these, which need a listener with TLS or SASL.
     secure = ("ssl.", "sasl.", "delegation.", "connections.max.reauth", "connection.failed.auth")
     documented = {name for name in documented if not name.startswith(secure)}
+    # See coordinators/group/streams/.
+    documented -= {name for name in documented if name.startswith("group.streams.")}
     # See coordinators/share/.
     documented -= {name for name in documented if name.startswith(("group.share.", "share."))}
     assert tried | ELSEWHERE == documented - (dynamic - tried)

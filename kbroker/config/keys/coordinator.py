@@ -360,63 +360,137 @@ class CoordinatorKeys(Keyed):
         doc="How long a member of a share group can go without a heartbeat.",
     )
     group_streams_acceptable_recovery_lag = Key(
-        "group.streams.acceptable.recovery.lag", LONG, 10_000, at_least(0), internal=True
+        "group.streams.acceptable.recovery.lag",
+        LONG,
+        10_000,
+        at_least(0),
+        internal=True,
+        doc="The changelog lag up to which members are told to regard a task as caught up.",
     )
     group_streams_assignment_interval_ms = Key(
-        "group.streams.assignment.interval.ms", INT, 1000, at_least(0), scope=CLUSTER_WIDE
+        "group.streams.assignment.interval.ms",
+        INT,
+        1000,
+        at_least(0),
+        scope=CLUSTER_WIDE,
+        doc="The shortest time between two assignments of a streams group.",
     )
     group_streams_assignor_offload_enable = Key(
         "group.streams.assignor.offload.enable", BOOLEAN, True, scope=CLUSTER_WIDE, internal=True
     )
     group_streams_assignors = Key[Strings]("group.streams.assignors", LIST, ("sticky",), list_of())
     group_streams_heartbeat_interval_ms = Key(
-        "group.streams.heartbeat.interval.ms", INT, 5000, at_least(1)
+        "group.streams.heartbeat.interval.ms",
+        INT,
+        5000,
+        at_least(1),
+        doc="How often the members of a streams group send heartbeats.",
     )
     group_streams_initial_rebalance_delay_ms = Key(
-        "group.streams.initial.rebalance.delay.ms", INT, 3000, at_least(0)
+        "group.streams.initial.rebalance.delay.ms",
+        INT,
+        3000,
+        at_least(0),
+        doc="How long the first assignment of an empty streams group waits for more members.",
     )
     group_streams_max_assignment_interval_ms = Key(
-        "group.streams.max.assignment.interval.ms", INT, 15_000, at_least(0)
+        "group.streams.max.assignment.interval.ms",
+        INT,
+        15_000,
+        at_least(0),
+        doc="The largest streams.assignment.interval.ms that a group can have.",
     )
     group_streams_max_heartbeat_interval_ms = Key(
-        "group.streams.max.heartbeat.interval.ms", INT, 15_000, at_least(1)
+        "group.streams.max.heartbeat.interval.ms",
+        INT,
+        15_000,
+        at_least(1),
+        doc="The largest streams.heartbeat.interval.ms that a group can have.",
     )
     group_streams_max_session_timeout_ms = Key(
-        "group.streams.max.session.timeout.ms", INT, 60_000, at_least(1)
+        "group.streams.max.session.timeout.ms",
+        INT,
+        60_000,
+        at_least(1),
+        doc="The largest streams.session.timeout.ms that a group can have.",
     )
-    group_streams_max_size = Key("group.streams.max.size", INT, INT_MAX, at_least(1))
+    group_streams_max_size = Key(
+        "group.streams.max.size",
+        INT,
+        INT_MAX,
+        at_least(1),
+        doc="The largest number of members of a streams group.",
+    )
     group_streams_max_standby_replicas = Key(
-        "group.streams.max.standby.replicas", INT, 2, at_least(0)
+        "group.streams.max.standby.replicas",
+        INT,
+        2,
+        at_least(0),
+        doc="The largest streams.num.standby.replicas that a group can have.",
     )
     group_streams_max_warmup_replicas = Key(
         "group.streams.max.warmup.replicas", INT, 20, at_least(0), internal=True
     )
     group_streams_min_assignment_interval_ms = Key(
-        "group.streams.min.assignment.interval.ms", INT, 0, at_least(0)
+        "group.streams.min.assignment.interval.ms",
+        INT,
+        0,
+        at_least(0),
+        doc="The smallest streams.assignment.interval.ms that a group can have.",
     )
     group_streams_min_heartbeat_interval_ms = Key(
-        "group.streams.min.heartbeat.interval.ms", INT, 5000, at_least(1)
+        "group.streams.min.heartbeat.interval.ms",
+        INT,
+        5000,
+        at_least(1),
+        doc="The smallest streams.heartbeat.interval.ms that a group can have.",
     )
     group_streams_min_session_timeout_ms = Key(
-        "group.streams.min.session.timeout.ms", INT, 45_000, at_least(1)
+        "group.streams.min.session.timeout.ms",
+        INT,
+        45_000,
+        at_least(1),
+        doc="The smallest streams.session.timeout.ms that a group can have.",
     )
     group_streams_min_task_offset_interval_ms = Key(
-        "group.streams.min.task.offset.interval.ms", INT, 15_000, at_least(1), internal=True
+        "group.streams.min.task.offset.interval.ms",
+        INT,
+        15_000,
+        at_least(1),
+        internal=True,
+        doc="The smallest streams.task.offset.interval.ms that a group can have.",
     )
     group_streams_num_standby_replicas = Key(
-        "group.streams.num.standby.replicas", INT, 0, at_least(0)
+        "group.streams.num.standby.replicas",
+        INT,
+        0,
+        at_least(0),
+        doc="The number of standby copies of each stateful task.",
     )
     group_streams_num_warmup_replicas = Key(
         "group.streams.num.warmup.replicas", INT, 2, at_least(0), internal=True
     )
     group_streams_rack_aware_assignment_tags = Key[Strings](
-        "group.streams.rack.aware.assignment.tags", LIST, (), list_of(empty=True)
+        "group.streams.rack.aware.assignment.tags",
+        LIST,
+        (),
+        list_of(empty=True),
+        doc="The client tags that members are asked for. The sticky assignor does not use them.",
     )
     group_streams_session_timeout_ms = Key(
-        "group.streams.session.timeout.ms", INT, 45_000, at_least(1)
+        "group.streams.session.timeout.ms",
+        INT,
+        45_000,
+        at_least(1),
+        doc="How long a member of a streams group can go without a heartbeat.",
     )
     group_streams_task_offset_interval_ms = Key(
-        "group.streams.task.offset.interval.ms", INT, 60_000, at_least(1), internal=True
+        "group.streams.task.offset.interval.ms",
+        INT,
+        60_000,
+        at_least(1),
+        internal=True,
+        doc="How often the members of a streams group report their task offsets.",
     )
     group_streams_topology_description_plugin_class = Key[str | None](
         "group.streams.topology.description.plugin.class", CLASS, None

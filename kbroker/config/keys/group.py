@@ -134,6 +134,7 @@ class GroupKeys(Keyed):
         at_least(0),
         synonyms=(Synonym("group.streams.acceptable.recovery.lag"),),
         internal=True,
+        doc="The changelog lag up to which members are told to regard a task as caught up.",
     )
     streams_assignment_interval_ms = Key(
         "streams.assignment.interval.ms",
@@ -141,6 +142,7 @@ class GroupKeys(Keyed):
         1000,
         at_least(0),
         synonyms=(Synonym("group.streams.assignment.interval.ms"),),
+        doc="The shortest time between two assignments of a streams group.",
     )
     streams_assignor_name = Key[str | None](
         "streams.assignor.name",
@@ -161,6 +163,7 @@ class GroupKeys(Keyed):
         5000,
         at_least(1),
         synonyms=(Synonym("group.streams.heartbeat.interval.ms"),),
+        doc="How often the members of a streams group send heartbeats.",
     )
     streams_initial_rebalance_delay_ms = Key(
         "streams.initial.rebalance.delay.ms",
@@ -168,6 +171,7 @@ class GroupKeys(Keyed):
         3000,
         at_least(0),
         synonyms=(Synonym("group.streams.initial.rebalance.delay.ms"),),
+        doc="How long the first assignment of an empty streams group waits for more members.",
     )
     streams_num_standby_replicas = Key(
         "streams.num.standby.replicas",
@@ -175,6 +179,7 @@ class GroupKeys(Keyed):
         0,
         at_least(0),
         synonyms=(Synonym("group.streams.num.standby.replicas"),),
+        doc="The number of standby copies of each stateful task.",
     )
     streams_num_warmup_replicas = Key(
         "streams.num.warmup.replicas",
@@ -190,6 +195,7 @@ class GroupKeys(Keyed):
         (),
         list_of(empty=True),
         synonyms=(Synonym("group.streams.rack.aware.assignment.tags"),),
+        doc="The client tags that members are asked for. The sticky assignor does not use them.",
     )
     streams_session_timeout_ms = Key(
         "streams.session.timeout.ms",
@@ -197,6 +203,7 @@ class GroupKeys(Keyed):
         45_000,
         at_least(1),
         synonyms=(Synonym("group.streams.session.timeout.ms"),),
+        doc="How long a member of a streams group can go without a heartbeat.",
     )
     streams_task_offset_interval_ms = Key(
         "streams.task.offset.interval.ms",
@@ -205,4 +212,5 @@ class GroupKeys(Keyed):
         at_least(1),
         synonyms=(Synonym("group.streams.task.offset.interval.ms"),),
         internal=True,
+        doc="How often the members of a streams group report their task offsets.",
     )

@@ -277,6 +277,8 @@ class GroupShard:
         self, states: set[str], types: set[str], *, committed_end: int = LATEST
     ) -> list[ListedGroup]:
         """`states` and `types` in lower case; an empty set lets everything through."""
+        if "not_ready" in states:  # Kafka's spelling of NotReady in this filter
+            states = states | {"notready"}
         found = {
             group.group_id: (GROUP_TYPE, group.protocol_type or "", group.state_name)
             for group in self._classic.replaced.all_at(committed_end, self.groups).values()

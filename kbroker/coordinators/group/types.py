@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from .consumer.rules import ConsumerRules
     from .modern.rules import ModernRules
     from .share.rules import ShareRules
+    from .streams.rules import StreamsRules
 
 RulesT = TypeVar("RulesT", bound="ModernRules[Any]")
 
@@ -49,7 +50,10 @@ CONSUMER: Final[GroupType[ConsumerRules]] = GroupType(
 SHARE: Final[GroupType[ShareRules]] = GroupType(
     "share", "ShareRules", "share.version", (10, 11, 12, 13, 14, 15)
 )
+STREAMS: Final[GroupType[StreamsRules]] = GroupType(
+    "streams", "StreamsRules", "streams.version", (17, 19, 20, 21, 22, 23)
+)
 
-GROUP_TYPES: Final[tuple[GroupType[Any], ...]] = (CONSUMER, SHARE)
+GROUP_TYPES: Final[tuple[GroupType[Any], ...]] = (CONSUMER, SHARE, STREAMS)
 
 TYPE_OF_RECORD: Final = {number: row for row in GROUP_TYPES for number in row.record_types}

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
-from tests.kbroker.parts import share
+from tests.kbroker.parts import share, streams
 from tests.kbroker.parts.done import (
     groups_are_gone,
     has_grown,
@@ -143,6 +143,7 @@ CASES = (
     Case("DescribeGroups", 6, groups, describe_groups_request),
     Case("DescribeGroups", 6, groups_apart, describe_groups_request, settings=APART),
     Case("ConsumerGroupDescribe", 1, consumer_groups, consumer_group_describe_request),
+    Case("StreamsGroupDescribe", 1, streams.groups, streams.describe_request),
     Case("ShareGroupDescribe", 1, share.groups, share.describe_request),
     Case("DescribeShareGroupOffsets", 1, share.groups, share.offsets_request),
     Case("DeleteGroups", 2, groups, delete_groups_request, groups_are_gone),
@@ -227,6 +228,7 @@ CASES = (
 
 # Requests that have lists, and yet one answer.
 WHOLE = {
+    "StreamsGroupHeartbeat": "the topology and the tasks of one member",
     "ShareGroupHeartbeat": "the subscription of one member",
     "AlterShareGroupOffsets": "its partitions are one record of the group",
     "DeleteShareGroupOffsets": "its topics are one record of the group",

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
-from kbroker.coordinators.group.modern import membership
+from kbroker.coordinators.group.modern import membership, offset_checks
 from kbroker.coordinators.group.modern.change import Change
 from kbroker.coordinators.group.modern.group import JOIN_EPOCH, STATIC_LEAVE_EPOCH, replaced
 from kbroker.coordinators.group.modern.rules import ModernRules
@@ -56,8 +56,6 @@ if TYPE_CHECKING:
     from .group import Member, Partition
 
 log = logging.getLogger("kbroker.groups")
-
-COMMIT_VERSION_WITH_MEMBER_EPOCH: Final = 9
 
 
 class ConsumerRules(ModernRules[ConsumerGroup]):
@@ -276,39 +274,30 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
         *,
         is_transactional: bool,
     ) -> ErrorCode:
-        member_id, epoch = request.member_id, request.generation_id_or_member_epoch
-        is_anonymous = epoch == -1 and not member_id and request.group_instance_id is None
-        if (epoch < 0 and group.is_empty) or (is_transactional and is_anonymous):
-            return ErrorCode.NONE
-        if member_id not in group.members:
-            return ErrorCode.UNKNOWN_MEMBER_ID
-        is_too_old = not is_transactional and api_version < COMMIT_VERSION_WITH_MEMBER_EPOCH
-        if is_too_old and not group.is_classic(member_id):
-            return ErrorCode.UNSUPPORTED_VERSION
-        current = group.current(member_id)
-        if epoch == current.member_epoch:
-            return ErrorCode.NONE
-        # An older epoch is good for partitions that the member has had since then (KIP-1251).
-        held = {each for each, since in held_epochs(current).items() if since <= epoch}
-        if epoch < current.member_epoch and all(
-            (topic.topic_id, partition.partition_index) in held
-            for topic in request.topics
-            for partition in topic.partitions
-        ):
-            return ErrorCode.NONE
-        return _wrong_epoch(group, member_id)
+        def has_held_since(epoch: int) -> bool:
+            epochs = held_epochs(group.current(member_id))
+            held = {each for each, since in epochs.items() if since <= epoch}
+            return all(
+                (topic.topic_id, partition.partition_index) in held
+                for topic in request.topics
+                for partition in topic.partitions
+            )
+
+        member_id = request.member_id
+        if member_id in group.members and group.is_classic(member_id):
+            api_version = offset_checks.COMMIT_VERSION_WITH_MEMBER_EPOCH  # it may use any version
+        error = offset_checks.validate_commit(
+            group, request, api_version, has_held_since, is_transactional=is_transactional
+        )
+        return _for_protocol(group, member_id, error)
 
     def validate_fetch(self, group: ConsumerGroup, request: OffsetFetchRequestGroup) -> ErrorCode:
-        member_id = request.member_id
-        if member_id is None and request.member_epoch < 0:
-            return ErrorCode.NONE
-        if member_id is None or member_id not in group.members:
-            return ErrorCode.UNKNOWN_MEMBER_ID
-        if request.member_epoch != group.current(member_id).member_epoch:
-            return _wrong_epoch(group, member_id)
-        return ErrorCode.NONE
+        error = offset_checks.validate_fetch(group, request)
+        return _for_protocol(group, request.member_id or "", error)
 
 
-def _wrong_epoch(group: ConsumerGroup, member_id: str) -> ErrorCode:
-    is_classic = group.is_classic(member_id)
-    return ErrorCode.ILLEGAL_GENERATION if is_classic else ErrorCode.STALE_MEMBER_EPOCH
+def _for_protocol(group: ConsumerGroup, member_id: str, error: ErrorCode) -> ErrorCode:
+    """Translate a stale epoch into the error that a classic member understands."""
+    if error is ErrorCode.STALE_MEMBER_EPOCH and group.is_classic(member_id):
+        return ErrorCode.ILLEGAL_GENERATION
+    return error

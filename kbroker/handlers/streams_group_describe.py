@@ -1,0 +1,48 @@
+"""StreamsGroupDescribe (key 89), v0-1: the topologies, members and tasks of streams groups
+(KIP-1071).
+
+v1 the assignor's name (KIP-1357), and the topology description of a plugin (KIP-1331)
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from kbroker.coordinators.group.types import STREAMS
+from kbroker.requests.authorized_operations import GROUP_OPERATIONS
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.streams_group_describe import (
+    DescribedGroup,
+    StreamsGroupDescribeRequest,
+    StreamsGroupDescribeResponse,
+)
+
+if TYPE_CHECKING:
+    from kbroker.requests.services import RequestContext
+
+DESCRIPTION_NOT_STORED: Final = 1
+
+
+async def handle(
+    request: StreamsGroupDescribeRequest, ctx: RequestContext
+) -> StreamsGroupDescribeResponse:
+    services = ctx.services
+    if not STREAMS.is_enabled(services.config, services.image):
+        return refuse(request, ctx.api_version, ErrorCode.UNSUPPORTED_VERSION, None)
+    groups = await services.groups.describe_modern(
+        STREAMS, request.group_ids, STREAMS.rules_class.describe, DescribedGroup
+    )
+    for group in groups:
+        if group.error_code == ErrorCode.NONE:
+            if request.include_authorized_operations:
+                group.authorized_operations = GROUP_OPERATIONS
+            if request.include_topology_description:
+                group.topology_description_status = DESCRIPTION_NOT_STORED
+    return StreamsGroupDescribeResponse(groups=groups)
+
+
+def refuse(
+    request: StreamsGroupDescribeRequest, version: int, code: ErrorCode, message: str | None
+) -> StreamsGroupDescribeResponse:
+    groups = [DescribedGroup(group_id=each, error_code=code) for each in request.group_ids]
+    return StreamsGroupDescribeResponse(groups=groups)
