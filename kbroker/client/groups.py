@@ -19,11 +19,16 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestGroup,
     OffsetFetchResponse,
 )
+from kbroker.wire.messages.share_group_describe import (
+    ShareGroupDescribeRequest,
+    ShareGroupDescribeResponse,
+)
 from kbroker.wire.records.consumer_protocol_assignment import ConsumerProtocolAssignment
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
 from .errors import ClientError, check
 from .records import END, leaders_offsets
+from .share_offsets import share_progress, start_offsets
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -33,8 +38,9 @@ if TYPE_CHECKING:
 MessageT = TypeVar("MessageT", bound=Message)
 
 CONSUMER_TYPE = "consumer"  # the groups of KIP-848; older brokers have only classic ones
+SHARE_TYPE = "share"
 CONSUMER_PROTOCOL = "consumer"
-DESCRIBED_TYPES = ("classic", CONSUMER_TYPE, "")  # other types store offsets differently
+DESCRIBED_TYPES = ("classic", CONSUMER_TYPE, SHARE_TYPE, "")
 WITHOUT_MEMBERS = ("Empty", "Dead")  # states of a group
 _VERSION_BYTES = 2
 
@@ -138,13 +144,15 @@ async def find_group(cluster: Cluster, group_id: str) -> GroupListing:
 
 
 async def describe_group(cluster: Cluster, listing: GroupListing) -> GroupDescription:
-    """Return a group's members and lag. Raises ClientError if its type has no committed offsets."""
+    """Return a group's members and lag. Raises ClientError if its type is unknown."""
     group_id = listing.group_id
     if listing.type not in DESCRIBED_TYPES:
         raise ClientError(
             f"Group {group_id!r} is a {listing.type} group. Groups of this type cannot be "
             "described."
         )
+    if listing.type == SHARE_TYPE:
+        return await cluster.retry(lambda: _describe_share(cluster, group_id))
     if listing.type == CONSUMER_TYPE:
         described = await cluster.retry(lambda: _describe_consumer(cluster, group_id))
     else:
@@ -210,6 +218,30 @@ async def _describe_consumer(cluster: Cluster, group_id: str) -> GroupDescriptio
         group.assignor_name,
         members,
         [],
+    )
+
+
+async def _describe_share(cluster: Cluster, group_id: str) -> GroupDescription:
+    """Describe a share group. Start offsets take the place of committed offsets."""
+    coordinator = await cluster.coordinator(group_id)
+    request = ShareGroupDescribeRequest(group_ids=[group_id])
+    (group,) = (await cluster.ask(coordinator, request, ShareGroupDescribeResponse)).groups
+    check(group.error_code, f"Cannot describe group {group_id!r}", group.error_message)
+    members = []
+    for each in group.members:
+        topics = each.assignment.topic_partitions
+        assigned = [(topic.topic_name, index) for topic in topics for index in topic.partitions]
+        members.append(
+            GroupMember(each.member_id, None, each.client_id, each.client_host, assigned)
+        )
+    progress = await share_progress(cluster, group_id)
+    lags = await _lags(cluster, start_offsets(progress), sorted(progress))
+    for lag in lags:
+        # Records above the start offset may be finished too, which only the broker knows.
+        if (reported := progress[lag.topic, lag.partition].lag) is not None:
+            lag.lag = reported
+    return GroupDescription(
+        group_id, group.group_state, SHARE_TYPE, coordinator, group.assignor_name, members, lags
     )
 
 

@@ -44,10 +44,14 @@ async def handle(
             return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         return errors.get(place, ErrorCode.NONE)
 
-    topics = [
-        topic_result(each, ids.get(each.topic_name, ZERO_UUID), outcome) for each in request.topics
-    ]
-    return AlterShareGroupOffsetsResponse(responses=topics)
+    results: dict[str, AlterShareGroupOffsetsResponseTopic] = {}
+    for topic in request.topics:
+        result = topic_result(topic, ids.get(topic.topic_name, ZERO_UUID), outcome)
+        if topic.topic_name in results:
+            results[topic.topic_name].partitions += result.partitions
+        elif result.partitions:
+            results[topic.topic_name] = result
+    return AlterShareGroupOffsetsResponse(responses=list(results.values()))
 
 
 def topic_result(

@@ -15,8 +15,4 @@ if TYPE_CHECKING:
 async def handle(request: ShareFetchRequest, ctx: RequestContext) -> ShareFetchResponse:
     from kbroker.requests.share_exchange import ShareExchange
 
-    response = await ShareExchange(request, ctx).fetch(request)
-    if ctx.usage is not None:
-        # The records are locked by now. Holding them back would use up one of their deliveries.
-        ctx.usage.charge_fetched(response)
-    return response
+    return await ShareExchange(request, ctx).fetch(request)

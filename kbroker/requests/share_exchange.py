@@ -40,7 +40,9 @@ class ShareExchange:
         self,
         request: share_fetch.ShareFetchRequest | share_acknowledge.ShareAcknowledgeRequest,
         ctx: RequestContext,
+        injected: dict[tuple[str, int], ErrorCode] | None = None,
     ) -> None:
+        """Check the sender. `injected` has the errors of a test's faults, by topic and index."""
         services = ctx.services
         check_enabled(services)
         if request.group_id is None:
@@ -51,6 +53,7 @@ class ShareExchange:
         self._member_id = check_member_id(request.member_id)
         self._group_id = request.group_id
         self._epoch = request.share_session_epoch
+        self._injected = injected or {}
         self._is_renewal = request.is_renew_ack
         self._ctx = ctx
         self._delivery = services.shares.service.delivery
@@ -72,7 +75,7 @@ class ShareExchange:
         for place, error in self._outcomes.items():
             result = results[place] = share_acknowledge.PartitionData(partition_index=place[1])
             if error is not None:
-                result.error_code, result.error_message = error.code, error.message
+                result.error_code, result.error_message = error.code, error.message or None
         return share_acknowledge.ShareAcknowledgeResponse(
             acquisition_lock_timeout_ms=self._delivery.settings.of(self._group_id).lock_duration_ms,
             responses=nested(results, share_acknowledge.ShareAcknowledgeTopicResponse),
@@ -92,8 +95,7 @@ class ShareExchange:
                 with trio.move_on_after(max(request.max_wait_ms, 0) / 1000):
                     await self._ctx.services.stopping.wait()  # clients would retry at once
             raise
-        if any(self._batches.values()):
-            self._apply_acknowledgements()
+        self._apply_acknowledgements()
         results: dict[PartitionId, share_fetch.PartitionData] = {}
         if self._epoch == CLOSE_EPOCH:
             self._delivery.close_session(session)
@@ -106,12 +108,16 @@ class ShareExchange:
             result = results[place] = results.get(place) or _empty_result(place)
             if outcome is not None:
                 result.acknowledge_error_code = outcome.code
-                result.acknowledge_error_message = outcome.message
-        return share_fetch.ShareFetchResponse(
+                result.acknowledge_error_message = outcome.message or None
+        response = share_fetch.ShareFetchResponse(
             acquisition_lock_timeout_ms=self._delivery.settings.of(self._group_id).lock_duration_ms,
             responses=nested(results, share_fetch.ShareFetchableTopicResponse),
             node_endpoints=self._name_leaders(results, share_fetch.NodeEndpoint),
         )
+        if self._ctx.usage is not None:
+            # The records are locked by now. Holding them back would use up one of their deliveries.
+            self._ctx.usage.charge_fetched(response)
+        return response
 
     def _fetch_session(self, request: share_fetch.ShareFetchRequest) -> Session:
         delivery, connection = self._delivery, self._ctx.connection
@@ -153,18 +159,26 @@ class ShareExchange:
 
     def _apply_acknowledgements(self) -> None:
         for place, batches in self._batches.items():
+            if not batches:
+                continue
             self._outcomes[place] = None
             try:
-                if place[0] in self._ctx.services.image.topics_by_id:
-                    check_form(batches, is_renewal=self._is_renewal)
-                self._topic(place)
-                partition = self._delivery.find(self._group_id, place)
-                if partition is None:
-                    raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-                if save := partition.acknowledge(self._member_id, batches):
+                if save := self._acknowledge(place, batches):
                     self._saves[place] = save
             except Exception as error:
                 self._outcomes[place] = refusal(error, f"acknowledgements of {self._group_id!r}")
+
+    def _acknowledge(self, place: PartitionId, batches: list[Acknowledgement]) -> Save | None:
+        try:
+            if place[0] in self._ctx.services.image.topics_by_id:
+                check_form(batches, is_renewal=self._is_renewal)
+            self._topic(place)
+        except RequestError as error:
+            raise RequestError(error.code, "") from error  # Kafka sends no message for these
+        partition = self._delivery.find(self._group_id, place)
+        if partition is None:
+            raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        return partition.acknowledge(self._member_id, batches)
 
     async def _wait_saved(self) -> None:
         for place, save in self._saves.items():
@@ -184,6 +198,8 @@ class ShareExchange:
             raise RequestError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
         if place[1] not in topic.partitions:
             raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+        if code := self._injected.get((topic.name, place[1])):
+            raise RequestError(code)
         return topic.name
 
     def _name_leaders(
@@ -214,7 +230,7 @@ def _fetch_results(session: Session, fetch: Fetch) -> dict[PartitionId, share_fe
             continue
         result = results[place] = _empty_result(place)
         if error is not None:
-            result.error_code, result.error_message = error.code, error.message
+            result.error_code = error.code
         elif found is not None:
             result.records, result.acquired_records = found
             del session.partitions[place]  # the others come first next time

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING
 
 from kbroker.client.errors import ClientError
 from kbroker.client.group_offsets import delete_group, delete_offsets
-from kbroker.client.groups import committed_offsets, find_group, list_groups
+from kbroker.client.groups import SHARE_TYPE, committed_offsets, find_group, list_groups
+from kbroker.client.share_offsets import delete_start_offsets, share_progress
 from kbroker.commands.shared.arguments import add_action, add_actions, parse_partitions
 from kbroker.commands.shared.output import Column, add_json, print_json, print_table
 from kbroker.commands.shared.remote import add_bootstrap, say_what_is_missing, with_cluster
@@ -166,7 +167,10 @@ async def _delete(cluster: Cluster, names: list[str]) -> None:
 async def _delete_offsets(
     cluster: Cluster, arguments: argparse.Namespace, wanted: list[PartitionsArgument]
 ) -> None:
-    group = (await find_group(cluster, arguments.group)).group_id
+    group = arguments.group
+    if (await find_group(cluster, group)).type == SHARE_TYPE:
+        await _delete_share_offsets(cluster, group, wanted)
+        return
     # Select from the committed offsets, because the topic may have been deleted.
     committed = await committed_offsets(cluster, group)
     chosen: list[TopicPartition] = []
@@ -180,3 +184,18 @@ async def _delete_offsets(
     await cluster.retry(lambda: delete_offsets(cluster, group, chosen))
     for topic, index in chosen:
         print(f"Deleted the offset of {topic}-{index}, which was {committed[topic, index]}.")
+
+
+async def _delete_share_offsets(
+    cluster: Cluster, group: str, wanted: list[PartitionsArgument]
+) -> None:
+    known = {topic for topic, _ in await share_progress(cluster, group)}
+    for topic, indexes in wanted:
+        if indexes:
+            raise UserError(f"Group {group!r} is a share group. Name whole topics, not partitions.")
+        if topic not in known:
+            raise ClientError(f"Group {group!r} has no offsets for {topic!r}.")
+    topics = dict.fromkeys(topic for topic, _ in wanted)
+    await cluster.retry(lambda: delete_start_offsets(cluster, group, topics))
+    for topic in topics:
+        print(f"Deleted the offsets of {topic}.")

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.client.groups import DESCRIBED_TYPES, describe_group
+from kbroker.client.groups import DESCRIBED_TYPES, SHARE_TYPE, describe_group
 from kbroker.commands.shared.output import FAINT, GOOD, WARNING, Column, count_text, print_json
 from kbroker.commands.shared.remote import chosen_groups, say_what_is_missing, with_cluster
 from kbroker.commands.shared.watching import (
@@ -125,6 +125,8 @@ def _shape(group: GroupDescription) -> dict[str, Json]:
     owners: dict[TopicPartition, GroupMember] = {
         partition: member for member in group.members for partition in member.partitions
     }
+    if group.type == SHARE_TYPE:
+        owners.clear()
     partitions: list[Json] = []
     for lag in group.partitions:
         owner = owners.get((lag.topic, lag.partition))
@@ -184,6 +186,8 @@ def _offsets(group: GroupDescription, shape: dict[str, Json]) -> list[Section]:
         Column("HOST", "host"),
         Column("CLIENT", "client_id"),
     ]
+    if group.type == SHARE_TYPE:  # its partitions have no single owner
+        columns[2:] = [Column("START", "committed_offset"), *columns[3:5]]
     if any("per_second" in row for row in rows):
         columns.insert(5, Column("PER SECOND", "per_second"))
     idle = [row for row in _rows(shape, "members") if not row["partitions"]]

@@ -5,12 +5,14 @@ from __future__ import annotations
 import codecs
 import csv
 import sys
+from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.client.errors import ClientError
 from kbroker.client.group_offsets import commit_offsets
 from kbroker.client.groups import (
     DESCRIBED_TYPES,
+    SHARE_TYPE,
     WITHOUT_MEMBERS,
     GroupListing,
     committed_offsets,
@@ -27,6 +29,7 @@ from kbroker.client.offset_reset import (
     plan_reset,
 )
 from kbroker.client.records import BEGINNING, END
+from kbroker.client.share_offsets import set_start_offsets, share_progress, start_offsets
 from kbroker.commands.shared.arguments import (
     PartitionsArgument,
     at_least,
@@ -147,6 +150,8 @@ async def _reset(
         await say_what_is_missing(cluster, CONSUMER_OFFSETS, "Groups")
         existing = {each.group_id: each for each in await list_groups(cluster)}
         names = [n for n, listing in existing.items() if listing.type in DESCRIBED_TYPES]
+        # A reset erases a share group's acknowledgements, so it has to be named.
+        names = [name for name in names if existing[name].type != SHARE_TYPE]
     for name in dict.fromkeys(arguments.groups):
         try:
             existing |= await find_groups(cluster, [name])
@@ -155,16 +160,22 @@ async def _reset(
             failures.append(str(error))
     # All is planned before anything is changed, so that a mistake changes nothing.
     plans: dict[str, list[PlannedOffset]] = {}
+    share_groups = {name for name, listing in existing.items() if listing.type == SHARE_TYPE}
     for name in names:
         _check_inactive(name, existing.get(name))
-        committed = await committed_offsets(cluster, name) if name in existing else {}
+        if name in share_groups:
+            progress = await share_progress(cluster, name)
+            committed, known = start_offsets(progress), list(progress)
+        else:
+            committed = await committed_offsets(cluster, name) if name in existing else {}
+            known = list(committed)
         offsets = {} if given is None else given.get(name, given.get(None, {}))
         if given is not None and not offsets:
             raise UserError(
                 f"--from-file {arguments.from_file}: the file contains no offsets for group "
                 f"{name!r}."
             )
-        partitions = await _scope(cluster, arguments, wanted, committed, offsets)
+        partitions = await _scope(cluster, arguments, wanted, known, offsets)
         plans[name] = await plan_reset(
             cluster, partitions, committed, ToGiven(offsets) if way is None else way
         )
@@ -172,7 +183,9 @@ async def _reset(
         for name, plan in list(plans.items()):
             try:
                 if plan:
-                    await _commit(cluster, name, plan)
+                    store = set_start_offsets if name in share_groups else commit_offsets
+                    new = {(each.topic, each.partition): each.new for each in plan}
+                    await cluster.retry(partial(store, cluster, name, new))
             except ClientError as error:
                 failures.append(str(error))
                 del plans[name]
@@ -199,7 +212,7 @@ async def _scope(
     cluster: Cluster,
     arguments: argparse.Namespace,
     wanted: Sequence[PartitionsArgument],
-    committed: Mapping[TopicPartition, int],
+    known: Sequence[TopicPartition],
     given: Mapping[TopicPartition, int],
 ) -> list[TopicPartition]:
     """Return the partitions to reset. With --from-file, --topic filters the file's rows."""
@@ -213,17 +226,12 @@ async def _scope(
         arguments_of_file = [PartitionsArgument(t, tuple(i)) for t, i in topics.items()]
         return await partitions_of(cluster, arguments_of_file)
     # Offsets of a deleted topic stay behind for a while.
-    await cluster.refresh(sorted({topic for topic, _ in committed}))
+    await cluster.refresh(sorted({topic for topic, _ in known}))
     return [
         (topic, index)
-        for topic, index in committed
+        for topic, index in known
         if topic in cluster.topics and index < len(cluster.topics[topic].partitions)
     ]
-
-
-async def _commit(cluster: Cluster, group: str, plan: Sequence[PlannedOffset]) -> None:
-    offsets = {(planned.topic, planned.partition): planned.new for planned in plan}
-    await cluster.retry(lambda: commit_offsets(cluster, group, offsets))
 
 
 def _show(arguments: argparse.Namespace, plans: Mapping[str, Sequence[PlannedOffset]]) -> None:

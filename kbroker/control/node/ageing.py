@@ -39,7 +39,12 @@ def set_clock(parts: Parts, clock: Fields) -> None:
 
 
 async def expire_sessions(parts: Parts, members: Members, by_ms: int) -> None:
-    """Shorten the sessions of the members that are gone."""
+    """Shorten all record locks of share groups, and the sessions of the members that are gone."""
+    if shares := parts.services.shares.started:
+        locked = shares.delivery.partitions()
+        for partition in locked:
+            partition.shorten_locks(by_ms)
+        await _until(lambda: all(each.is_settled for each in locked), HEARTBEAT_WAIT_S)
     runtime = parts.groups.runtime
     await parts.groups.wait_loaded()
 

@@ -24,6 +24,8 @@ from kbroker.wire.messages.offset_delete import (
     OffsetDeleteResponseTopic,
 )
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequest
+from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
+from kbroker.wire.messages.share_fetch import ShareFetchRequest
 
 if TYPE_CHECKING:
     from kbroker.control.targets import TopicName
@@ -41,6 +43,9 @@ _OF_WHOLE_REQUESTS: Final = (
     ErrorCode.INVALID_FETCH_SESSION_EPOCH,
     ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR,
     ErrorCode.REBOOTSTRAP_REQUIRED,
+    ErrorCode.SHARE_SESSION_NOT_FOUND,
+    ErrorCode.INVALID_SHARE_SESSION_EPOCH,
+    ErrorCode.SHARE_SESSION_LIMIT_REACHED,
 )
 # Two entries of a response with the same values of these fields are about the same thing.
 _IDENTITY: Final = ("name", "topic", "topic_name", "topic_id", "group_id", "transactional_id")
@@ -76,6 +81,8 @@ class Refusals:
             case FetchRequest():
                 request.max_wait_ms = 0  # Kafka responds at once if a partition has an error
                 return self._amend_fetch(await _completed(proceed(request, ctx)))
+            case ShareFetchRequest() | ShareAcknowledgeRequest():
+                return await self._serve_share(request)
             case MetadataRequest():
                 return self._amend_metadata(await _completed(proceed(request, ctx)))
             case OffsetFetchRequest() if self._is_by_topic:
@@ -94,6 +101,12 @@ class Refusals:
             for each in services.fetch_sessions.partitions_of(request.session_id):
                 named.append(Target(None, each.topic, each.index))
             return [each for each in dict.fromkeys(named) if each.topic and each not in forgotten]
+        if isinstance(request, ShareFetchRequest) and request.share_session_epoch > 0:
+            sessions = services.shares.service.delivery.sessions
+            session = sessions.find(request.group_id or "", request.member_id or "")
+            for topic_id, index in session.partitions if session else ():
+                named.append(Target(request.group_id, self._topic_name(topic_id), index))
+            return [each for each in dict.fromkeys(named) if each.topic] or named
         if isinstance(request, MetadataRequest):
             topics = services.image.topics
             names = list(topics) if request.topics is None else [each.topic or "" for each in named]
@@ -103,6 +116,20 @@ class Refusals:
                 for index in (None, *(topics[name].partitions if name in topics else ()))
             ]
         return named
+
+    async def _serve_share(self, request: ShareFetchRequest | ShareAcknowledgeRequest) -> Message:
+        """Advance the share session, but neither acquire nor acknowledge in refused partitions."""
+        from kbroker.requests.share_exchange import ShareExchange
+
+        injected = {}
+        for (_, name, index), code in self._errors.items():
+            if name is None or index is None or code is ErrorCode.GROUP_AUTHORIZATION_FAILED:
+                raise RequestError(code)
+            injected[name, index] = code
+        exchange = ShareExchange(request, self._ctx, injected)
+        if isinstance(request, ShareFetchRequest):
+            return await exchange.fetch(request)
+        return await exchange.acknowledge()
 
     async def _split(self, api: Api, proceed: Handler) -> Message:
         responses: list[Message | None] = []

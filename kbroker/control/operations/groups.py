@@ -3,13 +3,24 @@
 from dataclasses import asdict
 from typing import Annotated
 
+from kbroker.client.cluster import Cluster
 from kbroker.client.errors import check
-from kbroker.client.groups import DESCRIBED_TYPES, describe_group, find_group, list_groups
+from kbroker.client.groups import (
+    DESCRIBED_TYPES,
+    SHARE_TYPE,
+    describe_group,
+    find_group,
+    list_groups,
+)
 from kbroker.control.errors import InvalidArgument, unknown
 from kbroker.control.hub import Hub
 from kbroker.control.messages import Fields
 from kbroker.control.schema import About
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
+from kbroker.wire.messages.share_group_heartbeat import (
+    ShareGroupHeartbeatRequest,
+    ShareGroupHeartbeatResponse,
+)
 
 from .parameters import Group
 
@@ -33,7 +44,8 @@ async def evict(
     Returns their member ids as `members`.
     """
     async with hub.client() as cluster:
-        members = (await describe_group(cluster, await find_group(cluster, group))).members
+        listing = await find_group(cluster, group)
+        members = (await describe_group(cluster, listing)).members
         if not members:
             raise InvalidArgument(f"Group {group!r} has no members.")
         evicted = [
@@ -43,8 +55,22 @@ async def evict(
         ]
         if not evicted:
             raise unknown("member", member or "", [each.client_id for each in members])
+        if listing.type == SHARE_TYPE:
+            return await _evict_from_share_group(
+                cluster, group, [each.member_id for each in evicted]
+            )
         request = LeaveGroupRequest(group_id=group, members=evicted)
         response = await cluster.ask(await cluster.coordinator(group), request, LeaveGroupResponse)
     for code in (response.error_code, *(each.error_code for each in response.members)):
         check(code, f"Cannot evict members of group {group!r}")
     return {"members": [each.member_id for each in evicted]}
+
+
+async def _evict_from_share_group(cluster: Cluster, group: str, member_ids: list[str]) -> Fields:
+    """Leave in the name of each member, because LeaveGroup does not apply to share groups."""
+    coordinator = await cluster.coordinator(group)
+    for member_id in member_ids:
+        request = ShareGroupHeartbeatRequest(group_id=group, member_id=member_id, member_epoch=-1)
+        response = await cluster.ask(coordinator, request, ShareGroupHeartbeatResponse)
+        check(response.error_code, f"Cannot evict members of group {group!r}")
+    return {"members": member_ids}

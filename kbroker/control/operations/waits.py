@@ -6,7 +6,13 @@ from typing import Annotated, Final, Protocol
 
 from kbroker.client.cluster import Cluster
 from kbroker.client.errors import ClientError
-from kbroker.client.groups import GroupDescription, committed_offsets, describe_group, find_groups
+from kbroker.client.groups import (
+    SHARE_TYPE,
+    GroupDescription,
+    committed_offsets,
+    describe_group,
+    find_groups,
+)
 from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
 from kbroker.control.hub import Hub, wait_until
 from kbroker.control.schema import About
@@ -71,6 +77,8 @@ async def for_group(
             return f"{group} has too many members, {count} instead of {members}"
         if found.state != "Stable" and (members or (members is None and lag is None)):
             return f"{group} is {found.state}, not Stable"
+        if found.type == SHARE_TYPE and not all(each.partitions for each in found.members):
+            return f"{group} has a member without partitions"
         return None if lag is None else await _lag_beyond(cluster, found, lag)
 
     await _wait(hub, missing, timeout)
@@ -92,7 +100,7 @@ async def for_offset(
         if group is None:
             offsets = await offsets_for(cluster, dict.fromkeys(partitions, END))
         else:
-            offsets = await committed_offsets(cluster, group)
+            offsets = await _positions(cluster, group)
         reached = sum(offsets.get(each, 0) for each in partitions)
         who = where if group is None else f"{group} on {where}"
         return None if reached >= offset else f"{who} is at offset {reached} of {offset}"
@@ -128,6 +136,18 @@ async def _wait(
     await wait_until(look, limit_s)
 
 
+async def _positions(cluster: Cluster, group: str) -> dict[tuple[str, int], int]:
+    """Return the committed offsets, or for a share group the number of finished offsets."""
+    listing = (await find_groups(cluster, [group])).get(group)
+    if listing is None or listing.type != SHARE_TYPE:
+        return await committed_offsets(cluster, group)
+    return {
+        (each.topic, each.partition): each.end - each.lag
+        for each in (await describe_group(cluster, listing)).partitions
+        if each.end is not None and each.lag is not None
+    }
+
+
 async def _lag_beyond(cluster: Cluster, group: GroupDescription, lag: int) -> str | None:
     """Check the lag over all partitions of the topics that the group reads or has offsets for."""
     topics = dict.fromkeys(each.topic for each in group.partitions)
@@ -139,6 +159,13 @@ async def _lag_beyond(cluster: Cluster, group: GroupDescription, lag: int) -> st
         where = (each.topic, each.partition)
         positions[where] = max(positions[where], each.committed or 0)
     ends = await offsets_for(cluster, dict.fromkeys(partitions, END), Isolation.READ_COMMITTED)
+    if group.type == SHARE_TYPE:
+        lags = {where: max(ends[where] - at, 0) for where, at in positions.items()}
+        for each in group.partitions:
+            if each.lag is not None and (each.end or 0) > positions[each.topic, each.partition]:
+                lags[each.topic, each.partition] = each.lag
+        total = sum(lags.values())
+        return None if total <= lag else f"{group.group_id} has a lag of {total}, more than {lag}"
     behind = {where: at for where, at in positions.items() if at < ends[where]}
     offsets_behind = sum(ends[where] - at for where, at in behind.items())
     if offsets_behind <= lag or not await _has_more_than(Reader(cluster, behind), lag):

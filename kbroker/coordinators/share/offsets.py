@@ -74,6 +74,8 @@ class ShareOffsets:
             for each in topics
             for index in wanted[each]
         }
+        if parts and not group_id:
+            raise RequestError(ErrorCode.INVALID_GROUP_ID)
         summaries = await self._persister.send(SUMMARY, group_id, parts)
         started = [
             place

@@ -40,9 +40,12 @@ class Sessions:
     def has_group(self, group_id: str) -> bool:
         return group_id in self._groups
 
+    def find(self, group_id: str, member_id: str) -> Session | None:
+        return self._groups.get(group_id, {}).get(member_id)
+
     def open(self, group_id: str, member_id: str, connection_id: str) -> Session:
         """Open a session in place of the member's last one. Raises RequestError at the limit."""
-        if old := self._groups.get(group_id, {}).get(member_id):
+        if old := self.find(group_id, member_id):
             self.remove(old)
         if self._count >= self._count_max:
             raise RequestError(ErrorCode.SHARE_SESSION_LIMIT_REACHED)
@@ -55,7 +58,7 @@ class Sessions:
         """Return a session and advance its epoch. Raises RequestError unless `epoch` fits."""
         if epoch == OPEN_EPOCH:
             raise RequestError(ErrorCode.INVALID_SHARE_SESSION_EPOCH)
-        session = self._groups.get(group_id, {}).get(member_id)
+        session = self.find(group_id, member_id)
         if session is None:
             raise RequestError(ErrorCode.SHARE_SESSION_NOT_FOUND)
         if epoch not in (session.epoch, CLOSE_EPOCH):

@@ -1,0 +1,83 @@
+"""The dead letter queue of share groups."""
+
+import pytest
+import trio
+
+from kbroker.coordinators.share import dead_letters
+from kbroker.node.settings import TopicSpec
+from kbroker.wire.codes import ResourceType
+from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
+from tests.sim.broker import Machine
+from tests.sim.share_session import REJECT
+
+from .rig import running
+
+pytestmark = pytest.mark.usefixtures("autojump_clock")
+KEY = "errors.deadletterqueue."
+CONFIG = {KEY + "topic.name": "dlq.t", KEY + "copy.record.enable": "true"}
+QUEUE = TopicSpec("dlq.t", 1, {KEY + "group.enable": "true", "max.message.bytes": "1000"})
+
+
+async def reject(rig, *sizes):
+    for size in sizes:
+        await rig.produce(1, size=size)
+    session = await rig.session()
+    await session.fetch()
+    await session.acknowledge((0, len(sizes) - 1, REJECT))
+    await trio.sleep(1)
+
+
+async def test_copies_are_split_into_batches_and_an_oversized_one_keeps_its_headers():
+    async with running(config=CONFIG, topics=[QUEUE]) as rig:
+        await reject(rig, 400, 400, 2000, 1)
+        letters = await rig.records("dlq.t")
+        assert [len(each.value or b"") for each in letters] == [400, 400, 0, 1]
+        assert [int(dict(each.headers)["__dlq.errors.offset"]) for each in letters] == [0, 1, 2, 3]
+        assert await rig.lag() == 0
+
+
+async def test_the_broker_creates_the_queue_if_it_may():
+    async with running(config={KEY + "topic.name": "bad-t"}) as rig:
+        await rig.configure(
+            {KEY + "auto.create.topics.enable": "true", KEY + "topic.name.prefix": "bad-"},
+            ResourceType.BROKER,
+            "",
+        )
+        await reject(rig, 1)
+        assert [(each.key, each.value) for each in await rig.records("bad-t")] == [(None, None)]
+
+
+@pytest.mark.parametrize(
+    ("name", "problem"),
+    [("dlq.plain", "does not have"), ("dlq.absent", "does not exist"), ("t", "must begin")],
+)
+async def test_an_unusable_queue_does_not_stall_the_group(caplog, name, problem):
+    async with running(
+        config={KEY + "topic.name": name}, topics=[TopicSpec("dlq.plain", 1)]
+    ) as rig:
+        await reject(rig, 1)
+        assert await rig.lag() == 0
+        assert f"without a dead letter: topic {name!r} {problem}" in caplog.text
+
+
+async def test_share_version_1_has_no_queue():
+    async with running(config=CONFIG, topics=[QUEUE]) as rig:
+        update = FeatureUpdateKey(feature="share.version", max_version_level=1, upgrade_type=2)
+        await rig.call(UpdateFeaturesRequest(feature_updates=[update]))
+        await reject(rig, 1)
+        assert (await rig.lag(), await rig.records("dlq.t")) == (0, [])
+
+
+async def test_the_next_leader_sends_the_letters_that_were_pending(monkeypatch):
+    async def hang(*_):
+        await trio.sleep_forever()
+
+    machine = Machine()
+    with monkeypatch.context() as patch:
+        patch.setattr(dead_letters, "_produce", hang)
+        async with running(config=CONFIG, machine=machine, topics=[QUEUE]) as rig:
+            await reject(rig, 1)
+            assert await rig.lag() == 1
+    async with running(machine=machine) as rig:
+        assert await (await rig.session()).fetch() == []
+        assert (await rig.lag(), len(await rig.records("dlq.t"))) == (0, 1)

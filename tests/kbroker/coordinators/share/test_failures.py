@@ -1,0 +1,69 @@
+"""Failures of the share coordinator and of single partitions."""
+
+import pytest
+import trio
+
+from kbroker.coordinators.runtime.driver import CoordinatorRuntime
+from kbroker.coordinators.share.partition import SharePartition
+from kbroker.coordinators.share.state.apis import INITIALIZE
+from kbroker.coordinators.share.state.shard import StateShard
+from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.messages.initialize_share_group_state import PartitionData
+from tests.sim.share_session import ACCEPT
+
+from .rig import running
+
+pytestmark = pytest.mark.usefixtures("autojump_clock")
+
+
+async def test_an_acknowledgement_fails_while_it_cannot_be_stored(monkeypatch):
+    async with running() as rig:
+        session = await rig.session()
+        await rig.produce(2)
+        await session.fetch()
+        with monkeypatch.context() as patch:
+            patch.setattr(CoordinatorRuntime, "partition", lambda *_: ErrorCode.NOT_COORDINATOR)
+            with pytest.raises(RequestError, match="COORDINATOR_NOT_AVAILABLE"):
+                await session.acknowledge((1, 1, ACCEPT))
+        await trio.sleep(1)
+        assert await rig.lag() == 1
+        await session.acknowledge((0, 0, ACCEPT))  # its lock has survived
+
+
+async def test_a_reset_fences_the_leader_which_then_loads_the_new_state():
+    async with running() as rig:
+        session = await rig.session()
+        await rig.produce(3)
+        await session.fetch()
+        await rig.call(
+            INITIALIZE.request(
+                "g", {(rig.topic_id, 0): PartitionData(state_epoch=9, start_offset=2)}
+            )
+        )
+        with pytest.raises(RequestError, match="NOT_LEADER_OR_FOLLOWER"):
+            await session.acknowledge((0, 2, ACCEPT))
+        assert await session.fetch() == [(2, 2, 1)]
+
+
+@pytest.mark.parametrize(
+    ("owner", "method"),
+    [(SharePartition, "acquire"), (SharePartition, "_reset_offset"), (StateShard, "_check_exists")],
+)
+async def test_an_unexpected_failure_costs_one_partition(monkeypatch, owner, method):
+    original = getattr(owner, method)
+
+    def failing(self, *arguments, **options):
+        if (self.key if owner is SharePartition else arguments[0]).partition == 0:
+            raise ZeroDivisionError
+        return original(self, *arguments, **options)
+
+    async with running() as rig:
+        session = await rig.session(indexes=(0, 1))
+        for index in (0, 1):
+            await rig.produce(1, index)
+        monkeypatch.setattr(owner, method, failing)
+        found = await session.fetch_partitions() + await session.fetch_partitions()
+        assert {each.partition_index for each in found if each.error_code} == {0}
+        assert {each.partition_index for each in found if each.acquired_records} == {1}
+        monkeypatch.setattr(owner, method, original)
+        assert await session.fetch() == [(0, 0, 1)]

@@ -1,0 +1,106 @@
+"""Share groups with the fixture's clock, faults and waits, and with `kbroker groups`."""
+
+import json
+from contextlib import AsyncExitStack
+from datetime import timedelta
+
+import pytest
+import trio
+
+from kbroker import testing
+from kbroker.cli import main
+from kbroker.wire.errors import RequestError
+from tests.sim.broker import Caller
+from tests.sim.share_session import ACCEPT, RELEASE
+
+from .rig import Rig
+
+pytestmark = pytest.mark.slow
+PATIENT = {"max_wait_ms": 20_000}
+
+
+@pytest.fixture
+def served():
+    with testing.broker(["t:1:cleanup.policy=compact"]) as kafka:
+        yield kafka
+
+
+def play(kafka, story):
+    async def run():
+        async with AsyncExitStack() as stack:
+
+            async def connect():
+                host, port = kafka.bootstrap.split(":")
+                return await stack.enter_async_context(await trio.open_tcp_stream(host, int(port)))
+
+            rig = Rig(Caller(await connect()), connect)
+            await rig.join()
+            await story(await rig.session())
+
+    trio.run(run)
+
+
+def produce(kafka, *keys):
+    for key in keys:
+        kafka.produce("t", [{"key": key, "value": "v"}])
+
+
+def test_the_clock_expires_locks_and_faults_leave_the_session_intact(served):
+    async def story(session):
+        produce(served, "a", "b")
+        served.wait.group("g", members=1)
+        assert await session.fetch(**PATIENT) == [(0, 1, 1)]
+        served.clock.advance(timedelta(seconds=30))
+        for api in ("ShareFetch", "ShareAcknowledge"):
+            served.faults.add(api=api, topic="t", error="NOT_LEADER_OR_FOLLOWER", count=1)
+        with pytest.raises(RequestError, match="NOT_LEADER"):
+            await session.fetch()
+        assert await session.fetch() == [(0, 1, 2)]
+        with pytest.raises(RequestError, match="NOT_LEADER"):
+            await session.acknowledge((1, 1, ACCEPT))
+        await session.acknowledge((1, 1, ACCEPT))
+        served.wait.group("g", lag=1)
+        served.wait.offset("t", 1, group="g")
+        with pytest.raises(TimeoutError):
+            served.wait.group("g", lag=0, timeout=0.1)
+
+    play(served, story)
+    served.clock.advance(timedelta(seconds=45))
+    served.wait.group("g", members=0)
+
+
+def test_compaction_does_not_stall_a_group(served):
+    async def story(session):
+        for _ in range(4):
+            await Rig(session.caller, None).produce(1)
+        assert await session.fetch(max_records=2, **PATIENT) == [(0, 1, 1)]
+        await session.acknowledge((0, 1, RELEASE))
+        served.compact("t")
+        assert await session.fetch(**PATIENT) == [(3, 3, 1)]
+        await session.acknowledge((3, 3, ACCEPT))
+        served.wait.group("g", lag=0)
+
+    play(served, story)
+
+
+def test_the_groups_command(served, capsys):
+    def groups(*words, status=0):
+        assert main(["groups", *words, "--bootstrap", served.bootstrap]) == status
+        return capsys.readouterr()[status]
+
+    async def story(session):
+        await session.fetch(**PATIENT)
+        await session.acknowledge((1, 2, ACCEPT))
+
+    produce(served, *"abc")
+    play(served, story)
+    assert "g: Stable, share, 1 member, lag 1" in groups("describe", "g")
+    assert served.evict("g") == ["m"]
+    groups("reset-offsets", "g", "--all-topics", "--to-offset", "1", "--execute")
+    (found,) = json.loads(groups("describe", "g", "--json"))[0]["partitions"]
+    assert (found["committed_offset"], found["lag"]) == (1, 2)
+    assert "whole topics" in groups("delete-offsets", "g", "--topic", "t:0", status=1)
+    groups("delete-offsets", "g", "--topic", "t")
+    assert json.loads(groups("describe", "g", "--json"))[0]["partitions"] == []
+    groups("delete", "g")
+    assert not served.groups()
