@@ -58,6 +58,30 @@ class Mutant(NamedTuple):
 
 MUTANTS = [
     Mutant(
+        "a new share partition skips the records that were locked at the last leader",
+        "kbroker/coordinators/share/window.py",
+        "self.extend(first - 1)",
+        "self.advance(first)",
+        nodes=3,
+        storm="share",
+    ),
+    Mutant(
+        "a share acknowledgement succeeds before it is stored",
+        "kbroker/coordinators/share/partition.py",
+        "return self._next_save",
+        "return None",
+        nodes=3,
+        storm="share",
+    ),
+    Mutant(
+        "a share snapshot leaves out the update that caused it",
+        "kbroker/coordinators/share/state/shard.py",
+        "state.apply(update)",
+        "pass",
+        nodes=3,
+        storm="share",
+    ),
+    Mutant(
         "a consumer group assigns a partition before its revocation is confirmed",
         "kbroker/coordinators/group/consumer/group.py",
         "(*value.assigned_partitions, *value.partitions_pending_revocation)",

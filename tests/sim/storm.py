@@ -176,6 +176,7 @@ def main() -> int:
     from .consumer_storm import ConsumerStorm
     from .quorum_storm import QuorumStorm
     from .record_storm import RecordStorm
+    from .share_storm import ShareStorm
 
     parser = argparse.ArgumentParser(prog="python -m tests.sim.storm", description=__doc__)
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
@@ -187,6 +188,7 @@ def main() -> int:
     parser.add_argument("--quorum", action="store_true", help="the seed says how many nodes")
     parser.add_argument("--aimed", action="store_true", help="aim faults at pending writes")
     parser.add_argument("--consumers", action="store_true", help="run a KIP-848 consumer group")
+    parser.add_argument("--share", action="store_true", help="run a share group")
     parser.add_argument("--first", action="store_true", help="end with the first that fails")
     options = parser.parse_args()
     began, failed, done = time.monotonic(), 0, 0
@@ -211,6 +213,8 @@ def main() -> int:
             storm = AimedStorm(seed)
         elif options.consumers:
             storm = ConsumerStorm(seed)
+        elif options.share:
+            storm = ShareStorm(seed)
         elif options.quorum:
             storm = QuorumStorm.of(seed)
         else:

@@ -22,6 +22,7 @@ from .faults import Fault
 from .model import Model, Violation
 from .quorum_storm import QuorumStorm
 from .record_storm import RecordStorm
+from .share_storm import ShareStorm
 from .storm import failure, shrunk
 
 if TYPE_CHECKING:
@@ -118,6 +119,12 @@ def test_storms_of_a_consumer_group(seed):
     assert failure(ConsumerStorm(seed)) is None
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2])
+def test_storms_of_a_share_group(seed):
+    assert failure(ShareStorm(seed)) is None
+
+
 KINDS: dict[str, Callable[[int], Storm]] = {
     "of a quorum": QuorumStorm.of,
     "over one node": RecordStorm.of,
@@ -125,6 +132,7 @@ KINDS: dict[str, Callable[[int], Storm]] = {
 }
 if "KBROKER_STORM_S" in os.environ:
     KINDS["over three nodes"] = partial(RecordStorm.of, nodes=3)
+    KINDS["of a share group"] = ShareStorm
     KINDS["with aimed faults"] = AimedStorm
 
 
