@@ -116,6 +116,7 @@ def test_a_silent_producer_is_forgotten(kafka, clients, restarts):
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.slow
 def test_only_members_that_are_gone_expire_and_offsets_after_them(kafka, clients, protocol):
     config = clients.consumer_config("g", client_id="gone", group_protocol=protocol)
     with clients.consuming("g", "t", client_id="alive", group_protocol=protocol):

@@ -7,7 +7,7 @@ import pytest
 from kbroker.testing import ControlError
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 
-from .clients import ask, send, until, values
+from .clients import TIMEOUT_S, ask, send, until, values
 
 pytestmark = [
     pytest.mark.slow,
@@ -82,6 +82,7 @@ def test_restore_and_reset_bring_all_nodes_back(kafka, clients):
 @pytest.mark.kafka(
     settings={"broker.session.timeout.ms": 2000, "broker.heartbeat.interval.ms": 200}
 )
+@pytest.mark.full
 def test_an_isolated_leader_still_responds_but_is_replaced(kafka, clients):
     kafka.move_leader("t", 0, to=3)
     producer = clients.producer(enable_idempotence=True, request_timeout_ms=300)
@@ -94,3 +95,39 @@ def test_an_isolated_leader_still_responds_but_is_replaced(kafka, clients):
     assert send(producer, "t", b"c", partition=0) is None
     until(lambda: 3 in partitions(kafka.nodes[0])[0].isr_nodes)
     assert values(kafka, "t") == [b"a", b"b", b"c"]
+
+
+@pytest.mark.full
+@pytest.mark.kafka(settings={"transaction.state.log.num.partitions": 1})
+def test_a_transaction_times_out_at_its_new_coordinator(kafka, clients):
+    producer = clients.producer(transactional_id="x", transaction_timeout_ms=600_000)
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    assert send(producer, "t", b"open", partition=0) is None
+    kafka.produce("t", [b"behind"], partition=0)
+    kafka.clock.advance(300)
+    before = kafka.requests(api="InitProducerId")[-1].node
+    assert kafka.move_coordinator(transactional_id="x") != before
+    kafka.clock.advance(301)
+    assert values(kafka, "t") == [b"behind"]
+
+
+@pytest.mark.full
+@pytest.mark.kafka(topics=["t:1:cleanup.policy=compact"])
+def test_all_replicas_are_compacted_and_a_full_leader_gives_way(kafka, clients):
+    kafka.move_leader("t", to=1)
+    kafka.produce("t", [{"key": "k", "value": value} for value in "ab"])
+    kafka.compact("t")
+    with kafka.faults.fill_disk(1):
+        assert send(clients.producer(), "t", b"c", key=b"k") is None
+    assert kafka.requests(api="Produce")[-1].node != 1
+    assert values(kafka, "t") == [b"b", b"c"]
+
+
+@pytest.mark.full
+@pytest.mark.kafka(settings={"default.replication.factor": 1}, in_process=True)
+def test_a_leader_can_move_to_a_node_without_a_replica(kafka):
+    kafka.produce("t", [b"a"], partition=0)
+    leader = kafka.move_leader("t")
+    assert partitions(kafka.nodes[0])[0].replica_nodes == [leader]
+    assert values(kafka, "t") == [b"a"]
