@@ -16,7 +16,8 @@ if TYPE_CHECKING:
 
     from .readiness import Reader, ReadinessSource
 
-HANDSHAKE_TIMEOUT_S: Final = 30.0
+# Generous, because it includes the wait behind other handshakes on a busy machine.
+HANDSHAKE_TIMEOUT_S: Final = 120.0
 # For how long the input of a refused client is discarded. Closing a socket with unread input resets
 # the connection, and the client may then miss the alert that tells it not to retry.
 LINGER_S: Final = 1.0

@@ -76,8 +76,10 @@ class TlsServer:
     def check_client(self, client: ssl.SSLContext) -> None:
         """Raise ConfigError unless a client with this context can complete a handshake."""
         up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
-        # Without a host name, the client verifies only the chain.
+        # Only the chain can be verified here, since other brokers have other host names.
+        checks_hostname, client.check_hostname = client.check_hostname, False
         ends = client.wrap_bio(down, up), self.context.wrap_bio(up, down, server_side=True)
+        client.check_hostname = checks_hostname
         try:
             for end in ends * _HANDSHAKE_ROUNDS:
                 with suppress(ssl.SSLWantReadError):

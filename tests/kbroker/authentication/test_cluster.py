@@ -7,11 +7,14 @@ from base64 import b64encode
 import pytest
 import trio
 
-from kbroker.authentication.sides import client_security
+from kbroker.authentication.settings import SecuritySettings
+from kbroker.authentication.sides import client_security, client_tls, server_tls
+from kbroker.authentication.tls.authority import Authority
 from kbroker.client import topics
 from kbroker.client.cluster import connect
 from kbroker.client.connection import Connection
 from kbroker.client.security import secured
+from kbroker.config import ConfigError
 from kbroker.wire.messages.create_delegation_token import (
     CreateDelegationTokenRequest,
     CreateDelegationTokenResponse,
@@ -83,3 +86,13 @@ def test_a_node_with_a_wrong_password_stays_out_and_says_why_once(caplog):
     simulate(story, nodes=2, settings=lambda node_id: node_settings(node_id, "SASL_SSL", "wrong"))
     (error,) = [each.message for each in caplog.records if each.levelname == "ERROR"]
     assert "node1:9093: Authentication failed: Invalid username or password" in error
+
+
+def test_the_self_check_refuses_untrusted_stores_and_keeps_host_names_verified():
+    settings = SecuritySettings(identity("CN=a") | TRUST)
+    client = client_tls(settings, "SSL")
+    server_tls(settings, "SSL").check_client(client)
+    assert client.check_hostname
+    stranger = SecuritySettings(identity("CN=a", (), Authority()))
+    with pytest.raises(ConfigError, match="cannot connect to each other"):
+        server_tls(stranger, "SSL").check_client(client)
