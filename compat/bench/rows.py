@@ -258,6 +258,23 @@ ROWS = (
             ("fixture", "a second consumer joins in the fixture", "s", 0.5, None),
         )
     ),
+    Row(
+        name="share.rate",
+        group="share",
+        title="10 share consumers, 1 KB records",
+        unit="MB/s",
+        ratio=1,
+        more_is_better=True,
+    ),
+    Row(name="share.cpu", group="share", title="10 share consumers: CPU", unit="s/GB", ratio=0.5),
+    Row(name="share.rss", group="share", title="10 share consumers: memory", unit="MB", limit=90),
+    Row(
+        name="share.growth",
+        group="share",
+        title="10 share consumers: memory after ten times the backlog",
+        unit="x",
+        limit=1.05,
+    ),
     *_p99("cold", "append", "another reads cold data"),
     *_p99("cold", "fetch", "another reads cold data"),
     Row(

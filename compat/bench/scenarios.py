@@ -10,6 +10,7 @@ from compat.bench.consumer_group import consumer_groups
 from compat.bench.exchanges import small_requests
 from compat.bench.findings import Findings, at
 from compat.bench.process_stats import RssOverTime, rss_bytes
+from compat.bench.share_group import share_consumers
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -118,6 +119,7 @@ SCENARIOS = (
     Scenario(frozenset({"create-1000"}), many.create),
     Scenario(frozenset({"group-100"}), group.rebalance),
     Scenario(frozenset({"consumer-group"}), consumer_groups, is_long=True),
+    Scenario(frozenset({"share"}), share_consumers, is_long=True),
     Scenario(frozenset({"cold"}), cold.cold, is_long=True),
     Scenario(frozenset({"requests"}), small_requests, is_long=True),
     Scenario(frozenset({"transactions"}), transactions.transactions, is_long=True),

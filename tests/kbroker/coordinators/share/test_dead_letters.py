@@ -12,7 +12,6 @@ from tests.sim.share_session import REJECT
 
 from .rig import running
 
-pytestmark = pytest.mark.usefixtures("autojump_clock")
 KEY = "errors.deadletterqueue."
 CONFIG = {KEY + "topic.name": "dlq.t", KEY + "copy.record.enable": "true"}
 QUEUE = TopicSpec("dlq.t", 1, {KEY + "group.enable": "true", "max.message.bytes": "1000"})
@@ -27,7 +26,7 @@ async def reject(rig, *sizes):
     await trio.sleep(1)
 
 
-async def test_copies_are_split_into_batches_and_an_oversized_one_keeps_its_headers():
+async def test_copies_are_split_into_batches_and_an_oversized_one_keeps_its_headers(autojump_clock):
     async with running(config=CONFIG, topics=[QUEUE]) as rig:
         await reject(rig, 400, 400, 2000, 1)
         letters = await rig.records("dlq.t")
@@ -36,7 +35,7 @@ async def test_copies_are_split_into_batches_and_an_oversized_one_keeps_its_head
         assert await rig.lag() == 0
 
 
-async def test_the_broker_creates_the_queue_if_it_may():
+async def test_the_broker_creates_the_queue_if_it_may(autojump_clock):
     async with running(config={KEY + "topic.name": "bad-t"}) as rig:
         await rig.configure(
             {KEY + "auto.create.topics.enable": "true", KEY + "topic.name.prefix": "bad-"},
@@ -51,7 +50,7 @@ async def test_the_broker_creates_the_queue_if_it_may():
     ("name", "problem"),
     [("dlq.plain", "does not have"), ("dlq.absent", "does not exist"), ("t", "must begin")],
 )
-async def test_an_unusable_queue_does_not_stall_the_group(caplog, name, problem):
+async def test_an_unusable_queue_does_not_stall_the_group(autojump_clock, caplog, name, problem):
     async with running(
         config={KEY + "topic.name": name}, topics=[TopicSpec("dlq.plain", 1)]
     ) as rig:
@@ -60,7 +59,7 @@ async def test_an_unusable_queue_does_not_stall_the_group(caplog, name, problem)
         assert f"without a dead letter: topic {name!r} {problem}" in caplog.text
 
 
-async def test_share_version_1_has_no_queue():
+async def test_share_version_1_has_no_queue(autojump_clock):
     async with running(config=CONFIG, topics=[QUEUE]) as rig:
         update = FeatureUpdateKey(feature="share.version", max_version_level=1, upgrade_type=2)
         await rig.call(UpdateFeaturesRequest(feature_updates=[update]))
@@ -68,7 +67,7 @@ async def test_share_version_1_has_no_queue():
         assert (await rig.lag(), await rig.records("dlq.t")) == (0, [])
 
 
-async def test_the_next_leader_sends_the_letters_that_were_pending(monkeypatch):
+async def test_the_next_leader_sends_the_letters_that_were_pending(autojump_clock, monkeypatch):
     async def hang(*_):
         await trio.sleep_forever()
 

@@ -16,7 +16,6 @@ from tests.sim.share_session import ACCEPT, RELEASE, RENEW
 
 from .rig import running
 
-pytestmark = pytest.mark.usefixtures("autojump_clock")
 STATE = "__share_group_state"
 SHORT_LOCKS = {
     "group.share.min.record.lock.duration.ms": "1000",
@@ -40,7 +39,7 @@ async def stored_count(rig):
     return ends[0] - ends[1]
 
 
-async def test_locks_expire_unless_renewed_and_deliveries_run_out():
+async def test_locks_expire_unless_renewed_and_deliveries_run_out(autojump_clock):
     async with running(SHORT_LOCKS | {"group.share.delivery.count.limit": "2"}) as rig:
         one, two = await rig.session("one"), await rig.session("two")
         await rig.produce(2)
@@ -55,7 +54,7 @@ async def test_locks_expire_unless_renewed_and_deliveries_run_out():
         assert await rig.lag() == 0
 
 
-async def test_a_waiting_fetch_wakes_for_new_records_and_for_room():
+async def test_a_waiting_fetch_wakes_for_new_records_and_for_room(autojump_clock):
     async with running({"group.share.partition.max.record.locks": "100"}) as rig:
         one, two = await rig.session("one"), await rig.session("two")
 
@@ -74,7 +73,7 @@ async def test_a_waiting_fetch_wakes_for_new_records_and_for_room():
                 assert await two.fetch(max_wait_ms=60_000) == [(100, 100, 1)]
 
 
-async def test_partitions_take_turns():
+async def test_partitions_take_turns(autojump_clock):
     async with running() as rig:
         session = await rig.session(indexes=(0, 1))
         await session.fetch()
@@ -87,7 +86,7 @@ async def test_partitions_take_turns():
 
 
 @pytest.mark.parametrize("settings", [{"share.coordinator.load.buffer.size": "1"}, PRUNING])
-async def test_a_restart_keeps_acknowledgements_and_delivery_counts(settings):
+async def test_a_restart_keeps_acknowledgements_and_delivery_counts(autojump_clock, settings):
     machine = Machine()
     async with running(settings, machine=machine) as rig:
         session = await rig.session()
@@ -102,7 +101,7 @@ async def test_a_restart_keeps_acknowledgements_and_delivery_counts(settings):
         assert await (await rig.session()).fetch() == [(1, 1, 1), (3, 3, 2), (5, 5, 1)]
 
 
-async def test_the_state_of_a_deleted_topic_is_deleted():
+async def test_the_state_of_a_deleted_topic_is_deleted(autojump_clock):
     async with running(PRUNING) as rig:
         await rig.call(DeleteTopicsRequest(topics=[DeleteTopicState(name="t")], timeout_ms=1000))
         await trio.sleep(2)
@@ -110,7 +109,7 @@ async def test_the_state_of_a_deleted_topic_is_deleted():
         assert (await rig.beat()).assignment.topic_partitions == []
 
 
-async def test_deleted_records_do_not_stall_a_full_window():
+async def test_deleted_records_do_not_stall_a_full_window(autojump_clock):
     async with running(config={"share.partition.max.record.locks": "100"}) as rig:
         session = await rig.session()
         await rig.produce(100)
@@ -125,7 +124,7 @@ async def test_deleted_records_do_not_stall_a_full_window():
         assert await rig.lag() == 0
 
 
-async def test_one_fetch_skips_any_number_of_aborted_batches():
+async def test_one_fetch_skips_any_number_of_aborted_batches(autojump_clock):
     config = {"share.isolation.level": "read_committed"}
     async with running({"transaction.state.log.num.partitions": "1"}, config) as rig:
         session, producer = await rig.session(), Producer(rig.client, "p")
@@ -142,7 +141,7 @@ async def test_one_fetch_skips_any_number_of_aborted_batches():
         assert await session.fetch() == [(6, 8, 1)]  # with two markers
 
 
-async def test_a_group_can_begin_a_duration_ago():
+async def test_a_group_can_begin_a_duration_ago(autojump_clock):
     async with running(config={"share.auto.offset.reset": "by_duration:PT1.5S"}) as rig:
         for _ in range(3):
             await rig.produce(1)
@@ -150,7 +149,7 @@ async def test_a_group_can_begin_a_duration_ago():
         assert await (await rig.session()).fetch() == [(2, 2, 1)]
 
 
-async def test_members_and_sessions_are_limited_and_an_empty_group_stays():
+async def test_members_and_sessions_are_limited_and_an_empty_group_stays(autojump_clock):
     settings = {
         "group.share.max.size": "1",
         "group.share.max.share.sessions": "1",
@@ -172,7 +171,7 @@ async def test_members_and_sessions_are_limited_and_an_empty_group_stays():
         ]
 
 
-async def test_the_feature_level_turns_share_groups_off():
+async def test_the_feature_level_turns_share_groups_off(autojump_clock):
     async with running() as rig:
         update = FeatureUpdateKey(feature="share.version", upgrade_type=2)
         await rig.call(UpdateFeaturesRequest(feature_updates=[update]))
@@ -181,7 +180,7 @@ async def test_the_feature_level_turns_share_groups_off():
             await (await rig.session()).fetch()
 
 
-async def test_the_state_topic_follows_its_settings():
+async def test_the_state_topic_follows_its_settings(autojump_clock):
     values = {"compression.codec": "1", "min.isr": "3", "segment.bytes": "2000000"}
     async with running({f"share.coordinator.state.topic.{k}": v for k, v in values.items()}) as rig:
         resource = describe_configs.DescribeConfigsResource(

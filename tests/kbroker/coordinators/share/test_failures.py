@@ -13,10 +13,8 @@ from tests.sim.share_session import ACCEPT
 
 from .rig import running
 
-pytestmark = pytest.mark.usefixtures("autojump_clock")
 
-
-async def test_an_acknowledgement_fails_while_it_cannot_be_stored(monkeypatch):
+async def test_an_acknowledgement_fails_while_it_cannot_be_stored(autojump_clock, monkeypatch):
     async with running() as rig:
         session = await rig.session()
         await rig.produce(2)
@@ -30,7 +28,7 @@ async def test_an_acknowledgement_fails_while_it_cannot_be_stored(monkeypatch):
         await session.acknowledge((0, 0, ACCEPT))  # its lock has survived
 
 
-async def test_a_reset_fences_the_leader_which_then_loads_the_new_state():
+async def test_a_reset_fences_the_leader_which_then_loads_the_new_state(autojump_clock):
     async with running() as rig:
         session = await rig.session()
         await rig.produce(3)
@@ -49,7 +47,9 @@ async def test_a_reset_fences_the_leader_which_then_loads_the_new_state():
     ("owner", "method"),
     [(SharePartition, "acquire"), (SharePartition, "_reset_offset"), (StateShard, "_check_exists")],
 )
-async def test_an_unexpected_failure_costs_one_partition(monkeypatch, owner, method):
+async def test_an_unexpected_failure_costs_one_partition(
+    autojump_clock, monkeypatch, owner, method
+):
     original = getattr(owner, method)
 
     def failing(self, *arguments, **options):

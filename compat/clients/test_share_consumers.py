@@ -1,0 +1,125 @@
+"""Java's share consumer, and Kafka's tools for share groups."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+
+import pytest
+
+from compat import apache
+from compat.behaviour.asking import (
+    assert_none,
+    batch,
+    fetch,
+    fetch_request,
+    make_topic,
+    produce,
+    whole_batches,
+)
+from compat.behaviour.groups import coordinate
+from compat.behaviour.share_groups import configure, lag
+from compat.late import comes_to
+from compat.raw import RawClient
+from kbroker import testing
+from kbroker.storage.batch import records
+from kbroker.wire.messages.share_fetch import ShareFetchRequest
+
+pytestmark = [pytest.mark.java, pytest.mark.client("java"), pytest.mark.needs(ShareFetchRequest)]
+
+VALUES = (b"reject", b"poison", b"retry", b"slow", *[b"plain"] * 96)
+DELIVERIES = len(VALUES) + 4 + 1
+HAS_QUEUE = apache.chosen().features["share.version"] >= 2
+
+
+def work(bootstrap, classes, group, topic, *config):
+    """Finish one round of VALUES with three consumers. Return the number of deliveries."""
+    arguments = (
+        bootstrap,
+        group,
+        topic,
+        "3",
+        str(len(VALUES)),
+        "share.acknowledgement.mode=explicit",
+        *config,
+    )
+    command = apache.java_command(
+        "ShareWorkers", *arguments, flags=apache.SHORT_RUN, classes=classes
+    )
+    done = subprocess.run(command, capture_output=True, text=True, timeout=180, check=False)
+    assert done.returncode == 0, done.stderr[-4000:]
+    return int(done.stdout.split()[-2])
+
+
+def queue_config(name):
+    return {
+        "errors.deadletterqueue.topic.name": name,
+        "errors.deadletterqueue.copy.record.enable": "true",
+    }
+
+
+@pytest.mark.parametrize(
+    "mode", ["batch_optimized", pytest.param("record_limit", marks=pytest.mark.full)]
+)
+def test_consumers_finish_a_topic_and_tools_manage_the_group(broker, java_classes, unique, mode):
+    group, topic = unique("workers"), unique("jobs")
+
+    def tool(*words):
+        return apache.run_tool(
+            "share-groups", "--bootstrap-server", broker.bootstrap, "--group", group, *words
+        )
+
+    with RawClient(broker.host, broker.port) as raw:
+        coordinate(raw, group)
+        configure(
+            raw, group, {"share.assignment.interval.ms": "0", "share.auto.offset.reset": "earliest"}
+        )
+        if HAS_QUEUE:
+            configure(raw, group, queue_config(f"dlq.{topic}"))
+            queue_id = make_topic(raw, f"dlq.{topic}", errors_deadletterqueue_group_enable="true")
+        make_topic(raw, topic)
+        assert_none(produce(raw, topic, batch(*VALUES)).error_code)
+        config = (f"share.acquire.mode={mode}", "max.poll.records=30")
+        assert work(broker.bootstrap, java_classes, group, topic, *config) == DELIVERIES
+        comes_to(lambda: lag(raw, group, topic), 0)
+        if HAS_QUEUE:
+            letters = [
+                one
+                for each in whole_batches(fetch(raw, fetch_request(queue_id, 0)))
+                for one in records(each)
+            ]
+            assert [
+                (each.value, [value.decode() for _, value in each.headers]) for each in letters
+            ] == [
+                (b"reject", [topic, "0", "0", group, "1", "Offset rejected by client."]),
+                (
+                    b"poison",
+                    [topic, "0", "1", group, "5", "Offset delivery count exceeded the threshold."],
+                ),
+            ]
+    listed = apache.run_tool("groups", "--bootstrap-server", broker.bootstrap, "--list", "--share")
+    assert re.search(rf"{group} +Share +share", listed)
+    assert "Empty" in tool("--describe", "--state")
+    tool("--reset-offsets", "--topic", topic, "--to-earliest", "--execute")
+    assert re.search(rf"{topic} +0 +0 +100\b", tool("--describe"))
+    assert "Successful" in tool("--delete-offsets", "--topic", topic)
+    assert "was successful" in tool("--delete")
+
+
+@pytest.mark.full
+@pytest.mark.own_broker
+def test_a_group_continues_on_each_node_of_a_cluster(java_classes):
+    settings = {
+        "errors.deadletterqueue.auto.create.topics.enable": "true",
+        "share.coordinator.state.topic.num.partitions": "3",
+    }
+    with testing.cluster(3, ["jobs"], settings) as kafka:
+        host, port = kafka.bootstrap.split(",")[0].split(":")
+        with RawClient(host, int(port)) as raw:
+            configure(raw, "g", {"share.auto.offset.reset": "earliest", **queue_config("dlq.jobs")})
+        for node in (1, 2, 3):
+            kafka.move_leader("jobs", 0, node)
+            kafka.produce("jobs", list(VALUES))
+            assert work(kafka.bootstrap, java_classes, "g", "jobs") == DELIVERIES
+            kafka.wait.group("g", lag=0)
+        assert [each.value for each in kafka.records("dlq.jobs")] == [b"reject", b"poison"] * 3
