@@ -27,7 +27,7 @@ def test_every_api_refuses_and_throttles_as_apache_kafka_does(tmp_path):
         broker.wipe()
     assert not run.report.differences, as_text(run.report)
     assert not run.report.lacking, "python -m compat.differential record --secured"
-    sent = {entry.step for entry in run.right["rights.nothing"].transcript}
+    sent = {entry.step for entry in run.right["rights.nothing_user"].transcript}
     for where, apis in (("", apis_of(NEWEST)), ("controller ", controller_apis_of(NEWEST))):
         for api in apis:
             if api.is_advertised and api.key not in LOGINS:

@@ -220,7 +220,7 @@ async def _ask(
 
 def _first_results(response: Message) -> list[object]:
     """Return the first entry of each array. Some responses have error codes only in those."""
-    values = [getattr(response, name) for name in response.__slots__]
+    values = [getattr(response, str(name)) for name, *_ in response.FIELDS]
     return [value[0] for value in values if isinstance(value, list) and value]
 
 

@@ -206,9 +206,12 @@ def _look_at_changes(peer: Peer, names: Names) -> None:
 
 
 USER_OF = dict(zip(PROFILES, USERS, strict=False))
+# The suffix keeps one name from being a prefix of another, whose topics `ask_own` would list.
 globals().update(
     {
-        profile: Scenario(f"rights.{profile}", (CreateAclsRequest,), partial(_play, profile, user))
+        profile: Scenario(
+            f"rights.{profile}_user", (CreateAclsRequest,), partial(_play, profile, user)
+        )
         for profile, user in USER_OF.items()
     }
 )
