@@ -26,6 +26,7 @@ COMMANDS = {
     "stop": "stop the broker or the cluster that runs in a data directory",
     "wait": "wait for a condition, such as a broker that is ready",
     "control": "inject faults, advance the clock and take snapshots of a broker for tests",
+    "console": "serve a web console for any Kafka",
     "topics": "create, list, describe, alter and delete topics; show offsets and delete records",
     "configs": "show and change the configuration of topics, brokers and groups",
     "produce": "write lines from standard input or a file to a topic",

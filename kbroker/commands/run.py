@@ -124,6 +124,8 @@ async def _run_command(command: _Command, bootstrap: str, signals: AsyncIterator
         **command.companions.environment,
         BOOTSTRAP_VARIABLE: bootstrap,
     }
+    if (url := command.companions.console_url) is not None:
+        print(f"kbroker console: {url}", file=sys.stderr, flush=True)
     try:
         process = await trio.lowlevel.open_process(command.words, env=environment)
     except OSError as error:

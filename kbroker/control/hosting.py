@@ -75,9 +75,9 @@ class HubPort:
 
 
 @asynccontextmanager
-async def open_hub(port: HubPort | None) -> AsyncIterator[Hub]:
-    """Run a hub during the block, and serve `port` if there is one."""
-    hub = Hub()
+async def open_hub(port: HubPort | None, **hooks: bool) -> AsyncIterator[Hub]:
+    """Run a hub during the block, and serve `port` if there is one. `hooks` are `Hub`'s."""
+    hub = Hub(**hooks)
     async with plain_nursery() as hub.nursery:
         if port is not None:
             hub.nursery.start_soon(port.serve, hub)
@@ -93,6 +93,7 @@ async def single_broker(hub: Hub, settings: BrokerSettings, seed: Seed) -> Async
         return await hub.serve_agent(agent.handle, name, arguments)
 
     agent: Agent = Agent(settings, call_hub, is_temporary=False)
+    hub.connect_other = agent.connect_to_broker
     async with agent.running():
         await plant(hub, seed)
         # The broker has created these itself; the hub does so after a reset.

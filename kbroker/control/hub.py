@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 
     from kbroker.client.cluster import Cluster
+    from kbroker.client.connection import Connect
+    from kbroker.network.transport import Stream
 
     from .link import Call
     from .messages import Fields
@@ -71,7 +73,11 @@ class Snapshot:
 class Hub:
     """One for a broker or a cluster."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, has_tap: bool = True, has_metrics: bool = False) -> None:
+        """Without the tap, nodes spend no CPU on the journal, and ignore fault rules."""
+        self._hooks = {"has_tap": has_tap, "has_metrics": has_metrics}
+        # Reaches the brokers of the cluster that are not under this hub.
+        self.connect_other: Connect | None = None
         self.nodes: dict[int, Node] = {}
         self.rules = Rules()
         self.clock = Clock()
@@ -121,6 +127,7 @@ class Hub:
         cut_off = self.cut_off()
         unreachable = self.nodes.values() if node in cut_off else cut_off
         return {
+            **self._hooks,
             "version": self._version,
             "rules": [each.fields() for each in self.rules.active()],
             "is_paused": node.is_paused,
@@ -159,10 +166,12 @@ class Hub:
         newest_first = sorted(running, key=lambda node: -running[node]["metadata_offset"])
         nodes = {running[n]["address"] or running[n]["listening"]: n for n in newest_first}
 
-        async def open_tunnel(host: str, port: int) -> _Tunnel:
-            if (host, port) not in nodes:
+        async def open_tunnel(host: str, port: int) -> Stream:
+            if (host, port) in nodes:
+                return _Tunnel(nodes[host, port], (host, port))
+            if self.connect_other is None:
                 raise ConnectionRefusedError("the node is stopped, paused or isolated")
-            return _Tunnel(nodes[host, port], (host, port))
+            return await self.connect_other(host, port)
 
         async with connect(list(nodes), open_tunnel) as cluster:
             yield cluster

@@ -16,6 +16,7 @@ from kbroker.config.key import PASSWORD
 from kbroker.config.topic import TOPIC_KEYS
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import Struct
+from kbroker.wire.response_errors import error_codes
 from kbroker.wire.uuids import uuid_text
 
 from .targets import Target
@@ -103,25 +104,6 @@ def _fields(kind: Any) -> list[tuple[str, bool]]:
 
 def note_errors(response: Any, names: list[str]) -> None:
     """Add the name of each error code in a response to `names`, unless it is there already."""
-    codes, lists = _error_fields(response.__class__)
-    for field in codes:
-        code = getattr(response, field)
-        if code and (name := ErrorCode(code).name) not in names:
+    for code in error_codes(response):
+        if (name := ErrorCode(code).name) not in names:
             names.append(name)
-    for field in lists:
-        for item in getattr(response, field) or ():
-            note_errors(item, names)
-
-
-@cache
-def _error_fields(kind: Any) -> tuple[list[str], list[str]]:
-    """Return the fields that are error codes, and the lists whose items contain some."""
-    codes = [name for name, *_ in kind.FIELDS if name.endswith("error_code")]
-    lists = [
-        name
-        for name, of_type, *_ in kind.FIELDS
-        if isinstance(of_type, tuple)
-        and isinstance(of_type[0], type)
-        and any(_error_fields(of_type[0]))
-    ]
-    return codes, lists

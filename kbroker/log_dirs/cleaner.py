@@ -82,6 +82,9 @@ class LogCleaner:
         self._is_one_done = trio.Event()
         self._free_at = 0.0  # when the disk may be used again (log.cleaner.io.max.bytes.per.second)
 
+    def is_uncleanable(self, candidate: Log) -> bool:
+        return candidate in self._uncleanable
+
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Until cancelled."""
         task_status.started()

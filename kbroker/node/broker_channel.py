@@ -31,7 +31,7 @@ class BrokerChannel:
         address_of: Callable[[int], tuple[str, int] | None],
     ) -> None:
         self._config = config
-        self._connect = connect
+        self.connect = connect
         self._address_of = address_of
         self._connections: dict[tuple[tuple[str, int], int], Connection] = {}
         self._opening: dict[tuple[tuple[str, int], int], trio.Lock] = {}
@@ -56,7 +56,7 @@ class BrokerChannel:
                     if connection is None or not connection.is_open:
                         connection = self._connections[key] = await Connection.open(
                             *address,
-                            self._connect,
+                            self.connect,
                             spoken={},
                             timeout_s=self._config.request_timeout_ms / 1000,
                         )

@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from kbroker.storage.log_reader import FetchSlice
     from kbroker.storage.verification import Verification
 
+    from .counts import TopicCounts
     from .followers import IsrChange
     from .surroundings import IsrKeeper, PartitionStore, Waiter
 
@@ -67,6 +68,7 @@ class Partition:
         "_store",
         "_unsaved_high_watermarks",
         "_waiters",
+        "counts",
         "epoch_start",
         "flushing",
         "followers",
@@ -109,6 +111,7 @@ class Partition:
         self.on_offline: Callable[[Partition], None] | None = None
         self.on_start_moved: Callable[[Partition], None] | None = None
         self.removed = False
+        self.counts: TopicCounts | None = None  # while metrics are on
         self._request_flush = request_flush
         self._store = store
         self._unsaved_high_watermarks = store.unsaved_high_watermarks
@@ -255,6 +258,9 @@ class Partition:
             self._store.report_trouble(f"{self} refuses a batch", error)
             raise
         if not info.duplicate:
+            if (counts := self.counts) is not None:
+                counts.bytes_in += log.last_append_bytes
+                counts.records_in += info.last_offset - info.first_offset + 1
             flush_messages = log.config.flush_messages
             if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
                 self._begin_flush(info.first_offset)
@@ -456,7 +462,11 @@ class Partition:
         """Those that have left it have to say where they are before they come back."""
         assert self.followers is not None
         self._ask(self.followers.expand(self.high_watermark))
-        if not set(before) <= set(self.followers.isr):
+        old, new = set(before), set(self.followers.isr)
+        if self.counts is not None:
+            self.counts.isr_shrinks += bool(old - new)
+            self.counts.isr_expands += bool(new - old)
+        if old - new:
             _tell(self._end_waiters, None)
 
     def isr_refused(self, change: IsrChange, code: ErrorCode) -> None:

@@ -11,6 +11,7 @@ if TYPE_CHECKING:
 
     from kbroker.controller.image import MetadataImage
 
+    from .counts import BrokerCounts
     from .partition import Partition
 
 _NONE: Mapping[int, ErrorCode] = {}
@@ -24,6 +25,7 @@ class PartitionTable:
         self._by_name: dict[str, dict[int, Partition]] = {}
         self._by_id: dict[bytes, dict[int, Partition]] = {}
         self._unopened: dict[str, dict[int, ErrorCode]] = {}
+        self._counts: BrokerCounts | None = None
 
     def __iter__(self) -> Iterator[Partition]:
         for partitions in list(self._by_name.values()):
@@ -32,7 +34,15 @@ class PartitionTable:
     def __len__(self) -> int:
         return sum(map(len, self._by_name.values()))
 
+    def count_in(self, counts: BrokerCounts) -> None:
+        """Make all present and future partitions count their traffic."""
+        self._counts = counts
+        for partition in self:
+            partition.counts = counts.of(partition.topic, partition.topic_id)
+
     def add(self, partition: Partition) -> None:
+        if self._counts is not None:
+            partition.counts = self._counts.of(partition.topic, partition.topic_id)
         partitions = self._by_name.setdefault(partition.topic, {})
         partitions[partition.index] = partition
         if partition.topic in self._unopened:
@@ -41,6 +51,8 @@ class PartitionTable:
 
     def remove(self, topic: str, topic_id: bytes) -> list[Partition]:
         """Takes a topic out; its partitions here."""
+        if self._counts is not None:
+            self._counts.remove(topic, topic_id)
         self._unopened.pop(topic, None)
         partitions = self._by_name.pop(topic, {})
         self._by_id.pop(topic_id, None)

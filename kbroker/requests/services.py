@@ -155,8 +155,10 @@ class RequestContext:
         "connection",
         "correlation_id",
         "services",
+        "started_s",
         "usage",
     )
+    started_s: float  # by perf_counter; only set while metrics are on
 
     def __init__(
         self,

@@ -10,8 +10,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cached_property
 from struct import Struct
+from time import perf_counter
 from types import CoroutineType
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Protocol, cast
 
 import trio
 
@@ -19,6 +20,7 @@ from kbroker.controller.decisions import DECISIONS
 from kbroker.errors import refusal
 from kbroker.requests.later import Later
 from kbroker.requests.services import CloseConnection, RequestContext
+from kbroker.security.principal import CONTROL
 from kbroker.storage.disk import FileRange
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE, ApiKey
@@ -41,6 +43,12 @@ if TYPE_CHECKING:
 READ_BYTES_MAX = 16 * 1024
 
 _SIZE = Struct(">i")
+
+
+class Meter(Protocol):
+    """Counts the requests of one version of an API, while metrics are on."""
+
+    def count(self, request: Message, response: Message | None, started_s: float) -> None: ...
 
 
 @dataclass(slots=True)
@@ -72,7 +80,7 @@ class Pending:
     def take(self) -> Answer | None:
         """CloseConnection."""
         try:
-            return _frame(self._route, self._ctx.correlation_id, self.later.response())
+            return _respond(self._route, self._request, self._ctx, self.later.response())
         except (CloseConnection, AssertionError):
             raise
         except Exception as error:
@@ -82,10 +90,11 @@ class Pending:
 class _Route:
     """One API at one version, with its codecs at hand."""
 
-    __slots__ = ("api", "decode", "encode_chunks", "header")
+    __slots__ = ("api", "decode", "encode_chunks", "header", "meter")
 
     def __init__(self, api: Api, version: int, limits: Limits) -> None:
         self.api = api
+        self.meter: Meter | None = None
         # Kafka reads no further than the request's end, and librdkafka 2.x sends more (Metadata).
         self.decode = codec.decoder(api.request, version, exact=False, limits=limits)
         self.encode_chunks = codec.chunk_encoder(api.response, version)
@@ -118,6 +127,7 @@ class Dispatcher:
         self._routes: dict[int, _Route] = {}
         self._apis: dict[int, Api] = {api.key: api for api in apis}
         self._intercepts: dict[int, Intercept] = {}
+        self.create_meter: Callable[[Api, int], Meter] | None = None  # set before any request
 
     @property
     def quotas(self) -> ClientQuotas | None:
@@ -171,6 +181,9 @@ class Dispatcher:
             header.correlation_id,
             header.client_id,
         )
+        meter = route.meter
+        if meter is not None:
+            ctx.started_s = perf_counter()
         if has_quotas:
             ctx.usage = self._quotas.usage(request, ctx, len(view), started_s)
         try:
@@ -181,11 +194,14 @@ class Dispatcher:
             if ctx.usage is not None:
                 result = ctx.usage.finish(result)
             if result is None:
-                return None
+                return None if meter is None else _respond(route, request, ctx, None)
             if type(result) is CoroutineType:
                 return Deferred(self._finish(route, request, ctx, result))
             if isinstance(result, Later):
                 return Pending(result, route, request, ctx)
+            # `_respond`, without the cost of another call.
+            if meter is not None and connection.principal is not CONTROL:
+                meter.count(request, result, ctx.started_s)  # type: ignore[arg-type]
             return _frame(route, header.correlation_id, result)  # type: ignore[arg-type]
         except (CloseConnection, AssertionError):
             raise
@@ -238,7 +254,7 @@ class Dispatcher:
             response = await coroutine
             if isinstance(response, Later):
                 return Pending(response, route, request, ctx)
-            return None if response is None else _frame(route, ctx.correlation_id, response)
+            return _respond(route, request, ctx, response)
         except (CloseConnection, AssertionError):
             raise
         except Exception as error:
@@ -256,6 +272,8 @@ class Dispatcher:
                 f"{api.name} is supported in versions {api.versions}, not {version}"
             )
         route = self._routes[key << 16 | version] = _Route(api, version, self.limits)
+        if self.create_meter is not None:
+            route.meter = self.create_meter(api, version)
         return route
 
     def _unsupported_api_versions(self, correlation_id: int) -> Answer:
@@ -266,6 +284,15 @@ class Dispatcher:
         served = self._apis[ApiKey.API_VERSIONS]
         response = api_versions.unsupported_version(served.min_version, served.max_version)
         return _frame(route, correlation_id, response)
+
+
+def _respond(
+    route: _Route, request: Message, ctx: RequestContext, response: Message | None
+) -> Answer | None:
+    """Count a finished request, unless the console or a scrape made it, and encode its response."""
+    if route.meter is not None and ctx.connection.principal is not CONTROL:
+        route.meter.count(request, response, ctx.started_s)
+    return None if response is None else _frame(route, ctx.correlation_id, response)
 
 
 def _frame(route: _Route, correlation_id: int, response: Message) -> Answer:
@@ -305,7 +332,7 @@ def _failed(
         ) from error
     if ctx.usage is not None:
         ctx.usage.finish(response)
-    return _frame(route, ctx.correlation_id, response)
+    return _respond(route, request, ctx, response)
 
 
 if TYPE_CHECKING:

@@ -10,8 +10,12 @@ from importlib.util import find_spec
 
 from kbroker.local.inputs import UserError
 
+CONSOLE_URL_VARIABLE = "KBROKER_CONSOLE_URL"
+CONSOLE_TOKEN_VARIABLE = "KBROKER_CONSOLE_TOKEN"
+METRICS_URL_VARIABLE = "KBROKER_METRICS_URL"
 
-def require_extra(option: str) -> None:
-    """Raise UserError, which names `option`, unless the extra `web` is installed."""
-    if find_spec("hypercorn") is None or find_spec("starlette") is None:
+
+def require_extra(option: str, *modules: str) -> None:
+    """Raise UserError, which names `option`, unless the extra `web` and `modules` are installed."""
+    if not all(map(find_spec, ("hypercorn", "starlette", *modules))):
         raise UserError(f"{option} needs the extra web. Install it: pip install 'kbroker[web]'.")

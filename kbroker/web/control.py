@@ -40,7 +40,7 @@ def control_app(hub: Hub) -> Starlette:
     async def operate(request: Request) -> Response:
         try:
             result = await perform(
-                hub, _NAMES[request.scope["path"]], _arguments(await request.body())
+                hub, _NAMES[request.scope["path"]], parse_arguments(await request.body())
             )
         except ControlError as error:
             kind, status = next(each for each in _STATUSES if isinstance(error, each[0]))
@@ -52,7 +52,8 @@ def control_app(hub: Hub) -> Starlette:
     return Starlette(routes=routes, exception_handlers={HTTPException: _no_route})
 
 
-def _arguments(body: bytes) -> Fields:
+def parse_arguments(body: bytes) -> Fields:
+    """Parse the body of a call. Raises InvalidArgument unless it is a JSON object or empty."""
     try:
         arguments = json.loads(body.strip() or b"{}")
     except (ValueError, RecursionError) as error:

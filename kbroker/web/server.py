@@ -23,12 +23,18 @@ if TYPE_CHECKING:
 KEEP_ALIVE_S: Final = 120
 
 
+def listen_address(text: str, option: str) -> tuple[str, int]:
+    """Parse [HOST:]PORT, where the host defaults to loopback. Raises UserError."""
+    host, port = parse_address(text if ":" in text else f":{text}", option)
+    return host or HOST, port
+
+
 def loopback_address(text: str, option: str) -> tuple[str, int]:
     """Parse [HOST:]PORT. Raises UserError unless the host is a loopback address."""
-    host, port = parse_address(text if ":" in text else f":{text}", option)
-    if host and not is_loopback(host):
+    host, port = listen_address(text, option)
+    if not is_loopback(host):
         raise UserError(f"{option} {text}: only a loopback address, such as {HOST}, is allowed.")
-    return host or HOST, port
+    return host, port
 
 
 class WebServer:

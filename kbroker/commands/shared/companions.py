@@ -36,6 +36,19 @@ def add_companion_options(parser: argparse.ArgumentParser) -> None:
         f"loopback address; port 0 picks a free port; the token is ${TOKEN_VARIABLE} or random",
     )
     parser.add_argument(
+        "--console",
+        nargs="?",
+        const="0",
+        metavar="HOST:PORT",
+        help="serve the web console at this loopback address (default: a free port), and print "
+        "its URL",
+    )
+    parser.add_argument(
+        "--metrics",
+        metavar="HOST:PORT",
+        help="serve /metrics for Prometheus, /health and /ready at this address",
+    )
+    parser.add_argument(
         "--seed",
         metavar="FILE",
         help="create the topics and records in this file of JSON lines at the start",
@@ -49,10 +62,15 @@ class Companions:
         """Check the options and read the seed. Raises UserError."""
         self.environment: dict[str, str] = {}  # where programs find the services, once they run
         self._hosted = None
-        if arguments.control is not None or arguments.seed is not None:
+        options = (arguments.control, arguments.console, arguments.metrics, arguments.seed)
+        if any(each is not None for each in options):
             from .hosted import Hosted
 
             self._hosted = Hosted(arguments, self.environment)
+
+    @property
+    def console_url(self) -> str | None:
+        return None if self._hosted is None else self._hosted.console_url
 
     def announcement(self) -> str:
         """Return lines of NAME=VALUE to print before `ready:`, without what the user has set."""

@@ -8,6 +8,8 @@ import shutil
 from contextlib import ExitStack, asynccontextmanager, closing
 from typing import TYPE_CHECKING, Any
 
+import trio
+
 from kbroker.control import TOKEN_VARIABLE, URL_VARIABLE
 from kbroker.control.hosting import HubPort, cluster_node, open_hub, plant, single_broker
 from kbroker.control.link import plain_nursery
@@ -16,7 +18,12 @@ from kbroker.control.seed import read_seed
 from kbroker.local.inputs import UserError
 from kbroker.local.temporary import make_temporary_directory
 from kbroker.local.text_files import read_text
-from kbroker.web import require_extra
+from kbroker.web import (
+    CONSOLE_TOKEN_VARIABLE,
+    CONSOLE_URL_VARIABLE,
+    METRICS_URL_VARIABLE,
+    require_extra,
+)
 
 if TYPE_CHECKING:
     import argparse
@@ -46,6 +53,8 @@ class Hosted:
         self._arguments = arguments
         self._environment = environment
         self._seed = read_seed(arguments.seed)
+        self._started = trio.Event()
+        self.console_url: str | None = None
 
     def _bind_services(self, stack: ExitStack) -> Services:
         """Take the addresses of all HTTP services that are asked for. Raises UserError."""
@@ -61,17 +70,63 @@ class Hosted:
             server = stack.enter_context(closing(WebServer(*address)))
             self._environment |= {URL_VARIABLE: server.url, TOKEN_VARIABLE: token}
             services.append((server, lambda hub: Guarded(control_app(hub), token)))
+        if self._arguments.console is not None:
+            services += self._bind_console(stack)
         return services
+
+    def _bind_console(self, stack: ExitStack) -> Services:
+        require_extra("--console")
+        from kbroker.web.console.app import Console, console_app, console_url
+        from kbroker.web.guards import token_from
+        from kbroker.web.server import WebServer, loopback_address
+
+        def create_app(hub: Hub) -> ASGIApp:
+            control = None if self._arguments.control is None else hub
+            return console_app(Console(hub.client, control), token)
+
+        token = token_from(CONSOLE_TOKEN_VARIABLE)
+        address = loopback_address(self._arguments.console, "--console")
+        server = stack.enter_context(closing(WebServer(*address)))
+        self.console_url = self._environment[CONSOLE_URL_VARIABLE] = console_url(server.url, token)
+        return [(server, create_app)]
+
+    def _bind_metrics(self, stack: ExitStack) -> Services:
+        if self._arguments.metrics is None:
+            return []
+        require_extra("--metrics", "prometheus_client")
+        from kbroker.web.guards import Guarded, is_loopback
+        from kbroker.web.metrics import metrics_app
+        from kbroker.web.server import WebServer, listen_address
+
+        def create_app(hub: Hub) -> ASGIApp:
+            app = metrics_app(hub, self._started)
+            return Guarded(app, None, is_local=is_loopback(host), body_bytes_max=0)
+
+        host, port = listen_address(self._arguments.metrics, "--metrics")
+        server = stack.enter_context(closing(WebServer(host, port)))
+        self._environment[METRICS_URL_VARIABLE] = f"{server.url}/metrics"
+        return [(server, create_app)]
+
+    @asynccontextmanager
+    async def _hub(self, port: HubPort | None, metrics: Services) -> AsyncIterator[Hub]:
+        """Serve the metrics from the start, so that /health responds during a long recovery."""
+        has_tap = self._arguments.control is not None
+        async with (
+            open_hub(port, has_tap=has_tap, has_metrics=bool(metrics)) as hub,
+            _serving(metrics, hub),
+        ):
+            yield hub
 
     @asynccontextmanager
     async def broker(self, settings: BrokerSettings) -> AsyncIterator[Agent]:
         with ExitStack() as stack:
             services = self._bind_services(stack)
             async with (
-                open_hub(None) as hub,
+                self._hub(None, self._bind_metrics(stack)) as hub,
                 single_broker(hub, settings, self._seed) as agent,
                 _serving(services, hub),
             ):
+                self._started.set()
                 yield agent
 
     def run_cluster(
@@ -89,17 +144,19 @@ class Hosted:
 
         @asynccontextmanager
         async def with_hub() -> AsyncIterator[None]:
-            async with open_hub(port) as hub:
+            async with self._hub(port, metrics) as hub:
                 hubs.append(hub)
                 yield
 
         async def with_services(*arguments: Any) -> int:
             await plant(hubs[0], seed)
             async with _serving(services, hubs[0]):
+                self._started.set()
                 return await task(*arguments)
 
         with ExitStack() as stack:
             services = self._bind_services(stack)
+            metrics = self._bind_metrics(stack)
             port = stack.enter_context(closing(HubPort()))
             path = _write_hub_file(stack, port.address, options.get("directory") is None)
             keys = {**settings, HUB_FILE_KEY: path}

@@ -31,6 +31,9 @@ if TYPE_CHECKING:
 
     from kbroker.control.link import Call
     from kbroker.control.messages import Fields
+    from kbroker.metrics.families import Sample
+    from kbroker.metrics.node import NodeMetrics
+    from kbroker.network.transport import Stream
     from kbroker.node.assembly import Parts
     from kbroker.node.settings import BrokerSettings
 
@@ -71,6 +74,7 @@ class Agent:
         self._formatted: Files | None = None  # the data before the first run wrote anything
         self._run: _Run | None = None
         self._parts: Parts | None = None
+        self._metrics: NodeMetrics | None = None
         self._exchanges: list[trio.CancelScope] = []
         self._nursery: trio.Nursery
 
@@ -92,6 +96,12 @@ class Agent:
         """Wait until all groups and transactions are loaded."""
         if self._run is not None and self._parts is not None:
             await self._run.broker.wait_loaded()
+
+    async def connect_to_broker(self, host: str, port: int) -> Stream:
+        """Connect to another broker with the credentials of this one. Raises OSError."""
+        if self._parts is None:
+            raise ConnectionRefusedError(f"node {self._node_id} has stopped")
+        return await self._parts.peers.connect(host, port)
 
     async def handle(self, name: str, arguments: Fields) -> Any:
         return await getattr(self, f"do_{name}")(**arguments)
@@ -131,7 +141,7 @@ class Agent:
             if self._parts is not None:
                 self._parts.store.release_files()
             self._disk.release_locks()
-            self._run = self._parts = None
+            self._run = self._parts = self._metrics = None
             run.ended.set()
 
     def _on_assembled(self, parts: Parts) -> None:
@@ -139,7 +149,12 @@ class Agent:
         self._settings = replace(self._settings, topics=(), cluster_id=parts.services.cluster_id)
         if self._is_new and self._formatted is None:
             self._formatted = read_files(self._log_dirs, FORMATTED_BYTES_MAX)
-        self._tap.install(parts)
+        if self._state["has_tap"]:
+            self._tap.install(parts)
+        if self._state["has_metrics"]:
+            from kbroker.metrics.node import NodeMetrics
+
+            self._metrics = NodeMetrics(parts)
         self._apply_state()
 
     def _apply_state(self) -> None:
@@ -236,6 +251,14 @@ class Agent:
             finally:
                 self._exchanges.remove(scope)
         raise ControlError(f"Node {self._node_id} has stopped.")
+
+    async def do_metrics(self) -> list[Sample]:
+        return [] if self._metrics is None else self._metrics.samples()
+
+    async def do_why_not_ready(self) -> str | None:
+        from kbroker.metrics.node import why_not_ready
+
+        return why_not_ready(self._serving)
 
     async def do_formatted(self) -> Files | None:
         """Return the data as it was formatted, or None if it was in use before this process."""

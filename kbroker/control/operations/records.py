@@ -51,7 +51,7 @@ async def produce(
     given = [parse_given(each, f"Record {number}") for number, each in enumerate(records, 1)]
     given = [r if r.partition is not None else r._replace(partition=partition) for r in given]
     async with hub.client() as cluster:
-        await _write(cluster, topic, given)
+        await write_records(cluster, topic, given)
 
 
 async def read(
@@ -92,7 +92,7 @@ async def plant_seed(hub: Hub) -> None:
         for topic, records in hub.seed.records.items():
             partitions = await partitions_of(cluster, topic, None)
             if not any((await offsets_for(cluster, dict.fromkeys(partitions, END))).values()):
-                await _write(cluster, topic, records)
+                await write_records(cluster, topic, records)
 
 
 async def partitions_of(cluster: Cluster, topic: str, only: int | None) -> list[TopicPartition]:
@@ -113,7 +113,7 @@ async def _create(hub: Hub, wanted: Sequence[TopicArgument]) -> None:
     await hub.spread_metadata()
 
 
-async def _write(cluster: Cluster, topic: str, records: Sequence[GivenRecord]) -> None:
+async def write_records(cluster: Cluster, topic: str, records: Sequence[GivenRecord]) -> None:
     # Seeded, so that records without a key go to the same partitions in every run.
     producer = Producer(cluster, topic, random.Random(0))
     await producer.start()

@@ -1,0 +1,1 @@
+"""Measures a broker for `--metrics`. `kbroker.web.metrics` serves the result to Prometheus."""

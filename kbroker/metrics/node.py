@@ -1,0 +1,146 @@
+"""Turns the counters and the state of one running broker into samples."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter, defaultdict
+from typing import TYPE_CHECKING, Final
+
+from kbroker.partitions.counts import BrokerCounts, TopicCounts
+from kbroker.wire.errors import ErrorCode
+
+from . import families
+from .requests import FetchMeter, RequestMeter, meter_for
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from kbroker.controller.controller import Controller
+    from kbroker.node.assembly import Parts
+    from kbroker.partitions.table import PartitionTable
+    from kbroker.requests.api import Api
+
+    from .families import Sample
+
+QUANTILES: Final = ("0.50", "0.75", "0.95", "0.98", "0.99", "0.999")  # as the JMX exporter spells
+
+
+class NodeMetrics:
+    """Counts from its creation, which must precede the broker's first request."""
+
+    def __init__(self, parts: Parts) -> None:
+        self._parts = parts
+        self._meters: dict[tuple[str, int], RequestMeter] = {}
+        self._counts = BrokerCounts()
+        parts.table.count_in(self._counts)
+        parts.dispatcher.create_meter = self._create_meter
+
+    def _create_meter(self, api: Api, version: int) -> RequestMeter:
+        return self._meters.setdefault((api.name, version), meter_for(api, self._counts.topics))
+
+    def samples(self) -> list[Sample]:
+        return [
+            *self._topic_samples(),
+            *self._request_samples(),
+            *_replica_samples(self._parts.table),
+            *_log_samples(self._parts),
+            *_controller_samples(self._parts.controller),
+        ]
+
+    def _topic_samples(self) -> Iterator[Sample]:
+        total = TopicCounts()
+        total.add(self._counts.removed)
+        for topic, counts in self._counts.topics.items():
+            if isinstance(topic, str):
+                total.add(counts)
+                yield from _traffic_samples(counts, topic=topic)
+        yield from _traffic_samples(total)
+        yield families.REPLICATED.sample(total.replication_bytes_out)
+        yield families.ISR_SHRINKS.sample(total.isr_shrinks)
+        yield families.ISR_EXPANDS.sample(total.isr_expands)
+
+    def _request_samples(self) -> Iterator[Sample]:
+        by_request: dict[str, list[RequestMeter]] = defaultdict(list)
+        errors: dict[str, Counter[int]] = defaultdict(Counter)
+        for (api, version), meter in self._meters.items():
+            errors[api] += meter.errors
+            for request, meters in _by_request_label(api, meter).items():
+                if count := sum(each.requests for each in meters):
+                    by_request[request] += meters
+                    yield families.REQUESTS.sample(count, request=request, version=str(version))
+        for request, meters in by_request.items():
+            yield from _time_samples(request, meters)
+        for api, codes in errors.items():
+            for code, count in codes.items():
+                yield families.ERRORS.sample(count, request=api, error=ErrorCode(code).name)
+
+
+def why_not_ready(parts: Parts) -> str | None:
+    """Return what keeps a started node from serving clients, or None."""
+    if parts.stopping.is_set():
+        return "is stopping"
+    if not parts.controller.has_quorum:
+        return "has no contact with an active controller"
+    broker = parts.controller.image.brokers.get(parts.services.node_id)
+    return None if broker is None or broker.is_active else "is fenced or shutting down"
+
+
+def _by_request_label(api: str, meter: RequestMeter) -> dict[str, list[RequestMeter]]:
+    if not isinstance(meter, FetchMeter):
+        return {api: [meter]}
+    followers = meter.followers
+    return {api: [meter, followers], "FetchConsumer": [meter], "FetchFollower": [followers]}
+
+
+def _traffic_samples(counts: TopicCounts, **labels: str) -> Iterator[Sample]:
+    yield families.BYTES_IN.sample(counts.bytes_in, **labels)
+    yield families.RECORDS_IN.sample(counts.records_in, **labels)
+    yield families.BYTES_OUT.sample(counts.bytes_out, **labels)
+
+
+def _time_samples(request: str, meters: Sequence[RequestMeter]) -> Iterator[Sample]:
+    times_s = sorted(time_s for each in meters for time_s in each.times_s)
+    for quantile in QUANTILES:
+        time_s = times_s[int(float(quantile) * len(times_s))]
+        yield families.TIMES.sample(1000 * time_s, request=request, quantile=quantile)
+    yield families.TIMES.sample(sum(m.requests for m in meters), "_count", request=request)
+    yield families.TIMES.sample(1000 * sum(m.total_s for m in meters), "_sum", request=request)
+
+
+def _replica_samples(table: PartitionTable) -> Iterator[Sample]:
+    led = [each for each in table if each.is_leader]
+    behind = [each for each in led if len(each.isr) < len(each.replicas)]
+    yield families.REPLICAS.sample(len(table))
+    yield families.LEADERS.sample(len(led))
+    yield families.UNDER_REPLICATED.sample(len(behind))
+    yield families.UNDER_MIN_ISR.sample(
+        sum(len(each.isr) < each.log.config.min_insync_replicas for each in behind)
+    )
+
+
+def _log_samples(parts: Parts) -> Iterator[Sample]:
+    uncleanable: Counter[str] = Counter()
+    for partition in parts.table:
+        if partition.offline:
+            continue
+        log = partition.log
+        labels = {"topic": partition.topic, "partition": str(partition.index)}
+        yield families.LOG_SIZE.sample(log.size, **labels)
+        yield families.LOG_START.sample(log.log_start_offset, **labels)
+        yield families.LOG_END.sample(log.log_end_offset, **labels)
+        uncleanable[os.path.dirname(log.directory.path)] += parts.cleaner.is_uncleanable(log)
+    for path, count in uncleanable.items():
+        printable = path.encode(errors="backslashreplace").decode()
+        yield families.UNCLEANABLE.sample(count, logDirectory=printable)
+
+
+def _controller_samples(controller: Controller) -> Iterator[Sample]:
+    image = controller.image
+    leaders = [p.leader for topic in image.topics.values() for p in topic.partitions.values()]
+    fenced = sum(each.fenced for each in image.brokers.values())
+    yield families.ACTIVE.sample(int(controller.is_active))
+    yield families.OFFLINE.sample(sum(leader < 0 for leader in leaders))
+    yield families.TOPICS.sample(len(image.topics))
+    yield families.PARTITIONS.sample(len(leaders))
+    yield families.UNFENCED.sample(len(image.brokers) - fenced)
+    yield families.FENCED.sample(fenced)

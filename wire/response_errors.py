@@ -1,0 +1,38 @@
+"""Finds the error codes in a response of any API."""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import Any
+
+
+def error_codes(response: Any) -> list[int]:
+    """Return every error code other than NONE in a response, as often as it occurs."""
+    found: list[int] = []
+    _collect([response], found)
+    return found
+
+
+def _collect(structs: list[Any], found: list[int]) -> None:
+    codes, lists = _error_fields(structs[0].__class__)
+    for struct in structs:
+        for field in codes:
+            if code := getattr(struct, field):
+                found.append(code)
+        for field in lists:
+            if items := getattr(struct, field):
+                _collect(items, found)
+
+
+@cache
+def _error_fields(kind: Any) -> tuple[list[str], list[str]]:
+    """Return the fields that are error codes, and the lists whose items contain some."""
+    codes = [name for name, *_ in kind.FIELDS if name.endswith("error_code")]
+    lists = [
+        name
+        for name, of_type, *_ in kind.FIELDS
+        if isinstance(of_type, tuple)
+        and isinstance(of_type[0], type)
+        and any(_error_fields(of_type[0]))
+    ]
+    return codes, lists
