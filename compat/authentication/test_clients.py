@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import ssl
 import time
+import warnings
 from pathlib import Path
 
 import confluent_kafka
@@ -52,6 +54,14 @@ class Credentials:
 @pytest.fixture(scope="module", autouse=True)
 def _topic(node):
     create_topic(node.bootstrap, TOPIC)
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _collect_refused_clients():
+    """Collect the sockets that a refused kafka-python leaks, before they fail the whole run."""
+    yield
+    with warnings.catch_warnings(action="ignore", category=ResourceWarning):
+        gc.collect()
 
 
 @pytest.fixture
