@@ -25,7 +25,11 @@ from kbroker import testing
 from kbroker.storage.batch import records
 from kbroker.wire.messages.share_fetch import ShareFetchRequest
 
-pytestmark = [pytest.mark.java, pytest.mark.client("java"), pytest.mark.needs(ShareFetchRequest)]
+pytestmark = [
+    pytest.mark.java,
+    pytest.mark.client("java"),
+    pytest.mark.needs.with_args(ShareFetchRequest),
+]
 
 VALUES = (b"reject", b"poison", b"retry", b"slow", *[b"plain"] * 96)
 DELIVERIES = len(VALUES) + 4 + 1
