@@ -65,9 +65,11 @@ class ConsumerStorm(RecordStorm):
 
     async def disturb(self, scene: Scene, clients: trio.Nursery, losses: Losses) -> None:
         await self.create(scene, TOPIC, PARTITIONS, {})
-        group = Group(scene)
-        clients.start_soon(group.run)
+        clients.start_soon(self.new_group(scene).run)
         await super().disturb(scene, clients, losses)
+
+    def new_group(self, scene: Scene) -> Group:
+        return Group(scene, Member)
 
 
 class Removed(Exception):
@@ -77,8 +79,9 @@ class Removed(Exception):
 class Group:
     """The members that are alive, and the checks across them."""
 
-    def __init__(self, scene: Scene) -> None:
+    def __init__(self, scene: Scene, member_class: type[Member]) -> None:
         self.scene = scene
+        self._member_class = member_class
         self.members: dict[int, Member] = {}
         self.offsets = count(1)
 
@@ -98,7 +101,7 @@ class Group:
     async def _run_members(self, slot: int) -> None:
         rng = self.scene.cluster.world.rng(f"consumer {slot}")
         for life in count():
-            member = self.members[slot] = Member(self, f"m{slot}.{life}", rng)
+            member = self.members[slot] = self._member_class(self, f"m{slot}.{life}", rng)
             await member.run()
             member.owned.clear()
             await trio.sleep(rng.uniform(AGAIN_S, 1))
@@ -190,6 +193,14 @@ class Member:
             subscribed_topic_names=[TOPIC],
             topic_partitions=[owned] if self.owned else [],
         )
+        response = await self._exchange(coordinator, request)
+        for topic in response.assignment.topic_partitions if response.assignment else ():
+            self._topic_id = topic.topic_id
+            return list(topic.partitions)
+        return []
+
+    async def _exchange(self, coordinator: Caller, request: Any) -> Any:
+        """Send a heartbeat, check its response and take the epoch."""
         response = await _call(coordinator, request, 1)
         if (
             response.error_code == ErrorCode.FENCED_MEMBER_EPOCH
@@ -199,10 +210,7 @@ class Member:
             raise Violation(f"the coordinator has lost epoch {self._epoch} of {self.name}")
         self._check(response.error_code)
         self._epoch = response.member_epoch
-        for topic in response.assignment.topic_partitions if response.assignment else ():
-            self._topic_id = topic.topic_id
-            return list(topic.partitions)
-        return []
+        return response
 
     async def _commit(self, coordinator: Caller) -> None:
         offset, conflict = next(self._group.offsets), self.conflict

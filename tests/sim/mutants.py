@@ -58,6 +58,30 @@ class Mutant(NamedTuple):
 
 MUTANTS = [
     Mutant(
+        "a streams task becomes active while another process still runs it",
+        "kbroker/coordinators/group/streams/reconciliation.py",
+        " if task not in group.active_tasks",
+        "",
+        nodes=3,
+        storm="streams",
+    ),
+    Mutant(
+        "a streams group does not repeat an assignment whose response was lost",
+        "kbroker/coordinators/group/streams/heartbeat.py",
+        " or has_missed_tasks:",
+        ":",
+        nodes=3,
+        storm="streams",
+    ),
+    Mutant(
+        "a streams group assigns a task before its revocation is confirmed",
+        "kbroker/coordinators/group/streams/group.py",
+        "value.active_tasks + value.active_tasks_pending_revocation",
+        "value.active_tasks",
+        nodes=3,
+        storm="streams",
+    ),
+    Mutant(
         "a new share partition skips the records that were locked at the last leader",
         "kbroker/coordinators/share/window.py",
         "self.extend(first - 1)",

@@ -4,6 +4,7 @@
     python -m tests.sim.storm --seeds 1000 --quorum              # who controls, and who may vote
     python -m tests.sim.storm --seeds 1000 --aimed               # faults while writes are pending
     python -m tests.sim.storm --seeds 1000 --consumers           # a consumer group of KIP-848
+    python -m tests.sim.storm --seeds 1000 --streams             # a streams group of KIP-1071
 
 A run that fails is repeated with fewer and fewer faults. What is left of them is printed as a
 storm that a test can keep (`tests/sim/test_storms.py`).
@@ -177,6 +178,7 @@ def main() -> int:
     from .quorum_storm import QuorumStorm
     from .record_storm import RecordStorm
     from .share_storm import ShareStorm
+    from .streams_storm import StreamsStorm
 
     parser = argparse.ArgumentParser(prog="python -m tests.sim.storm", description=__doc__)
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
@@ -189,6 +191,7 @@ def main() -> int:
     parser.add_argument("--aimed", action="store_true", help="aim faults at pending writes")
     parser.add_argument("--consumers", action="store_true", help="run a KIP-848 consumer group")
     parser.add_argument("--share", action="store_true", help="run a share group")
+    parser.add_argument("--streams", action="store_true", help="run a streams group")
     parser.add_argument("--first", action="store_true", help="end with the first that fails")
     options = parser.parse_args()
     began, failed, done = time.monotonic(), 0, 0
@@ -215,6 +218,8 @@ def main() -> int:
             storm = ConsumerStorm(seed)
         elif options.share:
             storm = ShareStorm(seed)
+        elif options.streams:
+            storm = StreamsStorm(seed)
         elif options.quorum:
             storm = QuorumStorm.of(seed)
         else:

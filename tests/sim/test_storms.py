@@ -24,6 +24,7 @@ from .quorum_storm import QuorumStorm
 from .record_storm import RecordStorm
 from .share_storm import ShareStorm
 from .storm import failure, shrunk
+from .streams_storm import StreamsStorm
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -125,10 +126,17 @@ def test_storms_of_a_share_group(seed):
     assert failure(ShareStorm(seed)) is None
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 3])
+def test_storms_of_a_streams_group(seed):
+    assert failure(StreamsStorm(seed)) is None
+
+
 KINDS: dict[str, Callable[[int], Storm]] = {
     "of a quorum": QuorumStorm.of,
     "over one node": RecordStorm.of,
     "of a consumer group": ConsumerStorm,
+    "of a streams group": StreamsStorm,
 }
 if "KBROKER_STORM_S" in os.environ:
     KINDS["over three nodes"] = partial(RecordStorm.of, nodes=3)
