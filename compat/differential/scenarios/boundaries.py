@@ -85,6 +85,11 @@ BY_FIELD = (
     ApiKey.ALTER_CLIENT_QUOTAS,
     ApiKey.DELETE_TOPICS,  # the last, as the others ask for the topic
 )
+OF_STREAMS = (
+    ApiKey.STREAMS_GROUP_HEARTBEAT,
+    ApiKey.STREAMS_GROUP_DESCRIBE,
+    ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE,
+)
 # (API, field=value as in the step's name): why it is not asked.
 LEFT_OUT = {
     ("Metadata", "allow_auto_topic_creation=True"): "metadata.auto_created asks it",
@@ -129,6 +134,7 @@ WHOLE: dict[int, dict[str, object]] = {
     ApiKey.ALTER_CONFIGS: {"validate_only": True},
     ApiKey.INCREMENTAL_ALTER_CONFIGS: {"validate_only": True},
     ApiKey.API_VERSIONS: {"client_software_name": "a", "client_software_version": "1"},
+    ApiKey.STREAMS_GROUP_HEARTBEAT: {"instance_id": None, "member_epoch": 1},
     ApiKey.INIT_PRODUCER_ID: {"transactional_id": None},
 }
 # Fields in which the default, 0, makes a request malformed, or any name is refused.
@@ -234,10 +240,15 @@ def there(peer: Peer) -> None:
     one_field_at_a_time(peer)
 
 
-def one_field_at_a_time(peer: Peer) -> None:
+@scenario()
+def streams_apis(peer: Peer) -> None:
+    one_field_at_a_time(peer, OF_STREAMS)
+
+
+def one_field_at_a_time(peer: Peer, keys: tuple[ApiKey, ...] = BY_FIELD) -> None:
     await_coordinator(peer, peer.name("none"))
     await_transactions(peer)
-    for key in BY_FIELD:
+    for key in keys:
         api = API_TABLE[key].name
         for version in peer.versions.get(key, range(0)):
             request = whole(peer, key, version)

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from compat.differential.asking import NO_SUCH_ID, Topic, make_topic
 from compat.differential.group_asking import await_coordinator
 from compat.differential.scenarios import scenario
-from compat.differential.scenarios.boundaries import BY_FIELD, fields, whole
+from compat.differential.scenarios.boundaries import BY_FIELD, OF_STREAMS, fields, whole
 from compat.differential.transaction_asking import await_transactions
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 
@@ -62,10 +62,16 @@ def there(peer: Peer) -> None:
     everything_twice(peer, Named(make_topic(peer, "none", 2), make_topic(peer, "other", 2)))
 
 
-def everything_twice(peer: Peer, topic: Named) -> None:
+@scenario()
+def streams_apis(peer: Peer) -> None:
+    topics = Named(make_topic(peer, "none", 1), make_topic(peer, "other", 1))
+    everything_twice(peer, topics, OF_STREAMS)
+
+
+def everything_twice(peer: Peer, topic: Named, keys: tuple[ApiKey, ...] = BY_FIELD) -> None:
     await_coordinator(peer, peer.name("none"))
     await_transactions(peer)
-    for key in BY_FIELD:
+    for key in keys:
         api = API_TABLE[key].name
         creates = key == ApiKey.METADATA and not topic.partitions
         for version in peer.shared(API_TABLE[key].request, NO_CREATION_SINCE if creates else 0):
@@ -98,9 +104,11 @@ def _doubled(
 ) -> Iterator[tuple[str, Struct, str, list[object]]]:
     """(what stands twice and how, where, which list, what it is then)."""
     for field in fields(struct, version):
-        if not field.is_array:
-            continue
         here = f"{path}{field.name}"
+        if not field.is_array:
+            if not isinstance(field.element, str):
+                yield from _doubled(getattr(struct, field.name), version, topic, f"{here}.")
+            continue
         for element in getattr(struct, field.name) or ():
             yield f"{here} twice", struct, field.name, [element, deepcopy(element)]
             for what, other in _others(field, element, version, topic):
