@@ -41,6 +41,12 @@ SHOWN = {
     "consumer_groups.states: * emptied": "assigns_to_empty_groups",
     "consumer_groups.settings: * prefers another assignor": "reassigns_for_another_assignor",
     "consumer_migration.online: malformed subscription": "checks_classic_joins_of_consumer_groups",
+    "streams_groups.states: * emptied": "assigns_to_empty_groups",
+    "streams_groups.static_members: *": "has_static_streams_members",
+    "*streams_*: *instance_id*": "has_static_streams_members",
+    "streams_groups.standbys: another: *": "changes_task_roles_in_place",
+    "streams_groups.task_offsets: *": "tracks_task_offsets",
+    "streams_groups.errors: *warmup_tasks*": "tracks_task_offsets",
     "configs.resources: v* 32 '*' *.ms=1": "shows_bounds_of_group_keys",
     "configs.resources: v* 32 '*' *.replicas=100": "shows_bounds_of_group_keys",
     "configs.resources: v* 4 '*' log.cleanup.policy=*,*": "refuses_repeated_entries",
@@ -90,6 +96,8 @@ def cause_of(difference: Difference, old: Release, new: Release) -> Cause | None
     behaviours = (name for pattern, name in SHOWN.items() if fnmatchcase(step, pattern))
     if behaviour := next(behaviours, None):
         return Cause("behaviour", behaviour)
+    if path == "task_offset_interval_ms" or re.match(r"(Task\w+|WarmupTasks) are not", str(left)):
+        return Cause("behaviour", "tracks_task_offsets")
     if found := re.fullmatch(r"api_keys\.(\d+)(?:\.max_version)?", path):
         key = int(found[1])
         versions = old.api_versions(key), new.api_versions(key)

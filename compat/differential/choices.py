@@ -10,33 +10,11 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
-from kbroker.wire.api_keys import ApiKey
-
 from .compare import UNHEARD
 from .peer import SILENT
 
 if TYPE_CHECKING:
     from .compare import Difference
-
-
-NOT_BUILT = (
-    ApiKey.ALTER_REPLICA_LOG_DIRS,
-    ApiKey.SHARE_GROUP_HEARTBEAT,
-    ApiKey.SHARE_GROUP_DESCRIBE,
-    ApiKey.SHARE_FETCH,
-    ApiKey.SHARE_ACKNOWLEDGE,
-    ApiKey.INITIALIZE_SHARE_GROUP_STATE,
-    ApiKey.READ_SHARE_GROUP_STATE,
-    ApiKey.WRITE_SHARE_GROUP_STATE,
-    ApiKey.DELETE_SHARE_GROUP_STATE,
-    ApiKey.READ_SHARE_GROUP_STATE_SUMMARY,
-    ApiKey.STREAMS_GROUP_HEARTBEAT,
-    ApiKey.STREAMS_GROUP_DESCRIBE,
-    ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS,
-    ApiKey.ALTER_SHARE_GROUP_OFFSETS,
-    ApiKey.DELETE_SHARE_GROUP_OFFSETS,
-    ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE,
-)
 
 
 @dataclass(frozen=True)
@@ -68,12 +46,16 @@ def _plain(text: str) -> str:
 
 
 CHOICES: tuple[Choice, ...] = (
-    # Only what is built is advertised.
-    *(Choice("not advertised", "*", f"api_keys.{int(key)}", right="(absent)") for key in NOT_BUILT),
-    Choice("not advertised", "*", "*_features.*", right="(absent)"),
     # Apache Kafka answers that the topic is not there yet.
     Choice("created topics", "metadata.auto_created: v* asked", "topics*"),
+    Choice("created topics", "streams_topologies.failed_creation: * joins", "*.status_detail"),
+    # Apache Kafka leaves these members of streams groups without their tasks.
+    Choice("tasks are kept", "streams_groups.errors: * has missed its tasks", "*_tasks", "None"),
+    Choice(
+        "tasks are kept", "streams_groups.static_members: * process joins", "active_tasks", "<>"
+    ),
     # An exception inside Apache Kafka; a clear error here.
+    Choice("a clear error", "streams_topologies.unusable: malformed * joins", "error_*"),
     Choice("a clear error", "consumer_groups.regexes: *", "error_message", "*internal error."),
     Choice("a clear error", "metadata.by_id: * null name, no id", "*"),
     Choice("a clear error", "boundaries.*: Metadata v* topics.name=None", "*"),
@@ -231,7 +213,7 @@ CHOICES: tuple[Choice, ...] = (
 
 # In short; docs/differences.md says more under the same names.
 REASONS = {
-    "not advertised": "What is not built is not advertised.",
+    "tasks are kept": "A lost response or a static rejoin costs a streams member no tasks.",
     "a node alone": "A node's own controller is reached within the process.",
     "created topics": "Metadata that creates a topic is answered with the topic, not an error.",
     "a clear error": "Where Apache Kafka fails internally or is silent, an error says why.",

@@ -26,6 +26,7 @@ BY_NAME = {api.name: api for api in API_TABLE.values()}
 VALID, INVALID, BOUNDARY = KINDS = ("valid", "invalid", "boundary")
 # What is asked of no broker, and why.
 LEFT_OUT = {
+    ("StreamsGroupTopologyDescriptionUpdate", 0, VALID): "needs a Java plugin",
     ("UnregisterBroker", 0, VALID): "the broker would be gone for all that follows",
     **{("DescribeAcls", v, VALID): "needs an authorizer: see test_secured.py" for v in (1, 2, 3)},
     ("AddRaftVoter", 0, VALID): "needs another controller",

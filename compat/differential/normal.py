@@ -159,6 +159,12 @@ def _sorted(value: Tree, names: Names) -> Tree:
     return sorted(value, key=str) if isinstance(value, list) else value
 
 
+def _sorted_topics(value: Tree, names: Names) -> Tree:
+    text = str(value).replace(names.prefix, "@")
+    found = re.fullmatch(r"(Internal topics are missing: )([^;]*)", text)
+    return found[1] + ", ".join(sorted(found[2].split(", "))) if found else text
+
+
 def _append_time(value: Tree, names: Names) -> Tree:
     return "APPEND TIME"
 
@@ -189,8 +195,9 @@ RULES: tuple[Rule, ...] = (
         ("partitions",),
         "in the order of a hash set",
         _sorted,
-        ("ConsumerGroupHeartbeat", "ConsumerGroupDescribe"),
+        ("StreamsGroupHeartbeat", "ConsumerGroupHeartbeat", "ConsumerGroupDescribe"),
     ),
+    Rule(("status_detail",), "names topics in the order of a hash map", _sorted_topics),
     Rule(("session_id",), "fetch session ids are random", _session_id),
     Rule(("log_append_time_ms", "transaction_start_time_ms"), "the broker's clock", _just_now),
     Rule(
@@ -274,6 +281,8 @@ UNORDERED: Mapping[tuple[str, str], tuple[str, ...]] = {
     ("AlterClientQuotas", "entries"): ("entity",),
     ("AlterClientQuotas", "entity"): ("entity_type",),
     ("ConsumerGroupDescribe", "groups"): ("group_id",),
+    ("StreamsGroupDescribe", "groups"): ("group_id",),
+    ("StreamsGroupDescribe", "members"): ("member_id",),
     ("ListGroups", "groups"): ("group_id",),
     ("CreatePartitions", "results"): ("name",),
     ("DescribeConfigs", "configs"): ("name",),

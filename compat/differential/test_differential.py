@@ -88,6 +88,20 @@ def test_two_releases_differ_where_their_data_says_so(old: str, new: str) -> Non
     assert {cause_of(each, *releases) for each in found} == causes(*releases)
 
 
+def test_api_versions_equals_that_of_apache_kafka(replayed: Run) -> None:
+    """Compare whole responses, with no intended difference allowed."""
+    theirs, ours = (
+        [
+            entry.answer
+            for entry in side["boundaries.there"].transcript
+            if entry.api == "ApiVersions" and entry.step.endswith("whole")
+        ]
+        for side in (replayed.left, replayed.right)
+    )
+    assert ours == theirs
+    assert len(ours[-1]["api_keys"]) == sum(api.is_advertised for api in apis_of(chosen()))
+
+
 def test_every_api_is_asked_something_valid_something_invalid_and_a_boundary(replayed: Run) -> None:
     rows = [
         (api.key, v)
@@ -101,7 +115,8 @@ def test_every_api_is_asked_something_valid_something_invalid_and_a_boundary(rep
 
 
 def test_each_list_of_each_request_is_asked_with_something_twice(replayed: Run) -> None:
-    asked = {entry.step for entry in replayed.right["twice.there"].transcript}
+    played = [each for name, each in replayed.right.items() if name.startswith("twice.")]
+    asked = {entry.step for each in played for entry in each.transcript}
     steps = [
         f"{api.name} v{version} {path} twice"
         for api in apis_of(chosen())

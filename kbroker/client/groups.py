@@ -23,6 +23,11 @@ from kbroker.wire.messages.share_group_describe import (
     ShareGroupDescribeRequest,
     ShareGroupDescribeResponse,
 )
+from kbroker.wire.messages.streams_group_describe import (
+    StreamsGroupDescribeRequest,
+    StreamsGroupDescribeResponse,
+    TaskIds,
+)
 from kbroker.wire.records.consumer_protocol_assignment import ConsumerProtocolAssignment
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
@@ -39,8 +44,9 @@ MessageT = TypeVar("MessageT", bound=Message)
 
 CONSUMER_TYPE = "consumer"  # the groups of KIP-848; older brokers have only classic ones
 SHARE_TYPE = "share"
+STREAMS_TYPE = "streams"
 CONSUMER_PROTOCOL = "consumer"
-DESCRIBED_TYPES = ("classic", CONSUMER_TYPE, SHARE_TYPE, "")
+DESCRIBED_TYPES = ("classic", CONSUMER_TYPE, SHARE_TYPE, STREAMS_TYPE, "")
 WITHOUT_MEMBERS = ("Empty", "Dead")  # states of a group
 _VERSION_BYTES = 2
 
@@ -64,6 +70,15 @@ class GroupMember:
     client_id: str
     host: str
     partitions: list[TopicPartition] = field(default_factory=list)
+
+
+@dataclass(slots=True, kw_only=True)
+class StreamsMember(GroupMember):
+    """A stream thread. Its partitions are the inputs of its active tasks, named like "0_2"."""
+
+    process_id: str
+    active_tasks: list[str]
+    standby_tasks: list[str]
 
 
 @dataclass(slots=True)
@@ -155,6 +170,8 @@ async def describe_group(cluster: Cluster, listing: GroupListing) -> GroupDescri
         return await cluster.retry(lambda: _describe_share(cluster, group_id))
     if listing.type == CONSUMER_TYPE:
         described = await cluster.retry(lambda: _describe_consumer(cluster, group_id))
+    elif listing.type == STREAMS_TYPE:
+        described = await cluster.retry(lambda: _describe_streams(cluster, group_id))
     else:
         described = await cluster.retry(lambda: _describe_classic(cluster, group_id))
     committed = await committed_offsets(cluster, group_id)
@@ -243,6 +260,44 @@ async def _describe_share(cluster: Cluster, group_id: str) -> GroupDescription:
     return GroupDescription(
         group_id, group.group_state, SHARE_TYPE, coordinator, group.assignor_name, members, lags
     )
+
+
+async def _describe_streams(cluster: Cluster, group_id: str) -> GroupDescription:
+    coordinator = await cluster.coordinator(group_id)
+    request = StreamsGroupDescribeRequest(group_ids=[group_id])
+    (group,) = (await cluster.ask(coordinator, request, StreamsGroupDescribeResponse)).groups
+    check(group.error_code, f"Cannot describe group {group_id!r}", group.error_message)
+    inputs = {
+        each.subtopology_id: each.source_topics + [t.name for t in each.repartition_source_topics]
+        for each in (group.topology and group.topology.subtopologies) or ()
+    }
+    await cluster.refresh(sorted({name for names in inputs.values() for name in names}))
+    members: list[GroupMember] = []
+    for each in group.members:
+        # A subtopology has as many tasks as its largest input topic has partitions.
+        partitions = [
+            (name, index)
+            for tasks in each.assignment.active_tasks
+            for name in inputs.get(tasks.subtopology_id, ())
+            for index in tasks.partitions
+            if name in cluster.topics and index < len(cluster.topics[name].partitions)
+        ]
+        members.append(
+            StreamsMember(
+                *(each.member_id, each.instance_id, each.client_id, each.client_host, partitions),
+                process_id=each.process_id,
+                active_tasks=_task_names(each.assignment.active_tasks),
+                standby_tasks=_task_names(each.assignment.standby_tasks),
+            )
+        )
+    assignor = group.assignor_name or ""
+    return GroupDescription(
+        group_id, group.group_state, STREAMS_TYPE, coordinator, assignor, members, []
+    )
+
+
+def _task_names(tasks: list[TaskIds]) -> list[str]:
+    return [f"{each.subtopology_id}_{index}" for each in tasks for index in each.partitions]
 
 
 def assigned_partitions(assignment: bytes) -> list[TopicPartition]:

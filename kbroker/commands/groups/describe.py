@@ -6,7 +6,13 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.client.groups import DESCRIBED_TYPES, SHARE_TYPE, describe_group
+from kbroker.client.groups import (
+    DESCRIBED_TYPES,
+    SHARE_TYPE,
+    STREAMS_TYPE,
+    StreamsMember,
+    describe_group,
+)
 from kbroker.commands.shared.output import FAINT, GOOD, WARNING, Column, count_text, print_json
 from kbroker.commands.shared.remote import chosen_groups, say_what_is_missing, with_cluster
 from kbroker.commands.shared.watching import (
@@ -158,10 +164,21 @@ def _shape(group: GroupDescription) -> dict[str, Json]:
                 "partitions": [
                     {"topic": topic, "partition": index} for topic, index in member.partitions
                 ],
+                **_tasks(member),
             }
             for member in group.members
         ],
         "partitions": partitions,
+    }
+
+
+def _tasks(member: GroupMember) -> dict[str, Json]:
+    if not isinstance(member, StreamsMember):
+        return {}
+    return {
+        "process_id": member.process_id,
+        "active_tasks": [*member.active_tasks],
+        "standby_tasks": [*member.standby_tasks],
     }
 
 
@@ -216,6 +233,8 @@ def _members(group: GroupDescription, shape: dict[str, Json]) -> list[Section]:
         Column("PARTITIONS", "count"),
         Column("ASSIGNMENT", "assignment"),
     ]
+    if group.type == STREAMS_TYPE:
+        columns[-1:] = [Column("ACTIVE", "active_tasks"), Column("STANDBY", "standby_tasks")]
     return [Section(_title(group, shape), columns, rows)]
 
 

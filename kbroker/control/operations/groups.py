@@ -8,6 +8,8 @@ from kbroker.client.errors import check
 from kbroker.client.groups import (
     DESCRIBED_TYPES,
     SHARE_TYPE,
+    STREAMS_TYPE,
+    GroupListing,
     describe_group,
     find_group,
     list_groups,
@@ -20,6 +22,10 @@ from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupRespo
 from kbroker.wire.messages.share_group_heartbeat import (
     ShareGroupHeartbeatRequest,
     ShareGroupHeartbeatResponse,
+)
+from kbroker.wire.messages.streams_group_heartbeat import (
+    StreamsGroupHeartbeatRequest,
+    StreamsGroupHeartbeatResponse,
 )
 
 from .parameters import Group
@@ -55,10 +61,8 @@ async def evict(
         ]
         if not evicted:
             raise unknown("member", member or "", [each.client_id for each in members])
-        if listing.type == SHARE_TYPE:
-            return await _evict_from_share_group(
-                cluster, group, [each.member_id for each in evicted]
-            )
+        if listing.type in (SHARE_TYPE, STREAMS_TYPE):
+            return await _evict_by_heartbeat(cluster, listing, [each.member_id for each in evicted])
         request = LeaveGroupRequest(group_id=group, members=evicted)
         response = await cluster.ask(await cluster.coordinator(group), request, LeaveGroupResponse)
     for code in (response.error_code, *(each.error_code for each in response.members)):
@@ -66,11 +70,22 @@ async def evict(
     return {"members": [each.member_id for each in evicted]}
 
 
-async def _evict_from_share_group(cluster: Cluster, group: str, member_ids: list[str]) -> Fields:
-    """Leave in the name of each member, because LeaveGroup does not apply to share groups."""
+async def _evict_by_heartbeat(
+    cluster: Cluster, listing: GroupListing, member_ids: list[str]
+) -> Fields:
+    """Leave in the name of each member. LeaveGroup does not apply to share and streams groups."""
+    group = listing.group_id
     coordinator = await cluster.coordinator(group)
     for member_id in member_ids:
-        request = ShareGroupHeartbeatRequest(group_id=group, member_id=member_id, member_epoch=-1)
-        response = await cluster.ask(coordinator, request, ShareGroupHeartbeatResponse)
+        fields: Fields = {"group_id": group, "member_id": member_id, "member_epoch": -1}
+        response = (
+            await cluster.ask(
+                coordinator, ShareGroupHeartbeatRequest(**fields), ShareGroupHeartbeatResponse
+            )
+            if listing.type == SHARE_TYPE
+            else await cluster.ask(
+                coordinator, StreamsGroupHeartbeatRequest(**fields), StreamsGroupHeartbeatResponse
+            )
+        )
         check(response.error_code, f"Cannot evict members of group {group!r}")
     return {"members": member_ids}
