@@ -591,6 +591,6 @@ def apis_of(release: Release) -> tuple[Api, ...]:
     """Return the APIs that `release` has, each capped at that release's latest version."""
     return tuple(
         replace(api, max_version=min(api.max_version, versions[1]))
-        for api in APIS
+        for api in sorted(APIS, key=lambda row: row.key)  # the order of Kafka's ApiVersions
         if (versions := release.api_versions(api.key)) is not None
     )

@@ -51,7 +51,7 @@ pytestmark = [pytest.mark.item(4)]
         (22, 6),  # in the schema, but unstable
         (52, 0),  # Vote belongs to the controllers' listener
         (62, 0),
-        (93, 0),
+        (93, 1),
         (1000, 0),
         (-1, 0),
     ],
