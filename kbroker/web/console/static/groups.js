@@ -1,0 +1,99 @@
+// The list of groups, the page of one, and the reset of its offsets.
+
+import { call } from "./api.js";
+import { UNKNOWN, number } from "./format.js";
+import { askFirst, dialog, done, filters, input, numberInput, position, search } from "./forms.js";
+import { lagPlot, noteLag } from "./plot.js";
+import { numeric } from "./route.js";
+import { button, commas, empty, facts, heading, link, live, numberColumn, pager, section, state, table } from "./widgets.js";
+
+const MEMBERS = [
+  ["Client id", (each) => each.client_id, "wrap"],
+  ["Member id", (each) => each.member_id, "mono wrap"],
+  ["Instance id", (each) => each.instance_id, "wrap"],
+  ["Host", (each) => each.host],
+  ["Partitions", (each) => number(each.partitions.length), "number"],
+];
+const PLAN = [
+  ["Partition", (each) => `${each.topic}-${each.partition}`],
+  numberColumn("Current", "committed"),
+  numberColumn("New", "new"),
+  ["Note", (each) => each.note, "wrap"],
+];
+
+export function groupsPage({ signal, query }) {
+  const columns = [
+    ["Group", (each) => link("group", { group: each.group_id }, each.group_id || '""'), "wrap"],
+    ["Type", (each) => each.type || "classic"],
+    ["State", (each) => state(each.state)],
+    ["Topics", (each) => commas((each.topics ?? []).map((topic) => link("records", { topic }, topic))), "wrap"],
+    numberColumn("Members", "member_count"),
+    numberColumn("Lag", "lag"),
+  ];
+  const none = query.search
+    ? empty("No group matches", "Change or clear the filter.")
+    : empty("There are no groups yet", "A group appears when a consumer with a group.id subscribes or commits.");
+  async function load() {
+    const found = await call("groups", { search: query.search, page: numeric(query.page) });
+    for (const each of found.rows) noteLag(each.group_id, each.lag);
+    return found;
+  }
+  return [
+    heading("Groups"),
+    filters(search(query.search, "Part of a name")),
+    live(signal, load, (found) => [table(columns, found.rows, none), pager(found)]),
+  ];
+}
+
+export function groupPage({ signal, query: { group = "", page } }) {
+  let topics = [];
+  async function load() {
+    const found = await call("groups.describe", { group, page: numeric(page) });
+    topics = found.topics;
+    return { ...found, samples: noteLag(group, found.lag) };
+  }
+  return [heading(group, button("Reset offsets", () => reset(group, topics[0]))), live(signal, load, describe)];
+}
+
+function describe(group) {
+  const owners = (row) => group.members.filter(
+    (member) => member.partitions.some(([topic, index]) => topic === row.topic && index === row.partition));
+  const unread = ({ topic, partition, committed }) =>
+    link("records", { topic, partition, start: "offset", at: committed ?? 0 }, `${topic}-${partition}`);
+  const offsets = [
+    ["Partition", unread, "wrap"],
+    ["Assigned to", (row) => owners(row).map((each) => each.client_id).join(", ") || null, "wrap"],
+    numberColumn(group.type === "share" ? "Start offset" : "Committed offset", "committed"),
+    numberColumn("End offset", "end"),
+    numberColumn("Lag", "lag"),
+  ];
+  return [
+    facts({
+      State: state(group.state),
+      Type: group.type,
+      Lag: number(group.lag),
+      Coordinator: `node ${group.coordinator}`,
+      Assignor: group.assignor || UNKNOWN,
+    }),
+    group.samples.length > 0 && section("Lag", lagPlot(group.samples)),
+    section("Members", table(MEMBERS, group.members, empty("No members", "Its offsets can be reset now."))),
+    section("Offsets", table(offsets, group.rows, empty("No offsets", "The group has not committed any.")), pager(group)),
+  ];
+}
+
+function reset(group, topic) {
+  const fields = [
+    input("Topic", "topic", { value: topic, required: true }),
+    numberInput("Partition", "partition", { placeholder: "all" }),
+    position("Reset to", "to", ["earliest", "latest"]),
+  ];
+  async function action(values) {
+    const { rows } = await call("groups.plan", { group, ...values });
+    askFirst(`Reset the offsets of ${group}?`, table(PLAN, rows), "Reset", async () => {
+      const offsets = rows.map((each) => [each.partition, each.new]);
+      await call("groups.reset", { group, topic: values.topic, offsets });
+      done(`Reset the offsets of ${group}.`);
+    });
+  }
+  dialog("Reset offsets", fields, { verb: "Preview", action });
+}

@@ -1,0 +1,93 @@
+// The parts that pages are made of.
+
+import { h, show, update } from "./dom.js";
+import { UNKNOWN, number } from "./format.js";
+import { here, href } from "./route.js";
+
+const REFRESH_MS = 2000;
+const IDLE_FACTOR = 5; // a slow page waits so many times its loading time, to spare the broker
+const GOOD = ["running", "leader", "Stable", "done"];
+const NEUTRAL = ["follower", "observer", "Empty", "pending"];
+const BAD = ["stopped", "fenced", "Dead"];
+
+export const link = (path, query, text) => h("a", { href: href(path, query) }, text);
+export const badge = (text, tone = "") => h("span", { class: `badge ${tone}` }, text);
+export const button = (text, onclick, more = {}) => h("button", { type: "button", onclick, ...more }, text);
+export const empty = (title, ...hint) => h("div", { class: "empty" }, h("strong", {}, title), h("p", {}, hint));
+export const problem = (text, tone = "bad") => h("p", { class: `notice ${tone}`, role: "alert" }, text);
+export const warnings = (result) => (result.warnings ?? []).map((each) => problem(each, "warning"));
+export const section = (title, ...body) => h("section", {}, h("h2", {}, title), body);
+export const commas = (items) => items.map((each, index) => [index > 0 && ", ", each]);
+
+export function state(name) {
+  if (NEUTRAL.includes(name)) return badge(name);
+  if (GOOD.includes(name)) return badge(name, "good");
+  return badge(name, BAD.includes(name) ? "bad" : "warning");
+}
+
+export function heading(title, ...actions) {
+  document.title = `${title} · kbroker`;
+  return h("header", {}, h("h1", {}, title), actions);
+}
+
+export function facts(values) {
+  const fact = ([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value));
+  return h("dl", {}, Object.entries(values).map(fact));
+}
+
+/** Each column is [title, function of the row, class]. */
+export const tableRow = (columns, row) =>
+  h("tr", {}, columns.map(([, cell, kind]) => h("td", { class: kind }, cell(row) ?? UNKNOWN)));
+
+export function table(columns, rows, ifEmpty) {
+  if (rows.length === 0 && ifEmpty) return ifEmpty;
+  const titles = columns.map(([title, , kind]) => h("th", { class: kind, scope: "col" }, title));
+  const body = h("tbody", {}, rows.map((row) => tableRow(columns, row)));
+  return h("div", { class: "card" }, h("table", {}, h("thead", {}, h("tr", {}, titles)), body));
+}
+
+export const numberColumn = (title, name) => [title, (row) => number(row[name]), "number"];
+
+export function pager({ page, pages, total }) {
+  const to = (target, text) => h("a", { href: here({ page: target }) }, text);
+  return pages > 1 && h("p", { class: "pager" },
+    `Page ${number(page)} of ${number(pages)}, ${number(total)} rows`,
+    page > 1 && [to(1, "First"), to(page - 1, "Previous")],
+    page < pages && [to(page + 1, "Next"), to(pages, "Last")]);
+}
+
+/** Run `step` now, and again while the page is visible, until `signal` aborts. */
+export async function repeat(signal, pauseMs, step) {
+  for (let isFirst = true; !signal.aborted; isFirst = false) {
+    const began = performance.now();
+    if (isFirst || !document.hidden) await step();
+    const waitMs = Math.max(pauseMs, Math.min(IDLE_FACTOR * (performance.now() - began), 5000));
+    await new Promise((resolve) => setTimeout(resolve, waitMs));
+  }
+}
+
+/** Return an element that keeps showing `render(await load())`. After an error it is dimmed. */
+export function live(signal, load, render) {
+  const notices = h("div");
+  const body = h("div", {}, h("p", { class: "muted" }, "Loading…"));
+  let shown = null;
+  repeat(signal, REFRESH_MS, async () => {
+    try {
+      const result = await load();
+      const text = JSON.stringify(result);
+      const selection = getSelection();
+      const isInUse = body.matches(":active") || (!selection.isCollapsed && body.contains(selection.anchorNode));
+      show(notices, warnings(result));
+      body.className = "";
+      if (text !== shown && !isInUse) {
+        update(body, render(result));
+        shown = text;
+      }
+    } catch (error) {
+      if (notices.textContent !== error.message) show(notices, problem(error.message));
+      if (shown === null) show(body);
+      body.className = "stale";
+    }
+  });
+  return h("div", {}, notices, body);
+}
