@@ -210,9 +210,12 @@ class Kbroker(BrokerProcess):
         settings: Mapping[str, str] | None = None,
         *,
         release: Release | None = None,
+        options: list[str] | None = None,
     ) -> None:
         super().__init__(folder, settings)
         self._release = release or apache.chosen()
+        self._options = options or []
+        self.variables: dict[str, str] = {}  # what it prints before it is ready
 
     def format(self, *options: str) -> None:
         """Make the data directory. The options are those of `kbroker format`, which are also those
@@ -227,7 +230,7 @@ class Kbroker(BrokerProcess):
             (self.port,) = free_ports(1)
 
     def _spawn(self, log: int) -> subprocess.Popen[bytes]:
-        command = [sys.executable, "-m", "kbroker", "serve"]
+        command = [sys.executable, "-m", "kbroker", "serve", *self._options]
         command += ["--as", self._release.name]
         if "listeners" not in self.settings:
             command += ["--listen", f"{self.host}:{self.port}"]
@@ -251,7 +254,8 @@ class Kbroker(BrokerProcess):
             if not read:
                 raise BrokerError(f"kbroker ended at start:\n{self.log_tail()}")
             line += read
-        text = line.decode().strip()
+        *announced, text = line.decode().splitlines()
+        self.variables = dict(each.split("=", 1) for each in announced)
         label, _, address = text.partition(" ")
         host, _, port = address.partition(",")[0].rpartition(":")  # the first listener
         known = {str(found[0]) for *_, found in socket.getaddrinfo(self.host, None)}

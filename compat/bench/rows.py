@@ -335,6 +335,24 @@ ROWS = (
         limit=0.3,
     ),
     *(
+        Row(
+            name=f"metrics.{api}",
+            group="metrics",
+            title=f"{api} with --metrics: CPU over none",
+            unit="x",
+            limit=1.03,
+        )
+        for api in ("produce", "fetch")
+    ),
+    *(
+        Row(name=f"console.{name}", group="console", title=title, unit=unit, digits=0, limit=limit)
+        for name, title, unit, limit in (
+            ("wide", "slowest console page, 10,000 partitions", "ms", 1000),
+            ("large", "slowest console page, a 10 GB topic", "ms", 1000),
+            ("tail", "memory growth while tailing 8 GB", "MB", 50),
+        )
+    ),
+    *(
         Row(name=f"control.{name}", group="control", title=title, unit=unit, digits=1, limit=limit)
         for name, title, unit, limit in (
             ("fixture", "a fixture's start and stop", "ms", 40),

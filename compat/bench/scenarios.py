@@ -5,7 +5,19 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, NamedTuple
 
-from compat.bench import acls, cleaning, cold, control, group, growth, load, many, tls, transactions
+from compat.bench import (
+    acls,
+    cleaning,
+    cold,
+    control,
+    group,
+    growth,
+    load,
+    many,
+    tls,
+    transactions,
+    web,
+)
 from compat.bench.consumer_group import consumer_groups
 from compat.bench.exchanges import small_requests
 from compat.bench.findings import Findings, at
@@ -128,6 +140,8 @@ SCENARIOS = (
     Scenario(frozenset({"acls"}), acls.request_cost, is_long=True),
     Scenario(frozenset({"tls"}), tls.records, is_long=True),
     Scenario(frozenset({"handshakes"}), tls.handshakes),
+    Scenario(frozenset({"metrics"}), web.counting, is_long=True),
+    Scenario(frozenset({"console"}), web.console, is_long=True),
     Scenario(frozenset({"control"}), control.operations, is_long=True),
     Scenario(frozenset({"secure-fixture"}), tls.secure_fixture),
 )

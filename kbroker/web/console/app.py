@@ -37,6 +37,8 @@ if TYPE_CHECKING:
     from kbroker.control.hub import Hub
     from kbroker.control.messages import Fields
 
+    from .context import Decode
+
 
 CALL_TIMEOUT_S: Final = 20.0
 CALLS: Final = {
@@ -80,7 +82,7 @@ class Console:
 
     connect: Callable[[], AbstractAsyncContextManager[Cluster]]
     control: Hub | None = None
-    registry_url: str | None = None
+    decode: Decode | None = None
 
     async def call(self, name: str, arguments: Fields) -> Fields:
         """Carry out a call. Raises ControlError or ClientError."""
@@ -95,7 +97,7 @@ class Console:
         given = CALLS[name].checked(arguments)
         with trio.move_on_after(CALL_TIMEOUT_S):
             async with self.connect() as client:
-                context = Context(client)
+                context = Context(client, self.decode)
                 result = await CALLS[name].function(context, **given) or {}
                 return result | {"warnings": context.warnings}
         raise ControlError(

@@ -5,7 +5,7 @@ import os
 import socket
 import subprocess
 import sys
-from contextlib import closing, contextmanager
+from contextlib import closing
 from http.client import HTTPConnection
 
 import pytest
@@ -16,27 +16,11 @@ from kbroker.control.operations import OPERATIONS
 from kbroker.local.inputs import UserError
 from kbroker.web.guards import BODY_BYTES_MAX
 from kbroker.web.server import loopback_address
+from tests.kbroker.web.serving import KBROKER, SMALL, started
 
 from .clients import TIMEOUT_S, until
 
 pytestmark = pytest.mark.slow
-
-KBROKER = [sys.executable, "-m", "kbroker"]
-SMALL = "--set=offsets.topic.num.partitions=1"
-
-
-@contextmanager
-def started(*words):
-    """Run a command until the end of the block, and yield the variables that it announces."""
-    with subprocess.Popen([*KBROKER, *words], stdout=subprocess.PIPE, text=True) as process:
-        try:
-            variables = {}
-            while not (line := process.stdout.readline().strip()).startswith("ready: "):
-                variables.update([line.split("=")])
-            yield variables | {"KAFKA_BOOTSTRAP_SERVERS": line.removeprefix("ready: ")}
-        finally:
-            process.terminate()
-    assert process.returncode == 0
 
 
 @pytest.fixture(scope="module")

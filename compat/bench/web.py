@@ -1,0 +1,121 @@
+"""The cost of --metrics, and the console's speed and memory. Apache Kafka has neither."""
+
+from __future__ import annotations
+
+import time
+from contextlib import contextmanager
+from statistics import median
+from typing import TYPE_CHECKING
+
+from confluent_kafka import Producer
+
+from compat.bench import admin
+from compat.bench.exchanges import WORKLOADS, Client
+from compat.bench.findings import Findings
+from compat.bench.process_stats import rss_bytes
+from compat.brokers import Kbroker
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from playwright.sync_api import Page
+
+    from compat.bench.sizes import Sizes
+    from compat.brokers import BrokerProcess
+
+MEASURED = {"metrics.produce": "produce-1-10", "metrics.fetch": "fetch-10"}
+WARM_UP_ROUNDS, ROUNDS = 3, 21
+RECORD = bytes(10_000)
+LOADS = 3
+
+
+def counting(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
+    """Measure two brokers in alternating rounds, so that drift affects both."""
+    found = Findings()
+    if not isinstance(broker, Kbroker):
+        return found
+    seconds = max(0.1, sizes.exchanges_ms / 5000)  # many short rounds even out more noise
+    with _beside(broker, "--metrics=0") as metered:
+        for row, name in MEASURED.items():
+            (workload,) = [each for each in WORKLOADS if each.name == name]
+            with Client(broker, workload, name) as plain, Client(metered, workload, name) as other:
+                ratios = [
+                    plain.round(seconds).exchanges_per_cpu_s
+                    / other.round(seconds).exchanges_per_cpu_s
+                    for _ in range(WARM_UP_ROUNDS + ROUNDS)
+                ]
+            found.values[row] = median(ratios[WARM_UP_ROUNDS:])
+    return found
+
+
+def console(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
+    """Tail a topic while it grows to 10 GB, and time pages until Chromium has their rows."""
+    if not isinstance(broker, Kbroker):
+        return Findings()
+    from compat.web.browser import chromium
+
+    fifth = sizes.log_bytes // len(RECORD) // 5
+    wide = {"wide": sizes.many_partitions}
+    with _beside(broker, "--console") as served, chromium() as browser:
+        admin.create_topics(served, {"large": 3}, a_request=1)
+        page = browser.new_page()
+        page.goto(served.variables["KBROKER_CONSOLE_URL"])
+        _write(served, 1)
+        _load_ms(page, "records?topic=large&live=true")
+        _write(served, fifth)
+        before, middle_ms = rss_bytes(served.pid), int(time.time() * 1000)
+        _write(served, 4 * fifth)
+        values = {"console.tail": (rss_bytes(served.pid) - before) / 1e6}
+        starts = ("newest", "oldest", f"time&at={middle_ms}")
+        values["console.large"] = _slowest_ms(
+            page, [f"records?topic=large&start={s}" for s in starts]
+        )
+
+        admin.create_topics(served, wide, a_request=1)
+        admin.await_leaders(served, wide)
+        admin.produce_to_all(served, wide)
+        routes = ["cluster", "topics", "partitions?topic=wide", "records?topic=wide"]
+        return Findings(values | {"console.wide": _slowest_ms(page, routes)})
+
+
+@contextmanager
+def _beside(broker: Kbroker, option: str) -> Iterator[Kbroker]:
+    other = Kbroker(broker.folder / "web", broker.settings, options=[option])
+    other.start()
+    try:
+        yield other
+    finally:
+        other.kill()
+
+
+def _write(broker: Kbroker, count: int) -> None:
+    producer = Producer({"bootstrap.servers": f"{broker.host}:{broker.port}"})
+    for number in range(count):
+        producer.produce("large", RECORD)
+        if number % 5000 == 0:
+            producer.flush()
+    producer.flush()
+
+
+def _slowest_ms(page: Page, routes: list[str]) -> float:
+    return max(median(_load_ms(page, each) for _ in range(LOADS)) for each in routes)
+
+
+def _load_ms(page: Page, route: str) -> float:
+    return float(page.evaluate(_LOAD, route))
+
+
+# Timed inside the page, since Playwright looks for an element at growing intervals.
+_LOAD = """async (route) => {
+  const until = async (selector) => {
+    while (!document.querySelector(selector)) await new Promise(requestAnimationFrame);
+  };
+  location.hash = "#/none";
+  await until("main > .empty");
+  const began = performance.now();
+  location.hash = `#/${route}`;
+  await until("tbody tr, .notice");
+  const notice = document.querySelector(".notice");
+  if (notice) throw new Error(notice.textContent);
+  return performance.now() - began;
+}"""

@@ -1,0 +1,42 @@
+"""Drives the Chromium on PATH."""
+
+import shutil
+from contextlib import closing, contextmanager
+
+from playwright.sync_api import expect, sync_playwright
+
+TIMEOUT_MS = 60_000
+# Chromium would otherwise look up its maker's hosts at every start.
+FLAGS = [
+    "--disable-gpu",
+    "--disable-quic",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+]
+
+
+@contextmanager
+def chromium():
+    path = shutil.which("chromium")
+    assert path is not None, "chromium is not on PATH"
+    expect.set_options(timeout=TIMEOUT_MS)
+    with (
+        sync_playwright() as playwright,
+        closing(playwright.chromium.launch(executable_path=path, args=FLAGS)) as browser,
+    ):
+        yield browser
+
+
+def click(page, name, role="button"):
+    page.get_by_role(role, name=name, exact=True).click()
+
+
+def submit(page, opener, verb, **fields):
+    """Open a dialog, fill in its fields by name, and submit it."""
+    click(page, opener)
+    for name, value in fields.items():
+        page.locator(f"dialog[open] [name={name}]").fill(value)
+    click(page, verb)
+
+
+def shows(page, text, where="main"):
+    expect(page.locator(where)).to_contain_text(text)

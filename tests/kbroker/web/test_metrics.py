@@ -1,0 +1,123 @@
+"""What a broker counts, and its probes. compat/web has Prometheus and a cluster."""
+
+import json
+from pathlib import Path
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
+from prometheus_client.parser import text_string_to_metric_families
+
+from kbroker.metrics.families import FAMILIES
+from tests.kbroker.control.clients import QUICK, TIMEOUT_S, send, until
+
+from .serving import SMALL, fetch, started
+
+pytestmark = pytest.mark.slow
+
+
+class Served:
+    def __init__(self, variables):
+        self.variables = variables
+        self.url = variables["KBROKER_METRICS_URL"]
+        self.config = {"bootstrap.servers": variables["KAFKA_BOOTSTRAP_SERVERS"], **QUICK}
+
+    def total(self, ending, **labels):
+        """Add up the samples whose names end so. A label that is None must be absent."""
+        return sum(
+            each.value
+            for family in text_string_to_metric_families(fetch(self.url, "/metrics")[1])
+            for each in family.samples
+            if each.name.endswith(f"_{ending}")
+            and all(each.labels.get(name) == value for name, value in labels.items())
+        )
+
+    def control(self, name, **fields):
+        url, token = (self.variables[f"KBROKER_CONTROL_{each}"] for each in ("URL", "TOKEN"))
+        response = fetch(url, f"/v1/{name}", json.dumps(fields), Authorization=f"Bearer {token}")
+        assert response[0] == 200, response
+
+
+@pytest.fixture(scope="module")
+def data(tmp_path_factory):
+    return tmp_path_factory.mktemp("data")
+
+
+@pytest.fixture(scope="module")
+def served(data):
+    options = ["--listen=127.0.0.1:0", "--metrics=0", "--control=0", f"--data={data}", SMALL]
+    with started("serve", *options, "--set=log.cleaner.backoff.ms=100") as variables:
+        yield Served(variables)
+
+
+def test_bytes_records_and_lag_are_exact(served, data):
+    group = 'a "group"\\\nname'
+    served.control("produce", topic="t", records=["a", "b", "c"])
+    consumer = Consumer(served.config | {"group.id": group})
+    consumer.assign([TopicPartition("t", 0, 0)])
+    assert consumer.poll(TIMEOUT_S).value() == b"a"
+    consumer.commit(asynchronous=False)
+    consumer.close()
+
+    size = (data / "t-0" / f"{0:020}.log").stat().st_size
+    for name in ("bytesin_total", "bytesout_total", "log_size"):
+        assert served.total(name, topic="t") == size
+    assert served.total("messagesin_total", topic="t") == 3
+    assert served.total("lag", consumergroup=group, topic="t", partition="0") == 2
+    assert served.total("totaltimems", request="FetchConsumer", quantile="0.50") > 0
+    assert served.total("requests_total", request="ListGroups") == 0  # the scrapes' own
+
+
+def test_errors_and_requests_without_a_response_are_counted(served):
+    served.control("create_topics", topics=["e"])
+    served.control("faults/add", api="Produce", error="NOT_ENOUGH_REPLICAS", count=2)
+    assert send(Producer(served.config), "e", "retried") is None
+    unacknowledged = Producer(served.config | {"acks": 0})
+    assert send(unacknowledged, "e", "once") is None
+    AdminClient(served.config).list_topics("no such name", TIMEOUT_S)
+
+    until(lambda: served.total("messagesin_total", topic="e") == 2)
+    assert served.total("errors_total", request="Produce", error="NOT_ENOUGH_REPLICAS") == 2
+    assert served.total("requests_total", request="Produce") == 4
+    assert served.total("errors_total", request="Metadata", error="INVALID_TOPIC_EXCEPTION") > 0
+
+
+def test_a_deleted_topic_loses_its_series_and_stays_in_the_total(served):
+    served.control("produce", topic="gone", records=["a"] * 100)
+    before = served.total("messagesin_total", topic=None)
+    admin = AdminClient(served.config)
+    admin.delete_topics(["gone"])["gone"].result(TIMEOUT_S)
+
+    until(lambda: 'topic="gone"' not in fetch(served.url, "/metrics")[1])
+    assert served.total("messagesin_total", topic=None) >= before >= 100
+
+
+def test_a_damaged_log_is_uncleanable(served, data):
+    served.control("create_topics", topics=["c:1:cleanup.policy=compact,segment.bytes=1048576"])
+    records = [{"key": "k", "value": "x" * 600_000}]
+    served.control("produce", topic="c", records=records)
+    assert served.total("uncleanable_partitions_count") == 0
+    with open(data / "c-0" / f"{0:020}.log", "r+b") as segment:
+        segment.seek(1000)
+        segment.write(b"damage")
+    served.control("produce", topic="c", records=records)
+    until(lambda: served.total("uncleanable_partitions_count") == 1)
+
+
+def test_a_stopped_broker_is_healthy_and_not_ready(served):
+    served.control("stop")
+    assert fetch(served.url, "/ready")[:2] == (503, "node 1 is not running\n")
+    assert fetch(served.url, "/health")[0] == 200
+    assert served.total("up") == 0
+    served.control("start")
+    assert fetch(served.url, "/ready")[0] == 200
+    assert served.total("node_up") == 1
+
+
+def test_a_loopback_server_refuses_other_host_names(served):
+    assert fetch(served.url, "/metrics", Host="other.test")[0] == 403
+
+
+def test_every_metric_is_in_the_manual():
+    manual = (Path(__file__).parents[3] / "docs" / "metrics.md").read_text()
+    assert [each.name for each in FAMILIES if each.name not in manual] == []
