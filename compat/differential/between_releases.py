@@ -45,6 +45,7 @@ SHOWN = {
     "streams_groups.static_members: *": "has_static_streams_members",
     "*streams_*: *instance_id*": "has_static_streams_members",
     "streams_groups.standbys: another: *": "changes_task_roles_in_place",
+    "boundaries.streams_apis: * topology=None": "tracks_task_offsets",
     "streams_groups.task_offsets: *": "tracks_task_offsets",
     "streams_groups.errors: *warmup_tasks*": "tracks_task_offsets",
     "configs.resources: v* 32 '*' *.ms=1": "shows_bounds_of_group_keys",

@@ -66,14 +66,6 @@ MUTANTS = [
         storm="streams",
     ),
     Mutant(
-        "a streams group does not repeat an assignment whose response was lost",
-        "kbroker/coordinators/group/streams/heartbeat.py",
-        " or has_missed_tasks:",
-        ":",
-        nodes=3,
-        storm="streams",
-    ),
-    Mutant(
         "a streams group assigns a task before its revocation is confirmed",
         "kbroker/coordinators/group/streams/group.py",
         "value.active_tasks + value.active_tasks_pending_revocation",
@@ -347,6 +339,13 @@ MUTANTS = [
 
 # These are left to a quick deterministic test, whose path is the `scenario`.
 OF_DIRECTED_TESTS = [
+    Mutant(
+        "a streams group does not repeat an assignment whose response was lost",
+        "kbroker/coordinators/group/streams/heartbeat.py",
+        " or has_missed_tasks:",
+        ":",
+        scenario="tests/kbroker/coordinators/group/streams/test_rules.py",
+    ),
     Mutant(
         "a consumer group tells an epoch before its record is committed",
         "kbroker/coordinators/group/coordinator.py",

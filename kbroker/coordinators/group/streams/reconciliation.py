@@ -44,9 +44,9 @@ def reconcile(
         state, epoch = MemberState.UNREVOKED_TASKS, current.member_epoch + was_revoking
     else:
         process_id, epoch = group.members[member_id].process_id, group.assignment_epoch
-        wanted = (target.active - active) | (target.standby - standby)
+        wanted = sorted((target.active - active) | (target.standby - standby))
         free = promoted | {task for task in wanted if not group.is_in_process(task, process_id)}
-        granted = {task for task in free & target.active if task not in group.active_tasks}
+        granted = {task for task in sorted(free & target.active) if task not in group.active_tasks}
         epochs |= dict.fromkeys(sorted(granted), epoch)
         active, standby = active | granted, (standby - granted) | (free & target.standby)
         is_complete, revoked = Tasks(active, standby) == target, Tasks()
