@@ -122,7 +122,7 @@ def test_a_group_continues_on_each_node_of_a_cluster(java_classes):
         with RawClient(host, int(port)) as raw:
             configure(raw, "g", {"share.auto.offset.reset": "earliest", **queue_config("dlq.jobs")})
         for node in (1, 2, 3):
-            kafka.move_leader("jobs", 0, node)
+            kafka.move_leader("jobs", 0, to=node)
             kafka.produce("jobs", list(VALUES))
             assert work(kafka.bootstrap, java_classes, "g", "jobs") == DELIVERIES
             kafka.wait.group("g", lag=0)

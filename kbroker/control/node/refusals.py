@@ -121,7 +121,7 @@ class Refusals:
         """Advance the share session, but neither acquire nor acknowledge in refused partitions."""
         from kbroker.requests.share_exchange import ShareExchange
 
-        injected = {}
+        injected: dict[tuple[str, int], ErrorCode] = {}
         for (_, name, index), code in self._errors.items():
             if name is None or index is None or code is ErrorCode.GROUP_AUTHORIZATION_FAILED:
                 raise RequestError(code)

@@ -46,6 +46,11 @@ def encode(record: Record) -> tuple[bytes, bytes | None]:
     return prefix + key, None if value is None else _VERSION + codec.encode(value, 0)
 
 
+def split_key(key: bytes) -> tuple[bytes, bool]:
+    """Return the bytes that identify a key's share partition, and whether it is an update's."""
+    return key[2:], key[:2] == _UPDATE
+
+
 def decode(key: bytes | None, value: bytes | None) -> Record:
     """Return the record of a key and a value. Raises ProtocolError if it is unknown or broken."""
     if key is None or key[:2] not in (_SNAPSHOT, _UPDATE):

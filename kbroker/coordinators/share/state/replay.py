@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from kbroker.coordinators.runtime.replay import count_skipped
 from kbroker.wire.errors import ProtocolError
 
-from .records import decode
+from .records import decode, split_key
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -19,18 +19,23 @@ if TYPE_CHECKING:
 
 
 class StateReplay:
-    """One pass over one log. Updates build on each other, so every record is replayed."""
+    """One pass over one log. Updates wait as bytes, because a snapshot replaces most of them."""
 
     def __init__(self, shard: StateShard, *, keeps_latest: bool) -> None:
         self._shard = shard
+        self._updates: dict[bytes, list[KeyValue]] = {}
         self.skipped: Counter[str] = Counter()
 
     def take(self, records: Iterable[KeyValue]) -> None:
-        for offset, key, value in records:
-            try:
-                self._shard.replay(decode(key, value), offset)
-            except ProtocolError as error:
-                count_skipped(self.skipped, str(error), 1)
+        for record in records:
+            name, is_update = split_key(record[1] or b"")
+            if is_update:
+                self._updates.setdefault(name, []).append(record)
+                continue
+            if name in self._updates:
+                self._replay(*self._updates[name][-1])  # its leader epoch outlives a reset
+            if self._replay(*record):
+                self._updates.pop(name, None)
 
     def take_batch(self, header: BatchHeader, records: Iterable[KeyValue]) -> Iterator[None]:
         if not header.is_control:
@@ -39,4 +44,16 @@ class StateReplay:
                 yield
 
     def flush(self) -> Iterator[None]:
-        return iter(())
+        while self._updates:
+            for update in self._updates.popitem()[1]:
+                self._replay(*update)
+                yield
+
+    def _replay(self, offset: int, key: bytes | None, value: bytes | None) -> bool:
+        """Replay a record. Return False if it is unreadable."""
+        try:
+            self._shard.replay(decode(key, value), offset)
+        except ProtocolError as error:
+            count_skipped(self.skipped, str(error), 1)
+            return False
+        return True

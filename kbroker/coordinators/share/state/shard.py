@@ -213,7 +213,7 @@ class StateShard:
     def replay(self, record: Record, offset: int) -> None:
         key, value = record
         old = self.states.get(key)
-        self._end_offset = offset + 1
+        self._end_offset = max(self._end_offset, offset + 1)
         if value is None:
             self.states.pop(key, None)
         elif isinstance(value, snapshots.ShareSnapshotValue):

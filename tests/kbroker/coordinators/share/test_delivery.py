@@ -153,18 +153,21 @@ async def test_members_and_sessions_are_limited_and_an_empty_group_stays(autojum
     settings = {
         "group.share.max.size": "1",
         "group.share.max.share.sessions": "1",
-        "group.share.heartbeat.interval.ms": "6000",
-        "offsets.retention.check.interval.ms": "10000",
+        "group.share.heartbeat.interval.ms": "600",
+        "group.share.min.heartbeat.interval.ms": "1",
+        "group.share.min.session.timeout.ms": "1",
+        "group.share.session.timeout.ms": "2000",
+        "offsets.retention.check.interval.ms": "1000",
     }
     async with running(settings) as rig:
-        assert (await rig.beat()).heartbeat_interval_ms == 6000
+        assert (await rig.beat()).heartbeat_interval_ms == 600
         assert (await rig.beat("other")).error_code == ErrorCode.GROUP_MAX_SIZE_REACHED
         one, two = await rig.session("one"), await rig.session("two")
         await one.fetch()
         with pytest.raises(RequestError, match="SHARE_SESSION_LIMIT_REACHED"):
             await two.fetch()
         await one.caller.stream.aclose()
-        await trio.sleep(60)
+        await trio.sleep(4)
         assert await two.fetch() == []
         assert [each.group_state for each in (await rig.call(ListGroupsRequest())).groups] == [
             "Empty"
