@@ -38,6 +38,12 @@ class Cause(NamedTuple):
 
 # Behaviours by the steps that show them.
 SHOWN = {
+    "share_groups.members: * emptied": "assigns_to_empty_groups",
+    "share_groups.offsets: * an added partition": "shares_added_partitions_from_start",
+    "share_groups.coordinator: negative epochs": "refuses_negative_share_epochs",
+    "share_groups.coordinator: from 6": "keeps_highest_share_start_offset",
+    "share_groups.coordinator: fenced": "has_one_text_for_state_epochs",
+    "share_groups.coordinator: an old state": "has_one_text_for_state_epochs",
     "consumer_groups.states: * emptied": "assigns_to_empty_groups",
     "consumer_groups.settings: * prefers another assignor": "reassigns_for_another_assignor",
     "consumer_migration.online: malformed subscription": "checks_classic_joins_of_consumer_groups",

@@ -57,6 +57,27 @@ CHOICES: tuple[Choice, ...] = (
     # An exception inside Apache Kafka; a clear error here.
     Choice("a clear error", "streams_topologies.unusable: malformed * joins", "error_*"),
     Choice("a clear error", "consumer_groups.regexes: *", "error_message", "*internal error."),
+    Choice(
+        "a clear error", "share_groups.offsets: g: no name", "groups<0>.error_code", "UNKNOWN_S*"
+    ),
+    Choice(
+        "a clear error",
+        "share_groups.offsets: g: no name",
+        "groups<0>.error_message",
+        "*unexpected*",
+    ),
+    *(
+        Choice("a clear error", step, path, left)
+        for step in (
+            "share_delivery.sessions: * three an unknown topic id",
+            "share_groups.odd_fields: boundary ShareFetch *batches=??",
+        )
+        for path, left in (
+            ("error_code", "UNKNOWN_SERVER_ERROR"),
+            ("acquisition_lock_timeout_ms", "0"),
+            ("responses", "<>"),
+        )
+    ),
     Choice("a clear error", "metadata.by_id: * null name, no id", "*"),
     Choice("a clear error", "boundaries.*: Metadata v* topics.name=None", "*"),
     Choice("a clear error", "boundaries.*: CreateDelegationToken v3 owner_*_type=None", "*"),

@@ -117,6 +117,7 @@ def test_every_api_is_asked_something_valid_something_invalid_and_a_boundary(rep
 def test_each_list_of_each_request_is_asked_with_something_twice(replayed: Run) -> None:
     played = [each for name, each in replayed.right.items() if name.startswith("twice.")]
     asked = {entry.step for each in played for entry in each.transcript}
+    asked |= {entry.step for entry in replayed.right["share_groups.odd_fields"].transcript}
     steps = [
         f"{api.name} v{version} {path} twice"
         for api in apis_of(chosen())

@@ -46,6 +46,12 @@ class Behaviour(NamedTuple):
     shares_added_partitions_from_start: bool = True
     """A share group reads a partition that is added to one of its topics from offset 0."""
 
+    keeps_highest_share_start_offset: bool = True
+    """A write of share state cannot lower the start offset."""
+
+    has_one_text_for_state_epochs: bool = True
+    """The share coordinator sends FENCED_STATE_EPOCH with the error's general message."""
+
     refuses_negative_share_epochs: bool = True
     """The share coordinator refuses negative leader and state epochs. Otherwise -1 matches any."""
 
@@ -72,6 +78,8 @@ BEHAVIOUR: Final[Mapping[str, Behaviour]] = {
         checks_classic_joins_of_consumer_groups=False,
         shares_added_partitions_from_start=False,
         refuses_negative_share_epochs=False,
+        keeps_highest_share_start_offset=False,
+        has_one_text_for_state_epochs=False,
         has_static_streams_members=False,
         tracks_task_offsets=False,
         changes_task_roles_in_place=False,

@@ -101,7 +101,7 @@ class StateShard:
         self._check_numbers(key, state=part.state_epoch)
         old = self.states.get(key)
         if old is not None and _is_fenced(part.state_epoch, old.state_epoch):
-            raise RequestError(ErrorCode.FENCED_STATE_EPOCH)
+            raise self._fenced_state()
         self._check_exists(key)
         state = ShareState(
             state_epoch=part.state_epoch,
@@ -137,13 +137,12 @@ class StateShard:
         self._check_numbers(key, leader=part.leader_epoch, state=part.state_epoch)
         state = self._state_for(key, part.leader_epoch, "Write")
         if _is_fenced(part.state_epoch, state.state_epoch):
-            raise RequestError(ErrorCode.FENCED_STATE_EPOCH)
+            raise self._fenced_state()
         self._check_exists(key)
-        # Writes may arrive out of order, and progress never goes back.
-        start_offset, complete_count = max(
-            (part.start_offset, part.delivery_complete_count),
-            (state.start_offset, state.complete_count),
-        )
+        progress = (part.start_offset, part.delivery_complete_count)
+        if self._config.release.behaviour.keeps_highest_share_start_offset:
+            progress = max(progress, (state.start_offset, state.complete_count))
+        start_offset, complete_count = progress
         batches = combined(from_wire(part.state_batches), start_offset)
         update = updates.ShareUpdateValue(
             leader_epoch=state.leader_epoch,
@@ -183,6 +182,15 @@ class StateShard:
             raise RequestError(
                 ErrorCode.INVALID_REQUEST, f"The {negative[0]} cannot be a negative number."
             )
+
+    def _fenced_state(self) -> RequestError:
+        if self._config.release.behaviour.has_one_text_for_state_epochs:
+            return RequestError(ErrorCode.FENCED_STATE_EPOCH)
+        return RequestError(
+            ErrorCode.FENCED_STATE_EPOCH,
+            "The share coordinator rejected the request because the share-group state epoch did "
+            "not match.",
+        )
 
     def _check_exists(self, key: ShareKey) -> None:
         topic = self._image.topics_by_id.get(key.topic_id)
