@@ -1,0 +1,22 @@
+import pytest
+
+from .browser import TIMEOUT_MS, chromium
+
+
+@pytest.fixture(scope="module")
+def browser():
+    with chromium() as launched:
+        yield launched
+
+
+@pytest.fixture
+def page(browser):
+    """A tab whose scripts must not fail or break the content security policy."""
+    with browser.new_context(viewport={"width": 1280, "height": 720}) as context:
+        context.set_default_timeout(TIMEOUT_MS)
+        tab = context.new_page()
+        problems = []
+        tab.on("pageerror", lambda error: problems.append(str(error)))
+        tab.on("console", lambda m: problems.append(m.text) if "Policy" in m.text else None)
+        yield tab
+        assert problems == []
