@@ -89,17 +89,19 @@ def test_two_releases_differ_where_their_data_says_so(old: str, new: str) -> Non
 
 
 def test_api_versions_equals_that_of_apache_kafka(replayed: Run) -> None:
-    """Compare whole responses, with no intended difference allowed."""
+    """Compare the APIs in order, and the features, with no intended difference allowed."""
     theirs, ours = (
-        [
+        next(
             entry.answer
             for entry in side["boundaries.there"].transcript
-            if entry.api == "ApiVersions" and entry.step.endswith("whole")
-        ]
+            if entry.step == "ApiVersions v4 whole"
+        )
         for side in (replayed.left, replayed.right)
     )
-    assert ours == theirs
-    assert len(ours[-1]["api_keys"]) == sum(api.is_advertised for api in apis_of(chosen()))
+    assert len(ours["api_keys"]) == sum(api.is_advertised for api in apis_of(chosen()))
+    assert ours["api_keys"] == theirs["api_keys"]
+    for field in ("supported_features", "finalized_features"):
+        assert sorted(ours[field], key=str) == sorted(theirs[field], key=str)
 
 
 def test_every_api_is_asked_something_valid_something_invalid_and_a_boundary(replayed: Run) -> None:

@@ -95,7 +95,9 @@ class ModernGroups:
             self.classic.forget(group_id)
             group = self.groups[group_id] = _new_group(kind, group_id)
         group.put(kind, name, value)
-        if value is None and kind is group.KINDS.epoch:
+        # Kafka deletes a topology after the epoch, and a load replays it just before its tombstone.
+        is_last = kind in group.KINDS.others and not any(group.records())
+        if value is None and (kind is group.KINDS.epoch or is_last):
             del self.groups[group_id]
 
     def update_timers(self, record: ModernRecord, now: Now) -> None:

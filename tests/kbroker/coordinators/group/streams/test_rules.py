@@ -154,6 +154,17 @@ def test_members_are_told_the_settings():
     assert one.beat(client_tags=[KeyValue(key="zone")]).status == []
 
 
+@pytest.mark.parametrize("is_kafkas_order", [False, True])
+def test_a_deleted_group_stays_deleted_after_a_restart(is_kafkas_order):
+    rig = StreamsRig()
+    rig.start("one").send(member_epoch=-1)
+    rig.apply(rig.shard.decide_delete_groups(["g"], rig.now))
+    if is_kafkas_order:  # the epoch's tombstone, and then the topology's
+        rig.log[-2:] = reversed(rig.log[-2:])
+    rig.restart()
+    assert rig.listed() == []
+
+
 def topology_of(**fields):
     return Topology(subtopologies=[Subtopology(**fields)])
 
