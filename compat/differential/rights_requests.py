@@ -52,7 +52,13 @@ class Names:
 
 
 def requests(names: Names) -> Requests:
-    return {**_records(names), **_groups(names), **_transactions(names), **_admin(names)}
+    return {
+        **_records(names),
+        **_groups(names),
+        **_share(names),
+        **_transactions(names),
+        **_admin(names),
+    }
 
 
 def _records(names: Names) -> Requests:
@@ -129,6 +135,42 @@ def _groups(names: Names) -> Requests:
         ApiKey.LIST_GROUPS: [{}],
         ApiKey.OFFSET_DELETE: commits,
         ApiKey.DELETE_GROUPS: [{"groups_names": names.ids * 2}],
+    }
+
+
+def _share(names: Names) -> Requests:
+    """Return requests for a partition that does not exist, so that no share state is needed."""
+    topics = [{**each, "topic_name": each["name"]} for each in names.topics()]
+    requests: Requests = {}
+    for group_id in names.ids:
+        member = {"group_id": group_id, "member_id": "m"}
+        for topic in topics[:2]:
+            accepted = {
+                "partition_index": 9,
+                "acknowledgement_batches": [{"acknowledge_types": [1]}],
+            }
+            of_topic: dict[ApiKey, dict[str, Any]] = {
+                ApiKey.SHARE_GROUP_HEARTBEAT: {
+                    "member_epoch": 1,
+                    "subscribed_topic_names": [topic["name"]],
+                },
+                ApiKey.SHARE_FETCH: {"topics": [{**topic, "partitions": [{"partition_index": 9}]}]},
+                ApiKey.SHARE_ACKNOWLEDGE: {
+                    "share_session_epoch": -1,
+                    "topics": [{**topic, "partitions": [accepted]}],
+                },
+                ApiKey.DELETE_SHARE_GROUP_OFFSETS: {"topics": [topic]},
+                ApiKey.ALTER_SHARE_GROUP_OFFSETS: {
+                    "topics": [{**topic, "partitions": [{"partition_index": 9}]}]
+                },
+            }
+            for key, fields in of_topic.items():
+                requests.setdefault(key, []).append(member | fields)
+    absent = [{**each, "partitions": [0]} for each in topics[2:]]
+    groups = [{"group_id": each, "topics": absent} for each in names.ids]
+    return requests | {
+        ApiKey.SHARE_GROUP_DESCRIBE: [{"group_ids": names.ids}],
+        ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: [{"groups": groups}],
     }
 
 

@@ -23,9 +23,10 @@ TIMEOUT_S = 900
 CHOSEN = (
     "Ping|ProcessHooks|Issue|Consume|GroupSimple|GroupETL|AddRemovePartitions|Pause|DirectPartition"
     "|Pooling|HookPollStart|PollWaitState|LookbackMilli|Client_Produce|MaxVersions|848|TxnEtl"
+    "|ShareGroup"
 )
-# Share groups are not served, and a broker here has no SASL.
-LEFT_OUT = "Share|SCRAM|OAuth"
+# A broker here has no SASL. Of the tests of share groups, those named ShareGroup are run.
+LEFT_OUT = "RegexShare|SCRAM|OAuth"
 
 
 def run(host: str, port: int, folder: Path) -> dict[str, str]:

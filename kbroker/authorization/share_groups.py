@@ -105,7 +105,11 @@ def alter_offsets(request: AlterShareGroupOffsetsRequest, call: Call) -> Result:
     allowed, denied = split(
         request.topics, lambda each: call.access.allows(READ, TOPIC, each.topic_name)
     )
-    refused = [topic_result(each, ZERO_UUID, lambda _: TOPIC_DENIED) for each in denied]
+    refused = []
+    for each in denied:
+        known = call.ctx.services.image.topics.get(each.topic_name)
+        topic_id = ZERO_UUID if known is None else known.topic_id
+        refused.append(topic_result(each, topic_id, lambda _: TOPIC_DENIED))
     result = call.proceed(changed(request, topics=allowed))
     return amended(result, lambda response: response.responses.extend(refused))
 

@@ -37,7 +37,9 @@ async def handle(
             for each in topic.partitions:
                 if each.partition_index in known.partitions:
                     offsets[known.topic_id, each.partition_index] = each.start_offset
-    errors = await ctx.services.shares.service.group_state.reset(request.group_id, offsets)
+    errors = await ctx.services.shares.service.group_state.reset(
+        request.group_id, ids.values(), offsets
+    )
 
     def outcome(place: tuple[bytes, int]) -> ErrorCode:
         if place not in offsets:

@@ -74,12 +74,12 @@ class GroupState:
             log.warning("share group %s cannot be initialized yet: %s", group_id, errors[0].name)
 
     async def reset(
-        self, group_id: str, offsets: dict[PartitionId, int]
+        self, group_id: str, topic_ids: Collection[bytes], offsets: dict[PartitionId, int]
     ) -> dict[PartitionId, ErrorCode]:
         """Set start offsets, and create the group if necessary. Return the failed partitions."""
         async with self._turn(group_id):
             plan = await self._decide(
-                group_id, lambda each: each.begin_reset(offsets), creates=True
+                group_id, lambda each: each.begin_reset(topic_ids, offsets), creates=True
             )
             return await self._initialize(group_id, plan)
 

@@ -66,9 +66,14 @@ class StateTopicsEditor:
             self._rules.bump_epoch(self._change)
         return self._begin(offsets)
 
-    def begin_reset(self, offsets: dict[PartitionId, int]) -> Initialization:
+    def begin_reset(
+        self, topic_ids: Collection[bytes], offsets: dict[PartitionId, int]
+    ) -> Initialization:
         """Begin to set start offsets. Raises RequestError if the group has members."""
         self._check_empty()
+        if topic_ids and not offsets and self.group.state_topics is None:
+            # Kafka creates the group for a known topic, even if none of the partitions exists.
+            self._change.write(STATE_TOPICS, WHOLE_GROUP, StateTopics())
         return self._begin(offsets)
 
     def _begin(self, offsets: dict[PartitionId, int]) -> Initialization:
