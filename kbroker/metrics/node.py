@@ -10,7 +10,7 @@ from kbroker.partitions.counts import BrokerCounts, TopicCounts
 from kbroker.wire.errors import ErrorCode
 
 from . import families
-from .requests import FetchMeter, RequestMeter, meter_for
+from .requests import RequestMeter, meter_for
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -60,16 +60,19 @@ class NodeMetrics:
         yield families.ISR_EXPANDS.sample(total.isr_expands)
 
     def _request_samples(self) -> Iterator[Sample]:
-        by_request: dict[str, list[RequestMeter]] = defaultdict(list)
+        counts: Counter[str] = Counter()
+        times_s: dict[str, list[float]] = defaultdict(list)
         errors: dict[str, Counter[int]] = defaultdict(Counter)
         for (api, version), meter in self._meters.items():
             errors[api] += meter.errors
-            for request, meters in _by_request_label(api, meter).items():
-                if count := sum(each.requests for each in meters):
-                    by_request[request] += meters
+            for request, (count, sampled_s) in meter.by_label(api).items():
+                if count:
+                    counts[request] += count
+                    times_s[request] += sampled_s
                     yield families.REQUESTS.sample(count, request=request, version=str(version))
-        for request, meters in by_request.items():
-            yield from _time_samples(request, meters)
+        for request, count in counts.items():
+            yield from _quantile_samples(request, sorted(times_s[request]))
+            yield families.TIMES.sample(count, "_count", request=request)
         for api, codes in errors.items():
             for code, count in codes.items():
                 yield families.ERRORS.sample(count, request=api, error=ErrorCode(code).name)
@@ -85,26 +88,16 @@ def why_not_ready(parts: Parts) -> str | None:
     return None if broker is None or broker.is_active else "is fenced or shutting down"
 
 
-def _by_request_label(api: str, meter: RequestMeter) -> dict[str, list[RequestMeter]]:
-    if not isinstance(meter, FetchMeter):
-        return {api: [meter]}
-    followers = meter.followers
-    return {api: [meter, followers], "FetchConsumer": [meter], "FetchFollower": [followers]}
-
-
 def _traffic_samples(counts: TopicCounts, **labels: str) -> Iterator[Sample]:
     yield families.BYTES_IN.sample(counts.bytes_in, **labels)
     yield families.RECORDS_IN.sample(counts.records_in, **labels)
     yield families.BYTES_OUT.sample(counts.bytes_out, **labels)
 
 
-def _time_samples(request: str, meters: Sequence[RequestMeter]) -> Iterator[Sample]:
-    times_s = sorted(time_s for each in meters for time_s in each.times_s)
-    for quantile in QUANTILES:
-        time_s = times_s[int(float(quantile) * len(times_s))]
+def _quantile_samples(request: str, sorted_s: Sequence[float]) -> Iterator[Sample]:
+    for quantile in QUANTILES if sorted_s else ():
+        time_s = sorted_s[int(float(quantile) * len(sorted_s))]
         yield families.TIMES.sample(1000 * time_s, request=request, quantile=quantile)
-    yield families.TIMES.sample(sum(m.requests for m in meters), "_count", request=request)
-    yield families.TIMES.sample(1000 * sum(m.total_s for m in meters), "_sum", request=request)
 
 
 def _replica_samples(table: PartitionTable) -> Iterator[Sample]:

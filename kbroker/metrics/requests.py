@@ -19,57 +19,80 @@ if TYPE_CHECKING:
     from kbroker.requests.api import Api
 
 TIMES_MAX: Final = 1024  # of each version of an API, for the quantiles
+# Timing costs more than counting, so only a sample is timed once there are TIMES_MAX times. The
+# step is a prime, which does not keep hitting the same of several clients that take turns.
+TIMING_STEP: Final = 17
 
 
 class RequestMeter:
     """The counters of one version of one API."""
 
-    __slots__ = ("_topics", "errors", "requests", "times_s", "total_s")
+    __slots__ = ("_topics", "errors", "next_timed", "requests", "times_s")
 
     def __init__(self, topics: Mapping[str | bytes, TopicCounts]) -> None:
-        self.requests = 0
+        self.requests = self.next_timed = 0
         self.errors: Counter[int] = Counter()
         self.times_s: deque[float] = deque(maxlen=TIMES_MAX)
-        self.total_s = 0.0
         self._topics = topics
 
     def count(self, request: Any, response: Any, started_s: float) -> None:
-        """Count a finished request. `response` is None for a Produce with acks=0."""
-        elapsed_s = perf_counter() - started_s
+        """Count a finished request. `started_s` is 0 unless it is timed."""
         self.requests += 1
-        self.total_s += elapsed_s
-        self.times_s.append(elapsed_s)
-        if response is not None:
-            self._inspect(request, response)
-
-    def _inspect(self, request: Any, response: Any) -> None:
-        for code in error_codes(response):
+        if started_s:
+            self._note_time(self.times_s, started_s)
+        for code in () if response is None else error_codes(response):
             self.errors[code] += 1
+
+    def by_label(self, api: str) -> dict[str, tuple[int, list[float]]]:
+        """Return the count and the times for each value of the label `request`."""
+        return {api: (self.requests, [*self.times_s])}
+
+    def _note_time(self, times_s: deque[float], started_s: float) -> None:
+        times_s.append(perf_counter() - started_s)
+        if self.requests >= TIMES_MAX:
+            self.next_timed = self.requests + TIMING_STEP - 1
 
 
 class _ProduceMeter(RequestMeter):
+    """Does the same in one call, and without the generic search for errors."""
+
     __slots__ = ()
 
-    def _inspect(self, request: Any, response: Any) -> None:
-        # Several times as fast as `error_codes`.
-        for topic in response.responses:
-            for partition in topic.partition_responses:
-                if partition.error_code:
-                    self.errors[partition.error_code] += 1
+    def count(self, request: Any, response: Any, started_s: float) -> None:
+        self.requests += 1
+        if started_s:
+            self._note_time(self.times_s, started_s)
+        if response is not None:  # acks=0 has none
+            for topic in response.responses:
+                for partition in topic.partition_responses:
+                    if partition.error_code:
+                        self.errors[partition.error_code] += 1
 
 
-class FetchMeter(RequestMeter):
-    """Counts the fetches of consumers, and hands those of other brokers to `followers`."""
+class _FetchMeter(RequestMeter):
+    """Also counts bytes, and tells followers from consumers."""
 
-    __slots__ = ("followers",)
+    __slots__ = ("_follower_requests", "_follower_times_s")
 
     def __init__(self, topics: Mapping[str | bytes, TopicCounts]) -> None:
         super().__init__(topics)
-        self.followers = RequestMeter(topics)
+        self._follower_requests = 0
+        self._follower_times_s: deque[float] = deque(maxlen=TIMES_MAX)
+
+    def by_label(self, api: str) -> dict[str, tuple[int, list[float]]]:
+        return {
+            api: (self.requests, [*self.times_s, *self._follower_times_s]),
+            "FetchConsumer": (self.requests - self._follower_requests, [*self.times_s]),
+            "FetchFollower": (self._follower_requests, [*self._follower_times_s]),
+        }
 
     def count(self, request: Any, response: Any, started_s: float) -> None:
+        self.requests += 1
         is_consumer = request.replica_id < 0 and request.replica_state.replica_id < 0
-        RequestMeter.count(self if is_consumer else self.followers, request, None, started_s)
+        if not is_consumer:
+            self._follower_requests += 1
+        if started_s:
+            self._note_time(self.times_s if is_consumer else self._follower_times_s, started_s)
         if response.error_code:
             self.errors[response.error_code] += 1
         for topic in response.responses:
@@ -91,8 +114,8 @@ class FetchMeter(RequestMeter):
 class _ShareFetchMeter(RequestMeter):
     __slots__ = ()
 
-    def _inspect(self, request: Any, response: Any) -> None:
-        super()._inspect(request, response)
+    def count(self, request: Any, response: Any, started_s: float) -> None:
+        super().count(request, response, started_s)
         for topic in response.responses:
             if (counts := self._topics.get(topic.topic_id)) is not None:
                 counts.bytes_out += sum(len(each.records or b"") for each in topic.partitions)
@@ -100,7 +123,7 @@ class _ShareFetchMeter(RequestMeter):
 
 _METERS: Final = {
     ApiKey.PRODUCE: _ProduceMeter,
-    ApiKey.FETCH: FetchMeter,
+    ApiKey.FETCH: _FetchMeter,
     ApiKey.SHARE_FETCH: _ShareFetchMeter,
 }
 

@@ -48,6 +48,9 @@ _SIZE = Struct(">i")
 class Meter(Protocol):
     """Counts the requests of one version of an API, while metrics are on."""
 
+    requests: int
+    next_timed: int  # requests are timed once `requests` has reached this
+
     def count(self, request: Message, response: Message | None, started_s: float) -> None: ...
 
 
@@ -183,7 +186,7 @@ class Dispatcher:
         )
         meter = route.meter
         if meter is not None:
-            ctx.started_s = perf_counter()
+            ctx.started_s = perf_counter() if meter.requests >= meter.next_timed else 0.0
         if has_quotas:
             ctx.usage = self._quotas.usage(request, ctx, len(view), started_s)
         try:

@@ -73,7 +73,8 @@ class _Scrape(Collector):
         is_complete = False
         with trio.move_on_after(TIMEOUT_S), suppress(ClientError, ControlError):
             async with hub.client() as cluster:
-                for listing in await list_groups(cluster):
+                is_broker = not hub.nodes.keys().isdisjoint(cluster.node_ids)
+                for listing in await list_groups(cluster) if is_broker else ():
                     # Nodes that were started separately each report the groups they coordinate.
                     is_own = await cluster.coordinator(listing.group_id) in hub.nodes
                     if is_own and listing.type in DESCRIBED_TYPES:

@@ -168,6 +168,7 @@ class Agent:
         self._tap.rules = {key: rule for key, rule in rules.items() if rule.kind == REQUEST}
         self._tap.is_refusing = REFUSE_CONNECTIONS in kinds
         self._tap.set_paused(state["is_paused"])
+        self._disk.can_fill = state["has_tap"]
         self._disk.is_full = FILL_DISK in kinds
         self._network.refuse([port for _, port in self.addresses if self._tap.is_refusing])
         self._network.cut(state["cut_ports"])

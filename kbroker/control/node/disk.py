@@ -23,10 +23,12 @@ class ControlledDisk(OsDisk):
     def __init__(self, *, is_temporary: bool) -> None:
         self.is_temporary = is_temporary
         self.is_full = False
+        self.can_fill = True  # if not, appends are spared the check
         self._locks: list[OsDirectoryLock] = []
 
     def open(self, path: str, *, create: bool = False) -> OsFile:
-        return _File(super().open(path, create=create), self)
+        opened = super().open(path, create=create)
+        return _File(opened, self) if self.can_fill or self.is_temporary else opened
 
     def fsync_dir(self, path: str) -> None:
         if not self.is_temporary:

@@ -127,6 +127,7 @@ def _scan(
         is_backward=is_backward,
         limit=limit,
         select=selector.select,
+        warn=context.warnings.append,
     )
 
 

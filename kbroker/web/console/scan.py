@@ -21,7 +21,8 @@ if TYPE_CHECKING:
     from kbroker.control.messages import Fields
 
 SCAN_S: Final = 0.4  # after that, the page has the records found so far
-MERGED_MAX: Final = 32  # partitions at a time
+MERGED_MAX: Final = 256  # partitions at a time
+MERGED_MIN: Final = 12  # even after SCAN_S, so that every call makes progress
 # Kafka only reads forwards, so a partition is read in windows of offsets. They grow while their
 # records are small.
 WINDOW_MIN: Final = 8
@@ -48,25 +49,37 @@ class Scan:
     is_backward: bool
     limit: int
     select: Callable[[ConsumedRecord], Awaitable[Fields | None]]
+    warn: Callable[[str], None]
 
     async def page(self, ranges: Sequence[Range]) -> tuple[list[Fields], list[Range]]:
         """Return up to `limit` rows, and the ranges that remain. Raises ClientError."""
         deadline = trio.current_time() + SCAN_S
         waiting = deque(each for each in ranges if each.start < each.end)
         rows: list[Fields] = []
+        is_partial = False
         while waiting and len(rows) < self.limit:
-            count = min(len(waiting), MERGED_MAX)
-            cursors = [_Cursor(self, waiting.popleft()) for _ in range(count)]
+            cursors = await self._open(waiting, deadline)
+            is_partial = is_partial or bool(waiting)
             await self._merge(cursors, rows, deadline)
             rests = (each.rest() for each in cursors)
             waiting.extend(each for each in rests if each.start < each.end)
             if trio.current_time() >= deadline:
                 break
+        if is_partial and waiting:
+            self.warn("This page covers only some partitions. Choose one to see all its records.")
         return rows, list(waiting)
 
+    async def _open(self, waiting: deque[Range], deadline: float) -> list[_Cursor]:
+        """Take as many ranges as there is time for, and read the first window of each."""
+        cursors: list[_Cursor] = []
+        while waiting and len(cursors) < MERGED_MAX:
+            if len(cursors) >= MERGED_MIN and trio.current_time() >= deadline:
+                break
+            cursors.append(_Cursor(self, waiting.popleft()))
+            await cursors[-1].read_window()
+        return cursors
+
     async def _merge(self, cursors: list[_Cursor], rows: list[Fields], deadline: float) -> None:
-        for each in cursors:  # even after the deadline, so that every call makes progress
-            await each.read_window()
         choose = max if self.is_backward else min
         while len(rows) < self.limit:
             empty = [each for each in cursors if not each.rows and each.start < each.end]

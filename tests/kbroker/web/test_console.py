@@ -94,6 +94,12 @@ def test_no_record_is_lost_at_the_limits_of_a_scan(call, monkeypatch, start, lim
     assert sorted(read_all(call, start=start)) == sorted(f"n{n}" for n in range(COUNT))
 
 
+def test_a_page_that_leaves_partitions_out_says_so(call, monkeypatch):
+    assert call("records", topic="numbers")["warnings"] == []
+    monkeypatch.setattr(scan, "MERGED_MAX", 2)
+    assert "only some partitions" in call("records", topic="numbers")["warnings"][0]
+
+
 def test_a_tail_skips_to_the_newest_records_and_says_so(call, kafka):
     kafka.produce("tailed", ["old"])
     ends = call("records", topic="tailed")["ends"]

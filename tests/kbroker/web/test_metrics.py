@@ -70,6 +70,7 @@ def test_bytes_records_and_lag_are_exact(served, data):
 
 def test_errors_and_requests_without_a_response_are_counted(served):
     served.control("create_topics", topics=["e"])
+    before = served.total("requests_total", request="Produce")
     served.control("faults/add", api="Produce", error="NOT_ENOUGH_REPLICAS", count=2)
     assert send(Producer(served.config), "e", "retried") is None
     unacknowledged = Producer(served.config | {"acks": 0})
@@ -78,8 +79,18 @@ def test_errors_and_requests_without_a_response_are_counted(served):
 
     until(lambda: served.total("messagesin_total", topic="e") == 2)
     assert served.total("errors_total", request="Produce", error="NOT_ENOUGH_REPLICAS") == 2
-    assert served.total("requests_total", request="Produce") == 4
+    assert served.total("requests_total", request="Produce") == before + 4
     assert served.total("errors_total", request="Metadata", error="INVALID_TOPIC_EXCEPTION") > 0
+
+
+def test_counts_stay_exact_when_only_a_sample_is_timed(served):
+    served.control("create_topics", topics=["many"])
+    before = served.total("totaltimems_count", request="Produce")
+    producer = Producer(served.config | {"batch.num.messages": 1})
+    for _ in range(1500):
+        producer.produce("many", "x")
+    assert producer.flush(TIMEOUT_S) == 0
+    assert served.total("totaltimems_count", request="Produce") == before + 1500
 
 
 def test_a_deleted_topic_loses_its_series_and_stays_in_the_total(served):

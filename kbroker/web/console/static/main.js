@@ -67,9 +67,8 @@ async function showPage() {
 }
 
 function showMenu(current) {
-  const item = (entry, index) =>
-    h("a", { href: href(Object.keys(entry.pages)[0]), "aria-current": entry === current && "page" },
-      entry.title, h("kbd", { "aria-hidden": "true" }, index + 1));
+  const item = (entry) =>
+    h("a", { href: href(Object.keys(entry.pages)[0]), "aria-current": entry === current && "page" }, entry.title);
   show(menu, MENU.filter((each) => about.has_control || !each.needsControl).map(item));
 }
 
