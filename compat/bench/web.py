@@ -55,7 +55,7 @@ def console(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Fin
     from compat.web.browser import chromium
 
     fifth = sizes.log_bytes // len(RECORD) // 5
-    wide = {"wide": sizes.many_partitions}
+    wide = {"wide": sizes.many_partitions - 3}  # "large" has the other three
     with _beside(broker, "--console") as served, chromium() as browser:
         admin.create_topics(served, {"large": 3}, a_request=1)
         page = browser.new_page()
