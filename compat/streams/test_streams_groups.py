@@ -9,6 +9,7 @@ import pytest
 from confluent_kafka import Producer
 
 from compat import apache
+from compat.behaviour.groups import fetch_offsets
 from compat.clients.committed import read_committed
 from compat.clients.writer import Writer
 from compat.late import comes_to
@@ -90,6 +91,9 @@ def test_an_application_counts_and_the_tools_manage_its_group(new_broker, tmp_pa
         instance.terminate()
         comes_to(lambda: describe(broker).group_state, "Empty")
     streams_groups("--reset-offsets", "--input-topic", "in:0", "--to-offset", "1", "--execute")
+    with RawClient(broker.host, broker.port) as raw:
+        (topic,) = (each for each in fetch_offsets(raw, GROUP).topics if each.name == "in")
+        assert topic.partitions[0].committed_offset == 1
     assert "successful" in streams_groups("--delete-offsets", "--input-topic", "in:0").lower()
     assert f"{GROUP}-counts-changelog" in tool("topics", "--list")
     streams_groups("--delete", "--delete-all-internal-topics")
