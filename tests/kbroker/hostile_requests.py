@@ -206,7 +206,7 @@ class Hostile:
                 return (*TOPIC_NAMES[:-3], "1", "1", "2", "g")
             case "configuration_keys":
                 return CONFIG_NAMES
-            case "value":
+            case "value" if field.element == "string":
                 return CONFIG_VALUES[:-1]
             case "topic_id":
                 return self._topic_ids

@@ -67,6 +67,10 @@ class Model:
         partition.acknowledged_end = max(partition.acknowledged_end, base_offset + len(values))
         self.acknowledged += len(values)
 
+    def acknowledged_offsets(self, where: Where) -> range:
+        """Return the offsets up to the last one that a producer was told."""
+        return range(self._of(where).acknowledged_end)
+
     def end_of(self, where: Where) -> int:
         """What the next answer about the partition's end may not lie below."""
         return self._of(where).end

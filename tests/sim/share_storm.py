@@ -1,7 +1,7 @@
 """Random faults under a share group whose members accept, release, hold and abandon records.
 
 It checks that no accepted record is delivered again, and that every record is accepted in the end.
-The faults move the partitions' leaders, the group coordinator and the share coordinators.
+Both the faults and a client move the partitions' leaders and the share coordinators.
 
 A leader that does not yet know that it was replaced can deliver what its successor has finished, as
 in Apache Kafka. Fetches that are sent while there is such a leader are not checked.
@@ -9,13 +9,17 @@ in Apache Kafka. Fetches that are sent while there is such a leader are not chec
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.controller.topic_names import SHARE_GROUP_STATE
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.messages import alter_partition_reassignments as moves
+from kbroker.wire.messages import elect_leaders
 from kbroker.wire.messages import incremental_alter_configs as configs
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.share_group_heartbeat import (
@@ -53,7 +57,7 @@ class ShareStorm(RecordStorm):
             "group.share.min.record.lock.duration.ms": "1000",
             "group.share.record.lock.duration.ms": "3000",
             "group.share.max.delivery.count.limit": "25",
-            "share.coordinator.state.topic.num.partitions": "2",
+            "share.coordinator.state.topic.num.partitions": str(PARTITIONS),
             "share.coordinator.snapshot.update.records.per.snapshot": str(self.seed % 4 * 5),
         }
 
@@ -71,7 +75,30 @@ class ShareStorm(RecordStorm):
         await self.create(scene, TOPIC, PARTITIONS, {})
         for index in range(PARTITIONS):
             clients.start_soon(Queue(scene, index).run)
+        clients.start_soon(_move_leaders, scene)
         await super().disturb(scene, clients, losses)
+
+
+async def _move_leaders(scene: Scene) -> None:
+    """Reorder the replicas of a partition and elect the first. Either step may be refused."""
+    rng = scene.cluster.world.rng("share leaders")
+    node_ids = [node.id for node in scene.cluster.nodes]
+    while not scene.finish.is_set():
+        await trio.sleep(rng.uniform(0, 4 * PAUSE_S))
+        name, index = rng.choice((TOPIC, TOPIC, SHARE_GROUP_STATE)), rng.randrange(PARTITIONS)
+        order = moves.ReassignablePartition(
+            partition_index=index, replicas=rng.sample(node_ids, len(node_ids))
+        )
+        move = moves.AlterPartitionReassignmentsRequest(
+            topics=[moves.ReassignableTopic(name=name, partitions=[order])]
+        )
+        election = elect_leaders.ElectLeadersRequest(
+            topic_partitions=[elect_leaders.TopicPartitions(topic=name, partitions=[index])]
+        )
+        with suppress(*MAY_PASS), trio.fail_after(ANSWER_S):
+            async with scene.any_node() as node:
+                await node.call(move, moves.AlterPartitionReassignmentsResponse)
+                await node.call(election, elect_leaders.ElectLeadersResponse)
 
 
 class Queue:
@@ -92,7 +119,7 @@ class Queue:
                 scene, self._where, name, scene.cluster.world.rng(name), 2 * PAUSE_S
             ).run()
             deadline_s = trio.current_time() + FINISHED_S
-            while missing := set(range(scene.model.end_of(self._where))) - self._processed:
+            while missing := set(scene.model.acknowledged_offsets(self._where)) - self._processed:
                 if trio.current_time() > deadline_s:
                     raise Violation(f"{name}@{min(missing)} is lost: nobody has accepted it")
                 await trio.sleep(PAUSE_S)
