@@ -78,6 +78,13 @@ CHOICES: tuple[Choice, ...] = (
             ("responses", "<>"),
         )
     ),
+    Choice(
+        "a clear error",
+        "share_delivery.sessions: uninitialized: *",
+        "*.error_code",
+        "UNKNOWN_SERVER_ERROR",
+        "UNKNOWN_TOPIC_OR_PARTITION",
+    ),
     Choice("a clear error", "metadata.by_id: * null name, no id", "*"),
     Choice("a clear error", "boundaries.*: Metadata v* topics.name=None", "*"),
     Choice("a clear error", "boundaries.*: CreateDelegationToken v3 owner_*_type=None", "*"),
