@@ -19,6 +19,7 @@ import sys
 import threading
 import time
 from functools import cache
+from importlib.machinery import SourceFileLoader
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -97,7 +98,7 @@ class _Turn(threading.local):
     """The turn that this thread is in, if it is one of a task of ours."""
 
     task: trio.lowlevel.Task | None = None
-    collecting_s = 0.0
+    excused_s = 0.0
     collecting_since = 0.0
 
 
@@ -113,7 +114,7 @@ class Turns(trio.abc.Instrument):
         if is_ours(task):
             turn = self._turn
             turn.task = task
-            turn.collecting_s = 0.0
+            turn.excused_s = 0.0
             self._started.wall, self._started.cpu = time.perf_counter(), time.thread_time()
 
     def after_task_step(self, task: trio.lowlevel.Task) -> None:
@@ -121,8 +122,8 @@ class Turns(trio.abc.Instrument):
         if turn.task is None:
             return
         turn.task = None
-        cpu_s = time.thread_time() - self._started.cpu - turn.collecting_s
-        wall_s = time.perf_counter() - self._started.wall - turn.collecting_s
+        cpu_s = time.thread_time() - self._started.cpu - turn.excused_s
+        wall_s = time.perf_counter() - self._started.wall - turn.excused_s
         if cpu_s > TURN_S_MAX * slowness(cpu_s) or (WALL and wall_s > TURN_S_MAX):
             self.faults.append(
                 f"{task.name}: a turn of {cpu_s * 1000:.0f} ms of CPU time and "
@@ -149,7 +150,20 @@ class Turns(trio.abc.Instrument):
         if phase == "start":
             turn.collecting_since = time.thread_time()
         else:
-            turn.collecting_s += time.thread_time() - turn.collecting_since
+            turn.excused_s += time.thread_time() - turn.collecting_since
+
+    def _importing(self, load: Callable[..., Any]) -> Callable[..., Any]:
+        """Leave a first import out of its turn: the cost depends on which tests ran before."""
+
+        def call(*args: Any) -> Any:
+            turn = self._turn
+            excused_s, began_s = turn.excused_s, time.thread_time()
+            try:
+                return load(*args)
+            finally:
+                turn.excused_s = excused_s + time.thread_time() - began_s
+
+        return call
 
     def watch(self) -> None:
         """Every event loop that this process starts from here on. For good: an audit hook stays."""
@@ -161,6 +175,7 @@ class Turns(trio.abc.Instrument):
             return run(*args, instruments=[*instruments, self], **options)
 
         trio.run = run_watched  # type: ignore[assignment]
+        SourceFileLoader.exec_module = self._importing(SourceFileLoader.exec_module)
         sys.addaudithook(self._audit)
         gc.callbacks.append(self._collects)
         for owner, name in WAITING_FUNCTIONS:

@@ -24,4 +24,5 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: "20"
+      - run: sudo apt-get update -q && sudo apt-get install -q -y --no-install-recommends prometheus
       - run: bash .ci/full
