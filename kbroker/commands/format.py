@@ -167,16 +167,34 @@ def _features(arguments: argparse.Namespace, release: Release) -> Mapping[str, i
             arguments.release_version, "--release-version", release
         )
     found = {**levels.at(asked.get(METADATA_VERSION, levels.fresh[METADATA_VERSION])), **asked}
+    if KRAFT_VERSION in found:
+        # The quorum stores this level itself, so it gets no FeatureLevelRecord.
+        _check_kraft_version(found.pop(KRAFT_VERSION), arguments)
     _check(found, levels)
     return found
+
+
+def _check_kraft_version(level: int, arguments: argparse.Namespace) -> None:
+    """Raise UserError unless the level is the one that the quorum options select."""
+    what = f"--feature {KRAFT_VERSION}={level}"
+    if level not in (0, 1):
+        raise UserError(f"{what}: the level must be from 0 to 1.")
+    is_dynamic = (
+        arguments.standalone
+        or arguments.initial_controllers is not None
+        or arguments.no_initial_controllers
+    )
+    options = "--standalone, --initial-controllers or --no-initial-controllers"
+    if level == 1 and not is_dynamic:
+        raise UserError(f"{what}: this level needs {options}.")
+    if level == 0 and is_dynamic:
+        raise UserError(f"{what}: this level cannot be used with {options}.")
 
 
 def _check(features: Mapping[str, int], levels: FeatureLevels) -> None:
     """Raise UserError if the release cannot run at these feature levels."""
     for name, level in features.items():
         what = f"--feature {name}={level}"
-        if name == KRAFT_VERSION:
-            raise UserError(f"{what}: a quorum that can change is not supported yet.")
         if name not in levels.supported:
             known = ", ".join(levels.fresh)
             raise UserError(f"{what}: there is no such feature. The features are {known}.")

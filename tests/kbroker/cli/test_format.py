@@ -76,6 +76,16 @@ def test_levels_can_be_chosen(
     assert levels(shell, tmp_path / "data") == expected
 
 
+@pytest.mark.parametrize(("level", "options"), [(0, []), (1, ["--standalone"])])
+def test_kraft_version_is_accepted_if_it_matches_the_quorum(shell, tmp_path, level, options):
+    keys = ["listeners=PLAINTEXT://:0,C://127.0.0.1:9093", "controller.listener.names=C"]
+    options = [*options, *(f"--set={key}" for key in keys)]
+    formatted(shell, tmp_path, f"--feature=kraft.version={level}", *options)
+    snapshot = (tmp_path / SNAPSHOT).read_bytes()
+    assert b"kraft.version" not in snapshot  # Apache Kafka writes no FeatureLevelRecord for it
+    assert (b"127.0.0.1" in snapshot) == bool(level)  # the voter
+
+
 def test_levels_that_a_release_does_not_know_keep_it_from_starting(
     shell: Terminal, tmp_path: Path
 ) -> None:
@@ -96,7 +106,10 @@ def test_levels_that_a_release_does_not_know_keep_it_from_starting(
         (["--feature", "nosuch=1"], "there is no such feature. The features are metadata.version,"),
         (["--feature", "share.version=3"], "share.version=3: the level must be from 0 to 2."),
         (["--feature", "metadata.version=34"], "the level must be from 7 to 33."),
-        (["--feature", "kraft.version=1"], "a quorum that can change is not supported yet."),
+        (["--feature", "kraft.version=1"], "this level needs --standalone, --initial-controllers"),
+        (["--feature", "kraft.version=2", "--standalone"], "the level must be from 0 to 1."),
+        (["--feature", "kraft.version=0", "--standalone"], "cannot be used with --standalone"),
+        (["--feature", "kraft.version=0", "--no-initial-controllers"], "cannot be used with"),
         (
             ["--release-version", "3.9", "--feature", "eligible.leader.replicas.version=1"],
             "this level needs metadata.version at level 23 or higher.",
