@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import time
-from typing import Protocol
+from typing import Final, Protocol
+
+# For durations that are only reported, as in metrics. It is cheaper than Trio's clock and does not
+# jump when a test advances time. Simulations do not replace it, so nothing may be decided by it.
+stopwatch_s: Final = time.perf_counter
 
 
 class Clock(Protocol):

@@ -6,9 +6,9 @@
 from __future__ import annotations
 
 from collections import Counter, deque
-from time import perf_counter
 from typing import TYPE_CHECKING, Any, Final
 
+from kbroker.clock import stopwatch_s
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.response_errors import error_codes
 
@@ -48,7 +48,7 @@ class RequestMeter:
         return {api: (self.requests, [*self.times_s])}
 
     def _note_time(self, times_s: deque[float], started_s: float) -> None:
-        times_s.append(perf_counter() - started_s)
+        times_s.append(stopwatch_s() - started_s)
         if self.requests >= TIMES_MAX:
             self.next_timed = self.requests + TIMING_STEP - 1
 

@@ -158,7 +158,7 @@ class RequestContext:
         "started_s",
         "usage",
     )
-    started_s: float  # by perf_counter, or 0 if it is not timed; only set while metrics are on
+    started_s: float  # by stopwatch_s, or 0 if it is not timed; only set while metrics are on
 
     def __init__(
         self,

@@ -10,12 +10,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cached_property
 from struct import Struct
-from time import perf_counter
 from types import CoroutineType
 from typing import TYPE_CHECKING, Protocol, cast
 
 import trio
 
+from kbroker.clock import stopwatch_s
 from kbroker.controller.decisions import DECISIONS
 from kbroker.errors import refusal
 from kbroker.requests.later import Later
@@ -186,7 +186,7 @@ class Dispatcher:
         )
         meter = route.meter
         if meter is not None:
-            ctx.started_s = perf_counter() if meter.requests >= meter.next_timed else 0.0
+            ctx.started_s = stopwatch_s() if meter.requests >= meter.next_timed else 0.0
         if has_quotas:
             ctx.usage = self._quotas.usage(request, ctx, len(view), started_s)
         try:
