@@ -1,4 +1,4 @@
-"""What no test does: swallow its own checks, or borrow from another test."""
+"""What no test does: swallow its own checks, borrow from another test, or ignore its clock."""
 
 from __future__ import annotations
 
@@ -67,6 +67,20 @@ def borrowed(tree: ast.Module) -> Iterator[str]:
         yield from (name for name in names if name.startswith("test_") or ".test_" in name)
 
 
+def ignored_clocks(tree: ast.Module) -> Iterator[str]:
+    """Find clocks in `usefixtures`. pytest-trio only uses a clock that is a test's argument."""
+    for node in ast.walk(tree):
+        match node:
+            case ast.Call(func=ast.Attribute(attr="usefixtures"), args=args):
+                names = (each.value for each in args if isinstance(each, ast.Constant))
+                yield from (name for name in names if name in ("autojump_clock", "mock_clock"))
+
+
+def test_a_clock_in_usefixtures_is_found() -> None:
+    tree = ast.parse("pytestmark = pytest.mark.usefixtures('other', 'autojump_clock')")
+    assert list(ignored_clocks(tree)) == ["autojump_clock"]
+
+
 @pytest.mark.parametrize(
     ("source", "lines"),
     [
@@ -100,10 +114,14 @@ def test_what_is_borrowed_from_a_test_is_found(source: str, found: list[str]) ->
 
 
 @pytest.mark.slow
-def test_no_test_does_either() -> None:
+def test_no_test_does_any_of_these() -> None:
     found = {}
     for path in FILES:
         tree = ast.parse(path.read_text())
-        found[str(path.relative_to(ROOT))] = [*swallowed(tree), *borrowed(tree)]
+        found[str(path.relative_to(ROOT))] = [
+            *swallowed(tree),
+            *borrowed(tree),
+            *ignored_clocks(tree),
+        ]
     assert "tests/test_the_tests.py" in found
     assert {path: what for path, what in found.items() if what} == {}

@@ -12,19 +12,12 @@ import pytest
 from confluent_kafka import Consumer
 
 from compat.late import comes_to
-from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,
 )
-from kbroker.wire.messages.join_group import (
-    JoinGroupRequest,
-    JoinGroupRequestProtocol,
-    JoinGroupResponse,
-)
-from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from kbroker.wire.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
@@ -37,13 +30,16 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
-from kbroker.wire.records.consumer_protocol_assignment import (
-    ConsumerProtocolAssignment,
-    TopicPartition,
-)
-from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
 from .asking import assert_error, assert_none, batch, make_topic, produce
+from .classic_members import (
+    PARTITIONS,
+    classic_assignment,
+    classic_join,
+    classic_request,
+    classic_share,
+    group_type,
+)
 from .consumer_groups import (
     LEAVING_FOR_NOW,
     Member,
@@ -52,7 +48,7 @@ from .consumer_groups import (
     describe,
     settle,
 )
-from .groups import commit, fetch_offsets, heartbeat, join_request, leave, sync
+from .groups import commit, fetch_offsets, heartbeat, leave, sync
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -66,8 +62,6 @@ pytestmark = [
     pytest.mark.item(24),
     pytest.mark.needs(ConsumerGroupHeartbeatRequest, ConsumerGroupDescribeRequest),
 ]
-
-PARTITIONS = 4
 
 
 @pytest.fixture
@@ -96,11 +90,6 @@ def new_member(raw: RawClient, group: str, topic: str) -> Iterator[NewMember]:
     yield new
     for one in made:
         one.ask(-1)  # whichever are still in the group
-
-
-def group_type(raw: RawClient, group: str) -> str:
-    listed = raw.ask(ListGroupsRequest(), 5, ListGroupsResponse).groups
-    return next(one.group_type for one in listed if one.group_id == group)
 
 
 def test_who_joins_is_assigned_by_topic_id_and_once(
@@ -354,34 +343,6 @@ def test_a_stock_consumer_shares_with_a_member(
 
 
 # A classic and a new member in one group, as the default of group.consumer.migration.policy allows.
-
-
-def classic_request(group: str, topic: str, member_id: str = "") -> JoinGroupRequest:
-    request = join_request(group, member_id, session_timeout_ms=45_000, topics=(topic,))
-    # What a consumer of today sends: what it owns, in version 3.
-    metadata = b"\0\3" + encode(ConsumerProtocolSubscription(topics=[topic]), 3)
-    request.protocols = [JoinGroupRequestProtocol(name="range", metadata=metadata)]
-    return request
-
-
-def classic_join(raw: RawClient, request: JoinGroupRequest) -> JoinGroupResponse:
-    joined = raw.ask(request, 9, JoinGroupResponse)
-    if joined.error_code == ErrorCode.MEMBER_ID_REQUIRED:
-        request.member_id = joined.member_id
-        joined = raw.ask(request, 9, JoinGroupResponse)
-    assert_none(joined.error_code)
-    return joined
-
-
-def classic_share(assignment: bytes) -> set[int]:
-    """The partitions of the one topic."""
-    told = decode(ConsumerProtocolAssignment, 0, assignment, 2)
-    return {partition for one in told.assigned_partitions for partition in one.partitions}
-
-
-def classic_assignment(topic: str) -> bytes:
-    one = TopicPartition(topic=topic, partitions=list(range(PARTITIONS)))
-    return b"\0\0" + encode(ConsumerProtocolAssignment(assigned_partitions=[one]), 0)
 
 
 @pytest.mark.usefixtures("topic_id")

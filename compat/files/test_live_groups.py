@@ -3,15 +3,15 @@
 import pytest
 
 from compat.behaviour.asking import assert_none, make_topic
-from compat.behaviour.consumer_groups import LEAVING_FOR_NOW, Member, assigned_by, describe, settle
-from compat.behaviour.groups import commit, coordinate, fetch_offsets, sync
-from compat.behaviour.test_consumer_groups import (
+from compat.behaviour.classic_members import (
     PARTITIONS,
     classic_assignment,
     classic_join,
     classic_request,
     group_type,
 )
+from compat.behaviour.consumer_groups import LEAVING_FOR_NOW, Member, assigned_by, describe, settle
+from compat.behaviour.groups import commit, coordinate, fetch_offsets, sync
 from compat.brokers import ApacheKafka, Kbroker
 from compat.late import comes_to
 from compat.raw import RawClient

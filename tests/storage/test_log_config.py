@@ -6,14 +6,22 @@ from dataclasses import fields
 
 import pytest
 
-from kbroker.config.broker import BROKER_KEYS
+from kbroker.config.broker import BrokerConfig
 from kbroker.config.topic import TOPIC_KEYS
 from kbroker.storage.log_config import LogConfig
+
+OF_THE_BROKER = {
+    "producer_id_expiration_ms": "producer.id.expiration.ms",
+    "max_decompressed_batch_bytes": "kbroker.max.decompressed.batch.bytes",
+    "strict_records": "kbroker.records.strict",
+}
 
 
 @pytest.mark.parametrize("name", [field.name for field in fields(LogConfig)])
 def test_a_default_is_that_of_its_key(name: str) -> None:
-    key = name.replace("_", ".")
-    keys = BROKER_KEYS if key == "producer.id.expiration.ms" else TOPIC_KEYS
+    if name in OF_THE_BROKER:
+        default = getattr(BrokerConfig({}), OF_THE_BROKER[name].replace(".", "_"))
+    else:
+        default = TOPIC_KEYS[name.replace("_", ".")].default
     value = getattr(LogConfig(), name)
-    assert (tuple(value) if name == "cleanup_policy" else value) == keys[key].default
+    assert (tuple(value) if name == "cleanup_policy" else value) == default

@@ -14,12 +14,11 @@ from kbroker.controller.state.elections import change_partition
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequest,
-    AssignReplicasToDirsRequestDirectoryData,
-    AssignReplicasToDirsRequestPartitionData,
-    AssignReplicasToDirsRequestTopicData,
 )
 from kbroker.wire.messages.update_features import FeatureUpdateKey
 from tests.controller.parts import Cluster, directory_of, topic
+
+from .assigning import assign
 
 if TYPE_CHECKING:
     from kbroker.controller.image import MetadataImage
@@ -37,39 +36,6 @@ def cluster_of_two() -> Cluster:
     cluster.heartbeat(2)
     cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2]), (1, [1, 2])]))
     return cluster
-
-
-def assign(
-    cluster: Cluster,
-    directory: bytes,
-    *indexes: int,
-    topic_id: bytes | None = None,
-    broker: int = 1,
-) -> list[ErrorCode]:
-    """Carry it out; the partitions' errors."""
-    request = AssignReplicasToDirsRequest(
-        broker_id=broker,
-        broker_epoch=cluster.image.brokers[broker].epoch,
-        directories=[
-            AssignReplicasToDirsRequestDirectoryData(
-                id=directory,
-                topics=[
-                    AssignReplicasToDirsRequestTopicData(
-                        topic_id=topic_id or cluster.image.topics["t"].topic_id,
-                        partitions=[
-                            AssignReplicasToDirsRequestPartitionData(partition_index=index)
-                            for index in indexes
-                        ],
-                    )
-                ],
-            )
-        ],
-    )
-    result = decide_assign_replicas_to_dirs(cluster.context(), request)
-    cluster.commit(result.records)
-    (answered,) = result.response.directories
-    assert answered.id == directory
-    return [ErrorCode(each.error_code) for each in answered.topics[0].partitions]
 
 
 def test_a_broker_with_several_directories_tells_where_a_replica_lies() -> None:

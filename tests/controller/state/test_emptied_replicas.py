@@ -8,7 +8,7 @@ from kbroker.controller.state.elect_leaders import elect
 from kbroker.controller.state.elections import Election
 from tests.controller.parts import LEVELS, SCHEMA, Cluster, topic
 
-from .test_directories import assign
+from .assigning import assign
 
 
 def stopped(elr=1):

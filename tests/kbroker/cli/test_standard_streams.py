@@ -23,6 +23,7 @@ import pytest
 from kbroker.cli import COMMANDS, main
 from kbroker.commands.shared.arguments import Parser
 from kbroker.testing import broker
+from tests.kbroker.web.serving import SMALL, started
 
 from . import forks
 from .forks import CLOSED, FULL, UNREAD, Case
@@ -37,7 +38,7 @@ STATES = (CLOSED, FULL, UNREAD)
 REASONS = {CLOSED: "Bad file descriptor", FULL: "No space left on device"}
 OK, ERROR, UNREAD_STATUS = 0, 1, 141
 
-SERVERS = ("serve", "cluster start")  # which end only when they are told to
+SERVERS = ("serve", "cluster start", "console")  # which end only when they are told to
 
 # What each command can do again and again; {n} is a name that no other case has.
 WORDS = {
@@ -67,6 +68,9 @@ WORDS = {
     "quotas list": "",
     "quotas set": "--user {n} producer_byte_rate=1",
     "quotas remove": "--user {n}",
+    "users list": "",
+    "users set": "{n}",
+    "users delete": "former.{n}",
     "transactions list": "",
     "transactions describe": "nobody",
     "transactions find-hanging": "",
@@ -95,6 +99,40 @@ WORDS = {
     "format": "--data {log_dir}-{n}",
     "run": "-- sh {seven}",
 }
+# These need --control, and each builds on those before it. {rule} is the last rule added.
+CONTROL_WORDS = {
+    "control create-topics": "t:1:cleanup.policy=compact u",
+    "control faults add": "--api Metadata --delay 1ms",
+    "topics list": "",
+    "wait hits": "{rule}",
+    "control faults get": "{rule}",
+    "control faults remove": "{rule}",
+    "control produce": "u one",
+    "control records": "u",
+    "control requests": "",
+    "control groups": "",
+    "control evict": "nobody",
+    "control compact": "t",
+    "control move-leader": "t --to 1",
+    "control move-coordinator": "--group readers --to 1",
+    "control clock advance": "1",
+    "control snapshot": "--name s",
+    "control restore": "s",
+    "control delete-snapshot": "s",
+    "control faults refuse-connections": "",
+    "control faults fill-disk": "",
+    "control faults isolate": "1",
+    "control faults list": "",
+    "control faults clear": "",
+    "control pause": "",
+    "control resume": "",
+    "control kill": "",
+    "control start": "",
+    "control reset": "",
+    "control stop": "",
+    "control status": "",
+}
+READING = ("produce", "users set")  # from standard input
 COMMON = [leaf for leaf in WORDS if leaf != "run"]
 SILENT = {"produce", "wait ready", "wait topic", "wait group", "wait offset"}
 REFUSED = {
@@ -161,7 +199,7 @@ class Table:
         words = [*leaf.split(), *WORDS.get(leaf, "").split()]
         words = [word.format(n=f"{self._folder.name}.{number}", **self._places) for word in words]
         files = Streams(
-            streams.stdin or os.devnull,
+            streams.stdin or (self._places["password"] if leaf == "users set" else os.devnull),
             streams.stdout or str(self._folder / f"{number}.out"),
             streams.stderr or str(self._folder / f"{number}.err"),
         )
@@ -182,6 +220,8 @@ class Table:
         kbroker("topics", "create", *topics, "--partitions", "1")
         reset = "groups", "reset-offsets", *groups, "--topic", "orders", "--to-earliest"
         kbroker(*reset, "--execute")
+        for user in named("former."):
+            kbroker("users", "set", user, typed="secret")
 
     def run(self) -> None:
         done = subprocess.run(
@@ -218,11 +258,18 @@ def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]
     log_dir, file, seven = folder / "data", folder / "meta.properties", folder / "seven"
     file.write_text("version=1\n")
     seven.write_text("exit 7\n")
+    password = folder / "password"
+    password.write_text("secret\n")
     settings = {"log.dirs": str(log_dir)}
     with pytest.MonkeyPatch.context() as patch, broker(("orders:3",), settings) as kafka:
         patch.setenv("KAFKA_BOOTSTRAP_SERVERS", kafka.bootstrap)
         kbroker("produce", "orders", typed="one\ntwo\n")
-        yield {"log_dir": str(log_dir), "file": str(file), "seven": str(seven)}
+        yield {
+            "log_dir": str(log_dir),
+            "file": str(file),
+            "seven": str(seven),
+            "password": str(password),
+        }
 
 
 @pytest.fixture(scope="module")
@@ -231,8 +278,9 @@ def table(served: dict[str, str], tmp_path_factory: pytest.TempPathFactory) -> T
     for leaf in WORDS:
         for streams in (FINE, *UNWRITABLE, *OTHERS):
             made.add(leaf, None, streams)
-    for streams in UNREADABLE:
-        made.add("produce", None, streams)
+    for leaf in READING:
+        for streams in UNREADABLE:
+            made.add(leaf, None, streams)
     for leaf in COMMON:
         for streams in (FINE, *ALL):
             made.add(leaf, MISTAKE, streams)
@@ -245,10 +293,8 @@ def table(served: dict[str, str], tmp_path_factory: pytest.TempPathFactory) -> T
 
 
 def test_every_command_works(served: dict[str, str], tmp_path: Path) -> None:
-    """The short form of the table, which .ci/installs runs on each install."""
-    # These need --control, and share all their code: tests/kbroker/control/test_http.py.
-    others = [leaf for leaf in every_leaf() if not leaf.startswith(("control ", "wait hits"))]
-    assert sorted(others) == sorted([*WORDS, *SERVERS])
+    """The short form of the table."""
+    assert set(every_leaf()) == {*WORDS, *CONTROL_WORDS, *SERVERS}
     short = Table(tmp_path, served)
     for leaf in WORDS:
         short.add(leaf, None, FINE)
@@ -259,6 +305,25 @@ def test_every_command_works(served: dict[str, str], tmp_path: Path) -> None:
         ended = short.ended(leaf, None, FINE)
         assert ended.status == (ERROR if leaf in REFUSED else OK), (leaf, ended)
         assert "Traceback" not in ended.err, (leaf, ended)
+
+
+@pytest.mark.slow
+def test_every_control_command_works(monkeypatch, capfd):
+    with started("serve", "--listen=127.0.0.1:0", "--control=0", SMALL) as variables:
+        for name, value in variables.items():
+            monkeypatch.setenv(name, value)
+        rule, errors = None, {}
+        for leaf, words in CONTROL_WORDS.items():
+            status = main(f"{leaf} {words}".format(rule=rule).split())
+            out, err = capfd.readouterr()
+            if status != OK:
+                errors[leaf] = err
+            elif leaf == "control faults add":
+                rule = json.loads(out)["id"]
+    assert "nobody" in errors.pop("control evict")
+    assert "no other node" in errors.pop("control faults isolate")
+    assert errors == {}
+    assert [node["state"] for node in json.loads(out)["nodes"]] == ["stopped"]
 
 
 def expected(fine: Ended, streams: Streams) -> Ended:
@@ -282,7 +347,7 @@ def test_every_command_over_every_stream(leaf: str, table: Table) -> None:
     assert bool(fine.out) == (leaf not in SILENT | REFUSED), fine
     assert fine.status == (ERROR if leaf in REFUSED else OK), fine
     for streams in (*UNWRITABLE, *OTHERS):
-        if leaf == "produce" and streams in OTHERS:
+        if leaf in READING and streams in OTHERS:
             fine = table.ended(leaf, None, Streams(stdin=streams.stdin))
         ended = table.ended(leaf, None, streams)
         wanted = expected(fine, streams)
@@ -318,6 +383,13 @@ def test_produce_over_standard_input_that_gives_nothing(table: Table) -> None:
     }
     for streams in UNREADABLE:
         assert table.ended("produce", None, streams) == wanted[str(streams.stdin)]
+
+
+def test_users_set_without_a_password_on_standard_input(table: Table) -> None:
+    for streams in UNREADABLE:
+        status, out, err = table.ended("users set", None, streams)
+        assert (status, out, err.count("\n")) == (ERROR, "", 1), err
+        assert "password" in err
 
 
 def test_run_has_the_status_of_its_command(table: Table) -> None:

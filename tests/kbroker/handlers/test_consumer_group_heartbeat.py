@@ -30,7 +30,6 @@ from kbroker.wire.messages.update_features import (
 from tests.kbroker.scene import TrioClock
 from tests.sim.broker import Machine
 
-pytestmark = pytest.mark.usefixtures("autojump_clock")
 SAFE_DOWNGRADE = 2
 
 
@@ -52,7 +51,7 @@ async def describe(client):
     return (await client.call(request, ConsumerGroupDescribeResponse, 1)).groups[0]
 
 
-async def test_the_feature_level_turns_the_protocol_off():
+async def test_the_feature_level_turns_the_protocol_off(autojump_clock):
     async with broker() as client:
         joined = await join(client)
         assert [each.member_id for each in (await describe(client)).members] == [joined.member_id]
@@ -64,12 +63,12 @@ async def test_the_feature_level_turns_the_protocol_off():
         assert (await describe(client)).error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
-async def test_the_brokers_list_of_protocols_turns_it_off():
+async def test_the_brokers_list_of_protocols_turns_it_off(autojump_clock):
     async with broker({"group.coordinator.rebalance.protocols": "classic"}) as client:
         assert (await join(client)).error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
-async def test_the_assignment_interval_changes_at_run_time():
+async def test_the_assignment_interval_changes_at_run_time(autojump_clock):
     async with broker({"group.consumer.assignment.interval.ms": "15000"}) as client:
         assert [(await join(client)).member_epoch for _ in range(2)] == [2, 2]
         key = AlterableConfig(name="group.consumer.assignment.interval.ms", value="0")

@@ -1,7 +1,5 @@
 """Streams groups on a whole broker: internal topics, the feature level, and dynamic settings."""
 
-import pytest
-
 from kbroker.coordinators.group.streams.status import StatusCode
 from kbroker.coordinators.group.streams.tasks import Tasks
 from kbroker.node.settings import TopicSpec
@@ -16,7 +14,6 @@ from tests.kbroker.coordinators.group.streams.rig import join_request, stateful,
 from tests.kbroker.scene import TrioClock
 from tests.sim.broker import Machine
 
-pytestmark = pytest.mark.usefixtures("autojump_clock")
 SAFE_DOWNGRADE = 2
 
 
@@ -43,7 +40,7 @@ async def configure(client, resource_type, name, key, value):
     await ask(client, configs.IncrementalAlterConfigsRequest(resources=[resource]))
 
 
-async def test_internal_topics_are_created_and_settings_change_at_run_time():
+async def test_internal_topics_are_created_and_settings_change_at_run_time(autojump_clock):
     async with broker({"auto.create.topics.enable": "false"}) as client:
         await configure(client, ResourceType.GROUP, "g", "streams.initial.rebalance.delay.ms", "0")
         for expected in (StatusCode.MISSING_INTERNAL_TOPICS, StatusCode.ASSIGNMENT_DELAYED):
@@ -56,13 +53,13 @@ async def test_internal_topics_are_created_and_settings_change_at_run_time():
         assert Tasks.of(await join(client, "two")) == tasks(standby=[0])
 
 
-async def test_a_member_learns_why_a_topic_cannot_be_created():
+async def test_a_member_learns_why_a_topic_cannot_be_created(autojump_clock):
     async with broker() as client:
         response = await join(client, topology=stateful(replication_factor=3))
         assert "; Creation failed: log (Unable to replicate" in response.status[-1].status_detail
 
 
-async def test_the_feature_level_turns_the_protocol_off():
+async def test_the_feature_level_turns_the_protocol_off(autojump_clock):
     async with broker() as client:
         update = FeatureUpdateKey(feature="streams.version", upgrade_type=SAFE_DOWNGRADE)
         await ask(client, UpdateFeaturesRequest(feature_updates=[update]))
@@ -71,6 +68,6 @@ async def test_the_feature_level_turns_the_protocol_off():
         assert described.groups[0].error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
-async def test_the_brokers_list_of_protocols_turns_it_off():
+async def test_the_brokers_list_of_protocols_turns_it_off(autojump_clock):
     async with broker({"group.coordinator.rebalance.protocols": "classic,consumer"}) as client:
         assert (await join(client)).error_code == ErrorCode.UNSUPPORTED_VERSION

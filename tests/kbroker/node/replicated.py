@@ -140,9 +140,13 @@ async def led(
 ) -> Partition:
     """Once a node leads it: `by` that one (-1: none), or any but `not_by`."""
     while True:
-        found = await partition(cluster, *through)
-        if found.leader == by or (by is None and found.leader not in (-1, not_by)):
-            return found
+        async with cluster.client(*through or BROKERS) as client:
+            await client.refresh([TOPIC])
+        # A broker learns of a new topic late if the controller dies just after creating it.
+        if TOPIC in client.topics:
+            found = client.topics[TOPIC].partitions[0]
+            if found.leader == by or (by is None and found.leader not in (-1, not_by)):
+                return found
         await trio.sleep(0.01)
 
 

@@ -1,0 +1,60 @@
+"""Members that use the classic protocol in a consumer group."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.wire.codec import decode, encode
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.join_group import (
+    JoinGroupRequest,
+    JoinGroupRequestProtocol,
+    JoinGroupResponse,
+)
+from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
+from kbroker.wire.records.consumer_protocol_assignment import (
+    ConsumerProtocolAssignment,
+    TopicPartition,
+)
+from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
+
+from .asking import assert_none
+from .groups import join_request
+
+if TYPE_CHECKING:
+    from compat.raw import RawClient
+
+PARTITIONS = 4
+
+
+def group_type(raw: RawClient, group: str) -> str:
+    listed = raw.ask(ListGroupsRequest(), 5, ListGroupsResponse).groups
+    return next(one.group_type for one in listed if one.group_id == group)
+
+
+def classic_request(group: str, topic: str, member_id: str = "") -> JoinGroupRequest:
+    request = join_request(group, member_id, session_timeout_ms=45_000, topics=(topic,))
+    # What a consumer of today sends: what it owns, in version 3.
+    metadata = b"\0\3" + encode(ConsumerProtocolSubscription(topics=[topic]), 3)
+    request.protocols = [JoinGroupRequestProtocol(name="range", metadata=metadata)]
+    return request
+
+
+def classic_join(raw: RawClient, request: JoinGroupRequest) -> JoinGroupResponse:
+    joined = raw.ask(request, 9, JoinGroupResponse)
+    if joined.error_code == ErrorCode.MEMBER_ID_REQUIRED:
+        request.member_id = joined.member_id
+        joined = raw.ask(request, 9, JoinGroupResponse)
+    assert_none(joined.error_code)
+    return joined
+
+
+def classic_share(assignment: bytes) -> set[int]:
+    """The partitions of the one topic."""
+    told = decode(ConsumerProtocolAssignment, 0, assignment, 2)
+    return {partition for one in told.assigned_partitions for partition in one.partitions}
+
+
+def classic_assignment(topic: str) -> bytes:
+    one = TopicPartition(topic=topic, partitions=list(range(PARTITIONS)))
+    return b"\0\0" + encode(ConsumerProtocolAssignment(assigned_partitions=[one]), 0)
