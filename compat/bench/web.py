@@ -114,8 +114,8 @@ _LOAD = """async (route) => {
   await until("main > .empty");
   const began = performance.now();
   location.hash = `#/${route}`;
-  await until("tbody tr, .notice");
-  const notice = document.querySelector(".notice");
+  await until("tbody tr, .notice.bad");
+  const notice = document.querySelector(".notice.bad");
   if (notice) throw new Error(notice.textContent);
   return performance.now() - began;
 }"""
