@@ -9,6 +9,7 @@ from collections import Counter, deque
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.clock import stopwatch_s
+from kbroker.storage.disk import FileRange
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.response_errors import error_codes
 
@@ -100,8 +101,10 @@ class _FetchMeter(RequestMeter):
             for partition in topic.partitions:
                 if partition.error_code:
                     self.errors[partition.error_code] += 1
-                elif partition.records is not None:
-                    size += len(partition.records)
+                elif type(records := partition.records) is FileRange:
+                    size += records.size  # its len() would be another Python call
+                elif records:
+                    size += len(records)
             counts = self._topics.get(topic.topic or topic.topic_id)
             if counts is None:
                 continue

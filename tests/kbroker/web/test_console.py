@@ -94,6 +94,11 @@ def test_no_record_is_lost_at_the_limits_of_a_scan(call, monkeypatch, start, lim
     assert sorted(read_all(call, start=start)) == sorted(f"n{n}" for n in range(COUNT))
 
 
+def test_a_window_with_more_records_than_a_page_is_read_again(call, monkeypatch):
+    monkeypatch.setattr(scan, "WINDOW_MIN", 100)
+    assert read_all(call, partition=2) == [f"n{n}" for n in range(COUNT)[::-1] if n % 7 >= 2]
+
+
 def test_a_page_that_leaves_partitions_out_says_so(call, monkeypatch):
     assert call("records", topic="numbers")["warnings"] == []
     monkeypatch.setattr(scan, "MERGED_MAX", 2)
