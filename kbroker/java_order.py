@@ -17,7 +17,7 @@ _INT_SIGN = 0x80000000
 
 
 def string_hash(text: str) -> int:
-    """String.hashCode: over UTF-16 units, as a signed 32-bit number."""
+    """Compute String.hashCode: a signed 32-bit hash of the UTF-16 code units."""
     units = text.encode("utf-16-le", "surrogatepass")
     value = 0
     for low, high in zip(units[::2], units[1::2], strict=True):
@@ -26,14 +26,14 @@ def string_hash(text: str) -> int:
 
 
 def topic_partition_hash(topic: str, partition: int) -> int:
-    """TopicPartition.hashCode."""
+    """Compute TopicPartition.hashCode."""
     return (31 * (31 + partition) + string_hash(topic)) & _INT_MASK
 
 
 def hash_map_order(keys: Collection[K], hash_of: Callable[[K], int]) -> list[K]:
-    """The keys of a HashMap in the order Java iterates them, given their order of insertion.
+    """Sort keys, given in insertion order, into the iteration order of a Java HashMap.
 
-    Where Kafka breaks a tie by "the first one found", this is what is found first.
+    This order decides where Kafka breaks a tie by taking the first key found.
     """
     table_size = 16
     while len(keys) > table_size * 3 // 4:

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-# Now, before any test or conftest.py puts others in the place of what the system gives.
+# Import now, before any test or conftest.py patches system functions.
 from kbroker.local.systems import why_unsupported
 from kbroker.testing import BrokerFailed, broker, cluster
 from kbroker.testing.launcher import prepare
@@ -61,19 +61,19 @@ def pytest_configure(config: pytest.Config) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtestloop(session: pytest.Session) -> None:
-    """Where a broker will be asked for, what makes them gets ready while the first tests run."""
+    """Warm up the template process during the first tests, if any test needs a broker."""
     options = session.config
     if options.getini(IN_PROCESS) or options.option.collectonly:
         return
     names = {name for item in session.items for name in getattr(item, "fixturenames", ())}
     if not names.isdisjoint(("kafka", "kafka_cluster")):
-        with suppress(BrokerFailed):  # the tests that ask for one will say it
+        with suppress(BrokerFailed):  # tests that need a broker will report it
             prepare()
 
 
 @pytest.hookimpl(wrapper=True, trylast=True)
 def pytest_runtest_call() -> Iterator[None]:
-    """What brokers have logged stands in the report of the test that they logged it in."""
+    """Include the brokers' logs in the report of the test that produced them."""
     try:
         return (yield)
     finally:
@@ -91,14 +91,14 @@ def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.Tes
 
 @pytest.fixture(name="kafka")
 def _kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
-    """A broker of this test's own; `kafka.bootstrap` is its HOST:PORT. Gone after the test."""
+    """Provide a fresh broker for one test. `kafka.bootstrap` is its HOST:PORT."""
     with broker(**_options(request, broker)) as kafka:
         yield kafka
 
 
 @pytest.fixture(name="kafka_cluster")
 def _kafka_cluster(request: pytest.FixtureRequest) -> Iterator[KafkaCluster]:
-    """A cluster of this test's own, with three nodes. Gone after the test."""
+    """Provide a fresh cluster of three nodes for one test."""
     with cluster(**_options(request, cluster)) as kafka:
         yield kafka
 

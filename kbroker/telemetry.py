@@ -50,7 +50,7 @@ _FORGIVEN: Final = (ErrorCode.UNKNOWN_SUBSCRIPTION_ID, ErrorCode.UNSUPPORTED_COM
 
 @dataclass(frozen=True, slots=True)
 class Subscription:
-    """What an administrator wants of the clients that match all of `patterns`."""
+    """The metrics requested from clients that match all of `patterns`."""
 
     metrics: tuple[str, ...]
     interval_ms: int
@@ -58,7 +58,7 @@ class Subscription:
 
     @classmethod
     def of(cls, values: Mapping[str, str]) -> Subscription:
-        """ConfigError for what only Apache Kafka would have taken."""
+        """Parse a subscription. Raises ConfigError for values that only Apache Kafka accepts."""
         config = ClientMetricsConfig(values)
         return cls(config.metrics, config.interval_ms, match_patterns(config))
 
@@ -85,15 +85,16 @@ class Instance:
     last_error: ErrorCode = ErrorCode.NONE
 
     def may_get(self, now_ms: int) -> bool:
-        """Whether an interval has passed since it was last heard of; notes it if so."""
+        """Record a subscription request if a quiet interval has passed, else return False."""
         if now_ms - max(self.last_get_ms, self.last_push_ms) < self.interval_ms:
             return False
         self.last_get_ms = now_ms
         return True
 
     def may_push(self, now_ms: int) -> bool:
-        """Whether it has asked for its subscription since its last push, or an interval has
-        passed; notes it if so.
+        """Record a push if it is allowed, else return False.
+
+        It must follow a subscription request or a full interval.
         """
         if self.last_get_ms <= self.last_push_ms and now_ms - self.last_push_ms < self.interval_ms:
             return False
@@ -102,7 +103,7 @@ class Instance:
 
 
 class Telemetry:
-    """Of one broker. Bounded: the clients least recently seen are forgotten."""
+    """A broker's telemetry clients. The least recently seen are evicted above a limit."""
 
     def __init__(
         self, image: MetadataImage, rng: random.Random, bytes_max: Callable[[], int]
@@ -116,11 +117,11 @@ class Telemetry:
 
     @property
     def bytes_max(self) -> int:
-        """How much one push may hold."""
+        """The maximum size of one push."""
         return self._bytes_max()
 
     def on_metadata(self, delta: ImageDelta) -> None:
-        """A listener of the metadata: every change of a subscription makes all of them new."""
+        """Apply subscription changes. Any change recomputes every client's subscription."""
         for resource_type, name in delta.configs_changed:
             if resource_type != ResourceType.CLIENT_METRICS:
                 continue
@@ -137,8 +138,9 @@ class Telemetry:
     def subscribe(
         self, instance_id: bytes, client_id: str | None, connection: ConnectionInfo
     ) -> tuple[bytes, Instance]:
-        """A client asks what it shall push: its id, made up if it has none yet, and what it is
-        subscribed to. RequestError.
+        """Return a client's instance id, generated if needed, and its subscription.
+
+        Raises RequestError if the client asks too often.
         """
         if instance_id == ZERO_UUID:
             instance_id = random_uuid(self._rng)
@@ -160,7 +162,7 @@ class Telemetry:
         compression_type: int,
         size: int,
     ) -> None:
-        """A client pushes `size` bytes. RequestError if it should not have."""
+        """Validate a push of `size` bytes. Raises RequestError if it is not allowed."""
         if instance_id in RESERVED_IDS:
             raise RequestError(ErrorCode.INVALID_REQUEST)
         now_ms = _now_ms()
@@ -184,7 +186,7 @@ class Telemetry:
     def _instance(
         self, instance_id: bytes, client_id: str | None, connection: ConnectionInfo, now_ms: int
     ) -> Instance:
-        """The client as it is known, or known from now on."""
+        """Return the client's state, creating it if it is missing or outdated."""
         known = self._instances.get(instance_id)
         if known is not None and known.expires_ms <= now_ms:
             known = None
@@ -238,7 +240,7 @@ def _attributes(
 
 
 def _subscription_id(metrics: list[str], interval_ms: int, instance_id: bytes) -> int:
-    """As Kafka reckons it, so that a client which goes from one broker to another keeps it."""
+    """Compute the id as Kafka does, so that it stays valid across brokers."""
     crc = crc32c(f"[{', '.join(metrics)}]{interval_ms}".encode())
     high, low = int.from_bytes(instance_id[:8]), int.from_bytes(instance_id[8:])
     folded = high ^ low

@@ -1,10 +1,10 @@
-"""What recovery removes from a log is kept beside it: cut ends, segments and damaged files.
+"""Preserves the data that recovery removes: truncated tails, segments and damaged files.
 
-Each removal is logged as a warning. The bytes are in the partition's directory, in a file named
-`aside-N-FILE-POSITION`: what the Nth recovery that removed something took from FILE, from POSITION
-on. Apache Kafka ignores files of such names, and retention does not count them. Repeated crashes
-must not fill the disk, so only the files of the latest KEPT_RECOVERIES recoveries are kept. If a
-file ends in zeros, as a preallocated file does, only the first few of them are kept.
+Each removal is logged as a warning. The bytes stay in the partition's directory, in
+`aside-N-FILE-POSITION`: the Nth recovery that removed something took them from FILE, starting at
+POSITION. Apache Kafka ignores these files, and retention does not count them. Only the latest
+KEPT_RECOVERIES recoveries are kept, so that repeated crashes cannot fill the disk. Trailing zeros,
+as in a preallocated file, are mostly dropped.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ logger = logging.getLogger(__name__)
 
 KEPT_RECOVERIES = 16
 
-ASIDE = "aside-"  # how all of the names begin
+ASIDE = "aside-"  # file name prefix
 
 _NAME = re.compile(ASIDE + r"(\d+)-.+")
 _COPIED_BYTES = 1 << 20
@@ -32,18 +32,19 @@ _PAGE = 4096
 
 
 class Aside:
-    """Where one recovery of one partition puts what it takes out."""
+    """Stores the data removed by one recovery of one partition."""
 
     __slots__ = ("_directory", "_disk", "_number")
 
     def __init__(self, disk: Disk, directory: str) -> None:
         self._disk = disk
         self._directory = directory
-        self._number: int | None = None  # of this recovery, once it takes something
+        self._number: int | None = None  # assigned at the first removal
 
     def move(self, path: str, reason: object) -> None:
-        """Rename a file that must go; an empty one just goes. One that is not there is fine.
-        DiskError.
+        """Rename a file aside. Delete it if empty, and ignore it if missing.
+
+        Raises DiskError on failure.
         """
         try:
             size = self._disk.size(path)
@@ -57,9 +58,10 @@ class Aside:
         logger.warning("%s: %s. Its %d bytes are kept as %s", path, reason, size, target)
 
     def copy_end(self, file: File, position: int, next_offset: int, reason: object) -> None:
-        """Keep what the file has from `position` on, which is then the caller's to cut.
+        """Copy the file's tail from `position` aside, so that the caller can truncate it.
 
-        It is safe once the directory is synced. DiskError: nothing is kept, and nothing may be cut.
+        The copy is durable once the directory is synced. Raises DiskError if nothing was saved, in
+        which case the caller must not truncate.
         """
         cut = (
             f"{file.path}: removing {file.size - position} bytes from position {position} on, "
@@ -88,7 +90,7 @@ class Aside:
         return f"{self._directory}/{ASIDE}{self._number}-{name}-{position}"
 
     def _make_room(self) -> int:
-        """The number of this recovery; what too old ones took goes."""
+        """Delete the files of the oldest recoveries, and return this recovery's number."""
         found: dict[int, list[str]] = {}
         for name in self._disk.list_dir(self._directory):
             match = _NAME.fullmatch(name)
@@ -107,9 +109,9 @@ class Aside:
 
 
 def _end_of_content(file: File, position: int) -> int:
-    """The end of the last page that is not all zeros; `position` if there is nothing but zeros.
+    """Return the end of the last page that is not all zeros, or `position` if there is none.
 
-    The file may have been reserved far ahead, so it is read from its end.
+    The file may be preallocated far ahead, so it is read backwards.
     """
     end = file.size
     while end > position:

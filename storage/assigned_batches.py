@@ -108,13 +108,13 @@ class _AssignedBatches(NamedTuple):
     end_offset: int
     max_timestamp: int
     offset_of_max_timestamp: int  # the last offset of the first batch that has it
-    records: memoryview  # without a cut off batch that may have followed
+    records: memoryview  # without any trailing partial batch
 
 
 def _check(
     records: memoryview, origin: Origin, leader_epoch: int, log_end_offset: int
 ) -> _AssignedBatches | None:
-    """The batches in `records`; None if there is no whole one. Raises as `append_assigned`."""
+    """Validate the batches, or return None if none is whole. Raises like `append_assigned`."""
     found: list[tuple[BatchHeader, memoryview]] = []
     end_offset = 0
     max_timestamp = NO_TIMESTAMP

@@ -51,11 +51,11 @@ TOPIC_IDS_VERSION = 12
 LISTENER_NOT_FOUND_VERSION = 6
 CLUSTER_OPERATIONS_VERSION_MAX = 10
 ERROR_CODE_VERSION = 13
-# Why a topic is not created. Whatever else it is, the client may ask again.
+# Creation errors that are passed on to the client. After any other, the client may retry.
 TOLD_OF_A_TOPIC = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.UNKNOWN_SERVER_ERROR)
 
-# Clients ask for topics that exist as well, and read and write them on the same connection: they do
-# not wait for long where no controller creates those that are missing.
+# Limits the wait when no controller creates the missing topics: clients use the same connection for
+# topics that exist.
 CREATION_S_MAX = 1.0
 
 log = logging.getLogger("kbroker.metadata")
@@ -104,7 +104,9 @@ def refuse(
 
 
 def _check_named(request: MetadataRequest, version: int) -> None:
-    """v10 and v11 have a field for topic ids that brokers do not serve yet."""
+    """Raise RequestError for a null name or a topic id. v10-11 have the id field, but brokers do
+    not support it.
+    """
     for topic in request.topics or ():
         if topic.name is None:
             raise RequestError(
@@ -163,11 +165,11 @@ def _creatable_topic(name: str, config: BrokerConfig) -> CreatableTopic:
 
 
 class _Answer:
-    """A response in the making."""
+    """Builds a Metadata response."""
 
     def __init__(self, request: MetadataRequest, ctx: RequestContext) -> None:
         self.view = ClusterView(ctx.services, ctx.connection)
-        self.refused: dict[str, ErrorCode] = {}  # names, and what is wrong with them
+        self.refused: dict[str, ErrorCode] = {}  # errors by topic name
         self._image: MetadataImage = ctx.services.image
         self._cluster_id = ctx.services.cluster_id
         self._version = ctx.api_version
@@ -180,13 +182,13 @@ class _Answer:
         self._topic_operations = (
             TOPIC_OPERATIONS if request.include_topic_authorized_operations else NOT_ASKED
         )
-        # In this order in the answer (KafkaApis.handleTopicMetadataRequest).
+        # The response lists them in this order (KafkaApis.handleTopicMetadataRequest).
         self._unknown_ids: list[MetadataResponseTopic] = []
         self._topics: list[MetadataResponseTopic] = []
         self._missing: list[MetadataResponseTopic] = []
 
     def is_legal(self, name: str) -> bool:
-        """Whether a topic may have the name. False where nobody can say."""
+        """Return True if the topic name is valid, and False if not or if the check fails."""
         try:
             return not invalid_topic_name(name)
         except Exception as error:
@@ -254,7 +256,7 @@ class _Answer:
         replicas, isr = partition.replicas, partition.isr
         error = ErrorCode.NONE
         if self._version == 0:
-            # v0 leaves out the replicas that cannot be reached, and says so; later ones list all.
+            # v0 omits unreachable replicas and reports an error. Later versions list all.
             replicas, isr = view.reachable(replicas), view.reachable(isr)
             if len(replicas) < len(partition.replicas) or len(isr) < len(partition.isr):
                 error = ErrorCode.REPLICA_NOT_AVAILABLE

@@ -48,7 +48,7 @@ def refuse(
 
 
 def _refused(request: OffsetCommitRequest, error: Exception) -> OffsetCommitResponse:
-    """Of what is left in the request; errors of what was taken out stand."""
+    """Fail the partitions left in the request. Removed ones keep their own errors."""
     return commit_error(request, refusal(error, f"OffsetCommit of group {request.group_id!r}").code)
 
 

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 def handle(
     request: OffsetDeleteRequest, ctx: RequestContext
 ) -> OffsetDeleteResponse | Coroutine[Any, Any, OffsetDeleteResponse]:
-    """The group is asked even if none of the topics exists: its error is the response's."""
+    """Ask the coordinator even if no topic exists, since a group error takes precedence."""
     image = ctx.services.image
     unknown: list[OffsetDeleteResponseTopic] = []
     known: list[OffsetDeleteRequestTopic] = []
@@ -62,7 +62,7 @@ async def _wait(
 def _merge(
     unknown: list[OffsetDeleteResponseTopic], response: OffsetDeleteResponse
 ) -> OffsetDeleteResponse:
-    """Each topic once, what failed first; an error of the group says it all."""
+    """Merge the unknown partitions into the response, first, unless it has a group error."""
     if response.error_code != ErrorCode.NONE or not unknown:
         return response
     return OffsetDeleteResponse(topics=each_once((*unknown, *response.topics), NAME))

@@ -60,7 +60,7 @@ def refuse(
 
 
 def _fetch(group: OffsetFetchRequestGroup, ctx: RequestContext, *, require_stable: bool) -> Answer:
-    """The answer for one group."""
+    """Fetch the committed offsets of one group."""
     try:
         unknown = _name_topics(group, ctx)
         answer = ctx.services.groups.fetch_offsets(
@@ -95,7 +95,7 @@ def _refused(
 def _complete(
     group: OffsetFetchResponseGroup, unknown: list[OffsetFetchResponseTopics], ctx: RequestContext
 ) -> OffsetFetchResponseGroup:
-    """Ids where they are asked for, and the topics that nobody knows."""
+    """Add topic ids (v10) and the errors for unknown topics to a group's response."""
     if ctx.api_version >= VERSION_WITH_TOPIC_IDS:
         _give_ids(group, ctx.services.image)
     if group.error_code == ErrorCode.NONE:
@@ -134,7 +134,7 @@ def _respond(groups: list[OffsetFetchResponseGroup], api_version: int) -> Offset
 
 
 def _groups(request: OffsetFetchRequest, api_version: int) -> list[OffsetFetchRequestGroup]:
-    """A request for one group in the form of those for several."""
+    """Return the requested groups, converting a single-group request to the v8 form."""
     if api_version >= VERSION_WITH_GROUPS:
         return request.groups
     topics = None
@@ -149,7 +149,7 @@ def _groups(request: OffsetFetchRequest, api_version: int) -> list[OffsetFetchRe
 def _name_topics(
     group: OffsetFetchRequestGroup, ctx: RequestContext
 ) -> list[OffsetFetchResponseTopics]:
-    """Names for ids (v10); topics whose id nobody knows are taken out and their errors returned."""
+    """Resolve topic ids to names (v10). Remove unknown topics and return their errors."""
     if ctx.api_version < VERSION_WITH_TOPIC_IDS or group.topics is None:
         return []
     known: list[OffsetFetchRequestTopics] = []
@@ -178,7 +178,7 @@ def _name_topics(
 
 
 def _give_ids(group: OffsetFetchResponseGroup, image: MetadataImage) -> None:
-    """Of all topics of a group (v10) only those are told that still exist, and so have an id."""
+    """Fill in topic ids (v10), and drop deleted topics, which have none."""
     for topic in group.topics:
         if topic.topic_id == ZERO_UUID and topic.name in image.topics:
             topic.topic_id = image.topics[topic.name].topic_id

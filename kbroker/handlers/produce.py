@@ -100,7 +100,7 @@ async def _append_later(
 
 
 def _append(request: ProduceRequest, ctx: RequestContext, admitted: Admitted | None) -> Answer:
-    """`admitted`: of a transactional producer."""
+    """Append the request's batches. `admitted` is set for a transactional producer."""
     acks = request.acks
     by_id = ctx.api_version >= TOPIC_IDS_VERSION
     partitions = ctx.services.partitions
@@ -122,7 +122,7 @@ def _append(request: ProduceRequest, ctx: RequestContext, admitted: Admitted | N
         )
         wanted_partitions: Iterable[PartitionProduceData] = topic.partition_data
         if len(topic.partition_data) > 1:
-            # Of a partition that is there twice, Kafka knows the last.
+            # If a partition is listed twice, Kafka uses the last entry.
             wanted_partitions = {one.index: one for one in topic.partition_data}.values()
         for wanted in wanted_partitions:
             index = wanted.index
@@ -194,7 +194,7 @@ def refuse(
 
 
 def _name(topic: TopicProduceData, ctx: RequestContext) -> str:
-    """RequestError for an id that nobody knows."""
+    """Return the topic's name. Raises RequestError if its id is unknown."""
     if ctx.api_version < TOPIC_IDS_VERSION:
         return topic.name
     known = ctx.services.image.topics_by_id.get(topic.topic_id)
@@ -210,13 +210,13 @@ def _checked(
     ctx: RequestContext,
     admitted: Admitted | None,
 ) -> memoryview:
-    """The records, if this broker may append them; what Kafka checks before it looks at the log."""
+    """Run the checks that Kafka makes before it touches the log, and return the batch."""
     partition.check_leader(-1)
     if not ACKS_ALL <= request.acks <= ACKS_LEADER:
         raise RequestError(ErrorCode.INVALID_REQUIRED_ACKS)
     if partition.topic in INTERNAL_TOPICS and ctx.client_id != ADMIN_CLIENT_ID:
         raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION)
-    # What is wrong here Kafka answers without a reason, but for bytes that it cannot walk.
+    # Kafka gives these errors no message, unless the bytes cannot be parsed.
     if not isinstance(records, memoryview) or len(records) < FRAME:
         raise RequestError(ErrorCode.INVALID_RECORD)
     length, magic = _BATCH_HEAD.unpack_from(records)
@@ -249,13 +249,17 @@ def _checked(
 
 
 def _has_batch(rest: memoryview) -> bool:
-    """Whether a whole batch follows; what is less Kafka leaves out (ByteBufferLogInputStream)."""
+    """Return True if a whole batch follows.
+
+    Kafka ignores a partial one (ByteBufferLogInputStream).
+    """
     return len(rest) >= FRAME and _BATCH_LENGTH.unpack_from(rest)[0] + LOG_OVERHEAD <= len(rest)
 
 
 class _Committing(Later[ProduceResponse]):
-    """The response once the records are committed. What went wrong is filled in, or
-    REQUEST_TIMED_OUT.
+    """A response that waits for the records to be committed.
+
+    Partitions that fail get their error, or REQUEST_TIMED_OUT.
     """
 
     __slots__ = ("_ctx", "_missing", "_response", "_tell", "_waiting")
@@ -317,12 +321,12 @@ def _failure(index: int, code: ErrorCode, message: str | None = None) -> Partiti
 def _refused(partition: Partition, index: int, error: StorageError) -> PartitionProduceResponse:
     answer = _failure(index, code_of(error))
     if not isinstance(error, (DiskError, RecordTooLarge, RecordBatchTooLarge, CorruptBatch)):
-        # Kafka tells the log start offset only for what it refused after a look into the batch.
+        # Kafka reports the log start offset only for errors found inside the batch.
         answer.log_start_offset = partition.log_start_offset
     if isinstance(error, DecompressedBatchTooLarge):
         answer.error_message = str(error)  # Kafka has no such limit, so nobody would guess it
     elif isinstance(error, InvalidRecord) and error.record_errors:
-        # Kafka says what is wrong with records, not what is wrong with a batch.
+        # Kafka gives a message for invalid records, but not for an invalid batch.
         answer.error_message = str(error)
         answer.record_errors = [
             BatchIndexAndErrorMessage(
@@ -339,7 +343,7 @@ def _hint_leader(
     response: ProduceResponse,
     ctx: RequestContext,
 ) -> None:
-    """Who leads instead (KIP-951)."""
+    """Add the current leader and its endpoint to the response (KIP-951)."""
     if ctx.api_version < 10:
         return
     answer.current_leader = LeaderIdAndEpoch(

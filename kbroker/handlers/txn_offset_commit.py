@@ -41,7 +41,7 @@ LOADING_VERSION: Final = 2
 ABORTABLE_VERSION: Final = 4
 TOPIC_IDS_VERSION: Final = 6
 
-# As clients of a coordinator are told (CoordinatorOperationExceptionHelper).
+# Errors as translated for a coordinator's clients (CoordinatorOperationExceptionHelper).
 _TOLD: Final = {
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.NOT_LEADER_OR_FOLLOWER: ErrorCode.NOT_COORDINATOR,
@@ -72,7 +72,7 @@ def refuse(
 async def _commit(
     request: TxnOffsetCommitRequest, commit: OffsetCommitRequest, ctx: RequestContext
 ) -> OffsetCommitResponse:
-    """RequestError for all of it."""
+    """Commit the offsets in the transaction. Raises RequestError if the whole commit fails."""
     if not request.group_id:
         raise RequestError(ErrorCode.INVALID_GROUP_ID)
     producer = ProducerAndEpoch(request.producer_id, request.producer_epoch)
@@ -86,7 +86,7 @@ async def _commit(
 async def _verified(
     request: TxnOffsetCommitRequest, producer: ProducerAndEpoch, ctx: RequestContext
 ) -> Verification | None:
-    """That the group's partition belongs to the transaction. RequestError."""
+    """Verify that the group's partition is in the transaction. Raises RequestError if not."""
     services = ctx.services
     adds = ctx.api_version >= ADDING_COMMIT_VERSION
     key = (CONSUMER_OFFSETS, services.groups.partition_for(request.group_id))
@@ -115,7 +115,7 @@ def _refusal(code: ErrorCode) -> RequestError:
 
 
 def _plain(request: TxnOffsetCommitRequest) -> OffsetCommitRequest:
-    """The same commit, without its transaction."""
+    """Convert the request to an OffsetCommit request without the transaction."""
     return OffsetCommitRequest(
         group_id=request.group_id,
         member_id=request.member_id,

@@ -24,7 +24,7 @@ async def handle(request: UpdateFeaturesRequest, ctx: NodeContext) -> UpdateFeat
     response = await forward(request, ctx)
     if ctx.api_version <= WITH_RESULTS_LAST and response.error_code == ErrorCode.NONE:
         response.results = [
-            # Kafka writes the name of no error for a message.
+            # On success, Kafka sets the error message to "NONE".
             UpdatableFeatureResult(feature=each.feature, error_message=ErrorCode.NONE.name)
             for each in request.feature_updates
         ]

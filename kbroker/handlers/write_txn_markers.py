@@ -80,7 +80,7 @@ async def _later(writes: Writes) -> WriteTxnMarkersResponse:
 
 
 def _response(writes: Writes) -> WriteTxnMarkersResponse:
-    """One result for each producer that has partitions, as Kafka's map has it."""
+    """Build the response, with one result per producer that has partitions, as in Kafka."""
     producers: dict[int, dict[str, dict[int, ErrorCode]]] = {}
     for marker, written in writes:
         for (topic, index), code in written.codes.items():

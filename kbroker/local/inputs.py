@@ -6,25 +6,25 @@ import os
 from typing import NamedTuple
 
 PORT_MAX = 65535
-PARTITION_COUNT_MAX = 2**31 - 1  # what the protocol can say
+PARTITION_COUNT_MAX = 2**31 - 1  # the protocol's limit
 
 
 class UserError(Exception):
-    """What the user can put right: one sentence, shown without a traceback; status 1."""
+    """An error that the user can fix. Shown as one sentence, with exit status 1."""
 
 
 def whole_number(text: str, maximum: int) -> int | None:
-    """What the digits say; None where there are others, or where it is more."""
+    """Parse a string of digits. Return None if it is invalid or exceeds `maximum`."""
     if not (text.isascii() and text.isdigit()):
         return None
     digits = text.lstrip("0") or "0"
-    # Python reads no number of thousands of digits.
+    # Python refuses to parse numbers with thousands of digits.
     number = int(digits) if len(digits) <= len(str(maximum)) else maximum + 1
     return number if number <= maximum else None
 
 
 class TopicArgument(NamedTuple):
-    """NAME[:PARTITIONS[:KEY=VALUE,...]]; partitions None: the broker's num.partitions."""
+    """A parsed NAME[:PARTITIONS[:KEY=VALUE,...]]. None partitions means num.partitions."""
 
     name: str
     partitions: int | None
@@ -46,7 +46,7 @@ def parse_topic(text: str, where: str = "--topic") -> TopicArgument:
 
 
 def parse_configs(text: str, where: str) -> dict[str, str]:
-    """KEY=VALUE,...; what has no `=` continues the value before it, as in cleanup.policy=a,b."""
+    """Parse KEY=VALUE,... A part without `=` continues a value, as in cleanup.policy=a,b."""
     configs: dict[str, str] = {}
     last = None
     for part in text.split(",") if text else []:

@@ -15,7 +15,7 @@ from .secure import SECURE_DIR
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-# What a run of tests wants, also in `kbroker.testing`.
+# Defaults for test runs, also used by `kbroker.testing`.
 DEFAULTS = {
     # No wait for group members that will not come.
     "group.initial.rebalance.delay.ms": "0",
@@ -30,7 +30,7 @@ DEFAULTS = {
     "group.streams.heartbeat.interval.ms": "100",
     "group.streams.min.heartbeat.interval.ms": "1",
     "group.streams.assignment.interval.ms": "0",
-    # A test may have set its clock ahead; a record from there is no mistake.
+    # Accept future timestamps: a test may have set its clock ahead.
     "log.message.timestamp.after.max.ms": str(2**63 - 1),
 }
 
@@ -45,7 +45,7 @@ def with_test_defaults(settings: Mapping[str, str]) -> dict[str, str]:
 
 
 def listener(host: str, port: int) -> str:
-    """An address as an entry of `listeners`."""
+    """Format an address as an entry of `listeners`."""
     return f"PLAINTEXT://{address_text(host, port)}"
 
 
@@ -57,7 +57,7 @@ def broker_settings(
     cluster_id: str | None = None,
     release: str | None = None,
 ) -> BrokerSettings:
-    """`release`: that of --as. UserError for a setting that cannot be."""
+    """Build the settings, with `release` from --as. Raises UserError if one is invalid."""
     own = {} if release is None else {"kbroker.release": release}
     try:
         keys = {**resolve(settings, os.environ), **own}

@@ -35,7 +35,7 @@ log = logging.getLogger("kbroker.assignments")
 
 
 class Assignments:
-    """One broker's. `run` does the telling; what is assigned before it runs waits for it."""
+    """Queues a broker's directory assignments until `run` sends them."""
 
     def __init__(
         self, controller: ControllerChannel, node_id: int, broker_epoch: Callable[[], int]
@@ -49,8 +49,10 @@ class Assignments:
         self._complaints = Complaints(trio.current_time)
 
     def assign(self, topic_id: bytes, index: int, directory_id: bytes) -> trio.Event:
-        """Set once the controller has this, or knows of no such replica, or is to be told of
-        another directory instead.
+        """Queue an assignment and return an event for its completion.
+
+        The event is set when the controller accepts it or does not know the replica, or when a
+        later assignment replaces it.
         """
         replica = (topic_id, index)
         if self._wanted.get(replica) != directory_id:
@@ -62,11 +64,11 @@ class Assignments:
         return self._accepted[replica]
 
     def is_due(self, topic_id: bytes, index: int) -> bool:
-        """Whether the controller has still to be told where this replica lies."""
+        """Return True if the replica's assignment has yet to reach the controller."""
         return (topic_id, index) in self._wanted
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Tell until cancelled."""
+        """Send assignments to the controller until cancelled."""
         task_status.started()
         while True:
             await self._changed.wait()
@@ -83,7 +85,7 @@ class Assignments:
                 raise RequestError(ErrorCode(response.error_code))
         except RequestError as error:
             if error.code is ErrorCode.UNSUPPORTED_VERSION:
-                # This metadata.version knows of no directories, and nobody is to wait for another.
+                # This metadata.version has no directories. Do not wait for an upgrade.
                 self._settle(assignments)
                 return True
             if self._complaints.is_news(str(error)):
@@ -98,12 +100,12 @@ class Assignments:
             for partition in topic.partitions
             if partition.error_code == ErrorCode.UNKNOWN_SERVER_ERROR
         }
-        # A partition that the controller does not know is gone, or will be told of again.
+        # A partition unknown to the controller is deleted, or will be assigned again.
         self._settle({each: where for each, where in assignments.items() if each not in failed})
         return not failed
 
     def _settle(self, assignments: Mapping[Replica, bytes]) -> None:
-        """These need not be told again, but for those that have changed meanwhile."""
+        """Mark the assignments as done, except those that have changed meanwhile."""
         for replica, directory_id in assignments.items():
             if self._wanted.get(replica) == directory_id:
                 del self._wanted[replica]

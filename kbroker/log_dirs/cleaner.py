@@ -37,10 +37,10 @@ if TYPE_CHECKING:
 log = logging.getLogger("kbroker.cleaner")
 
 LOOKED_AT_A_TURN: Final = 200
-# Of the log, between two looks at whether the event loop has something to do.
+# Bytes cleaned between two checks of whether the event loop has work.
 STEP_BYTES_MAX: Final = 32 * 1024
-# A cleaning that nobody disturbs goes on in its thread for so many bytes, or for so long at the
-# rate that it may have: each new step costs as much as to read 50 KB.
+# While the event loop is idle, a step continues for this many bytes, or this long at the allowed
+# rate. Starting a step costs as much as reading 50 KB.
 IDLE_BYTES_MAX: Final = 4 << 20
 IDLE_S_MAX: Final = 0.01
 POLL_S: Final = 1.0
@@ -48,10 +48,10 @@ BUSY_POLL_S: Final = 0.005
 
 
 class Idleness(trio.abc.Instrument):
-    """Tells a thread that cleans whether it may go on: while the event loop has nothing to do."""
+    """Lets a cleaner thread continue while the event loop is idle."""
 
     def __init__(self, bytes_max: int) -> None:
-        """`bytes_max`: of a step. The rate is kept between steps, and a stop waits for one."""
+        """Limit steps to `bytes_max`, since throttling and shutdown happen between steps."""
         self.bytes_max = bytes_max
         self._is_asleep = False
 
@@ -66,7 +66,7 @@ class Idleness(trio.abc.Instrument):
 
 
 class LogCleaner:
-    """One broker's."""
+    """Schedules and runs the compaction of a broker's logs."""
 
     def __init__(
         self, table: PartitionTable, store: LogStore, config: BrokerConfig, clock: Clock
@@ -86,7 +86,7 @@ class LogCleaner:
         return candidate in self._uncleanable
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Until cancelled."""
+        """Compact logs until cancelled."""
         task_status.started()
         if not self._config.log_cleaner_enable:
             return
@@ -117,7 +117,7 @@ class LogCleaner:
             await trio.sleep(BUSY_POLL_S)
 
     async def _wait(self) -> None:
-        """Until there may be more to do. The backoff may change meanwhile."""
+        """Wait until a cleaning finishes or the backoff, which may change meanwhile, expires."""
         self._is_one_done = trio.Event()
         began = trio.current_time()
         while not self._is_one_done.is_set():
@@ -199,7 +199,7 @@ class LogCleaner:
 
     @property
     def _bytes_at_once(self) -> int:
-        """Kafka reads a buffer, and then waits if that was too fast."""
+        """The size of a step. Kafka also reads a whole buffer before it throttles."""
         config = self._config
         in_time = min(config.log_cleaner_io_max_bytes_per_second * IDLE_S_MAX, IDLE_BYTES_MAX)
         return max(config.log_cleaner_io_buffer_size // 2, int(in_time)) // self._threads
@@ -209,7 +209,7 @@ class LogCleaner:
         if directory is None:
             return None
         now_ms = self._clock.wall_ms()
-        # Once more: the log may have been cut since it was found.
+        # Check again: the log may have been truncated since it was chosen.
         part = choose(partition, now_ms)
         if part is None:
             return None
@@ -238,14 +238,14 @@ class LogCleaner:
                 await self._pace(now_done - done)
                 done = now_done
                 if self._store.is_moving(partition):
-                    # The copy may have a value already, and would miss the tombstone that goes.
+                    # The copy may already have a value, and would miss its removed tombstone.
                     raise CleaningAborted
         finally:
             trio.lowlevel.remove_instrument(idleness)
-            steps.close()  # which removes what is not in its place yet
+            steps.close()  # removes files not yet swapped in
 
     async def _pace(self, count: int) -> None:
-        """All cleanings together keep to the rate."""
+        """Sleep so that all cleanings together stay within the I/O rate limit."""
         now = trio.current_time()
         self._free_at = max(self._free_at, now)
         self._free_at += count / self._config.log_cleaner_io_max_bytes_per_second

@@ -6,23 +6,23 @@ import trio
 
 
 class FailureReports:
-    """One broker's. Whoever meets a failure reports it here; `failures.FailureWatch` takes it."""
+    """Collects a broker's disk failures for `failures.FailureWatch`."""
 
     def __init__(self) -> None:
         self._paths: set[str] = set()
         self._reported = trio.Event()
 
     def report(self, path: str) -> None:
-        """A call failed on this path, which is a log directory or lies in one."""
+        """Report a failed call on a log directory or on a path inside one."""
         self._paths.add(path)
         self._reported.set()
 
     async def wait(self) -> None:
-        """Until there is a report that nobody has taken."""
+        """Wait until there is a pending report."""
         await self._reported.wait()
 
     def take(self) -> set[str]:
-        """The paths reported since the last call."""
+        """Return the paths reported since the last call."""
         paths, self._paths = self._paths, set()
         self._reported = trio.Event()
         return paths

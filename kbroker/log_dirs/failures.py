@@ -35,7 +35,7 @@ log = logging.getLogger("kbroker.logs")
 
 
 class FailureWatch:
-    """One broker's. It examines the directories of which the store has reports."""
+    """Probes the log directories in which failures were reported."""
 
     def __init__(
         self,
@@ -47,7 +47,7 @@ class FailureWatch:
         withdrawals: Withdrawals,
         on_failure: Callable[[bytes], None],
     ) -> None:
-        """`on_failure` is called with the id of a directory that has failed."""
+        """Create the watch. `on_failure` is called with the id of each failed directory."""
         self._disk = disk
         self._store = store
         self._table = table
@@ -57,7 +57,7 @@ class FailureWatch:
         self._on_failure = on_failure
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Until cancelled; DiskError when the broker cannot go on."""
+        """Watch until cancelled. Raises DiskError if the broker cannot continue."""
         task_status.started()
         while True:
             with trio.move_on_after(
@@ -70,8 +70,9 @@ class FailureWatch:
                     await self._examine(directory)
 
     def _is_suspect(self, directory: LogDir, reported: set[str]) -> bool:
-        """Whether a failure was reported there, or somebody has unmounted or removed the directory,
-        which shows in no report while nothing is written to it.
+        """Return True if the directory has a reported failure, or was unmounted or removed.
+
+        A missing directory causes no report until something is written to it.
         """
         root = os.path.abspath(directory.path)
         return any(

@@ -31,10 +31,10 @@ if TYPE_CHECKING:
     from .store import LogStore
 
 DELETION_POLL_S = 1.0
-# Logs that a checkpoint takes up before others have their turn, and its turns at most.
+# The logs that a checkpoint processes per turn, and its maximum number of turns.
 CHANGES_A_TURN = 200
 TURNS_MAX = 10_000
-# Of those that only have a look taken at them.
+# Partitions per turn, for work that only inspects them.
 LOOKED_AT_A_TURN = 200
 NEVER_S = 10.0 * 365 * 86_400  # an interval longer than this is never reached
 
@@ -51,7 +51,7 @@ class Maintenance:
         request_flush: Callable[[Partition], None],
         open_awaiting_space: Callable[[], Awaitable[None]],
     ) -> None:
-        """`open_awaiting_space` tries once more to open what could not be opened on a full disk."""
+        """Set up maintenance. `open_awaiting_space` retries logs that a full disk kept closed."""
         self._table = table
         self._store = store
         self._config = config
@@ -98,9 +98,9 @@ class Maintenance:
             await trio.sleep(self._config.log_retention_check_interval_ms / 1000)
 
     async def delete_old_segments(self) -> None:
-        """One pass of retention over all logs."""
+        """Run one retention pass over all logs."""
         for partition in self._table:
-            # Of a log that is only compacted, what lies below its start goes all the same.
+            # Even a compact-only log loses the segments below its log start offset.
             if not partition.offline:
                 start_offset = partition.log_start_offset
                 try:
@@ -156,8 +156,10 @@ class Maintenance:
     async def _checkpoint(
         self, note: Callable[[int], int], writes: Callable[[], list[Callable[[], None]]]
     ) -> None:
-        """`note` takes up at most so many changes and tells how many; what comes meanwhile may be
-        left to `writes`, so that a busy broker gets to it.
+        """Collect changes in turns, then write the checkpoints in a thread.
+
+        `note(n)` processes at most n changes and returns their number. Later changes may be left to
+        `writes`, so that a busy broker still finishes.
         """
         for _ in range(TURNS_MAX):
             if note(CHANGES_A_TURN) < CHANGES_A_TURN:
@@ -172,7 +174,7 @@ class Maintenance:
             try:
                 await trio.to_thread.run_sync(each, limiter=limiter)
             except DiskFull as error:
-                # The next time there may be room.
+                # There may be disk space next time.
                 self._store.report_trouble("background write failed", error)
             except DiskError as error:
                 self._store.report_trouble("background write failed", error)

@@ -53,14 +53,14 @@ if TYPE_CHECKING:
 COPIED_AT_ONCE_BYTES: Final = 512 * 1024  # read in a thread, written to the page cache in line
 MOVES_AT_ONCE_MAX: Final = 8
 RATE_POLL_S: Final = 1.0
-# Syncs of the copy beside the event loop, while the log's own syncs overtake it; then one in line.
+# Syncs of the copy in a thread while the log's own syncs overtake it. The next one runs inline.
 SYNCS_BESIDE_MAX: Final = 8
 
 log = logging.getLogger("kbroker.moves")
 
 
 class Move:
-    """One partition on its way."""
+    """The state of one partition's move."""
 
     __slots__ = (
         *("accepted", "directory", "future", "is_checkpoint_due", "partition", "scope"),
@@ -75,9 +75,9 @@ class Move:
         self.future = future
         self.source_id = source_id
         self.scope = trio.CancelScope()
-        self.accepted: trio.Event | None = None  # the controller knows of the new directory
+        self.accepted: trio.Event | None = None  # set once the controller has the new directory
         self.syncs = 0
-        # Before it is appended to: the checkpoints may say more of it than there is.
+        # Checkpoint before appending: the old checkpoints may claim more than the copy holds.
         self.is_checkpoint_due = True
 
     def __str__(self) -> str:
@@ -85,7 +85,7 @@ class Move:
 
 
 class Moves:
-    """All of one broker. `run` owns the tasks; what begins before waits for it."""
+    """A broker's moves. Those begun before `run` start when it does."""
 
     def __init__(
         self,
@@ -101,17 +101,17 @@ class Moves:
         self._configs = configs
         self._clock = clock
         self._moves: dict[Partition, Move] = {}
-        # While the ends of their logs are cut: where they move to afterwards, if they do.
+        # Partitions being truncated, with the directory to move to afterwards, if any.
         self._suspended: dict[Partition, LogDir | None] = {}
         self._nursery: trio.Nursery | None = None
-        self._renamed: dict[LogDir, None] = {}  # directories whose names are not synced
+        self._renamed: dict[LogDir, None] = {}  # directories with unsynced renames
         self._has_renamed = trio.Event()
         self._limiter = trio.CapacityLimiter(MOVES_AT_ONCE_MAX)
-        self._owed_bytes = 0.0  # of the rate, by all moves together
-        self._paid_at = 0.0  # of Trio's clock
+        self._owed_bytes = 0.0  # throttle debt of all moves
+        self._paid_at = 0.0  # on Trio's clock
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Move until cancelled."""
+        """Run moves until cancelled."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             nursery.start_soon(self._sync_names)
@@ -121,21 +121,27 @@ class Moves:
             try:
                 await trio.sleep_forever()
             finally:
-                self._nursery = None  # a log whose end is cut in these moments moves after a start
+                self._nursery = None  # a log being truncated now moves after a restart
 
     def get(self, partition: Partition) -> Move | None:
-        """The move that the partition is on."""
+        """Return the partition's move in progress, or None."""
         return self._moves.get(partition)
 
     def directory_id_of(self, partition: Partition) -> bytes:
-        """Where the controller has to know the replica. It is told of a move before that ends."""
+        """Return the directory id that the controller should have for the replica.
+
+        This becomes the target's id shortly before a move completes.
+        """
         move = self._moves.get(partition)
         if move is not None and move.accepted is not None:
             return self._store.directory_id_of(move.future)
         return self._store.directory_id_of(partition.log)
 
     def begin(self, partition: Partition, directory: LogDir) -> None:
-        """Copy the partition's log there, and then use the copy. StorageError."""
+        """Start moving the partition to `directory`.
+
+        Raises StorageError if the copy cannot be opened.
+        """
         assert partition not in self._moves, f"{self._moves[partition]}"
         if partition in self._suspended:
             self._suspended[partition] = directory
@@ -145,8 +151,7 @@ class Moves:
         assert source is not None, f"{partition.log} lies in a directory that has failed"
         assert source is not directory, f"{partition.log} is there already"
         assert source.meta is not None
-        # Only right after a crash, when the copy kept more of what they had in common, or lost some
-        # in its middle.
+        # After a crash, the copy may be longer than the log, or have a gap.
         whole_to = min(future.whole_to, partition.log.log_end_offset)
         if future.log_end_offset > whole_to:
             truncate_to(future, whole_to, self._clock.wall_ms())
@@ -157,7 +162,7 @@ class Moves:
             self._nursery.start_soon(self._carry_out, move)
 
     def resume(self, partition: Partition) -> None:
-        """Go on with the move that the last stop interrupted, before the log is written to."""
+        """Resume a move interrupted by the last shutdown. Call before writing to the log."""
         for directory in self._store.directories:
             if not directory.futures.holds(partition.topic, partition.index):
                 continue
@@ -165,7 +170,7 @@ class Moves:
                 if partition in self._moves or directory.logs.holds(
                     partition.topic, partition.index
                 ):
-                    # A second copy, or one that came after the log itself was made anew.
+                    # A second copy, or one beside a log that was recreated.
                     self._store.drop_future(partition.topic, partition.index, directory, 0)
                 else:
                     self.begin(partition, directory)
@@ -177,21 +182,19 @@ class Moves:
                     error,
                 )
                 self._store.report_failure(directory.path)
-                # Once the log is written to, the copy may have what the log has otherwise.
+                # Once the log is written to, the copy may diverge from it.
                 self._abandon(partition, directory)
                 self._sync_names_of(directory)
 
     def reconfigure(self, partition: Partition) -> None:
-        """The log has another configuration now, and so has the copy."""
+        """Apply the log's new configuration to its copy."""
         move = self._moves.get(partition)
         if move is not None:
             move.future.update_config(partition.log.config)
 
     @contextmanager
     def suspended(self, partition: Partition) -> Iterator[None]:
-        """Inside, the end of the partition's log is cut, and nothing is copied. A move begins anew
-        afterwards.
-        """
+        """Cancel any move while the partition's log is truncated, and restart it afterwards."""
         move = self._moves.get(partition)
         self.cancel(partition)
         self._suspended[partition] = None if move is None else move.directory
@@ -207,7 +210,7 @@ class Moves:
                     self._store.report_failure(directory.path)
 
     def cancel(self, partition: Partition) -> None:
-        """The partition stays where it is; the copy goes."""
+        """Cancel the partition's move and delete the copy."""
         if partition in self._suspended:
             self._suspended[partition] = None
         move = self._forget(partition)
@@ -229,7 +232,10 @@ class Moves:
         self._has_renamed.set()
 
     async def _sync_names(self) -> None:
-        """Make last, in a thread, that copies are gone; a stop does the same for the rest."""
+        """Sync directories in a thread to make deletions of copies durable.
+
+        Shutdown syncs the rest.
+        """
         while True:
             await self._has_renamed.wait()
             self._has_renamed = trio.Event()
@@ -246,7 +252,10 @@ class Moves:
             self._store.report_failure(directory.path)
 
     def on_directory_failed(self, directory: LogDir) -> None:
-        """Moves into it are over. Those out of it wait, with their copies, for the next start."""
+        """End the moves into a failed directory.
+
+        Moves out of it keep their copies until a restart.
+        """
         for partition, move in list(self._moves.items()):
             if move.directory is directory or partition.offline:
                 self._forget(partition)
@@ -256,7 +265,7 @@ class Moves:
                 self._suspended[partition] = None
 
     def _take_back(self, move: Move) -> None:
-        """The controller may have been told already where the replica was to lie."""
+        """Reassign the replica to its source directory, if the target was already reported."""
         partition = move.partition
         if move.accepted is not None and not partition.removed:
             self._assignments.assign(partition.topic_id, partition.index, move.source_id)
@@ -270,7 +279,7 @@ class Moves:
     # One move.
 
     async def _carry_out(self, move: Move) -> None:
-        """Until it is done, cancelled or cannot go on. A full disk is waited for."""
+        """Run a move until it completes, is cancelled or fails. Retry while the disk is full."""
         partition = move.partition
         with move.scope:
             async with self._limiter:
@@ -302,7 +311,10 @@ class Moves:
                         return
 
     async def _advance(self, move: Move) -> bool:
-        """Copy some more, or come to the end; whether that was it. StorageError."""
+        """Copy a chunk or finish the move.
+
+        Return True when done. Raises StorageError on failure.
+        """
         self._follow_start(move)
         if move.future.log_end_offset < move.partition.log_end_offset:
             await self._keep_the_rate()
@@ -324,12 +336,12 @@ class Moves:
                 move.partition.topic_id, move.partition.index, meta.directory_id
             )
         await move.accepted.wait()
-        # Whoever wakes is not told that it has been cancelled since.
+        # A task cancelled after it was woken would not notice otherwise.
         await trio.lowlevel.checkpoint_if_cancelled()
         return self._exchange(move)
 
     def _follow_start(self, move: Move) -> None:
-        """Retention and DeleteRecords go on meanwhile."""
+        """Advance the copy's log start offset to follow retention and DeleteRecords."""
         future, start = move.future, move.partition.log_start_offset
         if start <= future.log_start_offset:
             return
@@ -342,7 +354,7 @@ class Moves:
             delete_old_segments(future, now_ms, future.log_end_offset)
 
     def _next(self, move: Move) -> FileRange:
-        """What the copy has not got yet, or the first of it."""
+        """Return the next range of the log that the copy lacks."""
         source, offset = move.partition.log, move.future.log_end_offset
         bytes_max = min(COPIED_AT_ONCE_BYTES, move.future.config.segment_bytes)
         rate = self._configs.throttle(MOVE_RATE)
@@ -352,7 +364,7 @@ class Moves:
         return found
 
     def _follow_batch(self, move: Move, content: bytes) -> None:
-        """A log may start within a batch; it is copied from that batch on."""
+        """Start an empty copy at the batch's base offset, since a log may start inside a batch."""
         future, base_offset = move.future, first_offset(memoryview(content))
         if base_offset < future.log_end_offset and not future.size:
             truncate_fully_and_start_at(future, base_offset, self._clock.wall_ms())
@@ -370,7 +382,7 @@ class Moves:
         self._owed_bytes += len(content)
 
     async def _sync(self, move: Move) -> None:
-        """The copy and what the checkpoints say of it."""
+        """Flush the copy and write its checkpoints."""
         plan = begin_flush(move.future)
         try:
             await trio.to_thread.run_sync(plan.run)
@@ -391,9 +403,9 @@ class Moves:
         move.is_checkpoint_due = False
 
     def _exchange(self, move: Move) -> bool:
-        """Copy what has come meanwhile and put the copy in the log's place, all in one step.
+        """Copy the remaining batches and replace the log with the copy, without yielding.
 
-        False where that is too much, or where not enough of it is synced. StorageError.
+        Returns False if too much remains or too little is synced. Raises StorageError on failure.
         """
         partition, future = move.partition, move.future
         source = partition.log
@@ -411,7 +423,7 @@ class Moves:
             self._append(move, content)
         self._follow_start(move)
         if future.recovery_point < source.recovery_point:
-            # Somebody has been told that this is safe.
+            # These records were acknowledged as durable.
             move.syncs += 1
             if move.syncs <= SYNCS_BESIDE_MAX:
                 return False
@@ -430,10 +442,10 @@ class Moves:
         log.info("%s-%d is now in %s", partition.topic, partition.index, move.directory.path)
         return True
 
-    # The rate.
+    # Throttling.
 
     async def _keep_the_rate(self) -> None:
-        """Wait until what was copied is paid for, at a rate that may change meanwhile."""
+        """Sleep until the copied bytes are within the rate limit, which may change meanwhile."""
         while True:
             rate, now = self._configs.throttle(MOVE_RATE), trio.current_time()
             if rate is None:

@@ -1,8 +1,8 @@
-"""All log directories of a broker: which of them holds which log.
+"""All log directories of a broker, and which of them holds each log.
 
 A log stays in its directory. A new one goes to the directory that AlterReplicaLogDirs asked for, or
-that the metadata name, or that has the fewest logs. Of a directory that has failed, only the path
-is known until the next start. Source: LogManager.
+that the metadata names, or that has the fewest logs. Only the path of a failed directory is kept
+until the next start. Source: LogManager.
 """
 
 from __future__ import annotations
@@ -35,11 +35,11 @@ if TYPE_CHECKING:
     from kbroker.storage.log import Log
     from kbroker.storage.log_dir import LogDir
 
-# Closing a log waits for the disk several times. Several that wait together take hardly longer.
+# Closing a log waits for the disk several times, so closing in parallel saves most of the time.
 CLOSE_THREADS_MAX: Final = 8
 LOGS_A_THREAD: Final = 16
-RELEASED_LOGS_MAX: Final = 100  # each has a descriptor or three
-# Partitions that are not there yet and were given a directory to come to; the oldest is forgotten.
+RELEASED_LOGS_MAX: Final = 100  # each holds up to three descriptors
+# Preferred directories kept for partitions that do not exist yet. The oldest is dropped.
 PREFERENCES_MAX: Final = 10_000
 EVERY_DIRECTORY: Final = "*"  # of cordoned.log.dirs
 
@@ -47,11 +47,11 @@ logger = logging.getLogger("kbroker.logs")
 
 
 class UnknownLogDir(Exception):
-    """The path is none of `log.dirs`."""
+    """The path is not in `log.dirs`."""
 
 
 class OfflineLogDir(Exception):
-    """The log directory has failed, or one has that may hold the log in question."""
+    """The requested log directory, or one that may hold the log, has failed."""
 
 
 class LogStore:
@@ -66,11 +66,13 @@ class LogStore:
         offline: Sequence[str] = (),
         cordoned: Callable[[], Sequence[str]] = tuple,
     ) -> None:
-        """`directories` in the order of `log.dirs`. `quorum` holds the metadata log, and may be one
-        of them. `offline` are the paths of those that could not be opened.
+        """Create a store over `directories`, given in the order of `log.dirs`.
+
+        `quorum` holds the metadata log, and may be one of them. `offline` lists the paths that
+        could not be opened.
         """
         self._online = {os.path.abspath(each.path): each for each in directories}
-        self._by_path = {each.path: each for each in directories}  # as their logs have it
+        self._by_path = {each.path: each for each in directories}  # keyed as their logs spell it
         self._offline = [os.path.abspath(path) for path in offline]
         self._quorum = quorum
         self._clock = clock
@@ -84,33 +86,36 @@ class LogStore:
         # checkpoint need not ask all of them.
         self.unsaved_high_watermarks: dict[Partition, None] = {}
         self.failures = FailureReports()
-        # Called with a partition for which there was no room.
+        # Called with a partition that ran out of disk space.
         self.on_full: Callable[[Partition], None] = lambda partition: None
 
     # The directories.
 
     @property
     def directories(self) -> list[LogDir]:
-        """Those that work, in the order of `log.dirs`."""
+        """The online directories, in the order of `log.dirs`."""
         return list(self._online.values())
 
     @property
     def offline_paths(self) -> list[str]:
-        """Those that have failed."""
+        """The paths of the failed directories."""
         return list(self._offline)
 
     @property
     def directory_ids(self) -> list[bytes]:
-        """Of those that work."""
+        """The ids of the online directories."""
         return [_id(each) for each in self._online.values()]
 
     @property
     def cordoned_ids(self) -> list[bytes]:
-        """Of those that take no new logs (KIP-1066)."""
+        """The ids of the directories that accept no new logs (KIP-1066)."""
         return [_id(each) for each in self._online.values() if self.is_cordoned(each)]
 
     def directory(self, path: str) -> LogDir:
-        """By its absolute path. UnknownLogDir, OfflineLogDir."""
+        """Look up a directory by absolute path.
+
+        Raises UnknownLogDir if it is not in `log.dirs`, and OfflineLogDir if it has failed.
+        """
         found = self._online.get(path)
         if found is not None:
             return found
@@ -119,36 +124,36 @@ class LogStore:
         raise UnknownLogDir(f"log directory {path} is not in log.dirs")
 
     def directory_of(self, log: Log) -> LogDir | None:
-        """Where the log lies; None once that has failed."""
+        """Return the log's directory, or None if that has failed."""
         return self._by_path.get(log.directory.log_dir)
 
     def directory_id_of(self, log: Log) -> bytes:
-        """Of the directory that works and holds the log."""
+        """Return the id of the log's directory, which must be online."""
         directory = self.directory_of(log)
         assert directory is not None, f"{log} lies in a directory that has failed"
         return _id(directory)
 
     def report_failure(self, path: str) -> None:
-        """A call failed on this path, in or of a log directory, which is now examined."""
+        """Report a failed call on `path`, so that its log directory is probed."""
         self.failures.report(path)
 
     def report_trouble(self, what: str, error: StorageError) -> None:
-        """Log what went wrong, as `Trouble.tell`."""
+        """Log a storage error through `Trouble.tell`."""
         self.trouble.tell(what, error)
 
     def holds_quorum(self, directory: LogDir) -> bool:
-        """Whether the metadata log lies there, without which no broker can go on."""
+        """Return True if the directory holds the metadata log, which the broker needs to run."""
         return directory is self._quorum
 
     def fail(self, directory: LogDir, error: DiskError) -> None:
-        """The directory is used no more, and everything in it is let go."""
+        """Take the directory offline and release everything in it."""
         path = os.path.abspath(directory.path)
         del self._online[path], self._by_path[directory.path]
         self._offline.append(path)
         directory.fail(error)
 
     def is_cordoned(self, directory: LogDir) -> bool:
-        """Whether it takes no new logs."""
+        """Return True if the directory accepts no new logs."""
         path = os.path.abspath(directory.path)
         return any(
             each == EVERY_DIRECTORY or os.path.abspath(each) == path for each in self._cordoned()
@@ -157,14 +162,14 @@ class LogStore:
     # The logs.
 
     def holder(self, topic: str, index: int) -> LogDir | None:
-        """The directory in which the partition's log lies, opened or not."""
+        """Return the directory that holds the partition's log, whether open or not."""
         for directory in self._online.values():
             if directory.logs.holds(topic, index):
                 return directory
         return None
 
     def prefer(self, topic: str, index: int, directory: LogDir) -> None:
-        """Should the partition be made, it shall lie there."""
+        """Remember the directory to use if the partition is created."""
         self._preferred.pop((topic, index), None)
         if len(self._preferred) == PREFERENCES_MAX:
             del self._preferred[next(iter(self._preferred))]
@@ -180,10 +185,11 @@ class LogStore:
         *,
         is_copy: bool = False,
     ) -> Log:
-        """The log that is there, or a new one; `assigned` is the directory the metadata name.
-        `is_copy`: other brokers have replicas too, so that nothing may be missing in its middle.
+        """Open or create a partition's log. `assigned` is its directory id in the metadata.
 
-        OfflineLogDir where it may lie in one that has failed. DiskError, CorruptFile.
+        `is_copy` means that other brokers have replicas too, so the log must have no gaps. Raises
+        OfflineLogDir if the log may be in a failed directory, and DiskError or CorruptFile if it
+        cannot be opened.
         """
         holder = self.holder(topic, index)
         places = [holder] if holder is not None else self._places(topic, index, assigned)
@@ -205,15 +211,15 @@ class LogStore:
             except DiskError as error:
                 if not places or directory.logs.holds(topic, index):
                     raise
-                # The disk has failed and nobody has noticed yet: as in Kafka, the next one gets it.
+                # An undetected disk failure. As in Kafka, try the next directory.
                 self.report_trouble(f"{topic}-{index} cannot be made", error)
                 if not isinstance(error, DiskFull):
                     self.report_failure(error.log_dir)
 
     def open_future(self, partition: Partition, directory: LogDir) -> Log:
-        """The copy of the partition's log that is on its way to the directory, or a new one.
+        """Open or create the partition's future log in `directory`.
 
-        DiskError, CorruptFile.
+        Raises DiskError or CorruptFile if that fails.
         """
         log = partition.log
         return self._with_descriptors(
@@ -229,23 +235,23 @@ class LogStore:
         )
 
     def is_moving(self, partition: Partition) -> bool:
-        """Whether there is a copy of its log that is on its way to another directory."""
+        """Return True if the partition has a future log in some directory."""
         key = (partition.topic, partition.index)
         return any(directory.futures.holds(*key) for directory in self._online.values())
 
     def _places(self, topic: str, index: int, assigned: bytes) -> list[LogDir]:
-        """Where a log may go that lies in no directory that works, the best place first."""
+        """Return candidate directories, best first, for a log that no online directory holds."""
         by_id = {_id(each): each for each in self._online.values()}
         target = by_id.get(assigned)
         if assigned == MIGRATING_DIRECTORY:
-            # No controller has been told: this metadata.version knows of no directories.
+            # This metadata.version has no directories, so the controller has no assignment.
             target = next((x for x in self.directories if x.futures.holds(topic, index)), None)
         has_copy = target is not None and target.futures.holds(topic, index)
         if self._offline and (has_copy or (target is None and assigned != UNASSIGNED_DIRECTORY)):
             raise OfflineLogDir(f"the log may be in {' or '.join(self._offline)}, which has failed")
         if target is not None and has_copy:
-            # A crash came in the midst of the exchange: what was copied is all there is, and the
-            # controller has been told if it can be.
+            # A crash interrupted the swap. Only the copy is left, and the controller has its
+            # directory if it supports that.
             target.promote_found_future(topic, index)
             return [target]
         wanted = self._online.get(self._preferred.get((topic, index), "")) or target
@@ -267,9 +273,9 @@ class LogStore:
         return log
 
     def release_descriptors(self) -> bool:
-        """Have some logs give back the descriptors of their files; whether any had some.
+        """Close the file descriptors of some logs. Return True if any were open.
 
-        Those that are used again take them again. Each call begins where the one before ended.
+        Logs reopen their files on demand. Each call continues where the last one stopped.
         """
         logs = [
             log
@@ -291,7 +297,7 @@ class LogStore:
         return released > 0
 
     def high_watermark(self, log: Log) -> int:
-        """As last checkpointed; 0 where it is not known."""
+        """Return the log's checkpointed high watermark, or 0 if it is unknown."""
         directory = self.directory_of(log)
         return (
             0
@@ -300,9 +306,9 @@ class LogStore:
         )
 
     def delete(self, partition: Partition) -> None:
-        """Set its directory aside; it goes after file.delete.delay.ms. DiskError.
+        """Rename the partition's directory for deletion after file.delete.delay.ms.
 
-        The caller has the log directory sync its names.
+        The caller must call `sync_names` on the log directory. Raises DiskError on failure.
         """
         self.unsaved_high_watermarks.pop(partition, None)
         directory = self.directory_of(partition.log)
@@ -310,10 +316,11 @@ class LogStore:
             directory.delete_log(partition.topic, partition.index, self._clock.wall_ms())
 
     def exchange(self, partition: Partition, future: Log) -> None:
-        """The copy takes the place of the partition's log, which it equals and which goes.
+        """Replace the partition's log with its caught-up future log.
 
-        The old one is set aside first: after a crash there are never two. DiskError: before that,
-        nothing has changed; after it, the partition's log is the copy at the next start.
+        The old log is set aside first, so a crash never leaves two. If DiskError is raised before
+        that, nothing has changed. If it is raised later, the copy becomes the log at the next
+        start.
         """
         topic, index = partition.topic, partition.index
         source, target = self.directory_of(partition.log), self.directory_of(future)
@@ -323,17 +330,17 @@ class LogStore:
         target.promote_future(topic, index)
 
     def drop_future(self, topic: str, index: int, directory: LogDir, delay_ms: int) -> None:
-        """The partition moves no more. DiskError.
+        """Delete the partition's future log. Raises DiskError on failure.
 
-        The caller has the log directory sync its names.
+        The caller must call `sync_names` on the log directory.
         """
         if directory in self._online.values() and directory.futures.holds(topic, index):
             directory.drop_future(topic, index, self._clock.wall_ms(), delay_ms)
 
     def set_strays_aside(self, is_ours: Callable[[str, int], bool]) -> None:
-        """Rename what lies here and belongs to no partition of this broker. DiskError.
+        """Rename logs that belong to no replica of this broker. Raises DiskError on failure.
 
-        What is ours and could not be opened stays where it is, for somebody to mend.
+        Our own logs that could not be opened stay in place for an operator to fix.
         """
         for directory in self._online.values():
             for topic, index in directory.logs.partitions():
@@ -343,10 +350,13 @@ class LogStore:
                 if not is_ours(topic, index):
                     self.drop_future(topic, index, directory, 0)
 
-    # What happens by and by.
+    # Background work.
 
     def take_expired_deletions(self, now_ms: int) -> list[Callable[[], None]]:
-        """Removals that are due; each blocks and may be run in a thread. DiskError."""
+        """Return the removals that are due.
+
+        Each blocks, may run in a thread and may raise DiskError.
+        """
         return [
             removal
             for directory in self._all()
@@ -354,14 +364,14 @@ class LogStore:
         ]
 
     def note_offsets(self, most: int) -> int:
-        """Take up the offsets of as many changed logs for the next checkpoints; how many it was."""
+        """Record the offsets of up to `most` changed logs for checkpointing. Return the count."""
         count = 0
         for directory in self._all():
             count += directory.checkpoints.note_offsets(most - count)
         return count
 
     def note_high_watermarks(self, most: int) -> int:
-        """The same of high watermarks."""
+        """Record up to `most` changed high watermarks for checkpointing. Return the count."""
         count = min(most, len(self.unsaved_high_watermarks))
         for _ in range(count):
             partition, _ = self.unsaved_high_watermarks.popitem()
@@ -373,13 +383,15 @@ class LogStore:
         return count
 
     def offset_checkpoints(self) -> list[Callable[[], None]]:
-        """Writes of the recovery points and log start offsets, where they changed. DiskError."""
+        """Return calls that write changed recovery points and log start offsets, or raise
+        DiskError.
+        """
         return [
             write for directory in self._all() for write in directory.checkpoints.offset_writes()
         ]
 
     def high_watermark_checkpoints(self) -> list[Callable[[], None]]:
-        """Writes of the high watermarks, where they changed. DiskError."""
+        """Return calls that write changed high watermarks, or raise DiskError."""
         self.note_high_watermarks(len(self.unsaved_high_watermarks))
         return [
             write
@@ -388,9 +400,10 @@ class LogStore:
         ]
 
     async def close(self, broker_epoch: int) -> None:
-        """Flush and close every log, leave the clean-shutdown markers.
+        """Flush and close every log, and write the clean-shutdown markers.
 
-        DiskError, when all logs have had their turn: there is no marker then.
+        If a log fails, its directory gets no marker, and DiskError is raised after all logs were
+        tried.
         """
         failures: list[DiskError] = []
         logs = [log for directory in self._all() for log in directory.all_logs()]
@@ -421,7 +434,7 @@ class LogStore:
                     segment.release()
 
     def _all(self) -> list[LogDir]:
-        """Those that work, with that of the metadata log."""
+        """Return the online directories, including that of the metadata log."""
         directories = self.directories
         if self._quorum is not None and self._quorum not in directories:
             directories.append(self._quorum)
@@ -435,12 +448,12 @@ def _id(directory: LogDir) -> bytes:
 
 
 def _count(directory: LogDir) -> int:
-    """How many logs lie there, with the copies on their way. The metadata log is none of them."""
+    """Count the directory's logs, including future logs but not the metadata log."""
     return directory.log_count - directory.logs.holds(CLUSTER_METADATA, 0)
 
 
 def _close(logs: list[Log]) -> list[DiskError]:
-    """What went wrong. A log that could not be closed is offline: it keeps the marker away."""
+    """Close the logs and return the errors. A failed log prevents the clean-shutdown marker."""
     failures = []
     for log in logs:
         try:

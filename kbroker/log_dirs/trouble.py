@@ -19,18 +19,18 @@ log = logging.getLogger("kbroker.logs")
 
 
 class Trouble:
-    """One broker's. Each trouble is told when it begins, and no more while it lasts."""
+    """Logs each storage problem once when it begins, and not again while it lasts."""
 
     def __init__(self, clock: Clock, log_dirs: Collection[str]) -> None:
         self._complaints = Complaints(lambda: clock.wall_ms() / 1000)
         self._log_dirs = sorted(log_dirs, key=len, reverse=True)
 
     def is_news(self, what: Hashable) -> bool:
-        """As `Complaints`, for what others log."""
+        """Return True if the caller should log this problem. See `Complaints`."""
         return self._complaints.is_news(what)
 
     def tell(self, what: str, error: StorageError) -> None:
-        """`what` begins the line."""
+        """Log the error with the prefix `what`, unless it is a repeat."""
         if isinstance(error, OutOfDescriptors):
             if self._complaints.is_news(OutOfDescriptors):
                 log.error(

@@ -1,9 +1,8 @@
-"""Has the controller take replicas out of the ISR whose logs this broker cannot write, so that
-others lead and no producer waits for them.
+"""Withdraws unwritable replicas from the ISR, so others lead and producers do not wait.
 
-The controller does so when it hears that a replica lies in no directory. One whose disk is only
-full is assigned to its directory again at once. It follows the new leader, and is in the ISR again
-when it has caught up.
+The controller removes a replica from the ISR when it is assigned to the lost directory. If the disk
+is only full, the replica is reassigned to its directory at once. It follows the new leader and
+rejoins the ISR when it has caught up.
 """
 
 from __future__ import annotations
@@ -22,12 +21,12 @@ if TYPE_CHECKING:
     from .assignments import Assignments
     from .moves import Moves
 
-# A leader not more often, should all replicas be on full disks and lead in turn.
+# Minimum time between a leader's resignations, in case all replicas are on full disks.
 AGAIN_S: Final = 10.0
 
 
 class Withdrawals:
-    """One broker's. What is withdrawn before `run` waits for it."""
+    """A broker's withdrawals. Those requested before `run` complete once it starts."""
 
     def __init__(self, assignments: Assignments, moves: Moves, image: MetadataImage) -> None:
         self._assignments = assignments
@@ -38,7 +37,7 @@ class Withdrawals:
         self._is_wanted = trio.Event()
 
     def withdraw(self, partition: Partition) -> None:
-        """Its log has failed, or its disk is full."""
+        """Withdraw a replica whose log has failed or whose disk is full."""
         if self._image.metadata_version < DIRECTORY_ASSIGNMENT_SINCE:
             return
         if partition.offline:
@@ -47,9 +46,9 @@ class Withdrawals:
             return
         isr = partition.isr
         if len(isr) == 1 or partition.node_id not in isr or partition in self._full:
-            return  # nobody else could lead, or waits for it
+            return  # no other replica could lead or waits for this one
         if self._is_due(partition):
-            return  # it moves to another directory, which may have room
+            return  # it is moving to a directory that may have space
         if partition.is_leader:
             now = trio.current_time()
             while self._resigned_at:
@@ -64,7 +63,7 @@ class Withdrawals:
         self._is_wanted.set()
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Until cancelled."""
+        """Reassign replicas withdrawn for a full disk to their directories, until cancelled."""
         task_status.started()
         while True:
             await self._is_wanted.wait()

@@ -52,7 +52,7 @@ def decode(header: BatchHeader, batch: memoryview) -> LogBatch:
 
 
 def outline(header: BatchHeader) -> LogBatch:
-    """A batch without its values."""
+    """Build a batch without values from its header."""
     return LogBatch(
         base_offset=header.base_offset,
         end_offset=header.next_offset,

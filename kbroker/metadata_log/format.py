@@ -42,8 +42,8 @@ if TYPE_CHECKING:
 
 
 class InitialVoters(NamedTuple):
-    """Who votes first in a quorum whose voters can change (KIP-853), if anybody is known yet, and
-    the id that the directory of this node's metadata log gets.
+    """The first voters of a dynamic quorum (KIP-853), if any, and this node's metadata directory
+    id.
     """
 
     voters: VoterSet
@@ -63,11 +63,10 @@ def format_log_dir(
     initial: InitialVoters | None = None,
     credentials: Sequence[Message] = (),
 ) -> MetaProperties:
-    """Make a fresh directory this node's, as the release's `kafka-storage format` does.
+    """Format a fresh directory for this node, as the release's `kafka-storage format` does.
 
-    `features`: the levels of the new cluster; None: the release's own. `initial` is for a quorum
-    whose voters can change. `meta.properties` comes last: a crash before it leaves a directory that
-    can be formatted again.
+    `features` are the new cluster's levels, by default the release's. `initial` is for a dynamic
+    quorum. `meta.properties` is written last, so a directory can be formatted again after a crash.
     """
     levels = levels_of(release).fresh if features is None else features
     voters = None if initial is None else initial.voters
@@ -101,11 +100,11 @@ def format_log_dir(
 def read_bootstrap(
     disk: Disk, log_dir_path: str, latest: SnapshotId | None, levels: FeatureLevels
 ) -> list[Message]:
-    """The records that the cluster begins with: those in the snapshot up to offset 0, if that is
-    the `latest`, else those in `bootstrap.checkpoint`, else the defaults of Kafka at `levels`.
+    """Read the cluster's bootstrap records. Raises CorruptFile if a file is invalid.
 
-    That snapshot may hold the quorum's voters and nothing else. CorruptFile for a file that makes
-    no sense.
+    They come from the snapshot at offset 0 if that is the `latest`, else from
+    `bootstrap.checkpoint`, else from Kafka's defaults at `levels`. That snapshot may hold only the
+    quorum's voters.
     """
     records = default_bootstrap(levels)
     paths = [f"{log_dir_path}/{BOOTSTRAP_FILE}"]

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 @contextmanager
 def no_room_if_full() -> Iterator[None]:
-    """DiskFull becomes NoRoom. Every other error of the disk ends the quorum."""
+    """Convert DiskFull to NoRoom. Any other disk error stops the quorum."""
     try:
         yield
     except DiskFull as error:

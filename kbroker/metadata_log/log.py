@@ -53,7 +53,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 PARTITION: Final = 0
-INDEX_BYTES_MAX = 10 << 20  # of a segment; Kafka has no key for it, and simulations need less
+INDEX_BYTES_MAX = 10 << 20  # per segment; Kafka has no key, and simulations lower it
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,9 +71,9 @@ class MetadataLogConfig:
 def open_metadata_log(
     disk: Disk, log_dir: LogDir, config: MetadataLogConfig, *, now_ms: int
 ) -> MetadataLog:
-    """The quorum's log in a formatted directory, made where there is none yet.
+    """Open or create the metadata log in a formatted directory. `log_dir.close` closes it.
 
-    DiskError, CorruptFile. `log_dir.close` closes it.
+    Raises DiskError if the disk fails, and CorruptFile if the log is damaged.
     """
     _check_topic_id(log_dir)
     log = log_dir.open_log(
@@ -99,8 +99,9 @@ def open_metadata_log(
 
 
 def _check_topic_id(log_dir: LogDir) -> None:
-    """CorruptFile where the directory says another. A partition's would be set aside then, and a
-    new log would begin without all that is in this one.
+    """Raise CorruptFile if the metadata log's directory has the wrong topic id.
+
+    Opening it would set it aside like any partition, and start an empty log.
     """
     if not log_dir.logs.holds(CLUSTER_METADATA, PARTITION):
         return
@@ -115,11 +116,12 @@ def _check_topic_id(log_dir: LogDir) -> None:
 
 
 def _check_end(log: Log) -> None:
-    """CorruptFile if it ends before its clean stop said: with less than that in the metadata, a
-    broker would take its partitions for somebody else's.
+    """Raise CorruptFile if the log is shorter than its clean shutdown recorded.
+
+    With metadata missing, the broker would treat its own partitions as strays.
     """
     expected = log.log_end_offset
-    log.batches(expected)  # looks at the end for itself
+    log.batches(expected)  # forces a check of the real end
     if log.log_end_offset < expected:
         raise CorruptFile(
             log.directory.path,
@@ -139,10 +141,10 @@ class MetadataLog:
         self._snapshots: list[SnapshotId] = []
 
     def recover(self, now_ms: int) -> None:
-        """Remove what a crash left half done, and find the snapshots.
+        """Remove files left by a crash, and find the snapshots.
 
-        If the log ends before the latest of them, or has other records before its end, it is
-        emptied and begins where that one ends.
+        If the log ends before the latest snapshot or diverges from it, the log is emptied and
+        restarts at the snapshot's end offset.
         """
         for name in self._disk.list_dir(self._path):
             if is_leftover(name):
@@ -167,7 +169,7 @@ class MetadataLog:
             increment_log_start_offset(self._log, covering[0].end_offset)
 
     def _includes(self, snapshot: SnapshotId) -> bool:
-        """Whether the records that `snapshot` stands for are, or were, in the log."""
+        """Return True if the records that `snapshot` covers are, or were, in the log."""
         end_offset = snapshot.end_offset
         if end_offset <= self._log.log_start_offset:
             return True
@@ -201,7 +203,7 @@ class MetadataLog:
 
     @property
     def batch_bytes_max(self) -> int:
-        # A record's own fields take up to half as much again as the small values of a full batch.
+        # Per-record overhead adds up to 50% to a full batch of small values.
         return min(self._config.batch_bytes_max, self._config.segment_bytes) // 2
 
     def epochs(self) -> list[EpochStart]:
@@ -235,7 +237,7 @@ class MetadataLog:
     def read_raw(self, offset: int, max_bytes: int) -> bytes:
         found = bytearray()
         if offset < self._log.log_start_offset:
-            return b""  # it has been cleaned since, of which the quorum is about to hear
+            return b""  # just deleted; the quorum is about to be notified
         for batch in self._log.batches(offset):
             if found and len(found) + len(batch) > max_bytes:
                 break
@@ -262,7 +264,7 @@ class MetadataLog:
     # The quorum state
 
     def read_election_state(self) -> ElectionState | None:
-        """None before the first election. CorruptFile."""
+        """Read the election state, or None before the first. Raises CorruptFile if damaged."""
         return read_quorum_state(self._disk, self._path)
 
     def read_static_voters(self) -> tuple[int, ...]:
@@ -306,10 +308,10 @@ class MetadataLog:
         self._start_over(snapshot.id, now_ms)
 
     def clean(self, now_ms: int) -> Iterator[Callable[[], None]]:
-        """Also takes in a snapshot that was frozen since. Keeps the latest, and of the others those
-        that the retention settings want; the log starts at the oldest kept.
+        """Pick up newly frozen snapshots, and delete old ones according to retention.
 
-        What it yields blocks, and may be run in a thread before it goes on.
+        The latest snapshot is always kept, and the log starts at the oldest one kept. Yields
+        blocking calls, which the caller runs, possibly in a thread, before it continues.
         """
         known = set(self._snapshots)
         for name in self._disk.list_dir(self._path):
@@ -321,7 +323,7 @@ class MetadataLog:
         total = sum(sizes.values()) + self._log.size
         while len(self._snapshots) > 1 and self._is_needless(self._snapshots[0], total, now_ms):
             oldest = self._snapshots.pop(0)
-            # First the log: a snapshot may only go when nothing starts at it any more.
+            # Advance the log first: a snapshot must stay while the log starts at it.
             size_before = self._log.size
             increment_log_start_offset(self._log, self._snapshots[0].end_offset)
             for write in self._log_dir.checkpoints.offset_writes():
@@ -330,7 +332,7 @@ class MetadataLog:
                 delete_old_segments(self._log, now_ms)
             self._disk.unlink(self._snapshot_path(oldest))
             total -= sizes[oldest] + size_before - self._log.size
-        # Of the log only what follows the oldest snapshot is of use, whatever retention says.
+        # Only records after the oldest snapshot are useful, regardless of retention.
 
     def _is_needless(self, snapshot: SnapshotId, total_bytes: int, now_ms: int) -> bool:
         config = self._config
@@ -344,7 +346,7 @@ class MetadataLog:
 
 
 class MetadataFlush:
-    """One sync of the log, begun with this object."""
+    """One flush of the log, which begins when this object is created."""
 
     def __init__(self, log: Log) -> None:
         self._log = log

@@ -35,7 +35,7 @@ PART: Final = ".part"
 # This node may be writing the same snapshot itself.
 FETCHED: Final = ".fetched"
 
-# A snapshot that was begun and never finished, or one that is being deleted, counts for nothing.
+# Does not match unfinished snapshots or those being deleted.
 _SNAPSHOT_NAME: Final = re.compile(r"(\d{20})-(\d{10})\.checkpoint")
 
 
@@ -44,21 +44,21 @@ def snapshot_name(snapshot: SnapshotId) -> str:
 
 
 def snapshot_in(name: str) -> SnapshotId | None:
-    """Which snapshot a file of that name is; None for any other file."""
+    """Parse a snapshot's file name. Return None for any other file."""
     found = _SNAPSHOT_NAME.fullmatch(name)
     return None if found is None else SnapshotId(int(found[1]), int(found[2]))
 
 
 def is_leftover(name: str) -> bool:
-    """Whether a crash left the file: a snapshot that was not finished, or not removed."""
+    """Return True for an unfinished or half-deleted snapshot that a crash left behind."""
     return name.endswith((PART, ".checkpoint" + DELETED))
 
 
 def read_checkpoint(path: str, content: bytes, *, is_snapshot: bool = True) -> Iterator[LogBatch]:
-    """The batches of a checkpoint. CorruptFile.
+    """Yield the batches of a checkpoint. Raises CorruptFile if it is damaged.
 
-    A snapshot begins with its header and ends with its footer; what has lost its footer was cut
-    off, and the rest passes for a cluster that has less.
+    A snapshot must have its header and footer. A truncated one would otherwise pass for a cluster
+    with less metadata.
     """
     if not content:
         raise CorruptFile(path, "the file is empty")
@@ -78,7 +78,7 @@ def read_checkpoint(path: str, content: bytes, *, is_snapshot: bool = True) -> I
 
 
 class SnapshotFile:
-    """A snapshot being written, under a name that does not count until it is whole and synced."""
+    """A snapshot being written, under a temporary name until it is complete and synced."""
 
     def __init__(self, disk: Disk, path: str, snapshot: SnapshotId, timestamp_ms: int) -> None:
         self._disk = disk
@@ -105,7 +105,7 @@ class SnapshotFile:
 
 
 class ArrivingFile:
-    """A snapshot that comes in pieces from the leader, under a name that does not count."""
+    """A snapshot being fetched in chunks from the leader, under a temporary name."""
 
     def __init__(self, disk: Disk, path: str, snapshot: SnapshotId) -> None:
         self.id = snapshot
@@ -136,7 +136,7 @@ class ArrivingFile:
         return read_checkpoint(self._part, self._disk.read_file(self._part))
 
     def adopt(self) -> None:
-        """Give it its final name, durably."""
+        """Rename the snapshot durably to its final name."""
         self._disk.rename(self._part, self._final)
         self._disk.fsync_dir(self._directory)
 

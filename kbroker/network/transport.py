@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 PORT_ATTEMPTS = 10
 RECEIVE_BYTES = 64 * 1024
-# A name may stand for other machines too, or for a family of addresses that is off here.
+# A name may also resolve to other machines, or to a disabled address family.
 NOT_HERE = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 _MSG_MORE: int = getattr(socket, "MSG_MORE", 0)  # Linux
 
@@ -36,23 +36,26 @@ class Transport(Protocol):
     peer_address: tuple[str, int]
 
     def receive_nowait(self, buffer: memoryview) -> int:
-        """Bytes put into `buffer`; 0 at end of stream. BlockingIOError if there are none yet."""
+        """Read into `buffer` and return the byte count, 0 at EOF.
+
+        Raises BlockingIOError if no data is ready.
+        """
         ...
 
     def is_at_end(self) -> bool:
-        """Whether the peer is gone, and nothing is left to receive."""
+        """Return True if the peer has closed and nothing is left to receive."""
         ...
 
     def send_nowait(self, data: bytes | memoryview, more: bool) -> int:
-        """Bytes taken from `data`; `more` says that further bytes follow at once."""
+        """Send from `data` and return the byte count. `more` means that more follows at once."""
         ...
 
     def send_file_nowait(self, file: File, position: int, size: int) -> int:
-        """Bytes of `file` taken, without passing through this process where the system can."""
+        """Send from `file`, zero-copy where possible, and return the byte count."""
         ...
 
     def fileno(self) -> int:
-        """The descriptor that is readable when this is, -1 where there is none."""
+        """Return the descriptor to poll for readability, or -1 if there is none."""
         ...
 
     async def wait_readable(self) -> None: ...
@@ -60,17 +63,17 @@ class Transport(Protocol):
     async def wait_writable(self) -> None: ...
 
     def close(self) -> None:
-        """Idempotent; wakes tasks that wait on this transport with trio.ClosedResourceError."""
+        """Close the transport, waking waiters with trio.ClosedResourceError. Idempotent."""
         ...
 
 
 class Listener(Protocol):
-    """A bound address that accepts transports once it is started: until then they are refused."""
+    """A bound address that refuses connections until it is started."""
 
     address: tuple[str, int]
 
     def start(self, backlog: int) -> None:
-        """Let clients in. OSError."""
+        """Start listening. Raises OSError on failure."""
         ...
 
     async def accept(self) -> Transport: ...
@@ -89,20 +92,21 @@ class Stream(Protocol):
 
 
 class Network(Protocol):
-    """Where listeners and connections come from."""
+    """Creates listeners and connections."""
 
     def bind(self, host: str, port: int) -> Sequence[Listener]:
-        """Take the address now (port 0 takes a free one), with one listener for each that a name
-        stands for, all of one port; OSError if it cannot be had.
+        """Bind one listener for each address of `host`, all on the same port.
+
+        Port 0 picks a free one. Raises OSError if the address is unavailable.
         """
         ...
 
     async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> Stream:
-        """A connection to another node, with a buffer of so many bytes (-1: any). OSError."""
+        """Connect to a node. `receive_buffer` is in bytes, or -1. Raises OSError on failure."""
         ...
 
     def look_up(self, host: str) -> Iterable[str]:
-        """The addresses of a host, as those of peers are written. Blocks; OSError: it has none."""
+        """Resolve a host, in the format of peer addresses. Blocks. Raises OSError on failure."""
         ...
 
 
@@ -149,7 +153,7 @@ class SocketTransport:
     def close(self) -> None:
         if self._socket.fileno() >= 0:
             trio.lowlevel.notify_closing(self._fd)
-            self._fd = -1  # the number may be another's soon, and sendfile would not know
+            self._fd = -1  # the number may be reused, and sendfile would not notice
             self._socket.close()
 
     def _open_fd(self) -> int:
@@ -159,8 +163,10 @@ class SocketTransport:
 
 
 class TransportStream:
-    """A client's end of a transport. Its task goes on at once where nothing has to wait: a pass of
-    the event loop costs more than to send a request.
+    """The client's end of a transport.
+
+    It yields only when it must wait, because a pass of the event loop costs more than sending a
+    request.
     """
 
     __slots__ = ("_buffer", "_transport")
@@ -197,7 +203,10 @@ class TransportStream:
 
 
 async def open_stream(host: str, port: int, receive_buffer: int = -1) -> Stream:
-    """A TCP connection. `receive_buffer`: in bytes; -1 leaves it to the system. OSError."""
+    """Open a TCP connection. Raises OSError on failure.
+
+    `receive_buffer` is in bytes, or -1 for the system's default.
+    """
     with _looking_up():
         stream = await trio.open_tcp_stream(host, port)
     sock = socket.socket(fileno=stream.socket.detach())
@@ -233,7 +242,7 @@ class SocketListener:
                 await trio.lowlevel.wait_readable(self._socket)
                 continue
             except OSError as error:
-                # The peer went away before it was accepted: nobody's fault, take the next one.
+                # The peer left before it was accepted. Take the next one.
                 if error.errno in (errno.ECONNABORTED, errno.EPROTO):
                     continue
                 raise
@@ -263,13 +272,13 @@ class SocketNetwork:
         self._receive_buffer = receive_buffer
 
     def bind(self, host: str, port: int) -> list[Listener]:
-        """A name that has several addresses here, as `localhost` may, is had at each of them."""
+        """Bind every local address of `host`, such as both of `localhost`."""
         attempts = PORT_ATTEMPTS if port == 0 else 1
         while True:
             try:
                 return self._bind_all(host, port)
             except OSError as error:
-                # The port that one address gave may be taken at another.
+                # The port picked for one address may be in use on another.
                 attempts -= 1
                 if error.errno != errno.EADDRINUSE or not attempts:
                     raise
@@ -319,7 +328,7 @@ class SocketNetwork:
                 # The wildcard serves both families, as a Java server socket does.
                 sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
             if self._receive_buffer > 0:
-                # Before connections come: they inherit it, and a window is agreed on to match.
+                # Set before accepting: connections inherit it and negotiate their window from it.
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, self._receive_buffer)
             sock.bind(address)
         except OSError:
@@ -330,7 +339,7 @@ class SocketNetwork:
 
 @contextmanager
 def _looking_up() -> Iterator[None]:
-    """Python says in another way of some names, such as `a..b`, that no host can have them."""
+    """Convert the UnicodeError that Python raises for names such as `a..b` to gaierror."""
     try:
         yield
     except UnicodeError as error:
@@ -342,5 +351,5 @@ def _host_port(address: tuple[str, int] | tuple[str, int, int, int]) -> tuple[st
 
 
 def plain_address(host: str) -> str:
-    """An address as it is told: a dual-stack socket shows IPv4 peers as ::ffff:a.b.c.d."""
+    """Strip the ::ffff: prefix with which a dual-stack socket shows IPv4 peers."""
     return host.removeprefix("::ffff:") if "." in host else host

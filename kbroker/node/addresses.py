@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def listeners(config: BrokerConfig) -> list[ListenerSettings]:
-    """Those that clients can use. StartupError for listeners that cannot be served."""
+    """Return the client listeners. Raises StartupError if one cannot be served."""
     try:
         advertised = advertised_listeners(config)
         return [
@@ -43,7 +43,7 @@ def listeners(config: BrokerConfig) -> list[ListenerSettings]:
 
 
 def controller_listener_settings(config: BrokerConfig) -> list[ListenerSettings]:
-    """Those that other nodes of the quorum use. StartupError."""
+    """Return the controller listeners. Raises StartupError if they are misconfigured."""
     try:
         return [
             ListenerSettings(each.name, each.host, each.port, None)
@@ -68,7 +68,7 @@ def bind(
 
 
 def broker_address(image: MetadataImage, listener: str, broker_id: int) -> tuple[str, int] | None:
-    """Where other brokers find this one; None if it is not registered with that listener."""
+    """Return a broker's registered address for `listener`, or None."""
     broker = image.brokers.get(broker_id)
     endpoint = None if broker is None else broker.endpoints.get(listener)
     return None if endpoint is None else (endpoint.host, endpoint.port)

@@ -71,7 +71,7 @@ GRACE_S = 0.75  # for requests in flight when the broker stops
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Parts:
-    """One broker's parts that run, and what else `Broker` needs of them."""
+    """The parts of a broker that `Broker` runs or uses."""
 
     controller: Controller
     store: LogStore
@@ -109,7 +109,7 @@ def assemble(
     authentication: NodeAuthentication | None,
     rng: random.Random,
 ) -> Parts:
-    """The parts of a broker that serves these listeners. ConfigError."""
+    """Create the parts of a broker. Raises ConfigError if the configuration is invalid."""
     controller, store = node.controller, node.store
     image = controller.image
     configs = DynamicConfigs(config, node.controller.image.configs)
@@ -295,6 +295,6 @@ def assemble(
 
 
 def _follower_buffer(config: BrokerConfig) -> int:
-    """The system grows a buffer as far as the network needs; Kafka's default would prevent that."""
+    """Return the configured receive buffer, or -1: Kafka's default would disable autotuning."""
     is_set = "replica.socket.receive.buffer.bytes" in config.set_names
     return config.replica_socket_receive_buffer_bytes if is_set else -1

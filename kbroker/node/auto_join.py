@@ -27,7 +27,7 @@ TIMEOUT_MS: Final = 5_000
 
 
 async def join_quorum(controller: Controller, channel: ControllerChannel, cluster_id: str) -> None:
-    """Until this controller votes, and again whenever it does not any more."""
+    """Ask to become a voter whenever this controller is not one, until cancelled."""
     complaints = Complaints(trio.current_time)
     while True:
         await trio.sleep(RETRY_S)
@@ -42,7 +42,10 @@ async def join_quorum(controller: Controller, channel: ControllerChannel, cluste
 
 
 async def _join(controller: Controller, channel: ControllerChannel, cluster_id: str) -> str | None:
-    """One step on the way. Returns why it was refused. RequestError."""
+    """Remove this node's stale voter, or else add this node. Return any error message.
+
+    Raises RequestError if the request fails.
+    """
     me = controller.own_image
     former = controller.voter_with_own_id
     if former is not None:

@@ -58,21 +58,21 @@ if TYPE_CHECKING:
     from .authentication import NodeAuthentication
     from .settings import BrokerSettings
 
-# For the controlled shutdown: of a broker alone, and of one whose partitions others can lead.
+# Controlled shutdown timeouts: for a lone broker, and for one that can hand over leadership.
 LEAVE_ALONE_S = 0.5
 LEAVE_S = 10.0
 # How long a controller without a broker stays for brokers that are told to stop at the same time.
 LINGER_S = 0.3
-# Of groups, before clients are served, which takes some tens of milliseconds; the rest meanwhile.
+# Group state loaded before clients are served (tens of milliseconds). The rest loads afterwards.
 LOADED_AT_START_BYTES = 4 << 20
 
 log = logging.getLogger("kbroker.broker")
 
 
 class Broker:
-    """An asynchronous context manager; several may live in one process.
+    """A broker as an asynchronous context manager. Several may run in one process.
 
-    The seams are arguments: a test gives its own clock, disk, network and randomness.
+    Tests can pass their own clock, disk, network and random generator.
     """
 
     def __init__(
@@ -131,17 +131,17 @@ class Broker:
         except BaseExceptionGroup as group:
             causes = list(leaves(group))
             if error is not None and all(each is error for each in causes):
-                return False  # what the body raised, without the nurseries it came through
+                return False  # re-raise the body's error without nursery groups
             for each in causes:
                 if isinstance(each, StorageError):
-                    # Of the metadata log, or the last log directory: no broker can go on.
+                    # The metadata log or the last log directory has failed.
                     raise BrokerStopped(_sentence(each)) from each
                 if isinstance(each, DirectoryNotTold):
                     raise BrokerStopped(f"{each}.") from each
             raise
 
     async def wait_loaded(self) -> None:
-        """Until all groups and transactions are loaded."""
+        """Wait until all groups and transactions are loaded."""
         assert self._parts is not None
         await self._parts.groups.wait_loaded()
         await self._parts.transactions.wait_loaded()
@@ -198,7 +198,7 @@ class Broker:
                 try:
                     await self._close(node)
                 except StorageError as error:
-                    log.error("%s", error)  # what ended the broker comes first
+                    log.error("%s", error)  # the original error takes precedence
                 raise
             await self._close(node)
 
@@ -221,7 +221,7 @@ class Broker:
     def _open_node(
         self, stack: contextlib.ExitStack, endpoints: Mapping[str, EndpointImage]
     ) -> Node:
-        """Take the data directory, with its metadata log. StartupError."""
+        """Open the data directories and the metadata log. Raises StartupError on failure."""
         config = self._config
         paths = log_paths(config, self._settings.data_dir)
         is_temporary = paths is None
@@ -248,7 +248,7 @@ class Broker:
             raise StartupError(f"{error}.") from error
 
     def _leave_pid(self, stack: contextlib.ExitStack) -> None:
-        """Only now: a second broker that is started by mistake has not got as far as this."""
+        """Write the pid file, late enough that a second broker started by mistake never does."""
         path = self._config.kbroker_pid_file
         if path is not None:
             try:
@@ -259,7 +259,7 @@ class Broker:
 
     @contextlib.asynccontextmanager
     async def _serve(self, node: Node, parts: Parts) -> AsyncIterator[None]:
-        """In the nurseries of this method everything runs that outlives the clients."""
+        """Run every task that outlives the client connections."""
         async with trio.open_nursery() as logs:
             await logs.start(parts.flusher.run)
             if self._authentication is not None:
@@ -303,7 +303,7 @@ class Broker:
             await registration.register(request, timeout_ms)
         except RequestError as error:
             raise StartupError(f"cannot register with the controller: {error}") from error
-        # From here on: what follows may take longer than the broker's session lasts.
+        # Start heartbeats now: the next steps may outlast the broker's session.
         await state.start(registration.run)
         await state.start(parts.assignments.run)
         await state.start(parts.withdrawals.run)
@@ -324,7 +324,7 @@ class Broker:
         async with self._serve_clients(parts):
             yield
             if _has_others(controller.image, self._config.node_id):
-                # While it serves: nobody asks in vain before others lead.
+                # Keep serving until other brokers lead, so that no request fails meanwhile.
                 await registration.leave(LEAVE_S)
         await registration.leave(LEAVE_ALONE_S)
 
@@ -363,19 +363,18 @@ class Broker:
 
 
 def _has_others(image: MetadataImage, node_id: int) -> bool:
-    """Whether another broker is alive."""
+    """Return True if another broker is active."""
     return any(each.is_active for each in image.brokers.values() if each.broker_id != node_id)
 
 
 def _has_replica(image: MetadataImage, node_id: int, topic: str, index: int) -> bool:
-    """Whether this broker has a replica of the partition."""
     found = image.topics.get(topic)
     partition = None if found is None else found.partitions.get(index)
     return partition is not None and node_id in partition.replicas
 
 
 def temporary_root(environment: Mapping[str, str]) -> str:
-    """Where temporary files go. The tempfile module would cost a start 10 ms of imports."""
+    """Return the temporary directory, without the 10 ms that importing tempfile costs."""
     found = (environment.get(name) for name in ("TMPDIR", "TEMP", "TMP"))
     return next(filter(None, found), "/tmp").rstrip("/")
 
@@ -399,7 +398,7 @@ def make_data_directory(unique: bytes) -> str:
 
 
 def _check_names(config: BrokerConfig) -> None:
-    """Say in one warning what is set without effect. StartupError for a key that is a mistake."""
+    """Warn once about settings without effect. Raises StartupError for a mistaken key."""
     try:
         check_names(config)
         said = notice(config)
@@ -416,7 +415,7 @@ def _sentence(error: StorageError) -> str:
 
 
 def leaves(group: BaseExceptionGroup[BaseException]) -> Iterator[BaseException]:
-    """The exceptions in a tree of groups."""
+    """Yield the exceptions in nested exception groups."""
     for each in group.exceptions:
         if isinstance(each, BaseExceptionGroup):
             yield from leaves(each)

@@ -1,4 +1,4 @@
-"""Sends what coordinators ask of other brokers, over connections that are kept."""
+"""Sends coordinators' requests to other brokers over persistent connections."""
 
 from __future__ import annotations
 
@@ -20,9 +20,7 @@ ResponseT = TypeVar("ResponseT", bound="Message")
 
 
 class BrokerChannel:
-    """One broker's, to all others: a connection for each kind of request, of which a broker is sent
-    one at a time.
-    """
+    """Keeps one connection per broker and API, each with at most one request in flight."""
 
     def __init__(
         self,
@@ -37,8 +35,11 @@ class BrokerChannel:
         self._opening: dict[tuple[tuple[str, int], int], trio.Lock] = {}
 
     async def ask(self, broker_id: int, request: Request[ResponseT]) -> ResponseT:
-        """RequestError NETWORK_EXCEPTION if there is no answer, or nobody knows the broker."""
-        # A broker without others starts without these.
+        """Send a request to a broker and return its response.
+
+        Raises RequestError (NETWORK_EXCEPTION) if the broker is unknown or does not respond.
+        """
+        # Imported late: a lone broker never needs these.
         from kbroker.client.connection import Connection
         from kbroker.client.errors import ClientError
 

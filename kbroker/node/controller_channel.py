@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     ResponseT = TypeVar("ResponseT", bound=Message)
 
 RETRY_S: Final = 0.05
-# What no client sends. Each response has one error code.
+# Requests that only nodes send. Each response has one error code.
 OF_NODES: Final = frozenset(
     (
         AllocateProducerIdsRequest,
@@ -57,24 +57,24 @@ OF_NODES: Final = frozenset(
         ControllerRegistrationRequest,
     )
 )
-# How long the answer to a change waits for this broker's own image to have it.
+# How long a response waits for the change to reach this broker's image.
 CATCH_UP_S: Final = 2.0
 
 
 class QuorumChannel:
-    """A broker's way to the controller where the quorum has other nodes (ForwardingChannel)."""
+    """The ForwardingChannel for a quorum that has other nodes."""
 
     def __init__(
         self, controller: Controller, connect: Connect, *, request_timeout_ms: int
     ) -> None:
-        """`request_timeout_ms`: how long a request looks for a controller that takes it."""
+        """Create a channel whose requests look for a controller for `request_timeout_ms`."""
         self._controller = controller
         self._connect = connect
         self._timeout_s = request_timeout_ms / 1000
         self._connections: dict[Endpoint, list[Connection]] = {}
         controller.add_listener(self._on_metadata)
         self._moved = trio.Event()
-        self._asking: dict[trio.CancelScope, int] = {}  # and in which epoch
+        self._asking: dict[trio.CancelScope, int] = {}  # requests in flight, with their epochs
 
     def _on_metadata(self, *_: object) -> None:
         self._moved.set()
@@ -85,11 +85,11 @@ class QuorumChannel:
                 scope.cancel()
 
     async def send(self, request: Request[ResponseT]) -> ResponseT:
-        """RequestError REQUEST_TIMED_OUT if no controller takes it."""
+        """Send a request. Raises RequestError (REQUEST_TIMED_OUT) if no controller takes it."""
         return await self._send(request, None)
 
     async def forward(self, request: Request[ResponseT], caller: Caller) -> ResponseT:
-        """Raises as `send`."""
+        """Forward a client's request. Raises the same errors as `send`."""
         return await self._send(request, caller)
 
     async def _send(self, request: Request[ResponseT], caller: Caller | None) -> ResponseT:
@@ -101,18 +101,18 @@ class QuorumChannel:
                     if error.code is not ErrorCode.NOT_CONTROLLER:
                         raise
                 except Disconnected:
-                    pass  # it may have obeyed: who asks again is told so, as by Apache Kafka
+                    pass  # it may have been applied; as in Kafka, the retry will say so
                 await trio.sleep(RETRY_S)
         raise RequestError(ErrorCode.REQUEST_TIMED_OUT)
 
     async def close(self) -> None:
-        """Once nobody uses it any more."""
+        """Close the pooled connections. Call when the channel is no longer in use."""
         for pool in self._connections.values():
             while pool:
                 await pool.pop().close()
 
     async def _try(self, request: Request[ResponseT], caller: Caller | None) -> ResponseT:
-        """Disconnected, or RequestError NOT_CONTROLLER, where it is to be tried again."""
+        """Make one attempt. Raises Disconnected or RequestError (NOT_CONTROLLER) if retriable."""
         controller = self._controller
         if controller.is_active:
             return await controller.handle(request, caller)
@@ -123,8 +123,8 @@ class QuorumChannel:
         connection = pool.pop() if pool else None
         is_useful = False
         try:
-            # A leader that stands still keeps its connections, and answers nothing: the next leader
-            # ends the wait for it.
+            # A frozen leader keeps its connections but never responds. A new epoch cancels the
+            # wait.
             with trio.CancelScope() as scope:
                 self._asking[scope] = controller.epoch
                 try:
@@ -141,8 +141,7 @@ class QuorumChannel:
                 await self._catch_up(connection)
             is_useful = True
         except Disconnected:
-            # The others have been idle for longer: if one is dead, they are, and each would cost a
-            # try.
+            # The other pooled connections are older and so dead too. Each would cost an attempt.
             while pool:
                 await pool.pop().close()
             raise
@@ -165,10 +164,10 @@ class QuorumChannel:
         )
 
     async def _catch_up(self, connection: Connection) -> None:
-        """Until this broker's image has what the controller had committed when it answered.
+        """Wait until this broker's image has everything that the controller has committed.
 
-        The client who made a change may ask this broker for it next. If that controller goes before
-        it says so, its answer stands.
+        The client that made a change may query this broker next. If the controller fails before it
+        reports its high watermark, its response still stands.
         """
         asked = DescribeQuorumRequest(
             topics=[

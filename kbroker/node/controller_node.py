@@ -39,7 +39,7 @@ log = logging.getLogger("kbroker.quorum")
 
 
 class _Here:
-    """The channel of requests that came to this controller: it decides them itself, or refuses."""
+    """A channel to the local controller, which handles or rejects requests without forwarding."""
 
     def __init__(self, controller: Controller) -> None:
         self._controller = controller
@@ -54,7 +54,7 @@ class _Here:
 def controller_server(
     node: Node, listeners: BoundListeners, configs: DynamicConfigs, network: Network
 ) -> Server:
-    """Serves other nodes, and the tools that are given --bootstrap-controller."""
+    """Create the server for other nodes and for tools that use --bootstrap-controller."""
     controller, peers = node.controller, node.peers
     assert peers is not None
     config = configs.broker
@@ -83,7 +83,7 @@ def controller_server(
 
 
 class ControllerRegistrar:
-    """Registers this controller with the active one whenever the metadata say something else of it.
+    """Registers this controller with the active one whenever its registration is outdated.
 
     Source: ControllerRegistrationManager.
     """

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 
 class BrokerStopped(Exception):
-    """The broker could not go on; the text is one sentence for whoever started it."""
+    """The broker could not continue. The message is one sentence for the operator."""
 
 
 class StartupError(BrokerStopped):
-    """It cannot even start."""
+    """The broker could not start."""

@@ -1,7 +1,7 @@
 """Formats the log directories of a node before its first start, as `kafka-storage format` does.
 
-A start formats what is new by itself. To format ahead of it sets the cluster's id and the feature
-levels that the cluster begins with. Source: Formatter.
+Startup formats new directories automatically. Formatting in advance sets the cluster id and the
+initial feature levels. Source: Formatter.
 """
 
 from __future__ import annotations
@@ -43,12 +43,12 @@ def format_node(
     now_ms: int,
     credentials: Sequence[Message] = (),
 ) -> list[str]:
-    """Format the directories that are new; their paths, none if all were formatted before.
+    """Format the new directories and return their paths.
 
-    `features` and `initial` as in `format_log_dir`. `cluster_id`: None for that of the directories
-    that are formatted already, else a random one. StartupError if some are formatted and
-    `skips_formatted` is not set; StorageError. The metadata log's directory comes first: a start
-    formats the others if a crash leaves them.
+    See `format_log_dir` for `features` and `initial`. `cluster_id` defaults to that of the
+    formatted directories, else to a random id. The metadata directory goes first, because startup
+    can format the others after a crash. Raises StartupError if only some are formatted and
+    `skips_formatted` is false, and StorageError if a directory cannot be used.
     """
     every = list(dict.fromkeys([*paths.directories, paths.metadata]))
     opened: dict[str, LogDir] = {}
@@ -97,7 +97,7 @@ def format_others(
     config: BrokerConfig,
     rng: random.Random,
 ) -> None:
-    """Those that are new and hold no metadata: each gets an id of its own."""
+    """Format the new directories that hold no metadata log, each with its own id."""
     for directory in directories:
         if directory.meta is None:
             directory.format(MetaProperties(cluster_id, config.node_id, random_uuid(rng)))

@@ -1,7 +1,7 @@
-"""Says in the log who leads which partitions now, and why.
+"""Logs leader changes and their causes.
 
-There is one line for each cause, which names a partition and counts the others. Partitions with a
-single replica are left out: they have a leader while their broker is there.
+Each cause gets one line, which names one partition and counts the others. Partitions with a single
+replica are omitted: they have a leader whenever their broker is up.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ log = logging.getLogger("kbroker.publisher")
 
 
 class _Change(NamedTuple):
-    """What partitions have in common whose leaders changed for the same cause."""
+    """The key that groups leader changes with the same cause."""
 
     before: int  # the last leader
     leader: int
@@ -32,14 +32,14 @@ class _Change(NamedTuple):
 
 
 class LeaderNews:
-    """Of one broker's replicas."""
+    """Collects the leader changes of a broker's replicas."""
 
     def __init__(self) -> None:
         self._found: dict[_Change, list[Partition]] = {}
         self._removed: list[Partition] = []
 
     def note(self, partition: Partition, before: int, state: PartitionImage) -> None:
-        """The partition was led by `before`, and has this state now."""
+        """Record a change of leader from `before` to the one in `state`."""
         if state.leader == before or len(state.replicas) == 1:
             return
         change = _Change(
@@ -52,7 +52,7 @@ class LeaderNews:
         self._found.setdefault(change, []).append(partition)
 
     def note_removed(self, partition: Partition) -> None:
-        """This broker has no replica of it any more."""
+        """Record that this broker no longer has a replica of the partition."""
         self._removed.append(partition)
 
     def tell(self, image: MetadataImage) -> None:

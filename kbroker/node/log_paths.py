@@ -12,16 +12,16 @@ if TYPE_CHECKING:
 
 
 class LogPaths(NamedTuple):
-    """`metadata` is the directory of the metadata log: one of `directories`, or one beside them."""
+    """A node's log directories. `metadata` holds the metadata log, and may be one of them."""
 
     directories: list[str]
     metadata: str
 
 
 def log_paths(config: BrokerConfig, default: str | None) -> LogPaths | None:
-    """`default` is for a configuration that names no directory. None if nothing names one.
+    """Return the configured log directories, else `default`, else None.
 
-    StartupError for a directory that is listed twice.
+    Raises StartupError if a directory is listed twice.
     """
     if {"log.dirs", "log.dir"} & set(config.set_names):
         paths = list(config.log_dirs or config.log_dir)

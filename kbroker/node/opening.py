@@ -51,26 +51,26 @@ log = logging.getLogger("kbroker.logs")
 
 @dataclass(slots=True, kw_only=True)
 class Node:
-    """What `open_node` took into use; `close` gives it back, flushed and marked clean."""
+    """The resources that `open_node` opened. `close` flushes them and marks them clean."""
 
     store: LogStore
     controller: Controller
     cluster_id: str
     is_temporary: bool
-    peers: Peers | None  # the way to other nodes of the quorum, if there may be some
+    peers: Peers | None  # None if there can be no other nodes
 
     @property
     def closed_epoch(self) -> int:
-        """The epoch of the broker that left every log directory in order, -1 where none did."""
+        """The broker epoch of the last clean shutdown of all log directories, or -1."""
         if self.store.offline_paths:
             return -1
         epoch, *others = [each.closed_epoch for each in self.store.directories]
         return -1 if epoch is None or any(each != epoch for each in others) else epoch
 
     async def close(self, broker_epoch: int) -> None:
-        """Waits for the fsyncs of what was written. DiskError.
+        """Flush and close all logs. Raises DiskError on failure.
 
-        `broker_epoch` goes into the marker of a clean stop: `closed_epoch` if the broker never
+        `broker_epoch` goes into the clean-shutdown marker. Pass `closed_epoch` if the broker never
         registered.
         """
         await self.store.close(broker_epoch)
@@ -88,11 +88,12 @@ def open_node(
     is_temporary: bool,
     cluster_id: str | None = None,
 ) -> Node:
-    """`connect` leads to other nodes, and `endpoints` are where those find this controller.
+    """Open a node's log directories, metadata log and controller.
 
-    A new metadata log is `cluster_id`'s; one that there is already keeps its own.
-    A log directory whose disk fails is left out, unless the metadata log lies in it or it is the
-    only one. StorageError or ValueError, each with a sentence; nothing is damaged then.
+    `connect` reaches other nodes, and `endpoints` are this controller's addresses. `cluster_id`
+    applies only to a new metadata log. A failed log directory is skipped, unless it holds the
+    metadata log or is the only one. Raises StorageError or ValueError with a message for the user,
+    leaving the data intact, if the node cannot be opened.
     """
     now_ms = clock.wall_ms()
     paths, metadata_path = log_paths
@@ -170,7 +171,7 @@ def _open_others(
     now_ms: int,
     opened: dict[str, LogDir],
 ) -> list[str]:
-    """Into `opened`; those that cannot be, because their disk fails."""
+    """Open the remaining directories into `opened`, and return the paths that failed."""
     (quorum,) = opened.values()
     failed = []
     for path in paths:
@@ -194,14 +195,15 @@ def _open_others(
 
 
 def _identify(directory: LogDir, directory_id: bytes) -> None:
-    """It is of Kafka 3.3 to 3.6, and has no id."""
+    """Assign an id to a directory from Kafka 3.3 to 3.6, which has none."""
     log.info("%s is given the directory.id %s", directory.path, uuid_text(directory_id))
     directory.assign_directory_id(directory_id)
 
 
 def _check_metadata_log(quorum: LogDir, directories: Iterable[LogDir]) -> None:
-    """ForeignLogDir where the metadata lie elsewhere: to begin new ones beside them would set every
-    partition aside.
+    """Raise ForeignLogDir if the metadata is stored elsewhere.
+
+    A new metadata log would turn every partition into a stray.
     """
     is_new = not quorum.logs.holds(CLUSTER_METADATA, PARTITION)
     for each in directories:
@@ -224,7 +226,7 @@ def _check_metadata_log(quorum: LogDir, directories: Iterable[LogDir]) -> None:
 
 
 def _check_unique(directories: Sequence[LogDir], with_quorum: Iterable[LogDir]) -> None:
-    """Two with the same id, or a partition that lies in two, are for somebody to look at."""
+    """Raise ValueError if two directories have the same id or hold the same partition."""
     ids: dict[bytes, LogDir] = {}
     for directory in with_quorum:
         directory_id = None if directory.meta is None else directory.meta.directory_id
@@ -258,7 +260,10 @@ def _open_controller(
     clock: Clock,
     new_cluster_id: str | None,
 ) -> tuple[Controller, str, Peers | None]:
-    """With the metadata log in `quorum`, which is formatted if need be; the cluster's id."""
+    """Open the metadata log in `quorum`, formatting the directory if needed.
+
+    Returns the controller, the cluster id and the peers.
+    """
     now_ms, path = clock.wall_ms(), quorum.path
     voters = static_voters(config)
     if quorum.meta is None:

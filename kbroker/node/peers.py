@@ -1,8 +1,8 @@
-"""The way from one node of the quorum to the others: their connections, and what comes in.
+"""Connections between the nodes of the quorum, and the requests that arrive on them.
 
-Each kind of request to a node has a connection of its own, so that a vote does not wait behind a
-fetch that waits for records. A node asks another one thing of a kind at a time: a newer request
-shows that it has given the older one up. Source: KafkaNetworkChannel, RaftManager.
+Each request type has its own connection to a node, so that a vote does not queue behind a waiting
+fetch. Only one request of a type is in flight: a newer one cancels the older one. Source:
+KafkaNetworkChannel, RaftManager.
 """
 
 from __future__ import annotations
@@ -30,21 +30,21 @@ if TYPE_CHECKING:
     from kbroker.wire.message import Message
 
     Event = Answered | Asked | Unanswered
-    # Where to, and the type of what is asked.
+    # The destination and the request type.
     Lane = tuple[Endpoint, type]
 
 log = logging.getLogger("kbroker.quorum")
 
-# Beyond what the other may take to answer: a connection that has hung for longer is given up.
+# Added to the time a response may take, before a hung connection is abandoned.
 PATIENCE_S: Final = 1.0
-# For how long, and how often, to look whether another node still listens. A process that ends may
-# close its connections a moment before its listeners.
+# How long and how often to probe whether a node still listens. An exiting process may close its
+# connections just before its listeners.
 LOOK_S: Final = 0.2
 LOOK_AGAIN_S: Final = 0.01
 
 
 class _Asker:
-    """Another node that waits for an answer of this one."""
+    """A peer that is waiting for this node's response."""
 
     __slots__ = ("answered", "reply")
 
@@ -54,7 +54,7 @@ class _Asker:
 
 
 class Peers:
-    """One node's. `run` it before the driver runs, and as long."""
+    """A node's transport to its peers. `run` must start before the driver and last as long."""
 
     def __init__(
         self,
@@ -86,7 +86,7 @@ class Peers:
         *,
         task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
     ) -> None:
-        """`receive` takes what other nodes say, `refused` where nobody listens any more."""
+        """Pass peers' messages to `receive`, and endpoints that refuse connections to `refused`."""
         self._receive = receive
         self._refused = refused
         try:
@@ -106,7 +106,7 @@ class Peers:
 
     def ask(self, ask: Ask) -> None:
         if not self._is_running:
-            return  # the node stops, and the driver finishes what it is at
+            return  # the node is stopping while the driver finishes a step
         lane = (ask.to, type(ask.message))
         given_up = self._asking.pop(lane, None)
         if given_up is not None:
@@ -124,12 +124,12 @@ class Peers:
         if self._is_running:
             self._nursery.start_soon(self._look, addresses, refused)
 
-    # What others ask
+    # Incoming requests
 
     async def answer_peer(self, request: Message, listener: str, version: int) -> Message:
-        """The response to a request of this version that another node sent to a listener.
+        """Handle a peer's request and return the response.
 
-        RequestError.
+        Raises RequestError if it is rejected.
         """
         asker = _Asker()
         question = question_of(request, self._cluster_id, self._node_id)
@@ -147,7 +147,7 @@ class Peers:
             refused()
 
     async def _exchange(self, lane: Lane, ask: Ask, scope: trio.CancelScope) -> None:
-        """Hands in the answer, or that there is none."""
+        """Send a request, and deliver its response or an Unanswered event to the driver."""
         event: Event = Unanswered(ask.token)
         with scope:
             try:
@@ -163,7 +163,7 @@ class Peers:
 
     def _complain(self, ask: Ask, error: ClientError | RequestError) -> None:
         if isinstance(error, RequestError) and error.code is ErrorCode.INCONSISTENT_CLUSTER_ID:
-            # Nobody will ever answer: one of the two nodes has the directory of another cluster.
+            # Permanent: one of the two nodes has another cluster's directory.
             log.error(
                 "%s:%d belongs to another cluster than this node, whose cluster id is %s",
                 *(*ask.to, self._cluster_id),
@@ -172,7 +172,11 @@ class Peers:
             log.info("%s of %s:%d: %s", type(ask.message).__name__, *ask.to, error)
 
     async def _asked(self, lane: Lane, ask: Ask) -> Reply:
-        """ClientError, or RequestError for an answer that says nothing of the quorum."""
+        """Send a request and return the reply.
+
+        Raises ClientError if the connection fails, and RequestError if the response has no quorum
+        state.
+        """
         connection = self._idle.pop(lane, None)
         if connection is None or not connection.is_open:
             connection = await Connection.open(
@@ -185,7 +189,7 @@ class Peers:
         try:
             answer = await connection.ask(request, response)
         except ClientError:
-            await connection.close()  # it is open yet where the other node lacks the API
+            await connection.close()  # still open if the peer lacks the API
             raise
         self._idle[lane] = connection
         return rpc.reply_of(answer, self._listener)

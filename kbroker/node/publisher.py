@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from kbroker.replication.fetchers import Fetchers
     from kbroker.storage.log_dir import LogDir
 
-# To make or to remove a partition's log takes half a millisecond or so, more on a slow disk.
+# Creating or removing a log takes about 0.5 ms, and more on a slow disk.
 PARTITIONS_A_TURN: Final = 16
 RECONFIGURED_A_TURN: Final = 500
 FAILED_AGAIN_MAX: Final = 16
@@ -49,7 +49,7 @@ log = logging.getLogger("kbroker.publisher")
 
 
 class Coordinator(Protocol):
-    """Whoever serves from the partitions of an internal topic that this broker leads."""
+    """A coordinator for the partitions of an internal topic that this broker leads."""
 
     def on_elected(self, index: int, partition: Partition, leader_epoch: int) -> None: ...
 
@@ -59,7 +59,7 @@ class Coordinator(Protocol):
 
 
 class Publisher:
-    """One broker's. Nothing else adds or removes partitions."""
+    """Applies metadata deltas to a broker. Nothing else adds or removes partitions."""
 
     def __init__(
         self,
@@ -75,8 +75,9 @@ class Publisher:
         isr_keeper: IsrKeeper,
         is_registered: Callable[[], bool],
     ) -> None:
-        """`coordinators` by the name of the topic that each keeps its state in. `is_registered`:
-        whether the image has the registration of this very process.
+        """Create a publisher, with `coordinators` keyed by the name of their state topic.
+
+        `is_registered` tells whether the image has this process's own registration.
         """
         self._node_id = node_id
         self._table = table
@@ -92,17 +93,17 @@ class Publisher:
         self._news = LeaderNews()
         # Partitions whose leader is an earlier process of this broker.
         self._led_before: dict[tuple[bytes, int], None] = {}
-        # Partitions that could not be made for want of room, whoever waits longest first.
+        # Partitions that could not be created for lack of disk space, oldest first.
         self._awaiting_space: dict[tuple[bytes, int], None] = {}
-        # Topics whose configuration has changed; None: perhaps that of all.
+        # Topics whose configuration has changed. None stands for all topics.
         self._reconfigured: dict[str | None, None] = {}
         configs.on_topic_change(self._note_configuration)
 
     async def apply(self, delta: ImageDelta, image: MetadataImage) -> None:
-        """One delta at a time, in order. `image` does not change until this returns.
+        """Apply one delta. Calls must be sequential, and `image` must not change meanwhile.
 
-        Done whole even if it is cancelled: what would be left of deleted topics, nobody would
-        remove. What a crash leaves undone the next start does from the metadata log.
+        Shielded from cancellation, since nothing would remove the remains of deleted topics. After
+        a crash, the next start completes the work from the metadata log.
         """
         with trio.CancelScope(shield=True):
             if delta.topics_deleted:
@@ -126,7 +127,7 @@ class Publisher:
             self._news.tell(image)
 
     async def open_awaiting_space(self, image: MetadataImage) -> None:
-        """Try once more to open what could not be opened on a full disk, until some fail again."""
+        """Retry opening the logs that hit a full disk, stopping after too many failures."""
         turn = Turn(PARTITIONS_A_TURN)
         failures = 0
         for topic_id, index in list(self._awaiting_space):
@@ -140,11 +141,11 @@ class Publisher:
                 failures += (topic_id, index) in self._awaiting_space
 
     def _state_of(self, topic: TopicImage, index: int) -> PartitionImage:
-        """The partition as this process may act on it: it leads nothing before it is registered.
+        """Return the partition's state, without leadership until this process is registered.
 
         A crash may have cost the log its tail. New records in the old epoch, such as the abort of a
-        transaction that times out, would take offsets at which the followers have other records.
-        No truncation by epoch could find that difference.
+        timed-out transaction, would take offsets at which the followers have other records.
+        Truncation by epoch could not detect that.
         """
         state = topic.partitions[index]
         if state.leader == self._node_id and not self._is_registered():
@@ -182,7 +183,7 @@ class Publisher:
                 self._table.mark_unopened(topic.name, index, ErrorCode.NOT_LEADER_OR_FOLLOWER)
                 return
             except StorageError as error:
-                # This partition is lost to clients until somebody mends it; all others serve.
+                # This partition is unavailable until an operator fixes it. The others still serve.
                 if self._table.why_missing(topic.name, index) is not ErrorCode.KAFKA_STORAGE_ERROR:
                     self._store.report_trouble(f"{topic.name}-{index} cannot be opened", error)
                 self._table.mark_unopened(topic.name, index, ErrorCode.KAFKA_STORAGE_ERROR)
@@ -191,7 +192,7 @@ class Publisher:
                 elif isinstance(error, DiskError):
                     self._store.report_failure(error.log_dir)
                 if knows_directories and len(state.replicas) > 1 and assigned != LOST_DIRECTORY:
-                    # Others are to lead it, and nobody is to wait for this replica.
+                    # Let other replicas lead, and stop them from waiting for this one.
                     self._assignments.assign(topic.topic_id, index, LOST_DIRECTORY)
                 return
             partition = Partition(
@@ -235,9 +236,9 @@ class Publisher:
                 coordinator.on_resigned(index)
 
     async def _remove(self, partition: Partition, state: PartitionImage) -> None:
-        """This broker has no replica of it any more."""
+        """Remove a replica that is no longer assigned to this broker."""
         self._resign(partition)
-        partition.apply(state)  # who waits for it is told who leads now
+        partition.apply(state)  # tells waiters the new leader
         self._news.note_removed(partition)
         directories: dict[LogDir, None] = {}
         self._table.remove_one(partition)
@@ -252,8 +253,8 @@ class Publisher:
             for partition in self._table.remove(topic.name, topic.topic_id):
                 await turn.next()
                 await self._delete(partition, directories)
-        # Before a topic of the same name may come, and once for all that lie in a directory: each
-        # sync waits for the disk.
+        # Sync before a topic of the same name can be created, once per directory since syncs are
+        # slow.
         await self._sync_names(directories)
         for coordinator in self._coordinators.values():
             coordinator.on_topics_deleted((topic.name, topic.topic_id) for topic in topics)
@@ -267,12 +268,12 @@ class Publisher:
                 self._store.report_failure(directory.path)
 
     def _resign(self, partition: Partition) -> None:
-        """It is about to go."""
+        """Resign as coordinator of a partition that is about to be removed."""
         if partition.is_leader and partition.topic in self._coordinators:
             self._coordinators[partition.topic].on_resigned(partition.index)
 
     async def _delete(self, partition: Partition, directories: dict[LogDir, None]) -> None:
-        """`directories` gets the one whose names have changed."""
+        """Delete a replica, and add its log directory to `directories` to be synced."""
         await self._fetchers.release(partition)
         self._resign(partition)
         partition.remove()
@@ -281,7 +282,7 @@ class Publisher:
         try:
             self._store.delete(partition)
         except DiskError as error:
-            # The next start finds a directory of a topic that is no more, and sets it aside.
+            # The next start sets the deleted topic's directory aside.
             log.error(
                 "the directory of deleted partition %s-%d stays on disk: %s",
                 partition.topic,
@@ -295,7 +296,7 @@ class Publisher:
         self._reconfigured[topic] = None
 
     async def _reconfigure(self) -> None:
-        """Tell the logs of the topics whose configuration has changed."""
+        """Apply changed topic configurations to the logs."""
         topics, self._reconfigured = self._reconfigured, {}
         turn = Turn(RECONFIGURED_A_TURN)
         for partition in self._partitions_of(topics):

@@ -82,7 +82,10 @@ def _is_own(config: BrokerConfig, server: Endpoint) -> bool:
 
 
 def standalone(config: BrokerConfig, directory_id: bytes) -> InitialVoters:
-    """This controller alone, to begin with. StartupError if others could not reach it."""
+    """Return this controller as the only initial voter.
+
+    Raises StartupError if it has no listener.
+    """
     endpoints = tuple(
         (each.name, Endpoint(each.host or "localhost", each.port))
         for each in controller_addresses(config)
@@ -97,7 +100,7 @@ def standalone(config: BrokerConfig, directory_id: bytes) -> InitialVoters:
 
 
 def initial_controllers(config: BrokerConfig, text: str) -> InitialVoters:
-    """From ID@HOST:PORT:DIRECTORY entries. StartupError."""
+    """Parse ID@HOST:PORT:DIRECTORY entries. Raises StartupError if they are invalid."""
     listener, voters = config.controller_listener_names[0], {}
     for entry in text.split(","):
         match = re.fullmatch(r"\s*(\d{1,9})@(.+):(\d{1,5}):([\w-]{22})\s*", entry, re.ASCII)
@@ -115,7 +118,7 @@ def initial_controllers(config: BrokerConfig, text: str) -> InitialVoters:
 
 
 def raft_config(config: BrokerConfig) -> RaftConfig:
-    """`controller.quorum.*`."""
+    """Build the Raft configuration from `controller.quorum.*`."""
     return RaftConfig(
         election_timeout_ms=config.controller_quorum_election_timeout_ms,
         election_backoff_max_ms=config.controller_quorum_election_backoff_max_ms,
@@ -133,9 +136,9 @@ def raft_config(config: BrokerConfig) -> RaftConfig:
 def controller_endpoints(
     config: BrokerConfig, bound: Mapping[str, tuple[str, int]]
 ) -> dict[str, EndpointImage]:
-    """Where others find this controller. `bound`: by listener, the address that it got.
+    """Return this controller's advertised endpoints, given each listener's `bound` address.
 
-    StartupError for advertised.listeners that are none.
+    Raises StartupError if advertised.listeners is invalid.
     """
     try:
         addresses = controller_addresses(config)
@@ -150,8 +153,6 @@ def controller_endpoints(
 
 
 def _endpoint(server: str) -> Endpoint:
-    """`host:port`, as the configuration has checked; the host may have a protocol before it, and
-    stand in brackets.
-    """
+    """Parse a validated `host:port`. The host may have a protocol prefix and brackets."""
     host, _, port = server.rpartition("://")[2].rpartition(":")
     return Endpoint(host.removeprefix("[").removesuffix("]"), int(port))

@@ -34,12 +34,12 @@ log = logging.getLogger("kbroker.quorum")
 
 
 class QuorumMember:
-    """One node's. `channel` leads to the active controller."""
+    """A node's membership in the quorum. `channel` reaches the active controller."""
 
     def __init__(
         self, node: Node, listeners: BoundListeners, configs: DynamicConfigs, network: Network
     ) -> None:
-        """`listeners` are the controller's."""
+        """Create the member, which serves the controller's `listeners`."""
         config = configs.broker
         self._controller = node.controller
         self._peers = node.peers
@@ -52,7 +52,7 @@ class QuorumMember:
         self._to_quorum: QuorumChannel | None = None
         if node.peers is None:
             return
-        # Not at the top: a node alone starts without all this.
+        # Imported late: a lone node never needs these.
         from .controller_channel import QuorumChannel
         from .controller_node import ControllerRegistrar, controller_server
 
@@ -66,12 +66,12 @@ class QuorumMember:
             self._registrar = ControllerRegistrar(node.controller, self.channel)
 
     def limits_changed(self, keys: Iterable[str]) -> None:
-        """As Server.limits_changed, for the controller's listeners."""
+        """Apply changed connection limits to the controller's listeners."""
         if self._server is not None:
             self._server.limits_changed(keys)
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Until cancelled. OSError if a listener cannot be served."""
+        """Run until cancelled. Raises OSError if a listener cannot be served."""
         try:
             await self._run(task_status)
         finally:

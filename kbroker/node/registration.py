@@ -42,7 +42,7 @@ CATCH_UP_POLL_S = 0.005
 REGISTRATION_RETRY_S = 0.1
 # A controlled shutdown is given up after this long without a response, if there is no quorum.
 NO_QUORUM_S = 1.0
-# A controller whose disk is full leaves the quorum to another one.
+# Retriable errors. A controller with a full disk hands leadership to another.
 MAY_PASS = (
     ErrorCode.DUPLICATE_BROKER_REGISTRATION,
     ErrorCode.KAFKA_STORAGE_ERROR,
@@ -50,7 +50,7 @@ MAY_PASS = (
     ErrorCode.REQUEST_TIMED_OUT,
 )
 
-# The response has nothing but the code, whose own text speaks of APIs.
+# The response has only the error code, whose standard message is about API versions.
 TOO_OLD = (
     "The cluster runs at a level of metadata.version, or of another feature, that this broker does "
     "not support: it is of an older release, or answers as one (kbroker.release)."
@@ -60,7 +60,10 @@ log = logging.getLogger("kbroker.registration")
 
 
 class DirectoryNotTold(Exception):
-    """The broker must stop: clients would be sent to replicas that are gone."""
+    """A directory failure could not be reported.
+
+    The broker must stop, or clients would be sent to lost replicas.
+    """
 
 
 class Registration:
@@ -96,7 +99,7 @@ class Registration:
         self._applied_offset = applied_offset
         self._cordoned = cordoned
         self._failure_timeout_s = failure_timeout_ms / 1000
-        self._offline: dict[bytes, float] = {}  # directory id: when the controller must know
+        self._offline: dict[bytes, float] = {}  # reporting deadlines by directory id
         self._untold: set[bytes] = set()
         self._urgent = trio.Event()
         self._beating = trio.CancelScope()
@@ -109,10 +112,10 @@ class Registration:
         self.broker_epoch = -1
 
     async def register(self, request: BrokerRegistrationRequest, timeout_ms: int) -> None:
-        """Returns once this broker is registered and unfenced.
+        """Register this broker and wait until it is unfenced. Raises RequestError if rejected.
 
-        RequestError if it is refused, be it for `timeout_ms`: there may be no controller yet, or an
-        earlier life of this broker whose session has not ended.
+        Transient errors are retried for `timeout_ms`: there may be no controller yet, or an earlier
+        incarnation's session may still be alive.
         """
         self._registration = request
         deadline_s = trio.current_time() + timeout_ms / 1000
@@ -135,17 +138,18 @@ class Registration:
             await trio.sleep(pause_s)
 
     def is_in(self, image: MetadataImage) -> bool:
-        """Whether the image has this incarnation of the broker, and not an earlier one."""
+        """Return True if the image has this incarnation of the broker, not an earlier one."""
         me, request = image.brokers.get(self._node_id), self._registration
         if me is None or request is None:
             return False
         return me.incarnation_id == request.incarnation_id
 
     def on_metadata(self, delta: ImageDelta, image: MetadataImage) -> None:
-        """A listener of the metadata. Registers this broker once more, in the same life, when
-        metadata.version comes to know of log directories (BrokerRegistrationTracker). Tells the
-        controller at once that this broker knows of another one that is about to stop, which waits
-        for that.
+        """Schedule an immediate heartbeat or re-registration if the delta calls for one.
+
+        The same incarnation registers again when metadata.version gains log directories
+        (BrokerRegistrationTracker). A broker in controlled shutdown waits until the others have
+        seen it, so that triggers a heartbeat.
         """
         if any(
             each != self._node_id
@@ -166,7 +170,7 @@ class Registration:
                 self._urgent.set()
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Heartbeat until cancelled, or until this broker leaves."""
+        """Send heartbeats until cancelled or until this broker leaves."""
         task_status.started()
         is_fenced = False
         with self._beating:
@@ -175,7 +179,7 @@ class Registration:
                     await self._urgent.wait()
                 self._urgent = trio.Event()
                 try:
-                    # First of all: it keeps the session, even if the registration is refused.
+                    # Heartbeat first, to keep the session even if the registration fails.
                     answer = await self._beat()
                     if self._says_too_little:
                         assert self._registration is not None
@@ -210,13 +214,13 @@ class Registration:
             log.info("this broker follows the metadata log again, and serves clients")
 
     def on_directory_failed(self, directory_id: bytes) -> None:
-        """The controller has to know that its replicas are gone."""
+        """Report a failed directory to the controller in an immediate heartbeat."""
         self._offline[directory_id] = trio.current_time() + self._failure_timeout_s
         self._untold.add(directory_id)
         self._urgent.set()
 
     def _check_untold(self) -> None:
-        """DirectoryNotTold if the controller still takes a failed directory for a good one."""
+        """Raise DirectoryNotTold if a failed directory was not reported in time."""
         if self._untold:
             first = min(self._untold, key=self._offline.__getitem__)
             if trio.current_time() >= self._offline[first]:
@@ -226,10 +230,10 @@ class Registration:
                 )
 
     async def leave(self, timeout_s: float) -> None:
-        """Controlled shutdown: the controller moves leaders away before it lets this broker go."""
+        """Request a controlled shutdown, and wait for the controller to move leaders away."""
         if self._has_left:
             return
-        self._beating.cancel()  # a heartbeat that wants to stay would take the wish to leave back
+        self._beating.cancel()  # a normal heartbeat would revoke the shutdown
         self._has_left = True
         self._last_response_s = trio.current_time()
         with trio.move_on_after(timeout_s) as self._leaving:
@@ -269,8 +273,10 @@ class Registration:
         self.broker_epoch = response.broker_epoch
 
     async def _beat(self) -> BrokerHeartbeatResponse | None:
-        """None where the answer takes so long that the next heartbeat is due: it waits for the
-        controller's disk, and what keeps the session is that the controller hears of this broker.
+        """Send a heartbeat. Return None if the next one is due before the response arrives.
+
+        The response may wait for the controller's disk, but the request alone keeps the session
+        alive.
         """
         with trio.move_on_after(self._interval_ms() / 1000):
             return await self._heartbeat(want_shut_down=False)
@@ -304,10 +310,10 @@ def registration_request(
     previous_broker_epoch: int,
     rng: random.Random,
 ) -> BrokerRegistrationRequest:
-    """`addresses`: each listener with the address that it is bound to. `log_dirs`: ids.
+    """Build a registration from the listeners' bound `addresses` and the ids of `log_dirs`.
 
-    `previous_broker_epoch`: that of the last clean stop. Without it the controller takes the stop
-    for a crash, and strikes this broker from the eligible leaders of every partition.
+    `previous_broker_epoch` comes from the last clean shutdown. Without it the controller assumes a
+    crash, and removes this broker from every partition's eligible leaders.
     """
     return BrokerRegistrationRequest(
         broker_id=config.node_id,
@@ -325,7 +331,7 @@ def registration_request(
 
 
 def _listener(config: BrokerConfig, listener: ListenerSettings, bound: tuple[str, int]) -> Listener:
-    """Where other brokers, and the clients that they tell of it, find this one."""
+    """Build the endpoint that other brokers and their clients use to reach this broker."""
     host, port = listener.address_of(bound)
     if meets_others(config):
         host = reachable(host)

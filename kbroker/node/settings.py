@@ -1,4 +1,4 @@
-"""What a broker is started with in addition to its configuration."""
+"""Startup settings of a broker beyond its configuration."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class TopicSpec:
-    """A topic to be there once the broker serves; one that is there already stays as it is."""
+    """A topic to create before the broker serves. An existing topic is left unchanged."""
 
     name: str
     partitions: int | None = None  # None: num.partitions
@@ -22,9 +22,9 @@ class TopicSpec:
 
 @dataclass(frozen=True, slots=True)
 class BrokerSettings:
-    """What to run. Without `data_dir` and log.dirs the data is temporary: gone with the broker."""
+    """A broker's startup settings. Without `data_dir` or log.dirs, the data is temporary."""
 
     config: BrokerConfig
     data_dir: str | None = None
-    cluster_id: str | None = None  # of a directory that is new; None: a random one
+    cluster_id: str | None = None  # for a new directory; None: random
     topics: tuple[TopicSpec, ...] = ()

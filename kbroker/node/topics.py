@@ -20,7 +20,7 @@ CREATE_TIMEOUT_MS = 30_000
 
 
 async def create_topic(controller: ControllerChannel, topic: CreatableTopic) -> None:
-    """Returns when the topic exists, whether it was created now or before. RequestError."""
+    """Create the topic unless it exists. Raises RequestError if that fails."""
     response = await controller.send(
         CreateTopicsRequest(topics=[topic], timeout_ms=CREATE_TIMEOUT_MS)
     )
@@ -30,7 +30,7 @@ async def create_topic(controller: ControllerChannel, topic: CreatableTopic) -> 
 
 
 def creatable(spec: TopicSpec) -> CreatableTopic:
-    """What CreateTopics is asked for."""
+    """Convert a spec to an entry of a CreateTopics request."""
     return CreatableTopic(
         name=spec.name,
         num_partitions=-1 if spec.partitions is None else spec.partitions,

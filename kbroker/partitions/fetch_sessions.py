@@ -39,7 +39,7 @@ _PLACE = attrgetter("place")
 
 
 class FetchPartition:
-    """A partition as a client wants it, and as it was last answered in this session."""
+    """A client's fetch parameters for a partition, and the offsets last sent in this session."""
 
     __slots__ = (
         "answered_high_watermark",
@@ -81,13 +81,13 @@ class FetchPartition:
         self.answered_high_watermark = -1
         self.answered_log_start_offset = -1
         self.is_noted = False  # the leader knows that this follower is at fetch_offset
-        self.has_read_all = False  # nothing lay behind fetch_offset when it was last looked at
+        self.has_read_all = False  # nothing followed fetch_offset at the last read
         self.session: FetchSession | None = None
         self.place = 0  # in the order of the session
-        self.partition: Partition | None = None  # which was last read; it tells the session
+        self.partition: Partition | None = None  # last read from; notifies the session
 
     def progress(self, appended_bytes: int | None) -> None:
-        """The partition has news (a Waiter)."""
+        """Mark the partition as changed and notify a waiting request. Implements Waiter."""
         session = self.session
         if session is not None:
             if appended_bytes is None:
@@ -135,14 +135,14 @@ class FetchSession:
         self.created_ms = self.last_used_ms = now_ms
         self.epoch = EPOCH_INITIAL + 1
         self.partitions = partitions
-        # Those of which the client may not know everything. All others need not be looked at.
+        # Partitions that may have changes for the client. The others need not be read.
         self.due: dict[FetchPartition, None] = {}
-        self.waiter: Waiter | None = None  # a request that waits for news
-        # Of a follower: how many more appends are likely to come at once, if clients go on as they
-        # did. Not above 0 for a consumer.
+        self.waiter: Waiter | None = None  # a request that waits for changes
+        # For a follower, the number of further appends expected soon at the producers' recent pace.
+        # Never above 0 for a consumer.
         self.appends_missing = 0
-        self._appends_expected = 0  # after the last answer
-        self._appends = 0  # between that and the one before
+        self._appends_expected = 0  # after the last response
+        self._appends = 0  # between the last two responses
         self._next_place = 0
         for want in partitions.values():
             self._add(want)
@@ -151,25 +151,27 @@ class FetchSession:
 
     @property
     def rank(self) -> tuple[bool, int, int]:
-        """The lower, the sooner another session may take its place."""
+        """The eviction order: lower ranks go first."""
         return self.is_follower, len(self.partitions), self.session_id
 
     def is_evictable(self, *, by_follower: bool) -> bool:
-        """By a session of a higher rank: one that was used when it was no longer new, and before
-        that a consumer's by a follower's.
+        """Return True if a session of higher rank may evict this one.
+
+        It must have been used after the minimum eviction age, except that a follower may always
+        evict a consumer.
         """
         was_used_when_old = self.last_used_ms - self.created_ms > EVICTION_MS_MIN
         return was_used_when_old or (by_follower and not self.is_follower)
 
     def in_order(self) -> list[FetchPartition]:
-        """Those that are due, as they are to be answered."""
+        """Return the due partitions in response order."""
         due = list(self.due)
         if len(due) > 1:
             due.sort(key=_PLACE)
         return due
 
     def update(self, wanted: dict[Key, FetchPartition], forgotten: Iterable[Key]) -> None:
-        """Take up what a request says."""
+        """Apply a request's added, changed and forgotten partitions."""
         partitions = self.partitions
         for key, want in wanted.items():
             have = partitions.get(key)
@@ -196,31 +198,31 @@ class FetchSession:
         self.due = dict.fromkeys(self.partitions.values())
 
     def watch(self, want: FetchPartition, partition: Partition) -> None:
-        """Be told by the partition that is read for it."""
+        """Subscribe `want` to changes of `partition`."""
         if want.partition is not None:
             want.partition.remove_waiter(want)
         want.partition = partition
         partition.add_waiter(want, for_end=self.is_follower)
 
     def to_the_end(self, want: FetchPartition) -> None:
-        """Whoever had data waits its turn behind the others next time."""
+        """Move a partition that returned data to the end of the order."""
         want.place = self._next_place
         self._next_place += 1
 
     def answered(self) -> None:
-        """A follower's request was answered with records."""
+        """Update the expected appends after a follower received records."""
         appends = self._appends_expected - self.appends_missing
         self._appends_expected = self.appends_missing = max(appends, self._appends)
         self._appends = appends
 
     def close(self) -> None:
-        """It is used no more."""
+        """Unsubscribe from all partitions."""
         for want in self.partitions.values():
             self._leave(want)
 
     def _add(self, want: FetchPartition) -> None:
         want.session = self
-        want.is_noted = False  # before it had a session, nobody told it what became of that
+        want.is_noted = False  # it got no notifications without a session
         self.to_the_end(want)
         self.due[want] = None
 
@@ -233,14 +235,15 @@ class FetchSession:
 
 @dataclass(slots=True)
 class FetchContext:
-    """What one request is about. `session` is None without one; `may_create` where the client asked
-    for one.
+    """The partitions and session, if any, of one Fetch.
+
+    `may_create`: the client wants a session.
     """
 
     wanted: dict[Key, FetchPartition]
     session: FetchSession | None
     may_create: bool
-    epoch: int  # the session's epoch that this request's answer belongs to
+    epoch: int  # the session epoch of this response
 
     @property
     def has_partitions(self) -> bool:
@@ -248,23 +251,25 @@ class FetchContext:
 
     @property
     def expects_appends(self) -> bool:
-        """Whether a follower is likely to miss some that come right now."""
+        """Whether a follower would likely miss imminent appends by returning now."""
         return self.session is not None and self.session.appends_missing > 0
 
     def due(self) -> Iterable[FetchPartition]:
-        """What to look at now."""
+        """Return the partitions to read now."""
         return self.wanted.values() if self.session is None else self.session.in_order()
 
 
 class FetchSessionCache:
-    """One broker's sessions, at most `slots_max` (max.incremental.fetch.session.cache.slots), and
-    no more than that divided by the shards in each: fewer slots than shards are none.
+    """A broker's fetch sessions.
+
+    `slots_max` (max.incremental.fetch.session.cache.slots) is divided evenly among the shards, so
+    fewer slots than shards means no sessions.
     """
 
     def __init__(self, slots_max: int, rng: random.Random) -> None:
         self._slots_a_shard = slots_max // SHARDS
         self._rng = rng
-        # Of each shard, the least recently used first.
+        # In each shard, the least recently used comes first.
         self._shards: list[OrderedDict[int, FetchSession]] = [OrderedDict() for _ in range(SHARDS)]
         self._next_shard = 0
 
@@ -281,9 +286,7 @@ class FetchSessionCache:
         uses_topic_ids: bool,
         now_ms: int,
     ) -> FetchContext | ErrorCode:
-        """What to read for this request; an error code where the session is not what the client
-        thinks.
-        """
+        """Return the request's context, or an error code if it does not match its session."""
         if epoch in (EPOCH_INITIAL, EPOCH_FINAL):
             ended = self._shard_of(session_id).pop(session_id, None)
             if ended is not None:
@@ -314,7 +317,7 @@ class FetchSessionCache:
         uses_topic_ids: bool,
         now_ms: int,
     ) -> FetchSession | None:
-        """A new session, or None where the shard is full of better ones."""
+        """Create a session, or return None if the shard is full and nothing can be evicted."""
         number = self._next_shard
         self._next_shard = (number + 1) % SHARDS
         shard = self._shards[number]
@@ -344,14 +347,14 @@ class FetchSessionCache:
         return [] if session is None else list(session.partitions.values())
 
     def _shard_of(self, session_id: int) -> OrderedDict[int, FetchSession]:
-        """The one that has the session if there is such a session."""
+        """Return the shard that a session id belongs to."""
         return self._shards[max(session_id, 0) // IDS_A_SHARD % SHARDS]
 
 
 def _evicted(
     shard: OrderedDict[int, FetchSession], is_follower: bool, size: int, now_ms: int
 ) -> FetchSession | None:
-    """The session that makes room for another."""
+    """Choose the session to evict for a new one, or None."""
     if not shard:
         return None
     oldest = next(iter(shard.values()))

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from .partition import Partition
 
 FLUSH_THREADS_MAX = 8
-# How long a log waits for room or a descriptor before it tries again: twice as long each time.
+# Backoff when disk space or descriptors are short. It doubles with each retry.
 SHORTAGE_PAUSE_S = 0.1
 SHORTAGE_PAUSE_MAX_S = 5.0
 
@@ -31,7 +31,7 @@ log = logging.getLogger("kbroker.flusher")
 
 
 class Flusher:
-    """One broker's fsyncs. `run` owns the tasks; what is requested before it runs waits for it."""
+    """Runs a broker's fsyncs. Flushes requested before `run` start when it does."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -71,7 +71,7 @@ class Flusher:
                     plan = begin_flush(flushed)
                     await self._run(plan, flushed)
                     if flushed is not partition.log:
-                        # It lies in another directory now.
+                        # The log has moved to another directory.
                         self._wanted[partition] = None
                         continue
                     finish_flush(flushed, plan, self._clock.wall_ms())
@@ -85,7 +85,7 @@ class Flusher:
                         await trio.sleep(pause_s)
                         pause_s = min(2 * pause_s, SHORTAGE_PAUSE_MAX_S)
                         continue
-                    # What a failed fsync left on the disk is unknown: never try again.
+                    # The disk's contents are unknown after a failed fsync: never retry.
                     log.error("%s-%d: %s", partition.topic, partition.index, error)
                     flushed.fail(error)
                     partition.go_offline()
@@ -96,7 +96,7 @@ class Flusher:
             self._busy.discard(partition)
 
     async def _run(self, plan: FlushPlan, flushed: Log) -> None:
-        """DiskError."""
+        """Run the flush in a thread. Raises DiskError if it fails."""
         try:
             await trio.to_thread.run_sync(plan.run, limiter=self._limiter)
         except (DiskFull, trio.Cancelled):

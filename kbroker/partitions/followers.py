@@ -1,10 +1,11 @@
-"""What the leader of a partition knows of its followers: who is in sync, and what is committed.
+"""The leader's view of a partition's followers: the ISR and the committed offset.
 
-No I/O and no clock. Times are milliseconds of one monotonic clock; ends are exclusive.
+No I/O and no clock. Times are milliseconds of one monotonic clock, and end offsets are exclusive.
 
-An offset is committed when every replica of the largest possible ISR has it. That is the ISR which
-the controller has committed, with the replicas that the leader has asked it to add (KIP-497). A
-replica that is asked to be removed counts until the controller has removed it.
+An offset is committed when every replica of the maximal ISR has it. That is the ISR that the
+controller has committed, plus pending additions (KIP-497). A replica pending removal counts until
+the controller has removed it.
+
 Source: Partition, Replica.
 """
 
@@ -28,7 +29,7 @@ LONG_AGO_MS: Final = -(1 << 62)
 class IsrChange(NamedTuple):
     """An ISR that a leader asks the controller for, with the epochs that it knows."""
 
-    isr: tuple[tuple[int, int], ...]  # broker ids and their epochs, UNKNOWN where nobody has said
+    isr: tuple[tuple[int, int], ...]  # broker ids and epochs, which may be UNKNOWN
     leader_epoch: int
     partition_epoch: int
 
@@ -59,7 +60,7 @@ class Follower:
 
 
 class Followers:
-    """Of one partition, for as long as this broker leads it without a break."""
+    """A partition's followers, kept while this broker leads it continuously."""
 
     __slots__ = (
         "_by_id",
@@ -82,19 +83,19 @@ class Followers:
         epoch_start: int,
         now_ms: int,
     ) -> None:
-        """`epoch_start`: where the log ended when the leader epoch began."""
+        """Start tracking. `epoch_start` is the log end offset when the leader epoch began."""
         self._node_id = node_id
         self._rules = rules
         self._by_id: dict[int, Follower] = {}
         self.isr: list[int] = []  # as committed, this broker included
         self._largest_isr: list[int] = []
-        self._checked_end: int | None = None  # of the leader's log, when `shrink` last looked
+        self._checked_end: int | None = None  # log end offset at the last `shrink`
         self.leader_epoch = self.partition_epoch = UNKNOWN
-        self.change: IsrChange | None = None  # the controller has not answered yet
+        self.change: IsrChange | None = None  # awaiting the controller's response
         self.apply(state, epoch_start, now_ms)
 
     def apply(self, state: PartitionImage, epoch_start: int, now_ms: int) -> None:
-        """Take up newer metadata. An answer of the controller may have told of them before."""
+        """Apply newer metadata, which a controller response may already have delivered."""
         if state.partition_epoch < self.partition_epoch:
             return
         is_new_epoch = state.leader_epoch != self.leader_epoch
@@ -113,14 +114,14 @@ class Followers:
             self.leader_epoch = state.leader_epoch
             self.epoch_start = epoch_start
         elif state.partition_epoch == self.partition_epoch:
-            return  # what was asked for since is still to be decided
+            return  # a change requested since is still pending
         self._commit(state.isr, state.partition_epoch)
 
     def _commit(self, isr: list[int], partition_epoch: int) -> None:
         for broker_id in self.isr:
             if broker_id not in isr and broker_id in self._by_id:
-                # Its log may have failed, or be another one. It has to fetch before it comes back,
-                # and holds up nobody until then.
+                # Its log may have failed or been replaced. It must fetch before it rejoins, and
+                # delays nothing until then.
                 self._by_id[broker_id] = Follower(LONG_AGO_MS)
         self.isr = self._largest_isr = isr
         self.partition_epoch = partition_epoch
@@ -131,7 +132,7 @@ class Followers:
 
     @property
     def all(self) -> Iterable[tuple[int, Follower]]:
-        """By broker id."""
+        """Pairs of broker id and follower."""
         return self._by_id.items()
 
     def fetched(
@@ -144,10 +145,10 @@ class Followers:
         leader_end: int,
         now_ms: int,
     ) -> bool:
-        """A follower has everything below `end_offset`, and asks for more. Whether that is news.
+        """Record a follower's fetch at `end_offset`. Return True if that offset has changed.
 
-        `leader_end`: where the leader's log ends at this moment. RequestError for a broker that has
-        begun another life since.
+        `leader_end` is the leader's current log end offset. Raises RequestError if the broker epoch
+        is stale.
         """
         follower = self._by_id[broker_id]
         latest = self._rules.broker_epoch(broker_id)
@@ -156,7 +157,7 @@ class Followers:
         if end_offset >= leader_end:
             follower.caught_up_ms = now_ms
         elif end_offset >= follower.leader_end != UNKNOWN:
-            # It had at that time what it has got since.
+            # It now has everything that the leader had at its previous fetch.
             follower.caught_up_ms = max(follower.caught_up_ms, follower.fetched_ms)
         follower.leader_end = leader_end
         follower.fetched_ms = now_ms
@@ -167,11 +168,10 @@ class Followers:
         return is_news
 
     def committed_end(self, own_end: int, now_ms: int) -> int:
-        """Below this offset everything is on all replicas that count; UNKNOWN before all of them
-        have fetched.
+        """Return the lowest end offset in the maximal ISR, or UNKNOWN until all have fetched.
 
-        A follower that is about to join the ISR counts too. It could not reach a high watermark
-        that is always ahead of it.
+        A follower about to join the ISR counts too, since it could not reach a high watermark that
+        stays ahead of it.
         """
         end = own_end
         for broker_id, follower in self._by_id.items():
@@ -182,9 +182,7 @@ class Followers:
         return end
 
     def lowest_start(self, own_start: int) -> int:
-        """Where the log starts on the live replica on which it starts first; UNKNOWN before all of
-        them have fetched.
-        """
+        """Return the live replicas' lowest log start offset, or UNKNOWN until all have fetched."""
         start = own_start
         for broker_id, follower in self._by_id.items():
             if follower.start_offset < start and self._rules.broker_epoch(broker_id) is not None:
@@ -197,7 +195,7 @@ class Followers:
         )
 
     def _is_eligible(self, broker_id: int, follower: Follower) -> bool:
-        """Live, in the life in which it fetches."""
+        """Return True if the broker is live and fetched with its current broker epoch."""
         latest = self._rules.broker_epoch(broker_id)
         return latest is not None and (
             follower.broker_epoch == latest
@@ -205,11 +203,10 @@ class Followers:
         )
 
     def expand(self, high_watermark: int) -> IsrChange | None:
-        """Ask for the followers that have caught up. None: there are none, or something is asked
-        for already.
+        """Propose adding caught-up followers. Return None if there are none or a change is pending.
 
-        They need what was written before this leader's epoch, some of which may be committed though
-        the high watermark does not show it yet.
+        They must have all records from before this leader epoch, which may be committed though the
+        high watermark does not show it yet.
         """
         if self.change is not None or len(self.isr) > len(self._by_id):
             return None
@@ -227,7 +224,7 @@ class Followers:
         return self._ask_for(self._largest_isr)
 
     def shrink(self, leader_end: int, now_ms: int) -> IsrChange | None:
-        """Ask for an ISR without those that have been behind for too long."""
+        """Propose an ISR without the followers that have lagged for too long."""
         if self.change is not None:
             return None
         lag_ms_max = self._rules.lag_ms_max()
@@ -239,7 +236,7 @@ class Followers:
             elif broker_id not in self.isr:
                 continue
             elif follower.end_offset == checked_end:
-                # It had everything then. Since when it is behind, nobody knows.
+                # It was caught up at the last check, and it is unknown when it fell behind.
                 follower.caught_up_ms = now_ms
             elif now_ms - follower.caught_up_ms > lag_ms_max:
                 removed.append(broker_id)
@@ -259,7 +256,7 @@ class Followers:
     def decided(
         self, change: IsrChange, isr: list[int], leader_epoch: int, partition_epoch: int
     ) -> None:
-        """The controller's answer to a change, which may come late."""
+        """Apply the controller's response to a change, unless it is stale."""
         if (
             change is self.change
             and leader_epoch == self.leader_epoch
@@ -268,8 +265,9 @@ class Followers:
             self._commit(isr, partition_epoch)
 
     def refused(self, change: IsrChange, code: ErrorCode) -> None:
-        """The controller did not do it. Where it knows more than this leader, the next metadata
-        will tell. Until then nothing is taken back, for the change may have been made.
+        """Handle an error response to a change, reverting it only if it certainly failed.
+
+        Otherwise the change may have been applied, and stays pending until newer metadata arrives.
         """
         if change is self.change and code in (
             ErrorCode.INELIGIBLE_REPLICA,

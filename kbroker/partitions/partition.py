@@ -52,11 +52,11 @@ ACKS_ALL, ACKS_LEADER, ACKS_NONE = -1, 1, 0
 logger = logging.getLogger("kbroker.partition")
 NO_LEADER_EPOCH = -1
 UP_TO_HIGH_WATERMARK = -1  # an offset to delete records before
-UNCOUNTED_BYTES = INT64_MAX  # have whoever waits look for themselves
+UNCOUNTED_BYTES = INT64_MAX  # makes waiters count the bytes themselves
 
 
 class Partition:
-    """This broker's replica of it."""
+    """This broker's replica of a partition."""
 
     __slots__ = (
         "_commits",
@@ -107,7 +107,7 @@ class Partition:
         self.node_id = node_id
         self.high_watermark = max(min(high_watermark, log.log_end_offset), log.log_start_offset)
         self.offline = False
-        # Of a follower: its leader has to hear of it.
+        # Set on a follower, whose leader must learn of these events.
         self.on_offline: Callable[[Partition], None] | None = None
         self.on_start_moved: Callable[[Partition], None] | None = None
         self.removed = False
@@ -121,10 +121,10 @@ class Partition:
         self._end_waiters: dict[Waiter, None] = {}  # for the log end: followers
         self._commits = CommitQueue(self.high_watermark)  # open only while this broker leads
         self._commits.close(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        self._deletions: CommitQueue | None = None  # while somebody waits for the low watermark
+        self._deletions: CommitQueue | None = None  # waiters for the low watermark
         self.leader_id = self.leader_epoch = -1
-        self.epoch_start = 0  # where the log ended when this broker began to lead in its epoch
-        self.followers: Followers | None = None  # of a leader that has some
+        self.epoch_start = 0  # log end offset when this leader's epoch began
+        self.followers: Followers | None = None  # only on a leader with followers
         self.apply(state)
 
     def __str__(self) -> str:
@@ -133,7 +133,7 @@ class Partition:
     # --- leadership
 
     def apply(self, state: PartitionImage) -> None:
-        """Follow the metadata image."""
+        """Apply the partition's state from the metadata image."""
         led = self.is_leader
         epochs_on = state.leader_epoch - self.leader_epoch
         self.leader_id = state.leader
@@ -143,12 +143,12 @@ class Partition:
         leads = self.is_leader
         keeps_leading = led and leads and epochs_on in (0, 1)
         if not keeps_leading:
-            # Somebody else may lead, or may have led meanwhile, and have other records.
+            # Another broker may lead, or may have led meanwhile, with different records.
             self._fail_waiting(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             if leads and not self.offline:
                 self._commits = CommitQueue(self.high_watermark)
         if led and not leads and self.node_id in state.isr:
-            # It counts as one that has all that is committed, and may lead again at any time.
+            # As an ISR member it is assumed to have all committed records, and may lead again.
             self.log.lacks_from = None
         if epochs_on and leads and not self.offline:
             self._unsaved_high_watermarks[self] = None
@@ -157,7 +157,7 @@ class Partition:
         if not leads or len(state.replicas) == 1:
             self.followers = None
         elif self.followers is None or not keeps_leading:
-            # What others had while somebody else may have led says nothing of what they have now.
+            # Follower state is stale if another broker may have led meanwhile.
             self.followers = Followers(
                 self.node_id, self._isr_keeper, state, self.epoch_start, self._isr_keeper.now_ms()
             )
@@ -172,7 +172,7 @@ class Partition:
             self.wake(None)
 
     def reconfigure(self, config: LogConfig) -> None:
-        """The topic has another configuration."""
+        """Apply a changed topic configuration."""
         self.log.update_config(config)
         if self.is_leader and not self.offline:
             self._settle()  # with a smaller min.insync.replicas, more may be committed
@@ -183,19 +183,20 @@ class Partition:
 
     @property
     def isr(self) -> list[int]:
-        """A leader has the controller's answers before they come as metadata."""
+        """The ISR. On a leader it reflects controller responses ahead of the metadata."""
         return self._isr if self.followers is None else self.followers.isr
 
     def check_leader(self, current_leader_epoch: int) -> None:
-        """RequestError unless this broker leads at the epoch that the client knows (-1: any;
-        KIP-320). Other negative epochs are old ones.
+        """Raise RequestError unless this broker leads at the client's epoch (KIP-320).
+
+        Epoch -1 matches any. Other negative epochs count as stale.
         """
         self.check_epoch(current_leader_epoch)
         if self.leader_id != self.node_id:
             raise RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def check_epoch(self, current_leader_epoch: int) -> None:
-        """The same of any replica."""
+        """Raise RequestError if the replica is removed, offline or not at the client's epoch."""
         if self.removed:
             raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         if self.offline:
@@ -208,14 +209,13 @@ class Partition:
 
     @property
     def is_behind(self) -> bool:
-        """Whether this broker leads, and does not know yet how much of what it found was committed
-        by the leaders before. Its high watermark may be lower than theirs.
-        """
+        """Whether this is a new leader whose high watermark may still trail earlier leaders'."""
         return self.is_leader and self.high_watermark < self.epoch_start
 
     def check_min_isr(self) -> None:
-        """RequestError unless enough replicas are in sync for acks=all; the demand is capped at the
-        replica count.
+        """Raise RequestError if the ISR is too small for acks=all.
+
+        The minimum is capped at the number of replicas.
         """
         if self.followers is not None and self._lacks_replicas(self.followers):
             raise RequestError(ErrorCode.NOT_ENOUGH_REPLICAS)
@@ -309,17 +309,21 @@ class Partition:
         info, wait = self.append(
             memoryview(marker), now_ms, Origin.COORDINATOR, transaction_version=transaction_version
         )
-        # Reads do this too, but perhaps nobody reads, and transactions would gather.
+        # Reads do this too, but without readers completed transactions would pile up.
         self.log.producers.on_high_watermark(self.high_watermark)
         if self.followers is None:
-            # Who reads only what is committed may have more to read now than this batch.
+            # A read_committed consumer may have gained more than this batch.
             _tell(self._waiters, UNCOUNTED_BYTES)
         return wait or Wait(self._commits, info.last_offset)
 
     def begin_verification(
         self, producer_id: int, epoch: int, sequence: int, *, bumps_epoch: bool, now_ms: int
     ) -> Verification:
-        """As in storage's ProducerState. RequestError, StorageError."""
+        """Begin verifying that the partition is in a transaction. See ProducerState.
+
+        Raises RequestError if this broker does not lead, and StorageError if the producer state
+        cannot be used.
+        """
         self.check_leader(-1)
         return self.log.producers.begin_verification(
             producer_id, epoch, sequence, bumps_epoch=bumps_epoch, now_ms=now_ms
@@ -346,7 +350,7 @@ class Partition:
             raise
         if has_moved:
             _tell(self._waiters, 0)
-            _tell(self._end_waiters, None)  # whoever deletes waits for them to follow
+            _tell(self._end_waiters, None)  # the caller waits for the followers
         if self._deletions is None:
             self._deletions = CommitQueue(self.low_watermark)
         wait = Wait(self._deletions, offset - 1)
@@ -355,12 +359,12 @@ class Partition:
 
     @property
     def low_watermark(self) -> int:
-        """Below this offset no live replica has records any more."""
+        """The lowest log start offset among the live replicas."""
         start = self.log.log_start_offset
         return start if self.followers is None else self.followers.lowest_start(start)
 
     def _note_low_watermark(self) -> None:
-        """It may have moved."""
+        """Release the waiters whose offset the low watermark has reached."""
         if self._deletions is not None:
             self._deletions.release(self.low_watermark)
             if self._deletions.watermark >= self.log.log_start_offset:
@@ -380,7 +384,7 @@ class Partition:
             flushing.ended.set()
         if self.is_leader:
             self._settle()
-            self.wake(UNCOUNTED_BYTES)  # of however many appends
+            self.wake(UNCOUNTED_BYTES)  # may cover several appends
 
     async def wait_flushed(self) -> None:
         """Wait until the log is flushed as far as `flush.messages` demands."""
@@ -388,7 +392,7 @@ class Partition:
             await self.flushing.ended.wait()
 
     def _settle(self) -> None:
-        """Of a leader: move the high watermark as far as it may go."""
+        """Advance the leader's high watermark as far as allowed."""
         end = self.log.log_end_offset if self.flushing is None else self.flushing.written_end
         if self.followers is not None:
             if self._lacks_replicas(self.followers):
@@ -415,7 +419,7 @@ class Partition:
     def followed(
         self, broker_id: int, broker_epoch: int, *, end_offset: int, start_offset: int
     ) -> None:
-        """One of the replicas has fetched, and has everything below `end_offset`. RequestError."""
+        """Record a follower's fetch at `end_offset`. Raises RequestError if its epoch is stale."""
         followers = self.followers
         assert followers is not None, f"{broker_id} is no follower of {self.topic}-{self.index}"
         is_news = followers.fetched(
@@ -432,8 +436,9 @@ class Partition:
         self._note_low_watermark()
 
     def check_followers(self) -> None:
-        """Have the controller take those out of the ISR that are behind for too long, and those in
-        that may join it. One that has everything does not say so again by itself.
+        """Ask the controller to add caught-up followers to the ISR, or remove lagging ones.
+
+        A caught-up follower does not report its offset again by itself.
         """
         followers = self.followers
         if followers is not None and not self.offline:
@@ -442,7 +447,7 @@ class Partition:
                 or followers.shrink(self.log.log_end_offset, self._isr_keeper.now_ms())
             )
             self._settle()
-            self._note_low_watermark()  # those that died count no more
+            self._note_low_watermark()  # dead replicas no longer count
 
     def _ask(self, change: IsrChange | None) -> None:
         if change is not None:
@@ -451,7 +456,7 @@ class Partition:
     def isr_decided(
         self, change: IsrChange, isr: list[int], leader_epoch: int, partition_epoch: int
     ) -> None:
-        """The controller has answered `change`."""
+        """Apply the ISR that the controller committed for `change`."""
         if self.followers is not None:
             before = self.followers.isr
             self.followers.decided(change, isr, leader_epoch, partition_epoch)
@@ -459,7 +464,7 @@ class Partition:
             self._settle()
 
     def _note_isr(self, before: list[int]) -> None:
-        """Those that have left it have to say where they are before they come back."""
+        """Wake fetches after an ISR shrink, since followers must fetch again to rejoin."""
         assert self.followers is not None
         self._ask(self.followers.expand(self.high_watermark))
         old, new = set(before), set(self.followers.isr)
@@ -470,7 +475,7 @@ class Partition:
             _tell(self._end_waiters, None)
 
     def isr_refused(self, change: IsrChange, code: ErrorCode) -> None:
-        """The controller has refused `change`."""
+        """Handle the controller's rejection of `change`."""
         if self.followers is not None:
             self.followers.refused(change, code)
 
@@ -479,9 +484,9 @@ class Partition:
     def append_fetched(
         self, records: memoryview, high_watermark: int, log_start_offset: int, now_ms: int
     ) -> None:
-        """Append what the leader has sent; `high_watermark` and `log_start_offset` are its.
+        """Append fetched records, and follow the leader's high watermark and log start offset.
 
-        Raises as `append_assigned`.
+        Raises the same errors as `append_assigned`.
         """
         log = self.log
         if records:
@@ -511,7 +516,7 @@ class Partition:
             self.wake(0)
 
     def truncated(self) -> None:
-        """The log has lost records at its end that the leader does not have."""
+        """Adjust the high watermark and the flushed offset after the log was truncated."""
         if self.flushing is not None:
             self.flushing.truncate(self.log.log_end_offset)
         self.high_watermark = max(
@@ -525,14 +530,15 @@ class Partition:
     def read(
         self, offset: int, bytes_max: int, isolation_level: int, *, min_one: bool
     ) -> FetchSlice:
-        """Batches from the one that holds `offset`, below the high watermark.
-        storage.OffsetOutOfRange.
+        """Read committed batches, starting with the one that holds `offset`.
+
+        Raises OffsetOutOfRange if the offset is outside the log.
         """
         end_offset = self.readable_end(isolation_level)
         return self.log.read(offset, bytes_max, end_offset=end_offset, min_one=min_one)
 
     def readable_end(self, isolation_level: int) -> int:
-        """Where a consumer's data ends: the high watermark, or the last stable offset (KIP-98)."""
+        """Return the high watermark, or the last stable offset for read_committed (KIP-98)."""
         if isolation_level == ISOLATION_READ_COMMITTED:
             return self.last_stable_offset
         return self.high_watermark
@@ -552,19 +558,21 @@ class Partition:
 
     @property
     def log_size(self) -> int:
-        """Bytes of batches."""
+        """The total size of the log's batches in bytes."""
         return self.log.size
 
     def read_local(self, offset: int, bytes_max: int) -> FileRange | None:
-        """For a coordinator: batches from the one that holds `offset`, to the log's end; the last
-        of them may be cut. None at the end. StorageError.
+        """Read batches from `offset` for a coordinator, ignoring the high watermark.
+
+        The last batch may be partial. Returns None at the log end. Raises StorageError if the read
+        fails.
         """
         return self.log.read(offset, bytes_max).records
 
-    # --- who waits
+    # --- waiters
 
     def add_waiter(self, waiter: Waiter, *, for_end: bool = False) -> None:
-        """It waits for the high watermark to move, or `for_end` for that of the log."""
+        """Subscribe to moves of the high watermark, or with `for_end` of the log end offset."""
         (self._end_waiters if for_end else self._waiters)[waiter] = None
 
     def remove_waiter(self, waiter: Waiter) -> None:
@@ -572,22 +580,20 @@ class Partition:
         self._end_waiters.pop(waiter, None)
 
     def wake(self, appended_bytes: int | None = None) -> None:
-        """Let those who wait for more to read answer with what there is; with 0, only let them know
-        that the log start has moved.
-        """
+        """Wake waiting fetches. None makes them respond, and 0 only signals a new log start."""
         _tell(self._waiters, appended_bytes)
         _tell(self._end_waiters, appended_bytes)
 
     def start_moved(self) -> None:
-        """Retention has taken records from the beginning of the log."""
+        """Notify waiters and the fetcher that retention has advanced the log start offset."""
         self.wake(0)
         if self.on_start_moved is not None:
             self.on_start_moved(self)
 
-    # --- ends
+    # --- failure and removal
 
     def note_unreadable(self, error: StorageError) -> None:
-        """Its log could not be read."""
+        """Report a failed read, and go offline if the log has failed."""
         if isinstance(error, OutOfDescriptors):
             self._store.release_descriptors()
         if not self.offline:
@@ -596,13 +602,13 @@ class Partition:
             self.go_offline()
 
     def note_unsynced(self, error: DiskFull) -> None:
-        """Its log has to wait with a flush."""
+        """Report a flush that must wait for disk space or descriptors."""
         if isinstance(error, OutOfDescriptors):
             self._store.release_descriptors()
         self._store.report_trouble(f"{self.topic}-{self.index} cannot be synced", error)
 
     def _note_failure(self, error: DiskError) -> None:
-        """Of an append."""
+        """Report a failed append, and go offline if the log has failed."""
         if self.log.is_offline:
             logger.error("%s-%d is offline: %s", self.topic, self.index, error)
             self.go_offline()
@@ -612,7 +618,7 @@ class Partition:
                 self._store.on_full(self)
 
     def go_offline(self) -> None:
-        """Its log directory failed: KAFKA_STORAGE_ERROR for all, also for those who wait."""
+        """Go offline: waiting and future requests fail with KAFKA_STORAGE_ERROR."""
         self.offline = True
         if self.on_offline is not None:
             self.on_offline(self)
@@ -620,7 +626,7 @@ class Partition:
         self._release(ErrorCode.KAFKA_STORAGE_ERROR)
 
     def replace_log(self, log: Log) -> None:
-        """Go on with a copy of the log that ends where it ends, in another directory."""
+        """Switch to a caught-up copy of the log in another directory."""
         assert log.log_end_offset == self.log.log_end_offset, f"{log} is no copy of {self.log}"
         log.lacks_from = self.log.lacks_from
         self.log = log
@@ -631,7 +637,7 @@ class Partition:
             self._request_flush(self)
 
     def remove(self) -> None:
-        """The topic is gone, or this replica of it."""
+        """Mark the replica as deleted and fail its waiters."""
         self.removed = True
         self._release(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 

@@ -21,8 +21,9 @@ if TYPE_CHECKING:
 
 
 class ProducerIdPool:
-    """One broker's block. An id is never handed out twice; a block's rest is lost when the broker
-    stops.
+    """A broker's block of producer ids.
+
+    Ids are never reused, and unused ones are lost at shutdown.
     """
 
     def __init__(
@@ -37,7 +38,7 @@ class ProducerIdPool:
         self._refill = trio.Lock()
 
     async def next_id(self) -> int:
-        """RequestError when the controller gives no block."""
+        """Return a new producer id. Raises RequestError if no block can be allocated."""
         while self._next >= self._end:
             async with self._refill:
                 if self._next < self._end:
@@ -45,8 +46,8 @@ class ProducerIdPool:
                 request = AllocateProducerIdsRequest(
                     broker_id=self._node_id, broker_epoch=self._broker_epoch()
                 )
-                # There may be no controller, or this broker's epoch has just been replaced. No
-                # producer knows that this passes.
+                # There may be no controller, or this broker's epoch has just changed. Producers
+                # would not retry those errors.
                 try:
                     response = await self._controller.send(request)
                 except RequestError as error:

@@ -1,4 +1,4 @@
-"""What partitions use of their broker."""
+"""The interfaces through which partitions use their broker."""
 
 from __future__ import annotations
 
@@ -14,39 +14,37 @@ if TYPE_CHECKING:
 
 
 class Waiter(Protocol):
-    """Told, synchronously, that a partition has more to read (bytes appended) or has changed
-    (None).
-    """
+    """Notified synchronously of bytes appended, or with None of a state change."""
 
     def progress(self, appended_bytes: int | None) -> None: ...
 
 
 class ReplicaRules(Protocol):
-    """What a leader asks its broker."""
+    """The broker state that a partition leader needs."""
 
     def now_ms(self) -> int:
-        """Of the clock that all times here are of."""
+        """Return the time on the clock used for all follower times."""
         ...
 
     def lag_ms_max(self) -> int:
-        """How long a replica of the ISR may be behind (replica.lag.time.max.ms)."""
+        """Return how long an ISR member may lag (replica.lag.time.max.ms)."""
         ...
 
     def broker_epoch(self, broker_id: int) -> int | None:
-        """Of the latest life of a broker that may be in an ISR; None: it may not be now."""
+        """Return the broker's current epoch, or None if it is not eligible for an ISR."""
         ...
 
 
 class IsrKeeper(ReplicaRules, Protocol):
-    """Who tells leaders of other brokers, and asks the controller for ISRs."""
+    """Gives leaders the state of other brokers, and sends ISR changes to the controller."""
 
     def ask(self, partition: Partition, change: IsrChange) -> None:
-        """`partition.isr_decided` or `partition.isr_refused` is called with the answer."""
+        """Submit a change. The response goes to the partition's `isr_decided` or `isr_refused`."""
         ...
 
 
 class PartitionStore(Protocol):
-    """What partitions use of the broker's log directories: `log_dirs.store.LogStore`."""
+    """The part of `log_dirs.store.LogStore` that partitions use."""
 
     unsaved_high_watermarks: dict[Partition, None]
     """Where a partition adds itself when its high watermark has changed."""
@@ -59,9 +57,9 @@ class PartitionStore(Protocol):
         ...
 
     def report_failure(self, path: str) -> None:
-        """The log in this directory has failed."""
+        """Report that a log in this directory has failed."""
         ...
 
     def report_trouble(self, what: str, error: StorageError) -> None:
-        """Log what goes wrong; `what` begins the line."""
+        """Log a storage error with the prefix `what`."""
         ...

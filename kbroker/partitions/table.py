@@ -50,7 +50,7 @@ class PartitionTable:
         self._by_id[partition.topic_id] = partitions
 
     def remove(self, topic: str, topic_id: bytes) -> list[Partition]:
-        """Takes a topic out; its partitions here."""
+        """Remove a topic and return its local partitions."""
         if self._counts is not None:
             self._counts.remove(topic, topic_id)
         self._unopened.pop(topic, None)
@@ -59,18 +59,18 @@ class PartitionTable:
         return list(partitions.values())
 
     def remove_one(self, partition: Partition) -> None:
-        """Takes out one that this broker has no replica of any more."""
+        """Remove a partition that no longer has a replica on this broker."""
         partitions = self._by_name[partition.topic]
         del partitions[partition.index]
         if not partitions:
             self.remove(partition.topic, partition.topic_id)
 
     def mark_unopened(self, topic: str, index: int, why: ErrorCode) -> None:
-        """The partition belongs here, and its log cannot be opened, or must not be."""
+        """Record the error for a local replica whose log cannot or must not be opened."""
         self._unopened.setdefault(topic, {})[index] = why
 
     def why_missing(self, topic: str, index: int) -> ErrorCode:
-        """What to tell who asks for a partition that is not in the table."""
+        """Return the error code for a partition that is not in the table."""
         why = self._unopened.get(topic, _NONE).get(index)
         if why is not None:
             return why
@@ -91,13 +91,16 @@ class PartitionTable:
         return list(self._by_name.get(topic, {}).values())
 
     def leader(self, topic: str, index: int, current_leader_epoch: int = -1) -> Partition:
-        """The partition, if this broker leads it at that epoch; RequestError."""
+        """Return the partition. Raises RequestError unless this broker leads at that epoch."""
         partition = self._existing(topic, index)
         partition.check_leader(current_leader_epoch)
         return partition
 
     def replica(self, topic: str, index: int, current_leader_epoch: int = -1) -> Partition:
-        """The partition, whoever leads it at that epoch; RequestError."""
+        """Return the local replica.
+
+        Raises RequestError if it is unavailable or at another epoch.
+        """
         partition = self._existing(topic, index)
         partition.check_epoch(current_leader_epoch)
         return partition

@@ -34,15 +34,17 @@ class _Window:
 
 
 class ByteRate:
-    """Over the last `windows` windows, each of which begins with its first bytes, and over one at
-    the least. Time is an argument. Source: SimpleRate, SampledStat.
+    """A byte rate over the last `windows` windows, and at least one.
+
+    Each window begins with its first bytes. The caller supplies the time. Source: SimpleRate,
+    SampledStat.
     """
 
     def __init__(self, windows: int, window_s: float) -> None:
         self._kept_s = windows * window_s
         self._window_s = window_s
         self._windows: deque[_Window] = deque()
-        self._size = 0  # of all of them
+        self._size = 0  # total of all windows
 
     def add(self, size: int, now_s: float) -> None:
         windows = self._windows
@@ -54,7 +56,7 @@ class ByteRate:
         self._size += size
 
     def excess_s(self, bound: int, now_s: float) -> float:
-        """How long nothing may come for the rate to fall to `bound` bytes a second."""
+        """Return the idle time needed for the rate to fall to `bound` bytes per second."""
         self._forget(now_s)
         if not self._windows:
             return 0.0
@@ -68,7 +70,7 @@ class ByteRate:
 
 
 class Throttle:
-    """That of one broker as leader or as follower. Its configuration may change at any time."""
+    """A broker's leader or follower throttle. Its configuration may change at any time."""
 
     def __init__(self, configs: DynamicConfigs, rate: str, replicas: Key[Strings]) -> None:
         config = configs.broker
@@ -83,24 +85,24 @@ class Throttle:
         configs.on_topic_change(self._read)
 
     def covers(self, topic: str, index: int) -> bool:
-        """Whether this broker's replica of the partition is throttled."""
+        """Return True if this broker's replica of the partition is throttled."""
         if topic not in self._covered:
             return False
         indexes = self._covered[topic]
         return indexes is None or index in indexes
 
     def note(self, topic: str, index: int, size: int) -> None:
-        """So many bytes of the partition have come, or gone."""
+        """Count `size` replicated bytes if the partition is throttled."""
         if self.covers(topic, index):
             self._rate.add(size, trio.current_time())
 
     def excess_s(self) -> float:
-        """How long those have to wait that are covered and not in sync."""
+        """Return how long throttled, out-of-sync replicas must wait."""
         bound = self._configs.throttle(self._bound)
         return 0.0 if bound is None else self._rate.excess_s(bound, trio.current_time())
 
     def holds_back(self, partition: Partition, follower_id: int) -> bool:
-        """Of a leader: whether this follower has to wait."""
+        """Return True if the leader must throttle this follower now."""
         return (
             self.covers(partition.topic, partition.index)
             and follower_id not in partition.isr
@@ -108,7 +110,7 @@ class Throttle:
         )
 
     def _read(self, topic: str | None) -> None:
-        """Which replicas the topic names now. No broker's key names any for all topics."""
+        """Reload the topic's throttled replicas. They have no broker-level default."""
         if topic is None:
             return
         named = self._configs.topic(topic).resolve(self._replicas)
@@ -124,10 +126,10 @@ class Throttle:
 
 
 def leader_throttle(configs: DynamicConfigs) -> Throttle:
-    """Of what this broker's followers fetch."""
+    """Create the throttle for data that followers fetch from this broker."""
     return Throttle(configs, LEADER_RATE, TopicConfig.leader_replication_throttled_replicas)
 
 
 def follower_throttle(configs: DynamicConfigs) -> Throttle:
-    """Of what this broker fetches."""
+    """Create the throttle for data that this broker fetches."""
     return Throttle(configs, FOLLOWER_RATE, TopicConfig.follower_replication_throttled_replicas)

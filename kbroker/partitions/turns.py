@@ -6,7 +6,7 @@ import trio
 
 
 class Turn:
-    """Lets others have theirs after so many steps."""
+    """Yields to other tasks after a fixed number of steps."""
 
     __slots__ = ("_left", "_steps")
 
@@ -14,7 +14,7 @@ class Turn:
         self._left = self._steps = steps
 
     async def next(self) -> None:
-        """Before each step."""
+        """Yield if the turn is over. Call before each step."""
         if self._left == 0:
             self._left = self._steps
             await trio.lowlevel.checkpoint()
@@ -22,7 +22,7 @@ class Turn:
 
 
 class TimedTurn:
-    """Lets others have theirs once so much time has gone by."""
+    """Yields to other tasks after a fixed time."""
 
     __slots__ = ("_ends", "_seconds")
 
@@ -31,7 +31,7 @@ class TimedTurn:
         self._ends = trio.current_time() + seconds
 
     async def next(self) -> None:
-        """Between steps, which should each take a small part of the time."""
+        """Yield if the turn is over. Call between steps that are much shorter than a turn."""
         if trio.current_time() >= self._ends:
             await trio.lowlevel.checkpoint()
             self._ends = trio.current_time() + self._seconds

@@ -38,7 +38,7 @@ class KeyFacts(NamedTuple):
 
 
 class Release:
-    """`name` is what users write, such as 4.4; `version` the patch of the facts, such as 4.4.0."""
+    """A Kafka release. Users write `name` (4.4), and the data comes from `version` (4.4.0)."""
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -52,7 +52,7 @@ class Release:
 
     @property
     def behaviour(self) -> Behaviour:
-        """What it does that no class of Kafka states as data."""
+        """The behaviour that no class of Kafka states as data."""
         return BEHAVIOUR[self.name]
 
     @property
@@ -62,7 +62,7 @@ class Release:
     def api_versions(
         self, key: int, listener: Literal["BROKER", "CONTROLLER"] = "BROKER"
     ) -> tuple[int, int] | None:
-        """The oldest and the latest stable version; None if such a listener has no such API."""
+        """Return the API's oldest and latest stable versions, or None if the listener lacks it."""
         if key not in self._facts.LISTENERS[listener]:
             return None
         oldest, latest, _ = self._facts.APIS[key]
@@ -70,7 +70,7 @@ class Release:
 
     @property
     def limits(self) -> Limits:
-        """How much of a request is decoded."""
+        """The limits for decoding a request."""
         return Limits(self._facts.ELEMENTS_MAX, self._facts.TAGGED_FIELDS_MAX)
 
     @cached_property
@@ -93,16 +93,13 @@ class Release:
         return {name: latest for name, (latest, _, _) in self._facts.FEATURES.items()}
 
     def dependencies(self, feature: str, level: int) -> Mapping[str, int]:
-        """The levels of other features that a level of `feature` needs."""
+        """Return the levels of other features that this level of `feature` requires."""
         _, needs, _ = self._facts.FEATURES[feature]
         found: Mapping[str, int] = needs.get(level, {})
         return found
 
     def default_levels(self, metadata_level: int) -> dict[str, int]:
-        """What each other feature is at in a new cluster at this level of metadata.version.
-
-        In the order in which the features came.
-        """
+        """Return a new cluster's feature levels at this metadata.version, oldest feature first."""
         features = sorted(self._facts.FEATURES.items(), key=lambda each: min(each[1][2]))
         return {
             name: max((at for since, at in rises.items() if since <= metadata_level), default=0)
@@ -116,23 +113,23 @@ class Release:
         return found
 
     def keys(self, resource: ConfiguredResource) -> Collection[str]:
-        """The names of the configuration keys that a kind of resource has."""
+        """Return the names of a resource type's configuration keys."""
         found: Collection[str] = self._facts.KEYS[resource].keys()
         return found
 
     def key(self, resource: ConfiguredResource, name: str) -> KeyFacts:
-        """What the release says of a configuration key. KeyError."""
+        """Return the definition of a configuration key. Raises KeyError if it is unknown."""
         return KeyFacts(*self._facts.KEYS[resource][name])
 
 
 RELEASES: Final[Mapping[str, Release]] = {name: Release(name) for name in NAMES}
 NEWEST: Final = RELEASES[NAMES[-1]]
-# What a broker answers as, unless it is told another.
+# The release that a broker emulates by default.
 DEFAULT: Final = RELEASES["4.4"]
 
 
 def find_release(text: str) -> Release:
-    """By `4.4`, or by a patch of it, `4.4.0`. UnknownRelease."""
+    """Look up a release by `4.4` or `4.4.0`. Raises UnknownRelease if it is unknown."""
     name = ".".join(text.split(".")[:2])
     found = RELEASES.get(name)
     if found is None or any(not part.isdecimal() for part in text.split(".")):

@@ -44,16 +44,16 @@ if TYPE_CHECKING:
     from .truncation import Cut
 
 TURN_S: Final = 0.002
-# After an error: until metadata have reached both brokers, which takes some milliseconds. Each
-# further time is twice as long, up to replica.fetch.backoff.ms.
+# The first backoff after an error, long enough for metadata to reach both brokers. It doubles up to
+# replica.fetch.backoff.ms.
 RETRY_S: Final = 0.01
-# A request may wait at the leader for long until something comes. It is given up when there are new
-# partitions to fetch, after so long, and not more often than this.
+# A fetch waiting at the leader is interrupted when partitions are added: after this delay, and at
+# most this often.
 INTERRUPTED_AFTER_S: Final = 0.02
 INTERRUPTED_EVERY_S: Final = 0.25
-# What is not on disk after that, where `flush.messages` wants it there, is waited for by itself.
+# A partition whose `flush.messages` flush takes longer is paused, so that others can continue.
 FLUSHED_WITHIN_S: Final = 0.5
-# A throttled replica looks again at the latest after this, since the rate may have been changed.
+# Bounds on a throttle pause. The maximum lets a changed rate take effect.
 THROTTLED_S_MIN, THROTTLED_S_MAX = 0.01, 1.0
 VERSIONS: Final[Mapping[int, tuple[int, int]]] = {
     ApiKey.FETCH: (15, 18),
@@ -74,28 +74,28 @@ class Following:
 
     def __init__(self, partition: Partition) -> None:
         self.partition = partition
-        self.is_asked = False  # the leader knows of it
+        self.is_asked = False  # included in a request to the leader
         self.pause_s = RETRY_S
-        self.retry_at = -math.inf  # of Trio's clock
+        self.retry_at = -math.inf  # on Trio's clock
         self.cut: Cut | None = None  # while its log is truncated
 
 
 class Fetcher:
-    """One broker's, for one other broker."""
+    """Fetches partitions from one leader broker."""
 
     def __init__(self, leader_id: int, around: Surroundings) -> None:
         self.leader_id = leader_id
         self._around = around
         self._following: dict[Key, Following] = {}
-        self._changed: dict[Key, Following] = {}  # the leader does not know yet where they are
+        self._changed: dict[Key, Following] = {}  # offsets not yet sent to the leader
         self._forgotten: dict[Key, None] = {}
-        # Truncated, and the recovery points on disk may lie behind the cut.
+        # Truncated logs whose checkpointed recovery points may lie past the new end.
         self._unsaved: dict[Following, None] = {}
         self._paused: dict[Key, Following] = {}  # after errors, or throttled
-        self._resume_at = math.inf  # of the first of them
-        self._behind: dict[Key, Following] = {}  # of the others, those that may not be in sync
+        self._resume_at = math.inf  # when the first pause ends
+        self._behind: dict[Key, Following] = {}  # unpaused, and possibly out of sync
         self._news = trio.Event()
-        self._asking: trio.CancelScope | None = None  # while the leader is to answer
+        self._asking: trio.CancelScope | None = None  # while a request is in flight
         self._interrupted_at = -math.inf
         self._connection: Connection | None = None
         self._session_id = NO_SESSION
@@ -106,17 +106,17 @@ class Fetcher:
     def __len__(self) -> int:
         return len(self._following)
 
-    # Which partitions
+    # Partitions
 
     def add(self, partition: Partition) -> None:
-        """Follow it from its log end on."""
+        """Start fetching the partition from its log end offset."""
         key = (partition.topic_id, partition.index)
         following = Following(partition)
         self._following[key] = self._changed[key] = self._behind[key] = following
         self._paused.pop(key, None)
         self._forgotten.pop(key, None)
         if partition.flushing:
-            self._pause(key, following, following.pause_s)  # the leader takes it for safe
+            self._pause(key, following, following.pause_s)  # a fetch would claim durability
         self._news.set()
         if self._asking is not None:
             deadline = max(
@@ -126,8 +126,9 @@ class Fetcher:
             self._asking.deadline = min(self._asking.deadline, deadline)
 
     def remove(self, partition: Partition) -> Following | None:
-        """Follow it no more. If it was followed, `settle` what this returns before anybody else
-        writes to the log.
+        """Stop fetching the partition.
+
+        `settle` the result before anything else writes to the log.
         """
         key = (partition.topic_id, partition.index)
         following = self._following.pop(key, None)
@@ -140,14 +141,15 @@ class Fetcher:
         return following
 
     def note_start(self, partition: Partition) -> None:
-        """Have the next request say where its log begins."""
+        """Include the partition's log start offset in the next request."""
         key = (partition.topic_id, partition.index)
         if key not in self._paused:
             self._changed[key] = self._following[key]
 
     async def settle(self, following: Following) -> None:
-        """Returns once the log is whole, and the recovery points know of it. It is offline if they
-        cannot be written.
+        """Wait until any truncation is complete and the recovery points are checkpointed.
+
+        The partition goes offline if they cannot be written.
         """
         if following.cut is not None:
             await following.cut.hurry()
@@ -162,7 +164,7 @@ class Fetcher:
     # The loop
 
     async def run(self) -> None:
-        """Until cancelled."""
+        """Fetch until cancelled."""
         async with trio.open_nursery() as self._nursery:
             await self._follow()
 
@@ -187,7 +189,7 @@ class Fetcher:
             await self._disconnect()
 
     async def _wait_for_work(self) -> None:
-        """Until there is something to fetch."""
+        """Wait until there is a partition to fetch."""
         while True:
             self._resume()
             self._hold_back()
@@ -198,7 +200,7 @@ class Fetcher:
                 await self._news.wait()
 
     def _resume(self) -> None:
-        """Those whose pause is over."""
+        """Resume the partitions whose pause is over."""
         now = trio.current_time()
         if now < self._resume_at:
             return
@@ -213,7 +215,7 @@ class Fetcher:
         self._resume_at = min((each.retry_at for each in self._paused.values()), default=math.inf)
 
     def _judge(self, key: Key, following: Following, data: PartitionData) -> None:
-        """Whether it is in sync, now that it has what came."""
+        """Count fetched bytes against the throttle, and record whether the replica lags."""
         partition = following.partition
         if data.records:
             self._around.throttle.note(partition.topic, partition.index, len(data.records))
@@ -225,7 +227,7 @@ class Fetcher:
             self._behind.pop(key, None)
 
     def _hold_back(self) -> None:
-        """Those that are throttled and not in sync, while the rate is exceeded (KIP-73)."""
+        """Pause throttled, out-of-sync replicas while the rate is exceeded (KIP-73)."""
         throttle = self._around.throttle
         excess_s = throttle.excess_s() if self._behind else 0.0
         if not excess_s:
@@ -244,11 +246,14 @@ class Fetcher:
     # The session
 
     async def _ask(self) -> FetchResponse | None:
-        """None if it was interrupted, or if the session is over. ClientError."""
+        """Send a Fetch. Return None if it was interrupted or the session has ended.
+
+        Raises ClientError if the request fails.
+        """
         connection = self._connection
         if connection is None or not connection.is_open:
             connection = self._connection = await self._connect()
-            self._session_epoch = EPOCH_INITIAL  # which also ends the session of the last one
+            self._session_epoch = EPOCH_INITIAL  # also closes the previous session
         request = self._request()
         with trio.CancelScope() as self._asking:
             response = await connection.ask(request, FetchResponse)
@@ -259,7 +264,7 @@ class Fetcher:
         if response.error_code:
             if request.session_epoch == EPOCH_INITIAL:
                 check(response.error_code, f"Broker {self.leader_id} refuses to be followed")
-            # The leader has forgotten the session, or has another one in mind.
+            # The leader has evicted the session, or disagrees about its state.
             self._session_id, self._session_epoch = NO_SESSION, EPOCH_INITIAL
             return None
         self._session_id = response.session_id
@@ -312,7 +317,7 @@ class Fetcher:
             forgotten_topics_data=list(gone.values()),
         )
 
-    # What came
+    # Responses
 
     async def _take(self, response: FetchResponse) -> None:
         turn = TimedTurn(TURN_S)
@@ -323,7 +328,7 @@ class Fetcher:
                 key = (topic.topic_id, data.partition_index)
                 following = self._following.get(key)
                 if following is None or not following.is_asked:
-                    continue  # it follows somebody else since, or in another epoch
+                    continue  # its leader or epoch has changed since
                 await self._take_one(key, following, data)
                 self._judge(key, following, data)
                 if following.partition.flushing:
@@ -337,7 +342,7 @@ class Fetcher:
                 await following.partition.wait_flushed()
         for key, following in flushing.items():
             if following.partition.flushing and self._following.get(key) is following:
-                # Its disk holds up nobody else.
+                # A slow disk must not delay other partitions.
                 self._pause(key, following, following.pause_s)
 
     async def _take_one(self, key: Key, following: Following, data: PartitionData) -> None:
@@ -354,7 +359,7 @@ class Fetcher:
             else:
                 has_changed = False
             if self._following.get(key) is not following:
-                return  # since then
+                return  # removed meanwhile
             if has_changed:
                 self._changed[key] = following
             if code is ErrorCode.NONE:
@@ -372,7 +377,7 @@ class Fetcher:
             following.pause_s = self._longer(following.pause_s)
 
     def _pause(self, key: Key, following: Following, pause_s: float) -> None:
-        """Have the leader forget it for so long."""
+        """Remove the partition from the fetch session for `pause_s`."""
         following.retry_at = trio.current_time() + pause_s
         self._resume_at = min(self._resume_at, following.retry_at)
         self._paused[key] = following
@@ -381,7 +386,10 @@ class Fetcher:
         self._forgotten[key] = None
 
     async def _append(self, key: Key, following: Following, data: PartitionData) -> bool:
-        """Whether the log begins or ends elsewhere now. StorageError."""
+        """Append fetched records. Return True if the log start or end offset has changed.
+
+        Raises StorageError if the append fails.
+        """
         partition = following.partition
         before = (partition.log_start_offset, partition.log_end_offset)
         now_ms = self._around.clock.wall_ms()
@@ -403,8 +411,10 @@ class Fetcher:
         return before != (partition.log_start_offset, partition.log_end_offset)
 
     async def _cut(self, key: Key, following: Following, data: PartitionData) -> bool:
-        """The leader has other records at the log's end, or none there. Whether there was something
-        to cut. StorageError, ClientError.
+        """Truncate a log that diverges or is out of the leader's range. Return True if it did.
+
+        Raises StorageError if truncation fails, and ClientError if the leader's offsets cannot be
+        read.
         """
         partition = following.partition
         end_offset = partition.log.whole_to
@@ -428,9 +438,7 @@ class Fetcher:
         return True
 
     async def _truncate(self, following: Following, offset: int, leader_start: int) -> None:
-        """Drop what lies at or above `offset`. A log of which nothing is left begins anew where the
-        leader's does, so that it lacks nothing that the leader has.
-        """
+        """Truncate the log to `offset`. If nothing is left, restart it at `leader_start`."""
         partition = following.partition
         lacks_from, partition.log.lacks_from = partition.log.lacks_from, None
         if lacks_from is not None:
@@ -455,8 +463,10 @@ class Fetcher:
             await self._carry_out(following, start_over(partition, leader_start, now_ms))
 
     async def _carry_out(self, following: Following, cut: Cut) -> None:
-        """Nobody else writes to the log meanwhile (`settle`). DiskError; after DiskFull the rest is
-        done when there is room, and holds up no other partition.
+        """Run a truncation, while `settle` keeps other writers away. Raises DiskError on failure.
+
+        After DiskFull it finishes in the background when there is space, without delaying other
+        partitions.
         """
         partition = following.partition
         following.cut = cut
@@ -468,7 +478,7 @@ class Fetcher:
             except DiskFull as error:
                 if not partition.offline:
                     assert self._nursery is not None
-                    # Until then there is nothing to look at more often.
+                    # Polling faster is pointless until then.
                     following.pause_s = self._around.config.replica_fetch_backoff_ms / 1000
                     rest = suspended.pop_all()
                     self._nursery.start_soon(self._finish, following, cut, error, rest)
@@ -485,8 +495,9 @@ class Fetcher:
         following.cut = None
 
     async def _save(self) -> None:
-        """Returns once the recovery points are written: none of them may lie behind a cut when
-        something is appended there. DiskError.
+        """Checkpoint the recovery points. Raises DiskError on failure.
+
+        No recovery point may lie past a truncated log's end when appends resume.
         """
         saved = list(self._unsaved)
         store = self._around.store
@@ -496,7 +507,7 @@ class Fetcher:
             self._unsaved.pop(following, None)
 
     async def _save_in_the_end(self) -> None:
-        """As `_save`, however long it takes."""
+        """Retry `_save` until it succeeds."""
         store = self._around.store
         while True:
             try:
@@ -509,9 +520,7 @@ class Fetcher:
 
 
 def position(partition: Partition, bytes_max: int) -> FetchPartition:
-    """Where the replica goes on, and the epoch of the last record before: the leader compares the
-    two.
-    """
+    """Build a fetch entry with the offset and last epoch that the leader checks for divergence."""
     log = partition.log
     end_offset = log.whole_to
     epoch = (

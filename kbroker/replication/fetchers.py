@@ -1,4 +1,4 @@
-"""Which partitions this broker follows, and whom: a fetcher for each leader, or several.
+"""Assigns the partitions that this broker follows to fetchers, one or more per leader.
 
 Source: ReplicaFetcherManager.
 """
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class Fetchers:
-    """One broker's. What it follows before `run` waits for it."""
+    """A broker's fetchers. Those created before `run` start when it does."""
 
     def __init__(self, around: Surroundings) -> None:
         self._around = around
@@ -32,7 +32,7 @@ class Fetchers:
         self._spreading = trio.Lock()  # held while a partition changes its fetcher
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Until cancelled."""
+        """Run the fetchers until cancelled."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             for fetcher in self._fetchers.values():
@@ -44,21 +44,21 @@ class Fetchers:
                 await self._spread()
 
     def resize(self, changed: Container[str]) -> None:
-        """Some keys of the configuration have changed."""
+        """Redistribute the partitions if num.replica.fetchers is among the `changed` keys."""
         if "num.replica.fetchers" in changed:
             self._is_resized.set()
 
     async def _spread(self) -> None:
-        """Over as many fetchers as there are to be now."""
+        """Redistribute the partitions over the configured number of fetchers."""
         for partition in list(self._of):
             async with self._spreading:
-                if partition in self._of:  # else somebody releases it
+                if partition in self._of:  # else it is being released
                     await self._release(partition)
                     if not (partition.is_leader or partition.removed):
                         self.follow(partition)
 
     async def release(self, partition: Partition) -> None:
-        """Follow nobody with it. Its log can be written to when this returns."""
+        """Stop fetching the partition. Its log is writable when this returns."""
         if self._spreading.locked():
             async with self._spreading:
                 pass
@@ -82,19 +82,19 @@ class Fetchers:
         fetcher.add(partition)
 
     def _drop(self, partition: Partition) -> None:
-        """Its log has failed. As long as it fetches, the leader takes it for a replica."""
+        """Stop fetching for a failed log, or the leader would still count it as a replica."""
         found = self._of.pop(partition, None)
         if found is not None:
             found[0].remove(partition)
 
     def _note_start(self, partition: Partition) -> None:
-        """Its log begins elsewhere, and not because its leader's does."""
+        """Tell the fetcher that the log start offset has moved independently of the leader's."""
         found = self._of.get(partition)
         if found is not None:
             found[0].note_start(partition)
 
     def is_right(self, partition: Partition, leader_id: int, leader_epoch: int) -> bool:
-        """Whether it follows that leader in that epoch."""
+        """Return True if the partition already follows that leader in that epoch."""
         found = self._of.get(partition)
         return found is not None and (found[0].leader_id, found[1]) == (leader_id, leader_epoch)
 

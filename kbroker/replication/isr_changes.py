@@ -1,7 +1,7 @@
 """Asks the controller to commit the ISRs that leaders want (AlterPartition, KIP-497).
 
-One request at a time, which takes along what has gathered meanwhile.
-Source: DefaultAlterPartitionManager, ReplicaManager.maybeShrinkIsr.
+One request is in flight at a time, and changes are batched meanwhile. Source:
+DefaultAlterPartitionManager, ReplicaManager.maybeShrinkIsr.
 """
 
 from __future__ import annotations
@@ -35,11 +35,11 @@ if TYPE_CHECKING:
     from kbroker.partitions.table import PartitionTable
 
 RETRY_S: Final = 0.05
-REFUSED_S: Final = 0.5  # then leaders look again at what the controller has refused
+REFUSED_S: Final = 0.5  # delay before leaders reconsider a rejected change
 CHANGES_A_REQUEST_MAX: Final = 5_000
 LOOKED_AT_A_TURN: Final = 200
-# After these the controller knows more than the leader, or has done what it was asked for: the next
-# metadata tell. After any other it is asked again.
+# Errors that are not retried: the controller has newer state or has applied the change, and the
+# next metadata will show it.
 FINAL: Final = frozenset(
     (
         *(ErrorCode.INELIGIBLE_REPLICA, ErrorCode.OPERATION_NOT_ATTEMPTED),
@@ -53,7 +53,7 @@ log = logging.getLogger("kbroker.replication")
 
 
 class IsrChanges:
-    """One broker's. What is asked for before `run` waits for it."""
+    """Queues a broker's ISR changes until `run` sends them."""
 
     def __init__(
         self,
@@ -74,7 +74,7 @@ class IsrChanges:
         self._have_brokers_changed = trio.Event()
         self._complaints = Complaints(trio.current_time)
 
-    # What leaders ask (IsrKeeper)
+    # The IsrKeeper interface
 
     def now_ms(self) -> int:
         return int(trio.current_time() * 1000)
@@ -91,21 +91,21 @@ class IsrChanges:
         self._is_wanted.set()
 
     def on_metadata(self, delta: ImageDelta) -> None:
-        """A listener of the metadata: a broker that was fenced may be back."""
+        """Recheck followers when brokers change, since a fenced one may be back."""
         if delta.brokers_changed:
             self._have_brokers_changed.set()
 
     # In the background
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Until cancelled."""
+        """Send ISR changes and check followers until cancelled."""
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._tell)
             nursery.start_soon(self._check)
             task_status.started()
 
     async def _check(self) -> None:
-        """Find followers that are behind, twice within the time that they may be."""
+        """Check for lagging followers twice per replica.lag.time.max.ms."""
         while True:
             with trio.move_on_after(self._config.replica_lag_time_max_ms / 2000):
                 await self._have_brokers_changed.wait()
@@ -132,7 +132,7 @@ class IsrChanges:
                     await trio.sleep(RETRY_S)
 
     async def _ask_controller(self, changes: Mapping[Partition, IsrChange]) -> bool:
-        """Whether each of them has its answer."""
+        """Send the ISR changes to the controller. Return True if none needs a retry."""
         try:
             request = isr_request(changes, self._config.node_id, self._own_epoch())
             response = await self._controller.send(request)
@@ -168,7 +168,7 @@ class IsrChanges:
         return is_done
 
     def _drop_old(self, changes: Mapping[Partition, IsrChange]) -> None:
-        """What a leader no longer wants is not asked for again."""
+        """Drop the changes that their leaders no longer want."""
         for partition, change in changes.items():
             followers = partition.followers
             if self._wanted.get(partition) is change and (
@@ -180,7 +180,7 @@ class IsrChanges:
 def isr_request(
     changes: Mapping[Partition, IsrChange], node_id: int, own_epoch: int
 ) -> AlterPartitionRequest:
-    """What the broker `node_id` asks in the life that has `own_epoch`."""
+    """Build an AlterPartition request from broker `node_id` at broker epoch `own_epoch`."""
     topics: dict[bytes, AlterPartitionRequestTopicData] = {}
     for partition, change in changes.items():
         topic = topics.setdefault(

@@ -23,7 +23,7 @@ EARLIEST: Final = -2
 async def leader_offset(
     connection: Connection, partition: Partition, node_id: int, timestamp: int
 ) -> int:
-    """The leader's log end (LATEST) or log start (EARLIEST). ClientError."""
+    """Fetch the leader's log end (LATEST) or start (EARLIEST). Raises ClientError on failure."""
     request = ListOffsetsRequest(
         replica_id=node_id,
         topics=[

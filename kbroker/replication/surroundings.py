@@ -1,4 +1,4 @@
-"""What all fetchers of one broker use."""
+"""The dependencies shared by a broker's fetchers."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Surroundings:
-    """`address_of` gives the host and port where this broker finds another one, if it does."""
+    """A fetcher's dependencies. `address_of` returns a broker's host and port, or None."""
 
     config: BrokerConfig
     clock: Clock

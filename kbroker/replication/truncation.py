@@ -1,6 +1,6 @@
-"""Where a follower's log and its leader's part, and how the follower cuts its own.
+"""Finds where a follower's log diverges from its leader's, and truncates it.
 
-Epochs alone decide (KIP-101, KIP-279, KIP-595), never the high watermark: the follower's may lie
+Only epochs decide (KIP-101, KIP-279, KIP-595), never the high watermark: the follower's may lie
 above or below what the leader has. Source: AbstractFetcherThread.getOffsetTruncationState.
 """
 
@@ -24,10 +24,9 @@ if TYPE_CHECKING:
 def truncation_offset(
     epochs: LeaderEpochCache, log_end_offset: int, leader_epoch: int, leader_end_offset: int
 ) -> int:
-    """Where to cut a log whose leader has `leader_epoch` up to `leader_end_offset`, and then other
-    records.
+    """Return the truncation offset, given that `leader_epoch` ends at `leader_end_offset`.
 
-    If the follower does not know that epoch, it keeps what is older, and asks again.
+    If the follower does not know that epoch, it keeps the older ones and asks again.
     """
     found = epochs.end_offset_for(leader_epoch, log_end_offset)
     if found.leader_epoch == leader_epoch:
@@ -38,22 +37,20 @@ def truncation_offset(
 
 
 class Cut:
-    """Drops the end of a log. Where the disk has no room for what has to be written, the rest is
-    done when it has.
-    """
+    """A truncation in progress. If the disk is full, it can resume when there is space."""
 
     def __init__(self, partition: Partition, steps: Iterator[Callable[[], None]]) -> None:
-        self.ended = trio.Event()  # the log is whole again, or offline
+        self.ended = trio.Event()  # the log is consistent again, or offline
         self._partition = partition
         self._steps = steps
-        self._step: Callable[[], None] | None = None  # which is not done
+        self._step: Callable[[], None] | None = None  # the unfinished step
         self._is_needed = trio.Event()
 
     async def go_on(self) -> None:
-        """To the end, even if it is cancelled: a log that is cut in part is not to be written to.
+        """Run the remaining steps, shielded because a half-truncated log must not be written to.
 
-        DiskFull: there is no room. If the partition is not offline then, `finish` does the rest.
-        Any other DiskError takes it offline.
+        Raises DiskFull if there is no space. `finish` then does the rest, unless the partition is
+        offline. Any other DiskError takes it offline.
         """
         with trio.CancelScope(shield=True):
             try:
@@ -66,7 +63,7 @@ class Cut:
                     self._give_up(error)
                 raise
             except BaseException:
-                # This ends the broker. Whoever waits in `hurry` cannot be cancelled.
+                # This stops the broker. Wake the callers of `hurry`, which cannot be cancelled.
                 self._partition.go_offline()
                 self.ended.set()
                 raise
@@ -74,8 +71,9 @@ class Cut:
         self.ended.set()
 
     async def finish(self, full: DiskFull, pause_s: float) -> None:
-        """Try again every `pause_s`. If there is still no room when the log is needed, or when the
-        task is cancelled, the partition goes offline.
+        """Retry every `pause_s`.
+
+        Go offline if cancelled, or if still full when the log is needed.
         """
         try:
             while not (self.ended.is_set() or self._is_needed.is_set()):
@@ -83,14 +81,14 @@ class Cut:
                     await self._is_needed.wait()
                 if self._partition.offline:
                     return
-                with suppress(DiskError):  # told when it came first, or the partition is offline
+                with suppress(DiskError):  # already reported, or the partition is offline
                     await self.go_on()
         finally:
             if not self.ended.is_set():
                 self._give_up(full)
 
     async def hurry(self) -> None:
-        """Somebody needs the log. Returns when it is whole, or offline."""
+        """Retry at once, and wait until the log is consistent or offline."""
         self._is_needed.set()
         await self.ended.wait()
 
@@ -101,10 +99,10 @@ class Cut:
 
 
 def truncate(partition: Partition, offset: int, now_ms: int) -> Cut:
-    """Drops what lies at or above `offset`."""
+    """Prepare a truncation of everything at or above `offset`."""
     return Cut(partition, truncation(partition.log, offset, now_ms))
 
 
 def start_over(partition: Partition, offset: int, now_ms: int) -> Cut:
-    """Drops everything: the leader's log starts at `offset`."""
+    """Prepare a full truncation that restarts the log at `offset`."""
     return Cut(partition, restart(partition.log, offset, now_ms))

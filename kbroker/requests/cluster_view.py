@@ -37,7 +37,7 @@ class ClusterView:
         self._nodes: dict[int, BrokerNode | None] = {}
 
     def node(self, node_id: int) -> BrokerNode | None:
-        """None for an unknown broker, and for one without this listener."""
+        """Return the broker's address, or None if it is unknown or lacks this listener."""
         try:
             return self._nodes[node_id]
         except KeyError:
@@ -48,12 +48,12 @@ class ClusterView:
         return node_id in self._brokers
 
     def nodes(self, *, fenced: bool = False) -> list[BrokerNode]:
-        """The brokers with this listener, by id; the fenced ones where asked."""
+        """Return the brokers with this listener, by id. `fenced` includes fenced ones."""
         found = (self.node(node_id) for node_id in sorted(self._brokers))
         return [node for node in found if node is not None and (fenced or not node.is_fenced)]
 
     def controller_id(self) -> int:
-        """Any live broker, which passes requests on to the controller; NO_NODE without one."""
+        """Pick a live broker, which forwards to the controller, or NO_NODE if there is none."""
         nodes = self.nodes()
         return self._services.rng.choice(nodes).node_id if nodes else NO_NODE
 

@@ -1,6 +1,4 @@
-"""What OffsetCommit and TxnOffsetCommit have in common: topics that do not exist are answered
-without the group, and the others as the group answers.
-"""
+"""Handles unknown topics in OffsetCommit and TxnOffsetCommit, without asking the coordinator."""
 
 from __future__ import annotations
 
@@ -31,8 +29,10 @@ NAME_AND_ID: Final = attrgetter("name", "topic_id")
 def take_out_unknown(
     request: OffsetCommitRequest, ctx: RequestContext, *, by_id: bool
 ) -> list[OffsetCommitResponseTopic]:
-    """Leaves in the request the partitions that exist, with their topic's name and id; errors for
-    the others. A topic without partitions is not answered.
+    """Remove unknown partitions from the request and return their errors.
+
+    The remaining topics get both name and id. A topic without partitions is left out of the
+    response.
     """
     image = ctx.services.image
     unknown: list[OffsetCommitResponseTopic] = []
@@ -75,9 +75,7 @@ def _failed(
 def merge(
     unknown: list[OffsetCommitResponseTopic], response: OffsetCommitResponse
 ) -> OffsetCommitResponse:
-    """Each topic once, what failed first (OffsetCommitResponse.Builder). If nothing is unknown, the
-    response stays as it is.
-    """
+    """Merge `unknown` into the response by topic, errors first (OffsetCommitResponse.Builder)."""
     if not unknown:
         return response
     return OffsetCommitResponse(topics=each_once((*unknown, *response.topics), NAME_AND_ID))

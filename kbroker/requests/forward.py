@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def forward(request: Request[ResponseT], ctx: NodeContext) -> Coroutine[Any, Any, ResponseT]:
-    """The handler of every API whose requests the controller decides alone.
+    """Forward a request to the controller, as the handler of any API that it decides alone.
 
     `controller/decisions.py` names the function that decides.
     """

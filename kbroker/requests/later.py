@@ -14,28 +14,28 @@ ResponseT = TypeVar("ResponseT")
 
 
 class Later(ABC, Generic[ResponseT]):
-    """What a handler returns where others will complete its response.
+    """A handler's result whose response other tasks will complete.
 
-    Whoever gets one calls `begin`, and then either `response` or `leave`. It can be awaited too.
+    The receiver calls `begin`, and then either `response` or `leave`. It can also be awaited.
     """
 
     __slots__ = ("timeout_s",)
 
     def __init__(self, timeout_s: float) -> None:
-        """`timeout_s`: when the response is to be asked for at the latest."""
+        """Create a result whose response must be collected within `timeout_s`."""
         self.timeout_s = timeout_s
 
     @abstractmethod
     def begin(self, tell: Callable[[], None]) -> None:
-        """`tell` is called once, perhaps at once, when there is nothing more to wait for."""
+        """Start waiting. `tell` is called once, possibly immediately, when the wait is over."""
 
     @abstractmethod
     def response(self) -> ResponseT:
-        """As things stand now."""
+        """Return the response in its current state."""
 
     @abstractmethod
     def leave(self) -> None:
-        """Nobody wants the response any more."""
+        """Abandon the response."""
 
     def __await__(self) -> Generator[object, object, ResponseT]:
         return self._wait().__await__()

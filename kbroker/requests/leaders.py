@@ -1,4 +1,4 @@
-"""Who leads a partition, for clients that have asked the wrong broker (KIP-951)."""
+"""Leader hints for clients that have asked the wrong broker (KIP-951)."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Leader(NamedTuple):
 def current_leader(
     partition: Partition | None, topic: str, index: int, services: Services
 ) -> Leader:
-    """`partition` is this broker's replica, if it has one: that may know more than the image."""
+    """Return the leader, preferring the local replica, which may be ahead of the image."""
     if partition is not None:
         return Leader(partition.leader_id, partition.leader_epoch)
     known = services.image.topics.get(topic)

@@ -28,13 +28,13 @@ _NAMES: Final = {level: name for name, level in LEVELS.items()}
 
 
 def levels() -> dict[str, str]:
-    """The loggers with the names of their levels in effect."""
+    """Return the name of each logger's effective level."""
     own = sorted(name for name in logging.root.manager.loggerDict if _is_own(name))
     return {name: _NAMES.get(get(name).getEffectiveLevel(), TRACE) for name in (ROOT, *own)}
 
 
 def is_known(name: str) -> bool:
-    """Whether it is one of those loggers."""
+    """Return True for the root logger and kbroker's existing loggers."""
     return name == ROOT or (_is_own(name) and name in logging.root.manager.loggerDict)
 
 

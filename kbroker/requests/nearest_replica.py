@@ -16,9 +16,9 @@ if TYPE_CHECKING:
 def nearest_replica(
     partition: Partition, rack: str, offset: int, services: Services, connection: ConnectionInfo
 ) -> int | None:
-    """The broker from which a consumer in this rack had better read at `offset`; None: from here.
+    """Return the preferred read replica for a consumer in `rack`, or None for this broker.
 
-    Of several the one that has most. One out of sync would send the consumer back before long.
+    The most caught-up ISR member wins. An out-of-sync replica would soon send the consumer back.
     """
     followers = partition.followers
     own = services.image.brokers.get(services.node_id)

@@ -1,4 +1,4 @@
-"""What handlers of requests with several parts (topics, partitions, resources) have in common."""
+"""Helpers for requests with several parts (topics, partitions, resources)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
     PartT = TypeVar("PartT")
 
-# By what topics are known, and where most messages have their partitions.
+# Accessors for a topic's key, and for its partitions in most messages.
 NAME: Final = attrgetter("name")
 TOPIC_ID: Final = attrgetter("topic_id")
 PARTITIONS: Final = attrgetter("partitions")
@@ -21,10 +21,7 @@ def each_once(
     key: Callable[[PartT], object],
     partitions: Callable[[PartT], list[Any]] = PARTITIONS,
 ) -> list[PartT]:
-    """Each topic once, where it is first named, with the partitions of all its mentions.
-
-    Kafka merges topics that are named twice. The first mention gets the partitions of the others.
-    """
+    """Merge repeated topics as Kafka does, adding their partitions to the first entry."""
     merged: dict[object, PartT] = {}
     for topic in topics:
         first = merged.setdefault(key(topic), topic)
@@ -34,7 +31,7 @@ def each_once(
 
 
 def completed(answers: Sequence[PartT | None], others: Sequence[PartT]) -> list[PartT]:
-    """The answers, with those of `others`, in their order, in the places that have none."""
+    """Fill the None entries of `answers` from `others`, in order."""
     assert sum(each is None for each in answers) == len(others), "each place gets an answer"
     rest = iter(others)
     return [next(rest) if each is None else each for each in answers]

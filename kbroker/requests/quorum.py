@@ -1,4 +1,4 @@
-"""Passes on what nodes ask a controller for themselves, and tells it which have connections."""
+"""Passes nodes' own requests to the controller, and tracks which nodes are connected."""
 
 from __future__ import annotations
 
@@ -23,8 +23,9 @@ if TYPE_CHECKING:
 
 
 async def ask_quorum(request: Request[ResponseT], ctx: ControllerContext) -> ResponseT:
-    """The handler of Vote (KIP-595) and its like: `controller/rpcs` reads and writes them, and
-    `controller/raft` answers.
+    """Handle Vote (KIP-595) and the other Raft requests.
+
+    `controller/rpcs` converts them, and `controller/raft` responds.
     """
     return cast(
         "ResponseT",
@@ -35,8 +36,8 @@ async def ask_quorum(request: Request[ResponseT], ctx: ControllerContext) -> Res
 def fetch_metadata(
     request: FetchRequest, ctx: ControllerContext
 ) -> Coroutine[Any, Any, FetchResponse]:
-    """`ask_quorum` for the request that every node of the cluster repeats."""
-    # From version 15 on the id stands in the state.
+    """Handle a Fetch of the metadata log, and record its sender as connected."""
+    # From v15 on, the id is in replica_state.
     _note_sender(max(request.replica_id, request.replica_state.replica_id), ctx, beats=False)
     return ask_quorum(request, ctx)
 
@@ -49,7 +50,7 @@ def forward_heartbeat(
 
 
 def _note_sender(node_id: int, ctx: ControllerContext, *, beats: bool) -> None:
-    """From the first such request on, the connection is that node's."""
+    """Associate the connection with the node on its first such request."""
     connection = ctx.connection
     if connection.on_close is None and node_id >= 0:
         ctx.services.connected(node_id, beats=beats)

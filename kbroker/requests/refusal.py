@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def refuse(request: Message, version: int, code: ErrorCode, message: str | None) -> Message:
-    """The response to `request` with the code, and the message where the response has one."""
+    """Build an error response with `code`, and `message` if it has a field for one."""
     assert request.API_KEY is not None
     response = API_TABLE[request.API_KEY].response()
     response.error_code = code  # type: ignore[attr-defined]

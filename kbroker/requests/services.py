@@ -1,7 +1,7 @@
-"""What a handler may use: the parts of the node, the header of the request, and its connection.
+"""The context of a handler: the node's parts, the request header and the connection.
 
-Handlers never import the node. A node builds `Services` once for the listeners of its broker, and
-`ControllerServices` for those of its controller. Dispatch builds a `RequestContext` for each
+Handlers never import the node. A node builds `Services` once for its broker listeners, and
+`ControllerServices` for its controller listeners. Dispatch builds a `RequestContext` for each
 request.
 """
 
@@ -41,14 +41,14 @@ if TYPE_CHECKING:
 
 
 class CloseConnection(Exception):
-    """The request cannot be answered on this connection any more; the text says why."""
+    """The connection must be closed instead of responding. The message says why."""
 
 
 @dataclass(slots=True, kw_only=True)
 class NodeServices:
-    """What the handlers of every listener may use."""
+    """The services available to handlers on every listener."""
 
-    is_broker: ClassVar[bool] = True  # not if the request came to the controller of this node
+    is_broker: ClassVar[bool] = True  # False on a controller listener
 
     node_id: int
     cluster_id: str
@@ -56,7 +56,7 @@ class NodeServices:
     configs: DynamicConfigs
     image: MetadataImage
     controller: ForwardingChannel
-    api_versions: tuple[ApiVersion, ...]  # what ApiVersions answers, from the API table
+    api_versions: tuple[ApiVersion, ...]  # for ApiVersions, from the API table
     kraft_version: Callable[[], int]  # the quorum's level, which the image does not hold
     supported_features: Mapping[str, tuple[int, int]]  # name -> lowest and highest level (KIP-584)
     authorizer: Authorizer | None = None
@@ -64,17 +64,17 @@ class NodeServices:
 
 @dataclass(slots=True, kw_only=True)
 class ControllerServices(NodeServices):
-    """For the listeners of a controller. `controller` does not look for another one."""
+    """The services on controller listeners, where `controller` never forwards."""
 
     is_broker: ClassVar[bool] = False
 
     leader_id: Callable[[], int | None]  # the active controller, as far as this node knows
     connected: Callable[..., object]  # as in Controller
     disconnected: Callable[..., object]
-    # What another node of the quorum asks: the request, its listener and its version.
+    # Handles a quorum peer's request, given its listener and version.
     answer_peer: Callable[[Message, str, int], Awaitable[Message]]
-    # A frame without its size, which a client sent to a broker; the answer, without its size too.
-    # RequestError if it is the controller's turn to refuse it all.
+    # Handles a forwarded frame and returns the response, both without size prefix. Raises
+    # RequestError to reject the whole envelope.
     answer_enveloped: Callable[[memoryview, ConnectionInfo], Awaitable[bytes]]
 
 
@@ -101,9 +101,7 @@ class Services(NodeServices):
     def endpoint(
         self, node_id: int, connection: ConnectionInfo
     ) -> tuple[str, int, str | None] | None:
-        """Host, port and rack where a client of this connection's listener finds a broker (KIP-951,
-        Metadata).
-        """
+        """Return a broker's host, port and rack on this listener (KIP-951, Metadata)."""
         broker = self.image.brokers.get(node_id)
         if broker is None:
             return None
@@ -138,7 +136,7 @@ class ConnectionInfo:
             self.lost()
 
     def lost(self) -> None:
-        """The client is gone, though a request of it may still be under way."""
+        """Run `on_close` because the client is gone, even if a request is still in flight."""
         self.is_lost = True
         actions, self.on_close = self.on_close or {}, None
         for action in actions.values():

@@ -1,6 +1,4 @@
-"""Whether records may be written as part of a transaction: Produce and TxnOffsetCommit ask before
-they write (KIP-890).
-"""
+"""Verifies transactional writes for Produce and TxnOffsetCommit (KIP-890)."""
 
 from __future__ import annotations
 
@@ -29,7 +27,7 @@ ADDING_PRODUCE_VERSION: Final = 12
 ADDING_COMMIT_VERSION: Final = 5
 TOPIC_IDS_VERSION: Final = 13
 
-# Producers may not know that these pass. They do know it of NOT_ENOUGH_REPLICAS.
+# Transient errors that producers may not retry, unlike NOT_ENOUGH_REPLICAS.
 _PASSING: Final = frozenset(
     (
         ErrorCode.NETWORK_EXCEPTION,
@@ -43,16 +41,16 @@ _PASSING: Final = frozenset(
 
 
 class NotAdmitted(RequestError):
-    """Its message is told to the producer."""
+    """A verification error whose message is sent to the producer."""
 
 
 class Admitted:
-    """What is known of the partitions that a transactional producer writes to."""
+    """The verification results for the partitions of a transactional Produce."""
 
     __slots__ = ("_refused", "verifications")
 
     def __init__(self) -> None:
-        # What an append has to name. None: nobody was asked, as configured.
+        # The verification to pass to each append, or None if verification is disabled.
         self.verifications: dict[Partition, Verification | None] = {}
         self._refused: dict[Partition, RequestError] = {}
 
@@ -60,18 +58,18 @@ class Admitted:
         self._refused[partition] = error
 
     def check(self, partition: Partition) -> None:
-        """RequestError if the producer may not write there."""
+        """Raise RequestError if the producer may not write to the partition."""
         if partition in self._refused:
             raise self._refused[partition]
         if partition not in self.verifications:
-            # It has come since, and is not part of the transaction.
+            # It was created after verification, and is not in the transaction.
             raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
 
 def admit(request: ProduceRequest, ctx: RequestContext) -> Admitted | Coroutine[Any, Any, Admitted]:
-    """Ask for all transactional batches of a request. RequestError that refuses all of it.
+    """Verify a request's transactional batches. Raises RequestError if the whole request fails.
 
-    Before a coroutine is returned, the records are copied: the connection needs its buffer.
+    The records are copied before a coroutine is returned, because the connection reuses its buffer.
     """
     assert request.transactional_id is not None
     version = ctx.api_version
@@ -143,7 +141,7 @@ def has_transactional_batch(request: ProduceRequest) -> bool:
 
 
 def _transactional(records: object) -> BatchHeader | None:
-    """The header of a transactional batch; of others, and of damaged ones, the append speaks."""
+    """Return a transactional batch's header, else None. The append reports damaged batches."""
     if not isinstance(records, memoryview) or len(records) < HEADER:
         return None
     header = BatchHeader(records)
@@ -151,7 +149,7 @@ def _transactional(records: object) -> BatchHeader | None:
 
 
 def _refusal(code: ErrorCode, version: int) -> RequestError:
-    """As ReplicaManager tells producers."""
+    """Translate a verification error for producers, as ReplicaManager does."""
     if code is ErrorCode.TRANSACTION_ABORTABLE and version < ADDING_PRODUCE_VERSION - 1:
         code = ErrorCode.INVALID_TXN_STATE
     if code is ErrorCode.INVALID_TXN_STATE:

@@ -23,7 +23,7 @@ class ListenerSettings:
     security: ListenerSecurity | None = None  # None: PLAINTEXT
 
     def address_of(self, bound: tuple[str, int]) -> tuple[str, int]:
-        """Where clients find a listener that is bound there. Port 0 stands for the port it got."""
+        """Return the address to advertise. Port 0 is replaced by the bound port."""
         host, port = self.advertised or bound
         return host, port or bound[1]
 
@@ -42,12 +42,12 @@ class BoundListeners:
         return iter(self._listeners)
 
     def bind(self, settings: ListenerSettings) -> tuple[str, int]:
-        """Bind every address of the host; the host and port of the first of them. OSError."""
+        """Bind all addresses of the host and return the first. Raises OSError on failure."""
         listeners = self._network.bind(settings.host, settings.port)
         self._listeners += ((settings, listener) for listener in listeners)
         return listeners[0].address
 
     def close(self) -> None:
-        """Give the addresses back. May be called again."""
+        """Release the addresses. Idempotent."""
         for _, listener in self._listeners:
             listener.close()

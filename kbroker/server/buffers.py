@@ -12,12 +12,12 @@ if TYPE_CHECKING:
 
 POOLED_BUFFER_BYTES = 256 * 1024
 POOLED_BUFFERS_MAX = 8
-# With more lent out, whoever waits for the rest of a request keeps what there is of it, no more.
+# Above this, a connection with a partial request copies it out and returns its buffer.
 LENT_BUFFERS_MAX = 32
 
 
 class BufferPool:
-    """Buffers of one size. What is returned beyond a few is left to the garbage collector."""
+    """A pool of equal-sized buffers. Surplus ones are left to the garbage collector."""
 
     __slots__ = ("_free", "lent")
 
@@ -27,7 +27,7 @@ class BufferPool:
 
     @property
     def is_scarce(self) -> bool:
-        """Whether a buffer is not to be kept over a wait."""
+        """Whether connections should return their buffer before they wait."""
         return self.lent > LENT_BUFFERS_MAX
 
     def take(self) -> bytearray:
@@ -35,7 +35,7 @@ class BufferPool:
         return self._free.pop() if self._free else bytearray(POOLED_BUFFER_BYTES)
 
     def give_back(self, buffer: bytearray) -> None:
-        """A buffer that nothing refers to any more. One that is not of the pool is left alone."""
+        """Return an unreferenced buffer to the pool. Buffers of other sizes are ignored."""
         if len(buffer) != POOLED_BUFFER_BYTES:
             return
         self.lent -= 1
@@ -44,11 +44,11 @@ class BufferPool:
 
 
 class RequestMemory:
-    """`queued.max.request.bytes`, as Kafka's SimpleMemoryPool: a request that has begun to arrive
-    takes its whole size, which is granted where anything at all is left. So whoever was granted it
-    can go on to the end, and all together are over the limit by one request at most.
+    """Enforces `queued.max.request.bytes`, like Kafka's SimpleMemoryPool.
 
-    A request that comes whole, or in one go, is handled where it is and takes nothing.
+    A partly received request reserves its whole size, which is granted if any memory is left. It
+    can therefore always complete, and the limit is exceeded by at most one request. A request that
+    arrives in one read is handled in place and reserves nothing.
     """
 
     __slots__ = ("_left", "_waiting", "is_limited")
@@ -59,8 +59,9 @@ class RequestMemory:
         self._waiting: dict[Callable[[], None], None] = {}  # in the order in which they came
 
     def take(self, size: int, again: Callable[[], None]) -> bool:
-        """Whether there is memory for a request, which `give_back` must return. If not, `again` is
-        called when there is some: it is to ask once more.
+        """Reserve `size` bytes until `give_back`, and return True.
+
+        If memory is exhausted, return False and call `again` when the caller should retry.
         """
         if self._left <= 0:
             self._waiting[again] = None
@@ -69,7 +70,7 @@ class RequestMemory:
         return True
 
     def forget(self, again: Callable[[], None]) -> None:
-        """Whoever waited with it waits no more."""
+        """Cancel a wait for memory."""
         self._waiting.pop(again, None)
 
     def give_back(self, size: int) -> None:

@@ -1,11 +1,11 @@
-"""One client connection: reads requests and writes the answers in the order of the requests.
+"""One client connection: reads requests and writes the responses in request order.
 
-`read` takes what has arrived, gives each whole frame to dispatch, and sends the answers together.
-Most requests are answered so, without a task. If an answer must wait, or cannot be sent at once, a
-task sees to it, and nothing is read until it has, as Kafka mutes a channel. Behind a Produce that
-waits for other replicas, more of them are handled, and their answers stand in line (`line.py`), up
-to a number. Any other request is handled when those before it are answered, so that its answer
-does not lack what they have changed.
+`read` dispatches each complete frame that has arrived, and sends the responses together. Most
+requests need no task. If a response must wait, or cannot be sent at once, a task takes over and
+reading pauses, as Kafka mutes a channel. While a Produce waits for replicas, a limited number of
+further Produce requests are handled and their responses queued (`line.py`). Any other request waits
+for the earlier responses, so that it sees their effects.
+
 Limits: `PENDING_MAX`, `socket.request.max.bytes` and `queued.max.request.bytes`.
 """
 
@@ -40,25 +40,24 @@ if TYPE_CHECKING:
     from .workers import Worker, Workers
 
     _Last = Answer | Deferred | Pending | CloseConnection | InTurn
-    # Of one turn: answers to be sent at once, what comes after them and may have to wait, and
-    # whether there is no whole frame left.
+    # The result of a turn: responses to send now, a last result that may have to wait, and whether
+    # all complete frames were handled.
     _Taken = tuple[list[bytes], _Last | None, bool]
     _Waiting = Coroutine[object, object, None]
 
-# Answers of one connection that wait. Java's producer keeps 5 in flight.
+# Queued responses per connection. Java's producer keeps 5 requests in flight.
 PENDING_MAX = 100
 FILE_SEND_BYTES_MAX = 1 << 18
-# What is looked for in the page cache, and read into it, at a time: what is there must be sent
-# before it goes again.
+# Bytes checked and read into the page cache at a time. They must be sent before they are evicted.
 READ_AHEAD_BYTES_MAX = 1 << 20
-# A client that has not read for longer may find that it went.
+# If the client stalls for longer, the pages may have been evicted.
 RESIDENT_S = 1.0
-# What is answered of one packet before it is sent and other connections have their turn: small
-# requests may have large answers.
+# Limits on one turn before responses are sent and other connections run. Small requests may have
+# large responses.
 REQUESTS_A_TURN_MAX = 64
 ANSWERED_BYTES_MAX = 64 * 1024
 _REQUEST_SHARE = ANSWERED_BYTES_MAX // REQUESTS_A_TURN_MAX
-_PRODUCE = ApiKey.PRODUCE.to_bytes(2, "big")  # as a request begins
+_PRODUCE = ApiKey.PRODUCE.to_bytes(2, "big")  # the first bytes of a request
 _TLS_HANDSHAKE = 0x1603  # as a ClientHello begins
 CLOSED = (trio.BrokenResourceError, trio.ClosedResourceError, OSError)
 
@@ -72,10 +71,10 @@ class Shared:
     dispatcher: Dispatcher | SaslSession
     buffers: BufferPool
     memory: RequestMemory
-    disk_threads: trio.CapacityLimiter  # of those that read what is to be sent from the disk
+    disk_threads: trio.CapacityLimiter  # for read-ahead
     readiness: ReadinessSource
-    workers: Workers  # who wait for answers
-    closed: Callable[[Connection], None]  # told when one has ended
+    workers: Workers  # tasks that wait for responses
+    closed: Callable[[Connection], None]  # called when one has closed
 
 
 class Connection:
@@ -103,20 +102,20 @@ class Connection:
         self.info = info
         self.is_closed = False
         self.is_ending = False  # it was told to stop, or is closed
-        # Since when (Trio's time) it waits, be it for a request, an answer, or for the client to
-        # read: of someone who waits now.
+        # When the current wait began, on Trio's clock: for a request, a response, or the client to
+        # read.
         self.waits_since = trio.current_time()
         self._transport = transport
         self._shared = shared
-        self._buffer: bytearray | None = None  # what has been received and not handled, if any
-        self._end = 0  # of that
-        self._taken_bytes = 0  # of `memory`, for the request that is half received
+        self._buffer: bytearray | None = None  # received but unhandled bytes
+        self._end = 0  # bytes used in `_buffer`
+        self._taken_bytes = 0  # `memory` reserved for a partial request
         self._lacks_memory = False
         self._throttling: trio.CancelScope | None = None  # of the wait that a quota imposes
-        self._is_busy = False  # a task sees to an answer, and nothing is read
-        self._is_muted = False  # `readiness` tells nothing of it
-        self._line: Line | None = None  # while answers wait and reading goes on
-        self._workers: list[Worker] = []  # at work for it
+        self._is_busy = False  # a task handles a response; reading is paused
+        self._is_muted = False  # removed from `readiness`
+        self._line: Line | None = None  # while responses are queued
+        self._workers: list[Worker] = []  # working for this connection
         shared.readiness.add(transport, self)
 
     def stop(self) -> None:
@@ -128,7 +127,7 @@ class Connection:
         self._settle()
 
     def close(self) -> None:
-        """End it now, whatever is still to be answered."""
+        """Close the connection now, dropping any outstanding responses."""
         if self.is_closed:
             return
         self.is_closed = self.is_ending = True
@@ -152,17 +151,17 @@ class Connection:
     # Reading.
 
     def read(self, now_s: float) -> None:
-        """Take what has come, and answer it as far as that goes without waiting."""
+        """Read the available bytes, and respond as far as possible without waiting."""
         if self._is_busy:
             if self.info.on_close is not None and self._transport.is_at_end():
-                self.info.lost()  # what is under way goes on: its sender may not wait for an answer
+                self.info.lost()  # the request continues: its sender may expect no response
             self._mute()
             return
         self.waits_since = now_s
         try:
             waiting = self._turn() if self._receive() else None
         except CLOSED:
-            self.close()  # the peer cut the connection, which is its right at any time
+            self.close()  # the peer may disconnect at any time
         except CloseConnection as error:
             self._refuse(error)
         else:
@@ -171,7 +170,7 @@ class Connection:
                 self._begin(self._work(waiting))
 
     def _receive(self) -> bool:
-        """Whether something has come."""
+        """Read into the buffer. Return True if bytes arrived."""
         buffer, end = self._buffer, self._end
         if buffer is None:
             buffer = self._buffer = self._shared.buffers.take()
@@ -184,15 +183,13 @@ class Connection:
             self._keep(buffer, end)
             return False
         if not received:
-            self.close()  # the peer is gone: nobody waits for answers
+            self.close()  # the peer is gone, so drop its responses
             return False
         self._end = end + received
         return True
 
     def _turn(self) -> _Waiting | None:
-        """Answer what belongs to one turn of what has been received. What has to wait, be it only
-        for others to have their turn, is returned.
-        """
+        """Handle one turn of requests. Return a coroutine if it must wait or yield to others."""
         while True:
             ready, last, is_done = self._take_frames()
             if ready:
@@ -262,7 +259,7 @@ class Connection:
         return ready, last, is_done
 
     def _keep(self, buffer: bytearray, end: int) -> None:
-        """What is there of a request, and no more of a buffer than that if others need some."""
+        """Keep a partial request, copying it out of the pooled buffer if buffers are scarce."""
         pool = self._shared.buffers
         if not end:
             pool.give_back(buffer)
@@ -273,9 +270,9 @@ class Connection:
         self._end = end
 
     def _larger(self, full: bytearray) -> bytearray:
-        """A buffer with the same begin of a frame, and room for more of it.
+        """Move a partial frame into a larger buffer.
 
-        It grows as bytes arrive, so that a claimed size alone costs no memory.
+        The buffer grows as bytes arrive, so that a claimed size alone costs no memory.
         """
         end = len(full)
         if end < POOLED_BUFFER_BYTES:
@@ -287,7 +284,7 @@ class Connection:
         return larger
 
     def _take_memory(self) -> None:
-        """For the request that is half received. Nothing more is read before there is some."""
+        """Reserve memory for the partial request, and pause reading until it is granted."""
         assert self._buffer is not None
         size = _frame_size(self._buffer)
         self._lacks_memory = not self._shared.memory.take(size, self._take_memory)
@@ -307,7 +304,7 @@ class Connection:
             self._shared.readiness.remove(self._transport)
 
     def _settle(self) -> None:
-        """Go on reading, or end, if nothing is in the way of it any more."""
+        """Resume reading, or finish closing, once nothing blocks it."""
         if self._is_busy or self.is_closed:
             return
         if self.is_ending:
@@ -330,7 +327,7 @@ class Connection:
             worker.cancel()
 
     async def run(self, worker: Worker, work: Awaitable[None]) -> None:
-        """In a task of `worker`."""
+        """Await `work` in the task of `worker`, and close the connection if it fails."""
         try:
             await work
         except CLOSED:
@@ -341,7 +338,7 @@ class Connection:
             self._workers.remove(worker)
 
     async def _work(self, waiting: _Waiting | None) -> None:
-        """Wait, and go on with what has been received. Meanwhile nothing is read."""
+        """Await `waiting`, then handle the buffered requests. Reading is paused meanwhile."""
         while waiting is not None:
             self.waits_since = trio.current_time()
             await waiting
@@ -351,7 +348,7 @@ class Connection:
         self._settle()
 
     def _see_to(self, last: _Last) -> _Waiting | None:
-        """To the last answer of a turn. What has to wait is returned."""
+        """Handle the last result of a turn. Return a coroutine if it must wait."""
         line = self._line
         if isinstance(last, CloseConnection):
             if line is None:
@@ -373,7 +370,7 @@ class Connection:
         return line.wait_shorter(PENDING_MAX) if len(line) >= PENDING_MAX else None
 
     async def _finish(self, unsent: memoryview, last: _Last | None) -> None:
-        """Send the rest of a turn's answers, then see to the last."""
+        """Send the rest of a turn's responses, then handle its last result."""
         try:
             await self._send_rest(unsent, False)
         except BaseException:
@@ -384,9 +381,7 @@ class Connection:
             await waiting
 
     def _wait_in_vain(self, last: _Last | None) -> None:
-        """The connection ends. A request that has been handled as far as it goes without waiting
-        begins to wait now, and is cancelled.
-        """
+        """Abandon a turn's last result on a closing connection. A coroutine starts cancelled."""
         if isinstance(last, Pending):
             last.later.leave()
         elif isinstance(last, Deferred):
@@ -409,12 +404,12 @@ class Connection:
             await waiting
 
     async def _send_line(self, line: Line) -> None:
-        """Until there is nothing in it."""
+        """Send queued responses until the queue is empty."""
         while line:
             count, answers = await line.take()
             for answer in answers:
                 await self._send(answer)
-            # Only once they are sent: whoever reads sends by itself where there is no line.
+            # Drop only after sending: without a queue, the reader sends directly.
             line.drop(count)
         self._line = None
         self.waits_since = trio.current_time()
@@ -423,7 +418,7 @@ class Connection:
     # Sending.
 
     def _send_now(self, data: bytes, last: _Last | None) -> memoryview | None:
-        """What the client does not take at once. `last` comes behind it."""
+        """Send without waiting and return the unsent rest. Abandon `last` if sending fails."""
         try:
             sent = self._transport.send_nowait(data, False)
         except BlockingIOError:
@@ -466,7 +461,7 @@ class Connection:
                 continue
 
     async def _send_file(self, chunk: FileRange) -> None:
-        """In pieces, and never waiting for the disk but in a thread: others have their turn."""
+        """Send a file range in chunks, yielding between them. Disk reads happen in a thread."""
         transport, file = self._transport, chunk.file
         position, end = chunk.position, chunk.position + chunk.size
         resident_to = position
@@ -510,7 +505,7 @@ async def _let_others_run() -> None:
 
 
 async def _close_in_turn(line: Line, error: CloseConnection) -> None:
-    """Those before it are answered first: who is not may send its records again."""
+    """Close after the queued responses are sent, or the client might resend those records."""
     await line.wait_shorter(1)
     raise error
 
@@ -529,5 +524,5 @@ def _bad_size(size: int, request_bytes_max: int) -> str:
 
 
 def _frame_size(buffer: bytearray) -> int:
-    """Bytes of the frame at the start of `buffer`, its size field included."""
+    """Return the size of the first frame in `buffer`, including its size field."""
     return 4 + int.from_bytes(buffer[:4], "big")

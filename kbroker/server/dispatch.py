@@ -1,8 +1,7 @@
-"""From a frame to its answer: parse the header, check the version, decode, handle, encode.
+"""Turns a frame into a response: parse the header, check the version, decode, handle, encode.
 
-A frame that is no request of a served API at a served version closes the connection, as in Kafka
-(SocketServer.Processor: InvalidRequestException). Only ApiVersions answers a version that it does
-not know.
+A frame with an unsupported API or version closes the connection, as in Kafka
+(SocketServer.Processor: InvalidRequestException). Only ApiVersions responds to an unknown version.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ if TYPE_CHECKING:
 
     Answer = bytes | list[bytes | Blob]
 
-# In an answer of so many bytes, to copy records costs less than to send them from their file.
+# Up to this response size, copying records is cheaper than sending them from their file.
 READ_BYTES_MAX = 16 * 1024
 
 _SIZE = Struct(">i")
@@ -56,18 +55,18 @@ class Meter(Protocol):
 
 @dataclass(slots=True)
 class Deferred:
-    """An answer that has to wait, and the connection's next request with it.
+    """A response that must wait, and that blocks the connection's next request.
 
-    Whoever gets one awaits `coroutine`, be it only to cancel it.
+    The receiver must await `coroutine`, even if only to cancel it.
     """
 
     coroutine: Coroutine[object, object, Answer | Pending | None]
 
 
 class Pending:
-    """An answer that others complete. The next request need not wait for it.
+    """A response that other tasks complete, and that does not block the next request.
 
-    Whoever gets one begins `later`, and then takes the answer or leaves.
+    The receiver begins `later`, and then takes the response or leaves.
     """
 
     __slots__ = ("_ctx", "_request", "_route", "later")
@@ -81,7 +80,7 @@ class Pending:
         self._ctx = ctx
 
     def take(self) -> Answer | None:
-        """CloseConnection."""
+        """Encode the response. Raises CloseConnection if it cannot carry its error."""
         try:
             return _respond(self._route, self._request, self._ctx, self.later.response())
         except (CloseConnection, AssertionError):
@@ -105,12 +104,12 @@ class _Route:
 
 
 def _is_for_clients(api: Api) -> bool:
-    """Whether a broker may have taken it from a client for the controller to decide."""
+    """Return True if brokers may forward this API from clients to the controller."""
     return api.request in DECISIONS and "broker" in API_TABLE[api.key].listeners
 
 
 class Dispatcher:
-    """Answers the frames of all connections of one broker."""
+    """Dispatches the frames of all connections of one broker."""
 
     def __init__(
         self,
@@ -121,7 +120,7 @@ class Dispatcher:
         *,
         enforces_quotas: bool = False,
     ) -> None:
-        """`limits` of what is decoded of a request."""
+        """Create a dispatcher that decodes requests within `limits`."""
         self.limits = limits
         self._enforces_quotas = enforces_quotas
         # Each table's handlers take the context that its services make.
@@ -153,10 +152,10 @@ class Dispatcher:
     def dispatch(
         self, view: memoryview, connection: ConnectionInfo
     ) -> Answer | Deferred | Pending | None:
-        """The answer to one frame (without its size), or what to wait for; None where the API
-        answers nothing.
+        """Handle one frame, given without its size prefix.
 
-        Raises CloseConnection.
+        Returns the response, something to wait for, or None if there is no response. Raises
+        CloseConnection if the frame is malformed or unsupported.
         """
         try:
             header = frame.parse_request_header(view, self.limits)
@@ -212,9 +211,9 @@ class Dispatcher:
             return _failed(route, request, ctx, error)
 
     async def answer_enveloped(self, view: memoryview, connection: ConnectionInfo) -> bytes:
-        """To a request that a broker passes on: the answer, without its size.
+        """Handle a forwarded request and return the response without its size prefix.
 
-        RequestError NOT_CONTROLLER or INVALID_REQUEST: the whole envelope is refused.
+        Raises RequestError (NOT_CONTROLLER or INVALID_REQUEST) to reject the whole envelope.
         """
         try:
             header = frame.parse_request_header(view, self.limits)
@@ -264,7 +263,7 @@ class Dispatcher:
             return _failed(route, request, ctx, error)
 
     def _route(self, key: int, version: int) -> _Route | None:
-        """None: ApiVersions at a version that we do not know, which alone has an answer."""
+        """Build a route. Return None for an unknown ApiVersions version, which gets a response."""
         api = self._apis.get(key)
         if api is None:
             raise CloseConnection(f"API key {key} is not supported")
@@ -312,7 +311,7 @@ def _frame(route: _Route, correlation_id: int, response: Message) -> Answer:
 
 
 def _joined(chunks: list[bytes | Blob]) -> bytes | None:
-    """A small answer in one piece, unless a part of it would have to wait for the disk."""
+    """Join a small response into one buffer. Return None if that would read from the disk."""
     parts: list[bytes | bytearray | Blob] = []
     for chunk in chunks:
         part = chunk.read_resident() if isinstance(chunk, FileRange) else chunk
@@ -325,7 +324,7 @@ def _joined(chunks: list[bytes | Blob]) -> bytes | None:
 def _failed(
     route: _Route, request: Message, ctx: RequestContext, error: Exception
 ) -> Answer | None:
-    """Errors with a code by their code; any other is logged and answered UNKNOWN_SERVER_ERROR."""
+    """Build an error response. Errors without a code are logged and become UNKNOWN_SERVER_ERROR."""
     refused = refusal(error, f"{route.api.name} v{ctx.api_version}")
     message = None if refused.code is ErrorCode.UNKNOWN_SERVER_ERROR else refused.message
     response = route.api.refuse(request, ctx.api_version, refused.code, message)

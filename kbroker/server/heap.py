@@ -14,13 +14,13 @@ import trio
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-# So many fewer connections than there were are worth a look at the heap, once no more go.
+# Trim when the connection count is this far below its peak and has stopped falling.
 FEWER_MIN = 256
 CALM_S = 2.0
 
 
 class HeapTrimmer:
-    """Told of each connection that comes or goes; `run` trims after many have gone."""
+    """Tracks the number of connections, and trims the heap after many have closed."""
 
     def __init__(self, trim: Callable[[], Awaitable[None]] | None = None) -> None:
         self._trim = trim or _trim
@@ -29,7 +29,7 @@ class HeapTrimmer:
         self._many_gone = trio.Event()
 
     def count(self, connections: int) -> None:
-        """There are so many connections now."""
+        """Record the current number of connections."""
         self._count = connections
         if connections > self._peak:
             self._peak = connections
@@ -42,7 +42,7 @@ class HeapTrimmer:
             count = self._count
             await trio.sleep(CALM_S)
             if self._count < count:
-                continue  # they are still going
+                continue  # still falling
             self._many_gone = trio.Event()
             self._peak = self._count
             await self._trim()

@@ -57,10 +57,10 @@ class _ListenerLimits:
 
 
 class ConnectionLimits:
-    """The counts of one broker. `changed` takes over new values of the configuration."""
+    """Counts and limits a broker's connections. `changed` reloads the configuration."""
 
     def __init__(self, config: BrokerConfig, look_up: Callable[[str], Iterable[str]]) -> None:
-        """`look_up`: the addresses of a host, as `Network.look_up`."""
+        """Create the limits. `look_up` resolves a host, like `Network.look_up`."""
         self._config = config
         self.overrides = HostOverrides(look_up)
         self._by_host: dict[str, int] = {}
@@ -76,25 +76,25 @@ class ConnectionLimits:
         self._read()
 
     def changed(self, keys: Iterable[str]) -> None:
-        """These keys, or those of a listener among them, have new values."""
+        """Reload the limits if any of the changed `keys` affects them."""
         if any(key in _KEYS or key.startswith("listener.name.") for key in keys):
             self._read()
             self._may_have_room.set()
 
     async def wait_for_turn(self, listener: str) -> None:
-        """Returns when one more connection that has been accepted there may be served."""
+        """Wait until the rate and count limits allow another connection on the listener."""
         limits = self._listeners[listener]
         now_s = trio.current_time()
         wait_s = self._delay_s(limits, now_s)
         if wait_s > 0:
             await trio.sleep_until(now_s + wait_s)
         while not self._has_room(limits):
-            if self._may_have_room.is_set():  # else others wait for it, at other listeners
+            if self._may_have_room.is_set():  # else other listeners are waiting on it
                 self._may_have_room = trio.Event()
             await self._may_have_room.wait()
 
     def admit(self, listener: str, host: str) -> bool:
-        """Count a connection from `host` in; False: it is over max.connections.per.ip."""
+        """Count a connection from `host`. Return False if it exceeds max.connections.per.ip."""
         count = self._by_host.get(host, 0)
         if count >= self.overrides.get(host, self._config.max_connections_per_ip):
             if self._complaints.is_news(host):
@@ -110,7 +110,7 @@ class ConnectionLimits:
         return self._listeners[listener].is_protected
 
     def release(self, listener: str, host: str) -> None:
-        """Count it out."""
+        """Stop counting a closed connection."""
         self._total -= 1
         self._listeners[listener].count -= 1
         self._by_host[host] -= 1
@@ -119,8 +119,9 @@ class ConnectionLimits:
         self._may_have_room.set()
 
     def cut_excess(self, connections: Iterable[Connection]) -> None:
-        """Close the longest idle where there are more than the broker may have: its limit was
-        lowered, or brokers have come.
+        """Close the longest idle connections above max.connections.
+
+        An excess arises when the limit is lowered or other brokers connect.
         """
         excess = self._total - self._config.max_connections
         if excess <= 0:
@@ -142,7 +143,7 @@ class ConnectionLimits:
             )
 
     async def close_idle(self, connections: Iterable[Connection]) -> None:
-        """Close who is silent for too long, until cancelled."""
+        """Close idle connections until cancelled."""
         while True:
             idle_s = self._config.connections_max_idle_ms / 1000
             if idle_s < 0:
@@ -164,7 +165,7 @@ class ConnectionLimits:
             await trio.sleep(min(max(wait_s, IDLE_POLL_S_MIN), IDLE_POLL_S_MAX))
 
     def _delay_s(self, limits: _ListenerLimits, now_s: float) -> float:
-        """How long a connection that comes now has to wait for the rates to be kept."""
+        """Record a new connection, and return the delay that keeps it within the rate limits."""
         longest_s = float(self._config.quota_window_size_seconds)
         limits.rate.record(now_s)
         delay_s = limits.rate.delay_s(limits.rate_most, now_s, longest_s)

@@ -1,6 +1,6 @@
-"""The answers of one connection that wait while it goes on reading.
+"""The queue of a connection's waiting responses while it continues to read.
 
-One task sends them in the order of their requests, and those that are there together in one piece.
+One task sends them in request order, and joins consecutive ready ones into one write.
 """
 
 from __future__ import annotations
@@ -16,36 +16,36 @@ if TYPE_CHECKING:
 
 
 class Slot:
-    """The place of one answer."""
+    """One response's entry in the queue."""
 
     __slots__ = ("answer", "deadline_s", "is_ready", "pending")
 
     def __init__(self) -> None:
         self.answer: Answer | None = None
-        self.pending: Pending | None = None  # who has the answer, if it is not here
-        self.deadline_s = math.inf  # Trio's time, when `pending` has to have it
+        self.pending: Pending | None = None  # supplies the response if `answer` is unset
+        self.deadline_s = math.inf  # for `pending`, on Trio's clock
         self.is_ready = False
 
 
 class InTurn:
-    """The next request is to be handled when all those in line are answered."""
+    """Signals that the next request must wait until all queued responses are sent."""
 
 
 class Line:
-    """From the first answer that has to wait until there is none left."""
+    """A response queue, which exists from the first waiting response until it is empty."""
 
     __slots__ = ("_drained", "_is_first_ready", "_slots")
 
     def __init__(self) -> None:
         self._slots: list[Slot] = []
-        self._is_first_ready: trio.Event | None = None  # of the task that waits for it
-        self._drained: trio.Event | None = None  # of a task that waits for a shorter line
+        self._is_first_ready: trio.Event | None = None  # wakes the sender
+        self._drained: trio.Event | None = None  # wakes `wait_shorter`
 
     def __len__(self) -> int:
         return len(self._slots)
 
     def put(self, answer: Answer) -> None:
-        """An answer that is there already, behind the others."""
+        """Queue a response that is already complete."""
         slot = Slot()
         slot.answer = answer
         self._slots.append(slot)
@@ -64,8 +64,9 @@ class Line:
             self._is_first_ready.set()
 
     async def take(self) -> tuple[int, list[Answer]]:
-        """Wait for the first answer. Returns how many are there in a row, and what to send of them:
-        `drop` so many once that is sent. CloseConnection.
+        """Wait for the first response. Return the number of leading ready slots and their data.
+
+        `drop` that many after sending. Raises CloseConnection if a response cannot be built.
         """
         first = self._slots[0]
         if not first.is_ready:
@@ -76,7 +77,7 @@ class Line:
             first.is_ready = True  # or out of time
         ready = list(takewhile(lambda slot: slot.is_ready, self._slots))
         answers: list[Answer] = []
-        small: list[bytes] = []  # that follow each other
+        small: list[bytes] = []  # consecutive responses to join
         for slot in ready:
             pending, slot.pending = slot.pending, None
             answer = slot.answer if pending is None else pending.take()
@@ -92,19 +93,19 @@ class Line:
         return len(ready), answers
 
     def drop(self, count: int) -> None:
-        """They are sent."""
+        """Remove `count` sent responses from the queue."""
         del self._slots[:count]
         if self._drained is not None:
             self._drained.set()
 
     async def wait_shorter(self, length: int) -> None:
-        """Until it is shorter than that."""
+        """Wait until the queue is shorter than `length`."""
         while len(self._slots) >= length:
             self._drained = trio.Event()
             await self._drained.wait()
 
     def leave(self) -> None:
-        """The client is gone."""
+        """Abandon all pending responses because the client is gone."""
         for slot in self._slots:
             if slot.pending is not None:
                 slot.pending.later.leave()

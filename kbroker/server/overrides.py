@@ -23,10 +23,10 @@ log = logging.getLogger("kbroker.server")
 
 
 class HostOverrides:
-    """One broker's. `run` looks names up."""
+    """A broker's per-host connection limits. `run` resolves host names."""
 
     def __init__(self, look_up: Callable[[str], Iterable[str]]) -> None:
-        """`look_up`: the addresses of a host; OSError if it has none. It may block."""
+        """Create the overrides. `look_up` resolves a host, and may block or raise OSError."""
         self._look_up = look_up
         self._text = ""
         self._limits: dict[str, int] = {}  # by host, as it is written
@@ -36,11 +36,11 @@ class HostOverrides:
         self._changed = trio.Event()
 
     def get(self, address: str, default: int) -> int:
-        """The most connections from there."""
+        """Return the connection limit for `address`."""
         return self._by_address.get(address, default)
 
     def set(self, text: str) -> None:
-        """The key's value. All its names are looked up again, for they may have moved."""
+        """Apply a new value, and resolve all its names again since their addresses may change."""
         if text == self._text:
             return
         self._text = text
@@ -51,7 +51,7 @@ class HostOverrides:
         self._changed.set()
 
     async def settle(self) -> None:
-        """Returns when every name of the newest value has been looked up."""
+        """Resolve every name in the latest value."""
         while self._wanted:
             wanted = self._wanted
             host = next(iter(wanted))
@@ -64,17 +64,17 @@ class HostOverrides:
             else:
                 self._found[host] = tuple(found)
                 self._combine()
-            del wanted[host]  # of the value of then: a newer one has its names looked up once more
+            del wanted[host]  # a newer value has its own dict
 
     async def run(self) -> None:
-        """Look up what changes bring, until cancelled."""
+        """Resolve names after each change, until cancelled."""
         while True:
             await self._changed.wait()
             self._changed = trio.Event()
             await self.settle()
 
     def _combine(self) -> None:
-        """Of several that name one address the last counts."""
+        """Rebuild the limits by address. If several hosts share an address, the last wins."""
         self._by_address = {
             address: most
             for host, most in self._limits.items()
@@ -83,7 +83,7 @@ class HostOverrides:
 
 
 def _address(host: str) -> str | None:
-    """The host as peers are called, if it is an address; None: it is a name."""
+    """Normalize an IP address to the format of peer addresses. Return None for a name."""
     for family in (socket.AF_INET, socket.AF_INET6):
         try:
             return plain_address(socket.inet_ntop(family, socket.inet_pton(family, host)))

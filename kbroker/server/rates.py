@@ -38,7 +38,7 @@ class SampledRate:
         self._samples[-1].count -= amount
 
     def delay_s(self, bound: float, now_s: float, longest_s: float) -> float:
-        """How long nothing may happen for the rate to come down to `bound` (QuotaUtils)."""
+        """Return the idle time needed for the rate to fall to `bound` (QuotaUtils)."""
         count, elapsed_s = self._measure(now_s)
         if count <= bound * elapsed_s:
             return 0.0
@@ -47,7 +47,7 @@ class SampledRate:
         return min(count / bound - elapsed_s, longest_s)
 
     def _measure(self, now_s: float) -> tuple[float, float]:
-        """What is counted, and the seconds it is counted over: all windows but one at the least."""
+        """Return the event count and its period in seconds, at least all windows but one."""
         expired_s = now_s - self._windows * self._window_s
         valid = [each for each in self._samples if each.last_s > expired_s]
         if not valid:

@@ -22,10 +22,10 @@ TURN_S = 0.002
 
 
 class Reader(Protocol):
-    """Who is told."""
+    """A connection that is notified when its socket is readable."""
 
     def read(self, now_s: float) -> None:
-        """There is something to read, or the end of it. Trio's time is `now_s`."""
+        """Handle available data or end of stream. `now_s` is Trio's current time."""
         ...
 
 
@@ -78,7 +78,7 @@ class ReadinessSource(Protocol):
 
 
 class Readiness:
-    """Of one server, whose tasks are in `nursery`."""
+    """Watches a server's transports, using tasks in `nursery`."""
 
     def __init__(self, nursery: trio.Nursery) -> None:
         self._nursery = nursery
@@ -89,7 +89,7 @@ class Readiness:
             nursery.start_soon(self._watch_all, self._poller)
 
     def add(self, transport: Transport, reader: Reader) -> None:
-        """Tell `reader` of what is there and of what comes, until `remove`."""
+        """Notify `reader` whenever the transport is readable, until `remove`."""
         number = transport.fileno()
         if self._poller is None or number < 0:
             scope = self._tasks[transport] = trio.CancelScope()
@@ -99,7 +99,7 @@ class Readiness:
             self._poller.register(number, self._readable)
 
     def remove(self, transport: Transport) -> None:
-        """Tell nothing of it any more. Must be called before the transport is closed."""
+        """Stop watching the transport. Must be called before it is closed."""
         scope = self._tasks.pop(transport, None)
         if scope is not None:
             scope.cancel()
@@ -130,6 +130,6 @@ class Readiness:
             # A removed transport may be closed, and would raise before the cancellation is seen.
             while not scope.cancel_called:
                 await transport.wait_readable()
-                if scope.cancel_called:  # after what it waited for had come
+                if scope.cancel_called:  # cancelled after it became readable
                     return
                 reader.read(trio.current_time())

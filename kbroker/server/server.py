@@ -30,19 +30,19 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("kbroker.server")
 
-# Out of descriptors or memory, or an error of the network, which accept(2) passes on: what is there
-# is served, and accepting goes on.
+# The pause after accept(2) fails for lack of descriptors or memory, or with a network error.
+# Existing connections are still served.
 ACCEPT_RETRY_S = 0.1
-# What to do about it.
+# Advice for the operator, by errno.
 HINTS = {
     errno.EMFILE: "; raise the limit (ulimit -n, or LimitNOFILE= of systemd)",
     errno.ENFILE: "; raise the limit of the whole system (fs.file-max)",
 }
-# Accepted in a row before those who are connected have their turn: a storm of clients must not
-# outrun socket.listen.backlog.size, or who is dropped there tries again a second later.
+# Connections accepted before yielding. A burst must not overflow socket.listen.backlog.size,
+# because a dropped client retries only after a second.
 ACCEPTS_A_TURN_MAX = 32
-# Reads of what is to be sent and not in memory. More at once do not make a disk faster, and each
-# has its share of the interpreter's lock.
+# Threads that read response data missing from the page cache. More would not speed up the disk, and
+# each competes for the GIL.
 DISK_THREADS_MAX = 8
 
 
@@ -77,7 +77,7 @@ class Server:
             limits.add_listener(settings.name)
 
     def limits_changed(self, keys: Iterable[str]) -> None:
-        """These keys of the configuration have new values: who is over a lower limit goes."""
+        """Apply the changed `keys`, and close connections above a lowered limit."""
         self._limits.changed(keys)
         self._limits.cut_excess(self._connections)
 
@@ -89,13 +89,13 @@ class Server:
                 connection.close()
 
     def stop(self) -> None:
-        """Accept no one, take no request more; `run` ends when those in flight are answered."""
+        """Stop accepting connections and requests. `run` ends after those in flight complete."""
         self._stopping.set()
 
     async def run(
         self, backlog: int, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
     ) -> None:
-        """Serve until `stop`. OSError if an address that was bound cannot be listened on."""
+        """Serve until `stop`. Raises OSError if a bound address cannot be listened on."""
         try:
             await self._limits.overrides.settle()
             for _, listener in self._listeners:

@@ -1,7 +1,7 @@
-"""Tasks for work that has to wait: answers, mostly.
+"""A pool of tasks for work that must wait, mostly responses.
 
-To begin a task and a cancel scope costs more than most answers do. So a task that has done its work
-waits for more, unless enough of them do.
+Starting a task and a cancel scope costs more than most responses, so a limited number of idle tasks
+are reused.
 """
 
 from __future__ import annotations
@@ -17,17 +17,15 @@ IDLE_MAX = 64
 
 
 class Employer(Protocol):
-    """Whose work it is."""
+    """The owner of a worker's job."""
 
     async def run(self, worker: Worker, work: Awaitable[None]) -> None:
-        """Await `work`. `worker` may be cancelled until this returns; what it raises ends the
-        server.
-        """
+        """Await `work`. `worker` may be cancelled meanwhile. An exception stops the server."""
         ...
 
 
 class Worker:
-    """One task."""
+    """A reusable task."""
 
     __slots__ = ("_employer", "_idle", "_scope", "_task", "_work")
 
@@ -39,11 +37,11 @@ class Worker:
         self._task: trio.lowlevel.Task | None = None
 
     def cancel(self) -> None:
-        """Have what it awaits cancelled, be it that it has not begun."""
+        """Cancel the current work, even if it has not started."""
         self._scope.cancel()
 
     def go_on(self, employer: Employer, work: Awaitable[None]) -> None:
-        """With this, having been idle."""
+        """Wake the idle worker with new work."""
         assert self._task is not None
         self._employer, self._work = employer, work
         trio.lowlevel.reschedule(self._task)
@@ -68,14 +66,14 @@ class Worker:
 
 
 class Workers:
-    """Of one server, in `nursery`."""
+    """A server's pool of workers, which run in `nursery`."""
 
     def __init__(self, nursery: trio.Nursery) -> None:
         self._nursery = nursery
         self._idle: list[Worker] = []
 
     def begin(self, employer: Employer, work: Awaitable[None]) -> Worker:
-        """Have one await `work`, after the turn of the task that asks."""
+        """Hand `work` to a worker, which starts once the calling task yields."""
         if self._idle:
             worker = self._idle.pop()
             worker.go_on(employer, work)

@@ -19,19 +19,19 @@ _LENGTH = struct.Struct(">I")
 
 
 class Channel:
-    """`read(n)` gives up to n bytes, none at the end; `write` takes them all."""
+    """A message stream. `read(n)` returns up to n bytes, empty at EOF. `write` sends all."""
 
     def __init__(self, read: Callable[[int], bytes], write: Callable[[bytes], object]) -> None:
         self._read = read
         self._write = write
 
     def send(self, message: Message) -> None:
-        """OSError where nobody reads any more."""
+        """Send a message. Raises OSError if the other end is closed."""
         data = json.dumps(message).encode()
         self._write(_LENGTH.pack(len(data)) + data)
 
     def receive(self) -> Message | None:
-        """The next one; None at the end, be it in the middle of a message. OSError."""
+        """Return the next message, or None at EOF, even mid-message. Raises OSError on failure."""
         length = read_exactly(self._read, _LENGTH.size)
         data = None if length is None else read_exactly(self._read, *_LENGTH.unpack(length))
         return None if data is None else json.loads(data)

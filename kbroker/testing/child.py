@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
     from .channel import Channel, Message
 
-OUTPUT = "output"  # what the process prints, in its directory: stacks, where it is ended
+OUTPUT = "output"  # file for the process's output, such as stack dumps
 # The keys with which a broker leaves files outside of its process's directory.
 OWN_FILES = frozenset(("log.dir", "log.dirs", "metadata.log.dir", "kbroker.pid.file"))
 RECORDS_MAX = 1000
@@ -49,7 +49,7 @@ TEXT_MAX = 10_000
 
 
 def serve(channel: Channel, request: Message, directory: str) -> None:
-    """Returns when all is over and `directory`, which is this process's own, is gone."""
+    """Run the broker until it stops, then remove this process's `directory`."""
     if "is_to_keep" in request:
         keep(channel, directory)
         return
@@ -57,7 +57,7 @@ def serve(channel: Channel, request: Message, directory: str) -> None:
     for standard in (1, 2):
         os.dup2(output, standard)
     faulthandler.enable(output)
-    # Where the broker hangs, a thread of C's ends the process and prints what it was at.
+    # If the broker hangs, a C thread prints the stacks and ends the process.
     faulthandler.dump_traceback_later(request["start_timeout_s"], exit=True, file=output)
     records = _Records()
     logging.basicConfig(level=request["log_level"], handlers=[records])
@@ -78,13 +78,13 @@ class _Work:
         self._is_up = False
 
     def run(self, request: Message) -> tuple[str | None, str]:
-        """Until the end: what failed, as a sentence, and where if that is for us to mend."""
+        """Run the broker. Return its failure message, if any, and a traceback for a kbroker bug."""
         try:
             _move(request, self._directory)
             place = None if request["place"] is None else NodePlace(**request["place"])
             settings = settings_of(request["topics"], request["settings"], place)
             trio.run(self._serve, settings, place, request["seed"])
-        except BaseException as error:  # the process's edge: the test raises it
+        except BaseException as error:  # re-raised in the test's process
             sentence = has_failed(error) if self._is_up else cannot_start(error)
             is_plain = isinstance(error, UserError | BrokerStopped)
             return sentence, "" if is_plain else traceback.format_exc()
@@ -96,8 +96,8 @@ class _Work:
         self.send({"failed": failed, "trace": trace})
 
     def send(self, message: Message) -> None:
-        # A broker that fails says so here while a thread may answer there.
-        with self._lock, suppress(OSError):  # the test's process has ended: nobody is to be told
+        # A failure report may race with the thread that sends responses.
+        with self._lock, suppress(OSError):  # the test's process has exited
             self._channel.send({**message, "log": self._records.take()})
 
     async def _serve(
@@ -107,8 +107,8 @@ class _Work:
             faulthandler.cancel_dump_traceback_later()
             self._is_up = True
             self.send({"address": (started.host, started.port), "hub": started.hub})
-            # A thread of its own, so that a loop that hangs can be told to stop; not one of the
-            # broker's, which it would have one less of.
+            # Use a thread, so that a stop request arrives even if the event loop hangs. Its own
+            # limiter keeps it from using up one of the broker's threads.
             await trio.to_thread.run_sync(
                 self._answer, abandon_on_cancel=True, limiter=trio.CapacityLimiter(1)
             )
@@ -118,14 +118,14 @@ class _Work:
                 os._exit(0)
 
     def _answer(self) -> None:
-        with suppress(OSError):  # as the end: the test's process has gone, and was not read to
+        with suppress(OSError):  # like EOF: the test's process exited with unread data
             while self._channel.receive() is not None:
                 self.send({})
         faulthandler.dump_traceback_later(self._stop_timeout_s, exit=True, file=sys.stderr)
 
 
 def _move(request: Message, directory: str) -> None:
-    """To where the test is: settings may name its files and its environment."""
+    """Adopt the test's environment and working directory, which settings may refer to."""
     os.environ.clear()
     os.environ.update(request["environment"])
     os.environ["TMPDIR"] = directory
@@ -134,7 +134,7 @@ def _move(request: Message, directory: str) -> None:
 
 
 class _Records(logging.Handler):
-    """The last log records, as what `logging.makeLogRecord` takes."""
+    """Buffers the latest log records as dicts for `logging.makeLogRecord`."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -156,7 +156,7 @@ class _Records(logging.Handler):
         )
 
     def take(self) -> list[dict[str, Any]]:
-        """Those since the last time."""
+        """Return the records logged since the last call."""
         taken = []
         while self._kept:
             taken.append(self._kept.popleft())

@@ -27,7 +27,7 @@ POLL_S = 0.02
 
 
 def keep(channel: Channel, directory: str) -> None:
-    """Returns when the directory is gone."""
+    """Keep the directory until the channel closes, then remove it."""
     cluster_id = uuid_text(random_uuid(random.SystemRandom()))
     port = HubPort()
 
@@ -38,7 +38,7 @@ def keep(channel: Channel, directory: str) -> None:
                 pass
 
     run_hub(port, wait_for_end)
-    # The nodes of a test that was killed are still at it.
+    # If the test was killed, its nodes may still be running.
     deadline = time.monotonic() + STOP_TIMEOUT_S
     for name in os.listdir(directory):
         while time.monotonic() < deadline and _is_in_use(f"{directory}/{name}"):

@@ -72,8 +72,10 @@ class Started(NamedTuple):
 
 
 class NodePlace(NamedTuple):
-    """What a node of a cluster has for its own; `keys` are of server.properties. `directory` is the
-    cluster's, for whatever the node leaves when it is killed.
+    """A node's place in a test cluster.
+
+    `keys` are its own server.properties. `directory` is the cluster's, and holds any files that a
+    killed node leaves.
     """
 
     cluster_id: str

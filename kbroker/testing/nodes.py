@@ -96,8 +96,9 @@ class KafkaNode(Kafka):
         return self._running is not None
 
     def start(self, *, wait: bool = True) -> None:
-        """A new process on the node's data. Returns when it serves clients, which takes a majority
-        of the nodes. Where there is none yet, use `wait=False`, and `wait()` later.
+        """Start the node on its existing data, and wait until it serves clients.
+
+        That needs a majority of the nodes. Without one, pass `wait=False` and call `wait()` later.
         """
         assert self._running is None, f"node {self.id} runs already"
         running = self._launch()
@@ -122,19 +123,19 @@ class KafkaNode(Kafka):
             raise
 
     def stop(self) -> None:
-        """As SIGTERM does: its leaders move away, and its data is in order."""
+        """Stop the node cleanly, like SIGTERM, after moving its leaderships away."""
         running, self._running = self._there, None
         self._tell_hub("freeze")
         running.stop()
 
     def kill(self) -> None:
-        """As SIGKILL does."""
+        """Kill the node, like SIGKILL."""
         running, self._running = self._there, None
         self._tell_hub("freeze")
         running.kill()
 
     def pause(self) -> None:
-        """As SIGSTOP does: it keeps its connections, and answers nobody."""
+        """Freeze the node, like SIGSTOP. It keeps its connections but does not respond."""
         self._tell_hub("freeze")
         self._there.pause()
 
@@ -151,7 +152,7 @@ class KafkaNode(Kafka):
         self._remote.call(what, {"node": self.id})
 
     def end(self) -> None:
-        """At the end of the test. BrokerFailed where the node has failed."""
+        """Tear the node down after the test. Raises BrokerFailed if it had failed."""
         running, self._running = self._running, None
         if running is not None:
             running.end()
@@ -174,7 +175,7 @@ class KafkaCluster(Operations):
         port: int = 0,
         secure: bool = False,
     ) -> None:
-        """Nothing runs yet. BrokerFailed."""
+        """Reserve ports and a directory, starting no node. Raises BrokerFailed on failure."""
         try:
             self._free = FreePorts(0 if port else nodes)
         except OSError as error:
@@ -210,7 +211,7 @@ class KafkaCluster(Operations):
         return f"KafkaCluster({self.bootstrap!r})"
 
     def start(self, topics: Sequence[str] = ()) -> None:
-        """All nodes that do not run, at once. BrokerFailed."""
+        """Start all stopped nodes in parallel. Raises BrokerFailed if one cannot start."""
         stopped = [node for node in self.nodes if not node.is_running]
         for node in stopped:
             node.start(wait=False)
@@ -220,7 +221,7 @@ class KafkaCluster(Operations):
             self.nodes[0].create_topics(topics)
 
     def end(self) -> None:
-        """BrokerFailed where a node has failed that the test did not end."""
+        """Tear the cluster down. Raises BrokerFailed if a node had failed by itself."""
         failure = None
         for node in self.nodes:
             try:

@@ -21,26 +21,24 @@ if TYPE_CHECKING:
     from .kafka import NodePlace
     from .launcher import Link
 
-_kill = os.kill  # the system's, whatever a test puts there later
+_kill = os.kill  # captured before tests can patch it
 _live: list[BrokerProcess] = []
 
 
 def pass_on_logs() -> None:
-    """What the brokers of this process have logged until now is logged here."""
+    """Forward the brokers' pending log records to this process's loggers."""
     for each in list(_live):
         each.pass_on_log()
 
 
 def _where(temporary: str | None = None) -> Message:
-    """What a process needs to be where the test is, its files perhaps elsewhere."""
+    """Return the test's environment and working directory, optionally overriding TMPDIR."""
     environment = dict(os.environ) | ({} if temporary is None else {"TMPDIR": temporary})
     return {"environment": environment, "directory": working_directory()}
 
 
 class KeptDirectory:
-    """Where the nodes of a cluster keep their data while they are away. Its process removes it when
-    the test's process ends, in whatever way.
-    """
+    """A cluster's data directory, which a helper process removes however the test exits."""
 
     def __init__(self) -> None:
         self._owner = os.getpid()
@@ -62,7 +60,7 @@ class KeptDirectory:
         self.hub = HubAddress(*answer["hub"])
 
     def remove(self) -> None:
-        """Once no node has it any more."""
+        """Remove the directory once no node uses it."""
         if self._owner == os.getpid():
             self._link.finish()
             with suppress(OSError):
@@ -71,7 +69,7 @@ class KeptDirectory:
 
 
 class BrokerProcess:
-    """Started from this process, and stopped by no other that is forked from it."""
+    """A broker process. Only the process that started it can stop it, not its forks."""
 
     def __init__(
         self,
@@ -95,7 +93,7 @@ class BrokerProcess:
         self._pid = 0
         self._is_paused = False
         self._lock = threading.Lock()
-        self._end: Message | None = None  # what the process said last
+        self._end: Message | None = None  # the process's final message
         self._link: Link
 
     def begin(self) -> None:
@@ -108,7 +106,7 @@ class BrokerProcess:
             raise
 
     def wait(self) -> Started:
-        """Until it serves clients."""
+        """Wait until the broker serves clients."""
         try:
             answer = self._receive() if self._end is None else self._end
         except BaseException:
@@ -141,14 +139,14 @@ class BrokerProcess:
             self._finish()
 
     def kill(self) -> None:
-        """End it in the middle of whatever it does."""
+        """Kill the process with SIGKILL."""
         if self._owner != os.getpid():
             return
         if self in _live:
             _live.remove(self)
         with self._lock, suppress(BrokerFailed):
-            if self._end is None:  # else the number may be another's by now
-                with suppress(ProcessLookupError):  # it was faster
+            if self._end is None:  # else the pid may have been reused
+                with suppress(ProcessLookupError):  # it has already exited
                     _kill(self._pid, signal.SIGKILL)
             while self._end is None:
                 self._receive()
@@ -156,7 +154,7 @@ class BrokerProcess:
 
     def pause(self) -> None:
         if self in _live:
-            _live.remove(self)  # it could not answer
+            _live.remove(self)  # it cannot respond while paused
             self._is_paused = True
             _kill(self._pid, signal.SIGSTOP)
 
@@ -167,7 +165,7 @@ class BrokerProcess:
             _live.append(self)
 
     def end(self) -> None:
-        """Without care for its data. BrokerFailed where it has failed before."""
+        """Kill the broker. Raises BrokerFailed if it had already failed."""
         if self in _live:
             self.pass_on_log()
             if self._end is not None:
@@ -176,11 +174,11 @@ class BrokerProcess:
         self.kill()
 
     def _ask(self, message: Message) -> None:
-        with suppress(OSError):  # it has gone, and what it said last is there to be received
+        with suppress(OSError):  # it has exited, but its final message can still be read
             self._link.send(message)
 
     def _receive(self) -> Message:
-        """The next message; its log is logged here. BrokerFailed where no answer comes in time."""
+        """Return the next message, and emit its log records. Raises BrokerFailed on timeout."""
         try:
             message = self._link.receive()
         except TimeoutError:
@@ -199,7 +197,10 @@ class BrokerProcess:
         return message
 
     def _finish(self) -> None:
-        """The process has said its last: wait until it has gone. BrokerFailed where it failed."""
+        """Wait for the process to exit after its final message.
+
+        Raises BrokerFailed if it failed.
+        """
         assert self._end is not None
         try:
             while self._link.receive() is not None:

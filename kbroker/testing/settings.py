@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 def settings_of(
     topics: Sequence[str], settings: Mapping[str, str], place: NodePlace | None
 ) -> BrokerSettings:
-    """`place`: in a cluster. UserError for what cannot be."""
+    """Build the settings of a broker, or of a node at `place`. Raises UserError if invalid."""
     if place is None:
         keys = with_test_defaults({"listeners": listener("127.0.0.1", 0), **settings})
         return broker_settings(keys, None, topics)

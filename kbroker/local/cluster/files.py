@@ -35,7 +35,7 @@ _HEADER: Final = """\
 
 @dataclass(frozen=True, slots=True)
 class NodeFiles:
-    """Those of one node."""
+    """The paths and ports of one node."""
 
     id: int
     directory: str
@@ -52,7 +52,7 @@ class NodeFiles:
 
     @property
     def pid(self) -> str:
-        """Holds the id of the node's process, whoever started it."""
+        """The file that holds the node's process id, however the node was started."""
         return f"{self.directory}/pid"
 
     @property
@@ -63,8 +63,9 @@ class NodeFiles:
 def write_nodes(
     directory: str, ports: Sequence[Ports], settings: Mapping[str, str], racks: Sequence[str]
 ) -> list[NodeFiles]:
-    """`settings` are for all nodes; the nodes take the racks in turn. UserError, also where one of
-    the nodes runs.
+    """Write each node's configuration, with shared `settings` and round-robin racks.
+
+    Raises UserError if a setting cannot be shared, a file cannot be written, or a node is running.
     """
     directory = os.path.abspath(directory)
     _check_path(directory)
@@ -113,8 +114,9 @@ def _check_free(node: NodeFiles) -> None:
 
 
 def cluster_id_of(directory: str, nodes: int) -> str | None:
-    """Of the cluster that has begun to live in `directory`, None if there is none. UserError where
-    it has another number of nodes.
+    """Return the id of the cluster in `directory`, or None if there is none.
+
+    Raises UserError if that cluster has a different number of nodes.
     """
     try:
         names = os.listdir(directory)

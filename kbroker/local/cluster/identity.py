@@ -1,6 +1,6 @@
-"""What a forked process is to others: its command line in `ps`, and whether it outlives its parent.
+"""Sets a forked process's command line in `ps`, and ties its lifetime to its parent.
 
-Both are Linux's; elsewhere nothing is done.
+Both work only on Linux and do nothing elsewhere.
 """
 
 from __future__ import annotations
@@ -20,21 +20,21 @@ _ARGUMENTS: Final = slice(45, 49)
 
 
 def show_command(words: Sequence[str]) -> None:
-    """Let `ps` and `pgrep -f` show these words, as far as there is room for them.
+    """Set the command line that `ps` and `pgrep -f` show, truncated to fit.
 
-    The kernel shows the memory in which the process was given its arguments. If they no longer end
-    with a zero, it goes on into the environment behind them, as setproctitle has always needed.
+    The kernel shows the memory that held the process's arguments. If that does not end with a zero
+    byte, it continues into the environment after it, which setproctitle also relies on.
     """
     if sys.platform != "linux":
         return
     with open("/proc/self/stat", "rb") as file:
-        # That name, which may have anything in it, ends with the last bracket.
+        # The program name may contain anything, and ends at the last parenthesis.
         fields = file.read().rpartition(b")")[2].split()
     begin, arguments_end, environment, end = map(int, fields[_ARGUMENTS])
     if not 0 < begin < arguments_end == environment < end:
-        return  # a kernel that does not tell
+        return  # the kernel hides the addresses
     for name, value in os.environ.items():
-        os.putenv(name, value)  # a copy elsewhere, for C
+        os.putenv(name, value)  # gives C a copy elsewhere
     text = os.fsencode(" ".join(words))[: end - begin - 1]
     ctypes.memset(begin, 0, end - begin)
     ctypes.memset(arguments_end - 1, ord(" "), 1)
@@ -42,7 +42,7 @@ def show_command(words: Sequence[str]) -> None:
 
 
 def end_with(parent: int) -> None:
-    """Get SIGTERM when the process `parent`, which is to be this one's, ends in whatever way."""
+    """Arrange to receive SIGTERM when the parent process `parent` exits for any reason."""
     if sys.platform != "linux":
         return
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGTERM)

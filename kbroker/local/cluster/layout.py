@@ -1,7 +1,7 @@
-"""The nodes of a cluster on this machine: their ports, and what the configuration of each says.
+"""The ports and configuration of the nodes of a local cluster.
 
-Each node is broker and controller. A test uses this module in its own process, whose sockets and
-files may be replaced; therefore it takes C's sockets, and imports nothing of the broker.
+Each node is both broker and controller. Tests use this module in their own process, where sockets
+and files may be patched, so it uses the C socket module and imports nothing from the broker.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ LISTENER: Final = "CONTROLLER"
 REPLICAS_MAX: Final = 3
 STEP: Final = 10  # from the ports of one node to those of the next
 PID_FILE: Final = "kbroker.pid.file"
-# Besides those that `node_keys` sets: nodes that share one of these are no cluster.
+# Keys that nodes cannot share, besides those that `node_keys` sets.
 _OF_ONE_NODE: Final = (
     *("advertised.listeners", "broker.id", "controller.quorum.bootstrap.servers"),
     *("log.dir", "metadata.log.dir", PID_FILE),
@@ -55,8 +55,9 @@ def dialled_host(host: str) -> str:
 
 
 def node_keys(node_id: int, ports: Sequence[Ports], data: str) -> dict[str, str]:
-    """What only this node of the cluster has, and `data` is its log directory. The ids count from
-    1, in the order of `ports`.
+    """Return the settings specific to one node, with `data` as its log directory.
+
+    Node ids count from 1, in the order of `ports`.
     """
     own = ports[node_id - 1]
     clients = address_text(own.host, own.clients)
@@ -77,7 +78,7 @@ def is_of_one_node(key: str) -> bool:
 
 
 def refusal(settings: Mapping[str, str], keys: Iterable[str]) -> str | None:
-    """Why not all nodes can have these settings, if so. `keys`: those that `node_keys` sets."""
+    """Return why the nodes cannot share `settings`, or None. `keys` come from `node_keys`."""
     for name in (*keys, *_OF_ONE_NODE):
         if name in settings:
             return f"{name} cannot be set for a whole cluster: each node has a value of its own."
@@ -85,9 +86,7 @@ def refusal(settings: Mapping[str, str], keys: Iterable[str]) -> str | None:
 
 
 def cluster_keys(nodes: int) -> dict[str, str]:
-    """What all nodes of a cluster of so many have, unless they are given something else. A topic
-    has enough replicas to outlive a node.
-    """
+    """Return the defaults for a cluster of this size, with enough replicas to lose a node."""
     replicas = min(nodes, REPLICAS_MAX)
     return {
         "default.replication.factor": str(replicas),
@@ -100,10 +99,10 @@ def cluster_keys(nodes: int) -> dict[str, str]:
 
 
 class FreePorts:
-    """Ports that nobody else is given until `close`, also while the node that has them is away.
+    """Reserves ports until `close`, even while their node is down.
 
-    A bound socket keeps a port from others. On Linux a node can still listen on it, because both
-    set SO_REUSEADDR and this one does not listen. Elsewhere the ports are free from the start on.
+    A bound socket holds each port. On Linux a node can still listen on it, because both sockets set
+    SO_REUSEADDR and this one does not listen. Elsewhere the ports are released immediately.
     """
 
     def __init__(self, nodes: int) -> None:

@@ -29,8 +29,7 @@ if TYPE_CHECKING:
     from .layout import Ports
     from .processes import NodeProcess
 
-    # Gets the nodes, their addresses as clients want them, and the signals that come; the exit
-    # status.
+    # Takes the nodes, the bootstrap servers and incoming signals. Returns the exit status.
     Task = Callable[[Sequence[NodeProcess], str, AsyncIterator[int]], Awaitable[int]]
 
 
@@ -106,7 +105,10 @@ async def _start(
     topics: Sequence[TopicArgument],
     command_config: str | None,
 ) -> bool:
-    """Whether all serve clients, with the topics there; False: a signal came first. UserError."""
+    """Wait for all nodes and create the topics. Return False if a signal arrives first.
+
+    Raises UserError if a node or a topic fails.
+    """
     async with trio.open_nursery() as nursery:
         nursery.start_soon(_give_up, signals, nursery.cancel_scope)
         await watch.start(ends)

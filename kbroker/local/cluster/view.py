@@ -1,6 +1,4 @@
-"""What happens in a cluster on this machine, for a person who watches: who is the controller, which
-brokers are fenced, and how many partitions have no leader.
-"""
+"""Prints changes in a local cluster: controller, fenced brokers, leaderless partitions."""
 
 from __future__ import annotations
 
@@ -26,13 +24,13 @@ if TYPE_CHECKING:
 
 LOOK_S: Final = 1.0
 SEARCH_S: Final = 0.1  # while there is no controller
-SEARCH_MAX_S: Final = 1.0  # until a person is told that there is none
-PATIENCE_S: Final = 2.0  # for an answer: the node may have been stopped
+SEARCH_MAX_S: Final = 1.0  # before a missing controller is reported
+PATIENCE_S: Final = 2.0  # response timeout: the node may be suspended
 BROKERS, CONTROLLERS = 1, 2  # DescribeCluster's endpoint types
 
 
 class State(NamedTuple):
-    """Of the cluster; `controller` is None while there is none."""
+    """The observed cluster state. `controller` is None while there is none."""
 
     controller: int | None = None
     fenced: frozenset[int] = frozenset()
@@ -44,7 +42,7 @@ def say(sentence: str) -> None:
 
 
 async def is_served_by(node: NodeProcess) -> bool:
-    """Whether clients are."""
+    """Return True if the node accepts client connections."""
     address = node.files.ports.client_address
     try:
         connect = connect_with(node.files.command_config)
@@ -55,7 +53,7 @@ async def is_served_by(node: NodeProcess) -> bool:
 
 
 async def tell_changes(nodes: Sequence[NodeProcess]) -> None:
-    """Until cancelled."""
+    """Print changes of the cluster state until cancelled."""
     view = _View(nodes)
     told, seen_s = State(), trio.current_time()
     while True:
@@ -90,13 +88,13 @@ def _changes(before: State, now: State, nodes: int) -> Iterator[str]:
 
 class _View:
     def __init__(self, nodes: Sequence[NodeProcess]) -> None:
-        self._nodes = list(nodes)  # those that answer come first
+        self._nodes = list(nodes)  # responsive nodes first
         self._connections: dict[tuple[str, int], Connection] = {}
         self._connect = connect_with(nodes[0].files.command_config)
         self._seen = State()
 
     async def look(self) -> State:
-        """As the first node sees it that knows a controller."""
+        """Return the cluster state from the first node that knows a controller."""
         for node in list(self._nodes):
             state = await self._ask(node) if node.pid is not None else None
             if state is not None:
@@ -107,7 +105,7 @@ class _View:
         return self._seen._replace(controller=None)
 
     async def _ask(self, node: NodeProcess) -> State | None:
-        """None if the controller is gone and this node does not know it yet."""
+        """Return the node's view, or None if it is unreachable or its controller is gone."""
         ports = node.files.ports
         try:
             controller = (
@@ -117,7 +115,7 @@ class _View:
                 return None
             brokers = (await self._describe(ports.client_address, BROKERS)).brokers
             fenced = frozenset(each.broker_id for each in brokers if each.is_fenced)
-            # Not asked for all the time: there may be thousands of partitions.
+            # Count only when needed: there may be thousands of partitions.
             is_whole = not fenced and not self._seen.leaderless
             leaderless = 0 if is_whole else await self._count_leaderless(ports.client_address)
         except ClientError:

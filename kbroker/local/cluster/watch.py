@@ -1,4 +1,4 @@
-"""Looks after the processes of a cluster from their start to their end."""
+"""Supervises the processes of a cluster from start to exit."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ STOP_S: Final = 15.0
 
 
 class Watch:
-    """Of the nodes that were just launched. It tells on standard error how they come and go."""
+    """Watches newly launched nodes, and reports exits and restarts on standard error."""
 
     def __init__(self, nodes: Sequence[NodeProcess]) -> None:
         self._nodes = nodes
         self._starting = {node.id for node in nodes}
-        self._failure: str | None = None  # of a node that did not start
+        self._failure: str | None = None  # why a node did not start
         self._is_stopping = False
         self._changed = trio.Event()
 
     async def start(self, nursery: trio.Nursery) -> None:
-        """Returns when all serve clients. UserError where one of them has ended instead.
+        """Wait until all nodes serve clients. Raises UserError if one exits instead.
 
-        Tasks of `nursery` attend to the nodes, also while they stop.
+        Tasks in `nursery` keep watching the nodes, including during shutdown.
         """
         for node in self._nodes:
             nursery.start_soon(self._attend, node)
@@ -42,7 +42,7 @@ class Watch:
                 raise UserError(self._failure)
 
     async def stop(self, number: signal.Signals) -> None:
-        """Every node, also one that somebody else has started. `number` is sent to them."""
+        """Stop all nodes with signal `number`, including those restarted externally."""
         self._is_stopping = True
         for node in self._nodes:
             node.end(number)
@@ -73,7 +73,7 @@ class Watch:
         else:
             self._tell(f"Node {node.id} {ending}. Its last log line: {node.last_line}")
         self._note_change()
-        # One that did not start may have met another that has its files: that one is not ours.
+        # After a failed start, the pid file may belong to a process that is not ours.
         while not self._is_stopping and self._failure is None:
             await node.wait_return()
             self._tell(f"Node {node.id} was started again, as process {node.pid}.")
