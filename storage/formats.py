@@ -103,13 +103,17 @@ def records(
     return batch_format.records(batch, header, max_bytes)
 
 
-def key_values(batch: memoryview, header: BatchHeader) -> Iterator[KeyValue]:
-    """(offset, key, value) of each record of `batch` (exactly one), which is decompressed before
-    this returns. InvalidRecord.
+def key_values(
+    batch: memoryview, header: BatchHeader, max_bytes: int = DECOMPRESSED_BYTES_MAX
+) -> Iterator[KeyValue]:
+    """Decompress one batch at once, and return the (offset, key, value) of its records.
+
+    Raises InvalidRecord if it is malformed or decompresses to more than `max_bytes`.
     """
     if _is_legacy(header):
-        return iter([(each.offset, each.key, each.value) for each in legacy.records(batch, header)])
-    return batch_format.key_values(batch_format.payload(batch, header), header)
+        found = legacy.records(batch, header, max_bytes)
+        return iter([(each.offset, each.key, each.value) for each in found])
+    return batch_format.key_values(batch_format.payload(batch, header, max_bytes), header)
 
 
 def timestamps(

@@ -128,10 +128,11 @@ def _contents(source: SharePartition, first: int, last: int) -> tuple[Contents, 
         return contents, last
     size = 0
     try:
+        bytes_max = source.replica.log.config.max_decompressed_batch_bytes
         for batch in source.replica.log.batches(first):
             header = formats.header_of(batch)
             if not header.is_control:
-                for offset, key, value in formats.key_values(batch, header):
+                for offset, key, value in formats.key_values(batch, header, bytes_max):
                     contents[offset] = key, value
                     size += len(key or b"") + len(value or b"")
             size += HEADER

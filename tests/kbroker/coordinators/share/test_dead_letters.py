@@ -5,8 +5,11 @@ import trio
 
 from kbroker.coordinators.share import dead_letters
 from kbroker.node.settings import TopicSpec
+from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.compression import Codec
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
+from tests.kbroker.scene import NOW_MS
 from tests.sim.broker import Machine
 from tests.sim.share_session import REJECT
 
@@ -33,6 +36,21 @@ async def test_copies_are_split_into_batches_and_an_oversized_one_keeps_its_head
         assert [len(each.value or b"") for each in letters] == [400, 400, 0, 1]
         assert [int(dict(each.headers)["__dlq.errors.offset"]) for each in letters] == [0, 1, 2, 3]
         assert await rig.lag() == 0
+
+
+@pytest.mark.parametrize(
+    ("limit", "copied"), [(400, None), (500, bytes(400))], ids=["over", "within"]
+)
+async def test_a_copy_keeps_to_the_decompression_limit(autojump_clock, limit, copied):
+    settings = {"kbroker.max.decompressed.batch.bytes": str(limit)}
+    async with running(settings, CONFIG, topics=[QUEUE]) as rig:
+        batch = build_batch([NewRecord(NOW_MS, None, bytes(400))], codec=Codec.GZIP)
+        await rig.client.produce("t", batch)
+        session = await rig.session()
+        await session.fetch()
+        await session.acknowledge((0, 0, REJECT))
+        await trio.sleep(1)
+        assert [each.value for each in await rig.records("dlq.t")] == [copied]
 
 
 async def test_the_broker_creates_the_queue_if_it_may(autojump_clock):
