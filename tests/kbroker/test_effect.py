@@ -594,7 +594,7 @@ def test_every_key_with_a_sentence_is_tried() -> None:
     documented = {name for name in documented if not name.startswith(secure)}
     # See coordinators/group/streams/.
     documented -= {name for name in documented if name.startswith("group.streams.")}
-    # See coordinators/share/.
+    # coordinators/share/test_keys.py makes the same check for these.
     documented -= {name for name in documented if name.startswith(("group.share.", "share."))}
     assert tried | ELSEWHERE == documented - (dynamic - tried)
     assert not tried & ELSEWHERE

@@ -1,11 +1,13 @@
 """What a CI job uses: --detach, `stop`, `wait ready`, and `run` on a fixed port."""
 
+import json
 import os
 import select
 import signal
 import socket
 import subprocess
 import sys
+from contextlib import ExitStack
 
 import pytest
 
@@ -166,6 +168,36 @@ def test_run_takes_an_address_and_a_file(shell, tmp_path, port, options, address
         assert bootstrap.startswith(address.format(port))
         assert shell.run_json("topics", "list", f"--bootstrap={bootstrap}")[0]["partitions"] == 4
     assert process.returncode == 0
+
+
+@pytest.fixture
+def first_port():
+    """Find a --port for two nodes, and reserve their ports in the way that FreePorts does."""
+    for _ in range(100):
+        with FreePorts(1) as free, ExitStack() as held:
+            first = free.ports[0].clients
+            try:
+                for step in (1, 10, 11):
+                    taken = held.enter_context(socket.socket())
+                    taken.bind(("127.0.0.1", first + step))  # fails if another test reserved it
+                    taken.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            except (OSError, OverflowError):
+                continue
+            if sys.platform != "linux":
+                held.close()
+            yield first
+            return
+    pytest.fail("no free ports")
+
+
+@pytest.mark.slow
+def test_run_starts_its_nodes_from_a_port_on(first_port):
+    script = 'echo $KAFKA_BOOTSTRAP_SERVERS; "$@" cluster status --json'
+    done = run("run", "--nodes=2", f"--port={first_port}", "--", "sh", "-c", script, "sh", *KBROKER)
+    assert done.returncode == 0, done.stderr
+    bootstrap, status = done.stdout.split("\n", 1)
+    assert bootstrap == f"127.0.0.1:{first_port},127.0.0.1:{first_port + 10}"
+    assert [each["port"] for each in json.loads(status)["brokers"]] == [first_port, first_port + 10]
 
 
 def test_a_port_moves_only_the_first_listener_for_clients():

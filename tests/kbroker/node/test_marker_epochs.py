@@ -8,7 +8,11 @@ import trio
 from kbroker.client.cluster_state import ElectionType, elect_leaders
 from kbroker.client.records import Reader
 from kbroker.controller.topic_names import TRANSACTION_STATE
+from kbroker.coordinators.transaction import marker_sender
+from kbroker.handlers import end_txn
+from kbroker.partitions.turns import TimedTurn
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages import alter_partition_reassignments as moves
 from tests.kbroker.transactional import EXPLICIT, Producer
 from tests.sim.cluster import simulate
 
@@ -99,5 +103,88 @@ def test_a_late_marker_of_a_former_coordinator_does_not_end_the_next_transaction
             assert await producer.end(is_commit=False, version=EXPLICIT) is ErrorCode.NONE
         await trio.sleep(1)
         assert await committed_values(cluster, 3, 0) == [b"committed"]
+
+    simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
+
+
+async def make_broker_2_the_coordinator(cluster):
+    order = moves.ReassignablePartition(partition_index=0, replicas=[2, 1])
+    request = moves.AlterPartitionReassignmentsRequest(
+        topics=[moves.ReassignableTopic(name=TRANSACTION_STATE, partitions=[order])]
+    )
+    async with cluster.client(1) as client:
+        await client.ask_any(request, moves.AlterPartitionReassignmentsResponse)
+        (election,) = await elect_leaders(client, ElectionType.PREFERRED, [(TRANSACTION_STATE, 0)])
+    assert election.error is ErrorCode.NONE
+
+
+@pytest.mark.slow
+def test_a_truncated_commit_is_not_acknowledged(monkeypatch):
+    """By the time EndTxn begins to wait, the next coordinator has committed the same offset."""
+    later = end_txn._later
+
+    async def delayed(*arguments):
+        await trio.sleep(4)  # as behind a response that the client is slow to read
+        return await later(*arguments)
+
+    monkeypatch.setattr(end_txn, "_later", delayed)
+
+    async def take_over(cluster):
+        await trio.sleep(0.1)
+        await make_broker_2_the_coordinator(cluster)
+        cluster.node(2).resume()
+        await trio.sleep(1)
+        async with calling(cluster, 2) as caller:
+            assert await Producer(caller, "another").init() is ErrorCode.NONE
+
+    async def story(cluster):
+        await cluster.ready()
+        await create_on(cluster, [1, 2], name=TRANSACTION_STATE)
+        await create_on(cluster, [1])
+        async with calling(cluster, 1) as caller, trio.open_nursery() as nursery:
+            producer = Producer(caller, NAME)
+            assert await producer.init() is ErrorCode.NONE
+            await send(cluster, producer, 1, b"open")
+            cluster.node(2).pause()
+            await trio.sleep(1)  # its last fetch expires, so the decision does not reach it
+            nursery.start_soon(take_over, cluster)
+            code = await producer.end()
+        async with calling(cluster, 2) as producer.caller:
+            assert (await producer.state()).transaction_state == "Ongoing"
+        assert code is ErrorCode.NOT_COORDINATOR
+
+    simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
+
+
+@pytest.mark.slow
+def test_a_former_coordinator_leaves_the_remaining_markers_to_the_next(monkeypatch):
+    class SlowTurn(TimedTurn):
+        async def next(self):
+            await trio.sleep(1)
+
+    monkeypatch.setattr(marker_sender, "AT_ONCE_MAX", 1)
+    monkeypatch.setattr(marker_sender, "TimedTurn", SlowTurn)
+
+    async def visible(cluster):
+        return [value for index in (0, 1) for value in await committed_values(cluster, 1, index)]
+
+    async def story(cluster):
+        await cluster.ready()
+        await create_on(cluster, [1, 2], name=TRANSACTION_STATE)
+        await create_on(cluster, [1], [1])
+        async with calling(cluster, 1) as caller:
+            producer = Producer(caller, NAME)
+            assert await producer.init() is ErrorCode.NONE
+            for index in (0, 1):
+                await send(cluster, producer, 1, b"v", index=index)
+            assert await producer.end() is ErrorCode.NONE
+        await trio.sleep(1.1)  # the first marker is written
+        cluster.node(2).pause()
+        await make_broker_2_the_coordinator(cluster)
+        await trio.sleep(1.5)
+        assert await visible(cluster) == [b"v"]
+        cluster.node(2).resume()
+        await trio.sleep(3)
+        assert await visible(cluster) == [b"v", b"v"]
 
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
