@@ -57,6 +57,7 @@ SHOWN = {
     "configs.resources: v* 32 '*' *.ms=1": "shows_bounds_of_group_keys",
     "configs.resources: v* 32 '*' *.replicas=100": "shows_bounds_of_group_keys",
     "configs.resources: v* 4 '*' log.cleanup.policy=*,*": "refuses_repeated_entries",
+    "features.telemetry: expands too far": "limits_decompressed_telemetry",
     "cordoned.everywhere: * on demand": "refuses_cordoned_brokers",
 }
 # Behaviours that need other settings than those of a recording (test_consumer_limits.py).

@@ -32,8 +32,14 @@ async def handle(request: PushTelemetryRequest, ctx: RequestContext) -> PushTele
     )
     if metrics and request.compression_type != Codec.NONE:
         codec = Codec(request.compression_type)
+        config = ctx.services.config
+        bytes_max = (
+            ctx.services.telemetry.bytes_max
+            if config.release.behaviour.limits_decompressed_telemetry
+            else config.kbroker_max_decompressed_batch_bytes
+        )
         try:
-            await trio.to_thread.run_sync(decompress, codec, metrics)
+            await trio.to_thread.run_sync(decompress, codec, metrics, bytes_max)
         except CompressionError as error:
             raise RequestError(ErrorCode.INVALID_RECORD) from error
     return PushTelemetryResponse()

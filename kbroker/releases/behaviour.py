@@ -64,6 +64,9 @@ class Behaviour(NamedTuple):
     changes_task_roles_in_place: bool = True
     """A streams task changes between active and standby on one member without being closed."""
 
+    limits_decompressed_telemetry: bool = True
+    """telemetry.max.bytes also limits the size of pushed metrics after decompression."""
+
 
 BEHAVIOUR: Final[Mapping[str, Behaviour]] = {
     "4.3": Behaviour(
@@ -83,6 +86,7 @@ BEHAVIOUR: Final[Mapping[str, Behaviour]] = {
         has_static_streams_members=False,
         tracks_task_offsets=False,
         changes_task_roles_in_place=False,
+        limits_decompressed_telemetry=False,
     ),
     "4.4": Behaviour(),
 }

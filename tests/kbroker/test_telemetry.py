@@ -95,7 +95,7 @@ class Rig:
 
 
 @pytest.fixture
-def rig(mock_clock: MockClock) -> Rig:
+def rig() -> Rig:
     return Rig()
 
 
@@ -288,6 +288,29 @@ async def test_what_is_pushed_must_decompress(
             PushTelemetryResponse,
         )
         assert response.error_code == code
+
+
+@pytest.mark.parametrize(("release", "limit"), [("4.4", 5000), ("4.3", 8000)])
+async def test_decompressed_metrics_are_bounded(autojump_clock, release, limit):
+    settings = {
+        "kbroker.release": release,
+        "telemetry.max.bytes": "5000",
+        "kbroker.max.decompressed.batch.bytes": "8000",
+    }
+    async with Machine().broker(settings=settings) as client:
+        for codec in (Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD):
+            for size, code in ((limit, ErrorCode.NONE), (limit + 1, ErrorCode.INVALID_RECORD)):
+                new = await client.call(
+                    GetTelemetrySubscriptionsRequest(), GetTelemetrySubscriptionsResponse
+                )
+                request = PushTelemetryRequest(
+                    client_instance_id=new.client_instance_id,
+                    subscription_id=new.subscription_id,
+                    compression_type=codec,
+                    metrics=compress(codec, bytes(size)),
+                )
+                response = await client.call(request, PushTelemetryResponse)
+                assert response.error_code == code, (codec, size)
 
 
 async def test_a_client_that_connects_again_is_a_new_one() -> None:

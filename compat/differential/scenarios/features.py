@@ -16,6 +16,7 @@ from compat.differential.scenarios.configs import (
     describe,
     node_id,
 )
+from kbroker.storage.compression import Codec, compress
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.add_raft_voter import (
     AddRaftVoterRequest,
@@ -297,6 +298,12 @@ def telemetry(peer: Peer) -> None:
     push("the last", other, subscription_id=subscription, terminating=True)
     push("after the last", other, subscription_id=subscription)
     push("after that", other, subscription_id=subscription)
+
+    for step, size in (("expands to the limit", 1 << 20), ("expands too far", (1 << 20) + 1)):
+        new = md5(f"{peer.prefix} {step}".encode()).digest()
+        subscription = get(f"before what {step}", new)
+        metrics = compress(Codec.ZSTD, bytes(size))
+        push(step, new, subscription_id=subscription, metrics=metrics, compression_type=4)
 
     version = peer.last(IncrementalAlterConfigsRequest)
     applied = Applied(peer)
