@@ -45,8 +45,8 @@ def documents() -> Iterator[tuple[Path, str]]:
     """Yield the path and up-to-date text of each document that has generated parts."""
     from kbroker.config.reference import reference
 
-    readme = ROOT / "README.md"
-    yield readme, replaced(readme.read_text(), "api table", api_table())
+    apis = ROOT / "docs" / "apis.md"
+    yield apis, replaced(apis.read_text(), "api table", api_table())
     configuration = ROOT / "docs" / "configuration.md"
     yield configuration, replaced(configuration.read_text(), "keys", reference())
 
