@@ -1,4 +1,4 @@
-"""Draws what a run has measured, for the README: one SVG a subject.
+"""Draws what a run has measured, for the docs: one SVG a subject.
 
 On a transparent ground and in colours that can be read on white as on black. The same results give
 the same bytes: no dates, no random ids, text as text.

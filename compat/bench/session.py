@@ -1,4 +1,4 @@
-"""Draws the terminal session that the README shows: `python -m compat.bench.session SVG`.
+"""Draws the terminal session that docs/tour.md shows: `python -m compat.bench.session SVG`.
 
 The commands are run one after the other, against a broker that the session starts, each at a
 terminal of its own; what they print is what the picture shows. Port 9092 must be free.
