@@ -79,7 +79,7 @@ _PRODUCER = struct.Struct(">qhi")
 
 
 class TimestampType(IntEnum):
-    """What a batch's timestamps are (message.timestamp.type)."""
+    """The meaning of a batch's timestamps (message.timestamp.type)."""
 
     NO_TIMESTAMP_TYPE = -1  # there are no timestamps: format 0
     CREATE_TIME = 0
@@ -100,9 +100,9 @@ class ControlType(IntEnum):
 
 
 class BatchHeader:
-    """The 61 bytes in front of a batch's records, read at `position`.
+    """The 61-byte header of a batch, read at `position`.
 
-    struct.error if fewer are there. Nothing else is checked: see `check_header`.
+    Raises struct.error if it is incomplete. Nothing else is checked: see `check_header`.
     """
 
     __slots__ = (
@@ -158,12 +158,12 @@ class BatchHeader:
 
     @property
     def size_bytes(self) -> int:
-        """Of the whole batch, header included."""
+        """The size of the whole batch, including the header."""
         return self.length + LOG_OVERHEAD
 
     @property
     def last_offset(self) -> int:
-        """Inclusive."""
+        """The batch's last offset (inclusive)."""
         return self.base_offset + self.last_offset_delta
 
     @property
@@ -173,7 +173,7 @@ class BatchHeader:
 
     @property
     def codec(self) -> Codec:
-        """UnsupportedCompression for codec bits that name none."""
+        """The compression codec. Raises UnsupportedCompression if it is unknown."""
         return codec_of(self.attributes & CODEC_MASK)
 
     @property
@@ -212,22 +212,22 @@ class BatchHeader:
 
 
 def increment_sequence(sequence: int, increment: int) -> int:
-    """Sequences run 0..2^31-1 and start again at 0."""
+    """Add to a sequence number, wrapping from 2^31-1 to 0."""
     return (sequence + increment) & INT32_MAX
 
 
 def decrement_sequence(sequence: int, decrement: int) -> int:
-    """The sequence `decrement` before `sequence`."""
+    """Subtract from a sequence number, wrapping from 0 to 2^31-1."""
     return (sequence - decrement) & INT32_MAX
 
 
 def batch_crc(batch: memoryview) -> int:
-    """The CRC that `batch` (exactly one) ought to carry."""
+    """Compute the CRC of exactly one batch."""
     return crc32c(batch[ATTRIBUTES_AT:])
 
 
 def verify_crc(batch: memoryview) -> None:
-    """CorruptBatch unless the stored CRC of `batch` (exactly one) is right."""
+    """Check the stored CRC of exactly one batch. Raises CorruptBatch if it is wrong."""
     computed = crc32c(batch[ATTRIBUTES_AT:])
     (stored,) = _CRC.unpack_from(batch, CRC_AT)
     if computed != stored:
@@ -237,7 +237,10 @@ def verify_crc(batch: memoryview) -> None:
 
 
 def check_header(header: BatchHeader) -> None:
-    """That the length and the magic can be a batch's: CorruptBatch, UnsupportedForMessageFormat."""
+    """Validate a header's length and magic.
+
+    Raises UnsupportedForMessageFormat for magic 0 or 1, and CorruptBatch for other bad values.
+    """
     if header.magic != MAGIC:
         if header.magic in (0, 1):
             raise UnsupportedForMessageFormat(
@@ -253,10 +256,10 @@ def check_header(header: BatchHeader) -> None:
 def batches(
     view: memoryview, *, check_crc: bool = False, partial_tail: bool = False
 ) -> Iterator[tuple[BatchHeader, memoryview]]:
-    """Each batch of consecutive ones in `view`: its header and exactly its bytes.
+    """Yield the header and bytes of each batch in `view`.
 
-    CorruptBatch where a length or magic is wrong, or (check_crc) a CRC is. Bytes after the last
-    whole batch are CorruptBatch too, unless `partial_tail`: a fetch may end inside a batch.
+    Raises CorruptBatch for a bad length or magic, or with `check_crc` a bad CRC. Trailing bytes are
+    corrupt too unless `partial_tail` is set, since a fetch may end inside a batch.
     """
     position = 0
     size = len(view)
@@ -280,7 +283,7 @@ def batches(
 
 
 def cut_off(header: BatchHeader, size: int) -> CorruptBatch:
-    """Of a batch only `size` bytes are there."""
+    """Build the error for a batch that is truncated after `size` bytes."""
     return CorruptBatch(f"record batch of {header.size_bytes} bytes is cut off after {size}")
 
 
@@ -288,20 +291,19 @@ def cut_off(header: BatchHeader, size: int) -> CorruptBatch:
 
 
 def set_base_offset(batch: memoryview | bytearray, base_offset: int) -> None:
-    """Outside of the CRC."""
+    """Set the base offset, which the CRC does not cover."""
     _BASE_OFFSET.pack_into(batch, BASE_OFFSET_AT, base_offset)
 
 
 def set_leader_epoch(batch: memoryview | bytearray, leader_epoch: int) -> None:
-    """Outside of the CRC."""
+    """Set the leader epoch, which the CRC does not cover."""
     _LEADER_EPOCH.pack_into(batch, LEADER_EPOCH_AT, leader_epoch)
 
 
 def set_max_timestamp(batch: memoryview, timestamp_type: TimestampType, max_timestamp: int) -> None:
-    """Set type and maximum of the timestamps.
+    """Set the timestamp type and the maximum timestamp.
 
-    Only where one of them changes, the CRC is computed anew, and attributes without a meaning are
-    cleared, as Kafka does.
+    If either changes, the CRC is recomputed and unused attribute bits are cleared, as in Kafka.
     """
     (attributes,) = _ATTRIBUTES.unpack_from(batch, ATTRIBUTES_AT)
     (current,) = _MAX_TIMESTAMP.unpack_from(batch, MAX_TIMESTAMP_AT)
@@ -321,7 +323,7 @@ def set_producer(
     *,
     is_transactional: bool,
 ) -> None:
-    """Set who wrote the batch, and compute the CRC anew."""
+    """Set the producer fields and recompute the CRC."""
     (attributes,) = _ATTRIBUTES.unpack_from(batch, ATTRIBUTES_AT)
     flag = TRANSACTIONAL_MASK if is_transactional else 0
     _ATTRIBUTES.pack_into(batch, ATTRIBUTES_AT, attributes & ~TRANSACTIONAL_MASK | flag)
@@ -352,8 +354,9 @@ def payload(
 def payload_up_to_oversized(
     batch: memoryview, header: BatchHeader, record_bytes_max: int, max_bytes: int
 ) -> tuple[bytes, int]:
-    """As `payload`, but only what is before the first record that a compressed batch declares to
-    take over `record_bytes_max`; and the number of these records. InvalidRecord.
+    """Return the payload and record count up to the first record over `record_bytes_max`.
+
+    The limit applies only to compressed batches. Raises InvalidRecord like `payload`.
     """
     if record_bytes_max >= RECORD_BYTES_MAX or header.codec is Codec.NONE:
         return payload(batch, header, max_bytes), header.record_count
@@ -371,11 +374,10 @@ def records(
     header: BatchHeader | None = None,
     max_bytes: int = DECOMPRESSED_BYTES_MAX,
 ) -> Iterator[Record]:
-    """The records of `batch` (exactly one), in order, decompressed first where need be.
+    """Yield the records of exactly one batch, decompressing it if needed.
 
-    With LogAppendTime every record has the batch's maximum timestamp. InvalidRecord where a record
-    or the compressed stream is broken, or where that takes over `max_bytes` of memory; whole
-    records before a broken one come out.
+    With LogAppendTime every record has the batch's maximum timestamp. Raises InvalidRecord if the
+    stream is corrupt or exceeds `max_bytes`, or on reaching a corrupt record.
     """
     if header is None:
         header = BatchHeader(batch)
@@ -410,9 +412,9 @@ def timestamps(
     record_bytes_max: int = RECORD_BYTES_MAX,
     max_bytes: int = DECOMPRESSED_BYTES_MAX,
 ) -> Iterator[tuple[int, int]]:
-    """(offset, timestamp) of each record of `batch`, without keys and values; else as `records`.
+    """Yield (offset, timestamp) for each record of `batch`.
 
-    InvalidRecord too where a record of a compressed batch takes over `record_bytes_max`.
+    Raises InvalidRecord like `records`, and also if a compressed record exceeds `record_bytes_max`.
     """
     if header is None:
         header = BatchHeader(batch)
@@ -429,7 +431,7 @@ def timestamps(
 
 
 def oversized(index: int, record_bytes_max: int) -> InvalidRecord:
-    """What is wrong with record `index` of a compressed batch."""
+    """Build the error for an oversized record in a compressed batch."""
     return InvalidRecord(f"record {index} of a batch takes over {record_bytes_max} bytes")
 
 
@@ -437,9 +439,7 @@ KeyValue = tuple[int, bytes | None, bytes | None]  # offset, key, value
 
 
 def key_values(data: bytes, header: BatchHeader) -> Iterator[KeyValue]:
-    """(offset, key, value) of each record in the payload of a batch, without times and headers;
-    else as `records`.
-    """
+    """Yield (offset, key, value) for each record in a payload. Raises like `records`."""
     base_offset = header.base_offset
     for offset_delta, _, key_at, key_size, value_at, value_size, _, _ in spans(
         data, header.record_count
@@ -452,7 +452,7 @@ def key_values(data: bytes, header: BatchHeader) -> Iterator[KeyValue]:
 
 
 def time_base(header: BatchHeader) -> tuple[int, int | None]:
-    """What timestamp deltas count from, and the one time of all records with LogAppendTime."""
+    """Return the base timestamp, and the log append time or None."""
     if header.attributes & TIMESTAMP_TYPE_MASK:
         return header.base_timestamp, header.max_timestamp
     return header.base_timestamp, None
@@ -465,7 +465,7 @@ _END_TRANSACTION_VALUE = struct.Struct(">hi")  # version, coordinator epoch
 
 
 def control_type(key: bytes | None) -> ControlType:
-    """The type in a control record's key. InvalidRecord if the key is none."""
+    """Parse the type in a control record's key. Raises InvalidRecord if malformed."""
     if key is None or len(key) < _CONTROL_KEY.size:
         raise InvalidRecord("the key of a control record is too short")
     version, type_id = _CONTROL_KEY.unpack_from(key)
@@ -478,17 +478,17 @@ def control_type(key: bytes | None) -> ControlType:
 
 
 def control_key(type_: ControlType) -> bytes:
-    """The key of a control record."""
+    """Encode the key of a control record."""
     return _CONTROL_KEY.pack(0, type_)
 
 
 def end_transaction_value(coordinator_epoch: int) -> bytes:
-    """The value of a COMMIT or ABORT marker (EndTxnMarker version 0)."""
+    """Encode the value of a COMMIT or ABORT marker (EndTxnMarker version 0)."""
     return _END_TRANSACTION_VALUE.pack(0, coordinator_epoch)
 
 
 def end_transaction_coordinator_epoch(value: bytes | None) -> int:
-    """The coordinator epoch in a marker's value. InvalidRecord if the value is none."""
+    """Parse a marker's coordinator epoch. Raises InvalidRecord if it is malformed."""
     if value is None or len(value) < _END_TRANSACTION_VALUE.size:
         raise InvalidRecord("the value of a transaction marker is too short")
     version, coordinator_epoch = _END_TRANSACTION_VALUE.unpack_from(value)

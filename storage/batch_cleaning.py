@@ -1,9 +1,9 @@
-"""What a cleaner leaves of a batch: the last record of each key, and what must stay beside it.
+"""Compacts single batches, keeping the last record of each key.
 
-Kafka's Cleaner and MemoryRecords.filterTo. Offsets never change. A tombstone, and a marker of a
-transaction of which nothing is left, first get a time until which they stay (the delete horizon,
-KIP-534), so that readers who are behind see them. A batch without records may stay for its header,
-which tells of its producer's last sequence, or of where the log ends.
+Source: Kafka's Cleaner and MemoryRecords.filterTo. Offsets never change. Tombstones, and markers of
+transactions with no records left, first get a delete horizon (KIP-534), so that lagging readers
+still see them. An empty batch may stay because its header records its producer's last sequence or
+the end of the log.
 """
 
 from __future__ import annotations
@@ -42,21 +42,21 @@ _KEPT_WITHOUT_RECORDS = TIMESTAMP_TYPE_MASK | TRANSACTIONAL_MASK | CONTROL_MASK
 
 
 class LastBatch(NamedTuple):
-    """Of a producer that may go on writing."""
+    """The last batch of a producer that may still write."""
 
-    last_offset: int | None  # None: all that is left of it is a marker
+    last_offset: int | None  # None if only a marker is left
     producer_epoch: int
 
 
 class Kept(NamedTuple):
-    """A batch as it is written again."""
+    """A batch to write to the cleaned segment."""
 
     batch: Buffer
     max_timestamp: int
 
 
 class BatchCleaner:
-    """Told of all batches of a log, from its first on."""
+    """Filters a log's batches. It must be given all of them, in order."""
 
     def __init__(
         self,
@@ -72,14 +72,15 @@ class BatchCleaner:
         delete_retention_ms: int,
         decompressed_bytes_max: int,
     ) -> None:
-        """`latest` has the last offset of each key in the part that is cleaned now, from
-        `start_offset` to `end_offset` (exclusive), and `survivors` has the offsets alone. Of
-        records from `end_offset` on nothing is known: they stay.
+        """Prepare to clean the range from `start_offset` to `end_offset` (exclusive).
+
+        `latest` maps each key in that range to its last offset, and `survivors` is the set of those
+        offsets. Records from `end_offset` on are always kept.
         """
         self._latest = latest
         self._survivors = survivors
         self._start_offset = start_offset
-        self.looked_into = 0  # batches, record by record
+        self.looked_into = 0  # batches examined record by record
         self._end_offset = end_offset
         self._transactions = transactions
         self._producers = producers
@@ -87,10 +88,10 @@ class BatchCleaner:
         self._now_ms = now_ms
         self._decompressed_bytes_max = decompressed_bytes_max
         self._horizon_ms = now_ms + delete_retention_ms
-        self.aborted: list[AbortedTransaction] = []  # whose markers have come, and stay
+        self.aborted: list[AbortedTransaction] = []  # those whose markers were seen and kept
 
     def clean(self, header: BatchHeader, batch: memoryview) -> Kept | None:
-        """None: it goes. InvalidRecord."""
+        """Return the batch to keep, or None. Raises InvalidRecord if it is corrupt."""
         if header.magic < MAGIC:
             kept = self._clean_legacy(header, batch)
         elif header.is_control:
@@ -99,7 +100,7 @@ class BatchCleaner:
             kept = None
         else:
             kept = self._clean_records(header, batch)
-        # Readers know by the last committed batch that there is no more to come.
+        # Readers need the last committed batch to see that they have reached the end.
         if kept is None and (
             header.next_offset == self._high_watermark or self._is_last_of_producer(header)
         ):
@@ -130,7 +131,7 @@ class BatchCleaner:
         return _with_records(header, data, marker, self._horizon_ms)
 
     def _clean_records(self, header: BatchHeader, batch: memoryview) -> Kept | None:
-        if (  # nothing is left of it, which saves to unpack it and to look at its records
+        if (  # no record survives, so skip decompressing it
             self._start_offset <= header.base_offset
             and header.last_offset < self._end_offset
             and self._survivors.isdisjoint(range(header.base_offset, header.next_offset))
@@ -163,7 +164,7 @@ class BatchCleaner:
         return _with_records(header, data, kept, None)
 
     def _clean_legacy(self, header: BatchHeader, batch: memoryview) -> Kept | None:
-        """Of the formats before 2: what stays is written in format 2, as Kafka does."""
+        """Clean a batch of format 0 or 1, and rewrite it in format 2 as Kafka does."""
         kept = [
             each
             for each in formats.records(batch, header, self._decompressed_bytes_max)
@@ -208,9 +209,9 @@ class BatchCleaner:
 def _with_records(
     header: BatchHeader, data: bytes, kept: list[Keyed], horizon_ms: int | None
 ) -> Kept:
-    """The same batch with these records.
+    """Rebuild the batch with the `kept` records.
 
-    A horizon takes the place of the time from which the records' timestamps count.
+    A delete horizon replaces the base timestamp.
     """
     if horizon_ms is None:
         content: Buffer = b"".join([data[start:end] for start, end, *_ in kept])
@@ -244,7 +245,7 @@ def _with_records(
 
 
 def _moved_in_time(data: bytes, kept: list[Keyed], by_ms: int) -> bytearray:
-    """The records, with so much added to what they say of their time."""
+    """Re-encode the records with `by_ms` added to their timestamp deltas."""
     content = bytearray()
     for start, end, _, timestamp_delta, _, _ in kept:
         _, attributes_at = read_varint(data, start)

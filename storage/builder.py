@@ -65,7 +65,7 @@ def record_size(
     value: bytes | None,
     headers: Sequence[tuple[str, bytes | None]] = (),
 ) -> int:
-    """Bytes the record takes in an uncompressed batch."""
+    """Return the size of a record in an uncompressed batch."""
     size = 1 + varint_size(timestamp_delta) + varint_size(offset_delta)
     size += _sized_length(key) + _sized_length(value) + varint_size(len(headers))
     for header_key, header_value in headers:
@@ -130,7 +130,7 @@ class BatchBuilder:
         value: bytes | None,
         headers: Sequence[tuple[str, bytes | None]] = (),
     ) -> int:
-        """`size_bytes` as it would be with this record in it."""
+        """Return the value that `size_bytes` would have after adding this record."""
         delta = timestamp - self.base_timestamp if self.record_count else 0
         return self.size_bytes + record_size(self.record_count, delta, key, value, headers)
 
@@ -141,7 +141,7 @@ class BatchBuilder:
         value: bytes | None,
         headers: Sequence[tuple[str, bytes | None]] = (),
     ) -> int:
-        """Add a record; the offset delta it gets."""
+        """Add a record and return its offset delta."""
         offset_delta = self.record_count
         if offset_delta == INT32_MAX:
             raise ValueError("a batch is full")
@@ -155,7 +155,7 @@ class BatchBuilder:
         return offset_delta
 
     def append_copied(self, timestamp: int, content: bytes) -> None:
-        """Add a record of another batch; `content`: its bytes from the key's size on."""
+        """Add a record from another batch, given its bytes from the key length on."""
         if not self.record_count:
             self.base_timestamp = timestamp
         if timestamp > self.max_timestamp:
@@ -183,9 +183,9 @@ class BatchBuilder:
         is_control: bool = False,
         is_transactional: bool = False,
     ) -> bytes:
-        """The batch. ValueError without a record.
+        """Encode the batch. Raises ValueError if it has no records.
 
-        `append_time_ms` becomes the maximum timestamp, all that a reader of LogAppendTime looks at.
+        `append_time_ms` becomes the maximum timestamp, the only one that LogAppendTime readers use.
         """
         if not self.record_count:
             raise ValueError("a batch needs at least one record")
@@ -229,7 +229,7 @@ def build_batch(
     is_control: bool = False,
     is_transactional: bool = False,
 ) -> bytes:
-    """One batch with `records`, offsets from `base_offset` on. ValueError without a record."""
+    """Encode `records` as one batch. Raises ValueError if there are none."""
     builder = BatchBuilder()
     for record in records:
         builder.append(record.timestamp, record.key, record.value, record.headers)
@@ -256,7 +256,7 @@ def build_marker(
     coordinator_epoch: int,
     timestamp: int,
 ) -> bytearray:
-    """The control batch that ends a transaction in one partition."""
+    """Build the control batch that ends a transaction in one partition."""
     key = control_key(ControlType.COMMIT if is_commit else ControlType.ABORT)
     return bytearray(
         build_batch(
@@ -285,7 +285,7 @@ def encode_batch(
     base_sequence: int,
     record_count: int,
 ) -> bytearray:
-    """A batch around an uncompressed payload of records; `attributes` without the codec's bits."""
+    """Encode a batch from an uncompressed payload. `attributes` excludes the codec bits."""
     if attributes & DELETE_HORIZON_MASK and base_timestamp < 0:
         raise ValueError("a delete horizon is a time")
     body = compress(codec, payload, level) if codec else payload

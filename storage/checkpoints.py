@@ -35,7 +35,7 @@ META_PROPERTIES = "meta.properties"
 CLEAN_SHUTDOWN = ".kafka_cleanshutdown"
 
 _CHECKPOINT_VERSION = 0
-_RESERVED_UUIDS = 100  # the lowest: Kafka's DirectoryId has meanings for some
+_RESERVED_UUIDS = 100  # Kafka's DirectoryId reserves the lowest ids
 _SPACES = re.compile(r"\s+")
 
 Entry = TypeVar("Entry")
@@ -57,7 +57,10 @@ def _read_text(disk: Disk, path: str) -> str | None:
 
 
 def _read_entries(disk: Disk, path: str, parse: Callable[[str], Entry]) -> list[Entry]:
-    """The entries of a checkpoint; none where the file is absent or empty. `parse`: ValueError."""
+    """Read a checkpoint's entries, or none if the file is missing or empty.
+
+    `parse` must raise ValueError for a malformed line.
+    """
     lines = (_read_text(disk, path) or "").splitlines()
     if not lines:
         return []
@@ -98,14 +101,14 @@ def _parse_offset(line: str) -> tuple[Partition, int]:
 
 
 def read_offsets(disk: Disk, path: str) -> dict[Partition, int]:
-    """The offset of each partition."""
+    """Read an offset checkpoint."""
     return dict(_read_entries(disk, path, _parse_offset))
 
 
 def write_offsets(
     disk: Disk, path: str, offsets: Mapping[Partition, int], *, sync: bool = True
 ) -> None:
-    """Replace the file. Without `sync` a power loss may take it."""
+    """Replace an offset checkpoint. Without `sync`, a power loss may destroy it."""
     lines = [f"{topic} {partition} {offset}" for (topic, partition), offset in offsets.items()]
     _write_entries(disk, path, lines, sync=sync)
 
@@ -118,14 +121,14 @@ def _parse_epoch(line: str) -> tuple[int, int]:
 
 
 def read_leader_epochs(disk: Disk, path: str) -> list[tuple[int, int]]:
-    """(leader epoch, start offset), in the order of the file."""
+    """Read the (leader epoch, start offset) pairs in file order."""
     return _read_entries(disk, path, _parse_epoch)
 
 
 def write_leader_epochs(
     disk: Disk, path: str, epochs: Iterable[tuple[int, int]], *, sync: bool = True
 ) -> None:
-    """Replace the file."""
+    """Replace a leader epoch checkpoint."""
     _write_entries(disk, path, [f"{epoch} {start}" for epoch, start in epochs], sync=sync)
 
 
@@ -133,12 +136,12 @@ def write_leader_epochs(
 
 
 def uuid_text(uuid: bytes) -> str:
-    """16 bytes as Kafka prints them: base64url without padding."""
+    """Format 16 bytes as Kafka does: base64url without padding."""
     return binascii.b2a_base64(uuid, newline=False).decode().translate(_TO_URL).rstrip("=")
 
 
 def parse_uuid(text: str) -> bytes:
-    """The 16 bytes of a printed Uuid; ValueError if it is none."""
+    """Parse a printed Uuid into 16 bytes. Raises ValueError if it is invalid."""
     unpadded = text.translate(_FROM_URL).rstrip("=")
     uuid = binascii.a2b_base64(unpadded + "=" * (-len(unpadded) % 4), strict_mode=True)
     if len(uuid) != 16:
@@ -151,7 +154,7 @@ _FROM_URL = str.maketrans("-_", "+/")
 
 
 def read_partition_metadata(disk: Disk, path: str) -> bytes | None:
-    """The topic id, 16 bytes."""
+    """Read the 16-byte topic id, or return None if the file is missing."""
     text = _read_text(disk, path)
     if text is None:
         return None
@@ -173,8 +176,7 @@ def read_partition_metadata(disk: Disk, path: str) -> bytes | None:
 
 
 def write_partition_metadata(disk: Disk, path: str, topic_id: bytes, *, sync: bool = True) -> None:
-    """Replace the file."""
-    text = f"version: 0\ntopic_id: {uuid_text(topic_id)}"  # Kafka ends no line here
+    text = f"version: 0\ntopic_id: {uuid_text(topic_id)}"  # no final newline, as in Kafka
     disk.write_file_atomic(path, text.encode(), sync=sync)
 
 
@@ -182,7 +184,7 @@ def write_partition_metadata(disk: Disk, path: str, topic_id: bytes, *, sync: bo
 
 
 class MetaProperties(NamedTuple):
-    """Whose log directory this is. Version 0 is of the ZooKeeper days and may lack the ids.
+    """The owner of a log directory. Version 0 is from ZooKeeper mode and may lack the ids.
 
     Kafka before 3.7 gave directories no id.
     """
@@ -194,7 +196,7 @@ class MetaProperties(NamedTuple):
 
 
 def read_meta_properties(disk: Disk, log_dir: str) -> MetaProperties | None:
-    """None where the directory has not been formatted."""
+    """Read meta.properties, or return None if the directory is not formatted."""
     path = os.path.join(log_dir, META_PROPERTIES)
     text = _read_text(disk, path)
     if text is None:
@@ -246,7 +248,7 @@ _ESCAPED = {"n": "\n", "r": "\r", "t": "\t", "f": "\f"}
 
 
 def _parse_properties(text: str) -> dict[str, str]:
-    """Java's Properties format, as Kafka writes it (no continued lines)."""
+    """Parse Java's Properties format as Kafka writes it, without continuation lines."""
     properties = {}
     for raw_line in text.splitlines():
         line = raw_line.lstrip()
@@ -282,12 +284,12 @@ def write_clean_shutdown(disk: Disk, log_dir: str, broker_epoch: int) -> None:
 
 
 def has_clean_shutdown(disk: Disk, log_dir: str) -> bool:
-    """Whether the directory was closed cleanly; what the marker says does not matter."""
+    """Return True if the clean-shutdown marker exists, whatever it contains."""
     return disk.exists(os.path.join(log_dir, CLEAN_SHUTDOWN))
 
 
 def read_clean_shutdown_epoch(disk: Disk, log_dir: str) -> int | None:
-    """The broker epoch in the marker; None without one, or where it does not tell (KIP-966)."""
+    """Return the marker's broker epoch, or None if either is missing (KIP-966)."""
     import json
 
     try:
@@ -299,6 +301,6 @@ def read_clean_shutdown_epoch(disk: Disk, log_dir: str) -> int | None:
 
 
 def delete_clean_shutdown(disk: Disk, log_dir: str) -> None:
-    """From now on the directory needs recovery, until it is closed cleanly."""
+    """Remove the marker, so that the directory needs recovery until it is closed cleanly."""
     disk.unlink(os.path.join(log_dir, CLEAN_SHUTDOWN))
     disk.fsync_dir(log_dir)

@@ -1,5 +1,6 @@
-"""Which transactions a cleaner meets on its way through a log: what was aborted goes, and so does a
-marker once nothing of its transaction is left (Kafka's CleanedTransactionMetadata).
+"""Tracks transactions during compaction (Kafka's CleanedTransactionMetadata).
+
+Aborted records are removed, and so is a marker once its transaction has no records left.
 """
 
 from __future__ import annotations
@@ -17,19 +18,19 @@ if TYPE_CHECKING:
 
 
 class CleanedTransactions:
-    """It is told of all batches in the order of their offsets."""
+    """The transactions seen by a cleaner, which must pass in all batches in offset order."""
 
     __slots__ = ("_aborted", "_open_aborted", "_open_committed", "_seen")
 
     def __init__(self, aborted: Iterable[AbortedTransaction]) -> None:
-        """`aborted`: all that overlap with the part of the log that is walked."""
+        """Start with all the `aborted` transactions that overlap the range to be read."""
         self._aborted = deque(sorted(aborted, key=lambda each: each.first_offset))
         self._open_aborted: dict[int, AbortedTransaction] = {}  # by producer id
         self._open_committed: set[int] = set()
         self._seen: set[int] = set()  # producers of those in `_open_aborted` that had a batch
 
     def is_aborted(self, header: BatchHeader) -> bool:
-        """Whether a batch of records belongs to a transaction that was aborted."""
+        """Record a data batch, and return True if its transaction was aborted."""
         if not header.is_transactional:
             return False
         self._begin_up_to(header.last_offset)
@@ -41,8 +42,10 @@ class CleanedTransactions:
         return False
 
     def end(self, header: BatchHeader, batch: memoryview) -> tuple[bool, AbortedTransaction | None]:
-        """A control batch: whether nothing of its transaction was there any more, and the
-        transaction if it has to stay in the index of aborted ones. InvalidRecord.
+        """Process a control batch. Raises InvalidRecord if it is corrupt.
+
+        Returns whether its transaction has no records left, and the aborted transaction to keep in
+        the index, if any.
         """
         self._begin_up_to(header.last_offset)
         producer_id = header.producer_id

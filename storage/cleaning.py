@@ -1,14 +1,13 @@
-"""Compacts a log: of each key only the last record is left (Kafka's Cleaner).
+"""Compacts a log, keeping only the last record of each key (Kafka's Cleaner).
 
-First the dirty part is read, which begins where the last cleaning ended: it says which record is
-the last of each key. Then all segments up to its end are written anew, several small ones as one,
-and take the place of the old ones. Every offset stays what it was.
+The dirty part, which begins where the last cleaning ended, is read first to find each key's last
+offset. All segments up to its end are then rewritten, merging small ones, and replace the old ones.
+Offsets do not change.
 
-A cleaning is made in steps, as a truncation is: each step that is yielded blocks, takes some
-milliseconds, and may be run in a thread. The log may be used meanwhile. If it is cut, moved or
-closed, or if segments are deleted, the cleaning ends early (`CleaningAborted`), and what it has not
-put in place yet is removed. After a crash `segment_loading` removes it, or puts in place what was
-written whole.
+Like truncation, cleaning yields steps. Each blocks for a few milliseconds and may run in a thread,
+while the log stays in use. If the log is truncated, moved or closed, or segments are deleted, the
+cleaning raises `CleaningAborted` and removes its unfinished files. After a crash, `segment_loading`
+removes them, or swaps in those that were complete.
 """
 
 from __future__ import annotations
@@ -35,10 +34,10 @@ if TYPE_CHECKING:
     from .disk import Disk
     from .log import Log
 
-# What a key takes in memory beside its own bytes, with the offset and its share of the tables.
+# Memory overhead per key, including its offset and its share of the hash tables.
 KEY_BYTES: Final = 200
 SURVIVORS_AT_ONCE: Final = 10_000  # which takes a millisecond
-# To read on past batches of which nothing is left costs little: so many steps are taken as one.
+# Skipping fully removed batches is cheap, so up to this many such steps are merged.
 IDLE_STEPS_MAX: Final = 16
 
 
@@ -47,7 +46,7 @@ class CleaningAborted(Exception):
 
 
 class Source(NamedTuple):
-    """A segment that is read; a thread must not use the log's own."""
+    """A segment to read. A thread must open its own file, not use the log's."""
 
     segment: LogSegment
     path: str
@@ -56,7 +55,7 @@ class Source(NamedTuple):
 
 
 class Cleaning:
-    """One cleaning of one log. What it has done is in its attributes."""
+    """One compaction of one log. Its attributes report the progress."""
 
     def __init__(
         self,
@@ -71,15 +70,14 @@ class Cleaning:
         step_bytes: int,
         goes_on: Callable[[int], bool],
     ) -> None:
-        """The part from `start_offset` to `end_offset`, where a segment begins, is dirty.
+        """Prepare to clean the dirty range from `start_offset` to the segment at `end_offset`.
 
-        `keys_bytes_max`: memory for its keys. If there are more, a part of it is cleaned.
-        `step_bytes`: how much of the log is read in a step, at least. `goes_on` is called then,
-        from the thread that runs the step, with what the step has read, and says whether it may
-        read on.
+        If its keys need more memory than `keys_bytes_max`, only part of it is cleaned. A step reads
+        at least `step_bytes`, then calls `goes_on` from its thread with the bytes read, to ask
+        whether it may continue.
         """
         self.log = log
-        self.end_offset = end_offset  # up to where the log is clean when all steps are done
+        self.end_offset = end_offset  # end of the clean part after all steps
         self.bytes_read = 0
         self.bytes_written = 0
         self._disk = disk
@@ -94,8 +92,10 @@ class Cleaning:
         self._directory = log.directory.path
 
     def steps(self) -> Generator[Callable[[], object], None, None]:
-        """Close it if you leave it early. CleaningAborted; from the steps DiskError, CorruptBatch
-        and InvalidRecord too.
+        """Yield the blocking steps. Close the generator if you stop early.
+
+        Raises CleaningAborted if the log changes. Steps may also raise DiskError, CorruptBatch or
+        InvalidRecord.
         """
         log = self.log
         sources = self._sources()
@@ -127,7 +127,7 @@ class Cleaning:
         log.checkpoint_queue[log] = None
 
     def _in_steps(self, work: Iterator[None]) -> Iterator[Callable[[], None]]:
-        """Each step goes on with the work until it pauses."""
+        """Yield steps that each advance `work` to a pause."""
         is_done = False
 
         def step() -> None:
@@ -153,7 +153,7 @@ class Cleaning:
         return self.log.durability.truncations != self._truncations
 
     def _sources(self) -> list[Source]:
-        """All segments below the end, in the log's order."""
+        """Return the segments below `end_offset`, in order."""
         segments = list(self.log.segments)
         return [
             Source(segment, segment.path(names.LOG), segment.size, behind.base_offset)
@@ -161,10 +161,10 @@ class Cleaning:
             if segment.base_offset < self.end_offset
         ]
 
-    # What is the last record of each key?
+    # Finding the last record of each key
 
     def _index(self, dirty: list[Source], transactions: CleanedTransactions) -> Iterator[None]:
-        """Pauses now and then. If there are too many keys, the dirty part ends earlier."""
+        """Build the key map, with pauses. Lower `end_offset` if there are too many keys."""
         for source in dirty:
             for header, batch in self._read(source):
                 if header is None:
@@ -180,7 +180,7 @@ class Cleaning:
                     self._take_keys(header, batch)
 
     def _collect(self, survivors: set[int]) -> Iterator[None]:
-        """The offsets that the keys have in the end."""
+        """Add the last offset of each key to `survivors`."""
         offsets = iter(self._latest.values())
         while some := list(islice(offsets, SURVIVORS_AT_ONCE)):
             survivors.update(some)
@@ -194,11 +194,11 @@ class Cleaning:
         known = len(latest)
         latest.update(found)
         new = len(latest) - known
-        if new:  # as long as the others, it is assumed
+        if new:  # assume that new keys have the average length
             self._keys_bytes_left -= new * (KEY_BYTES + sum(map(len, found)) // len(found))
 
     def _read(self, source: Source) -> Iterator[tuple[BatchHeader | None, memoryview]]:
-        """The batches of a segment; no header where it is time for a pause."""
+        """Yield a segment's batches, and a None header whenever a pause is due."""
         file = self._disk.open(source.path)
         told = 0
         for position, batch in walk.batches(file, 0, source.size, source.segment.base_offset):
@@ -206,16 +206,16 @@ class Cleaning:
                 self.bytes_read += position - told
                 told = position
                 yield None, batch
-            # A damaged key may equal that of an older record, which would go. And a batch that is
-            # written anew gets a new CRC, which would hide the damage.
+            # A damaged key could match an older record and delete it. A rewritten batch also gets a
+            # new CRC, which would hide the damage.
             verify_crc(batch)
             yield header_of(batch), batch
         self.bytes_read += source.size - told
 
-    # Writing them anew
+    # Rewriting segments
 
     def _groups(self, sources: list[Source]) -> Iterator[list[Source]]:
-        """Those that fit into one segment."""
+        """Yield groups of consecutive segments that fit into one."""
         group: list[Source] = []
         size = 0
         for source in sources:
@@ -248,7 +248,7 @@ class Cleaning:
             yield from self._in_steps(self._write(group, cleaner, cleaned))
             yield lambda: self._finish(cleaned)
             self._check_unchanged(group)
-            # By this name a start after a crash knows that it is whole, and puts it in place.
+            # This suffix tells crash recovery that the segment is complete and can be swapped in.
             cleaned.rename(names.SWAP)
             log.swapped_in = cleaned
             yield self._sync_names
@@ -259,7 +259,8 @@ class Cleaning:
             cleaned.unlink()
             raise
         log.swapped_in = None
-        # All at once: the next cleaning needs the name. A start ends what was cut short.
+        # Do not yield here: the next cleaning needs the name. Startup completes an interrupted
+        # swap.
         with log.offline_after_error():
             self._replace(group, cleaned)
             cleaned.rename("")
@@ -288,12 +289,12 @@ class Cleaning:
                     cleaned.txn_index.append(cleaner.aborted.pop(0))
         writer.flush()
         cleaned.deactivate()
-        # By this a segment without timestamps is judged, and so is one of which nothing is left.
+        # Retention uses the modification time for empty segments and those without timestamps.
         modified_ms = self._disk.modified_ms(group[-1].path)
         self._disk.set_modified_ms(cleaned.path(names.LOG), modified_ms)
 
     def _finish(self, cleaned: LogSegment) -> None:
-        """Make it durable."""
+        """Sync the cleaned segment and close its files."""
         plan = FlushPlan(self._disk, INT64_MAX, cleaned.base_offset, 0)
         plan.files.append(cleaned.file)
         plan.paths += cleaned.index_paths()
@@ -334,7 +335,7 @@ class Cleaning:
 
 
 class _Writer:
-    """Appends batches, so many at once that the index gets its entries."""
+    """Appends batches in chunks of about the index interval, so that each is indexed."""
 
     def __init__(self, segment: LogSegment, bytes_at_once: int) -> None:
         self._segment = segment
@@ -360,7 +361,7 @@ class _Writer:
 
 
 def _keys(header: BatchHeader, batch: memoryview, max_bytes: int) -> dict[bytes, int]:
-    """The last offset of each key."""
+    """Return the last offset of each key in the batch."""
     if header.magic < MAGIC:
         found = records(batch, header, max_bytes)
         return {each.key: each.offset for each in found if each.key is not None}
@@ -374,7 +375,7 @@ def _keys(header: BatchHeader, batch: memoryview, max_bytes: int) -> dict[bytes,
 
 
 def _last_batches(log: Log, high_watermark: int) -> dict[int, LastBatch]:
-    """Of each producer the last one that is committed: those behind it may be cut off."""
+    """Return each producer's last committed batch, since later ones may be truncated."""
     found = {}
     for producer_id, entry in log.producers.producers.items():
         offsets = [each.last_offset for each in entry.batches]

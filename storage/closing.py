@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 
 
 def close(log: Log, *, sync_log_dir: bool = True) -> None:
-    """Flush all and let go of the files, so that a clean stop needs no recovery. DiskError.
+    """Flush and close the log, so that it needs no recovery. Raises DiskError on failure.
 
-    What was not touched since it was opened costs nothing. Whoever closes many logs may sync the
-    log directory, for those that are new, once by itself.
+    An untouched log costs nothing. A caller that closes many logs can pass `sync_log_dir=False` and
+    sync the log directory once.
     """
     if log.is_offline:
         return
@@ -49,7 +49,10 @@ def close(log: Log, *, sync_log_dir: bool = True) -> None:
 
 
 def release_descriptors(log: Log) -> bool:
-    """Close the files of the log until it is used again; whether any was open. DiskError."""
+    """Close the log's files until next use. Return True if any was open.
+
+    Raises DiskError on failure.
+    """
     opened = [segment for segment in log.segments if segment.is_open]
     for segment in opened:
         segment.release_descriptors()
@@ -57,26 +60,29 @@ def release_descriptors(log: Log) -> bool:
 
 
 def delete(log: Log, now_ms: int, unique: bytes) -> None:
-    """The partition is gone, and the log is not used any more. DiskError.
+    """Take the log offline and schedule its directory for deletion.
 
-    `unique`: 16 random bytes.
+    `unique` is 16 random bytes. Raises DiskError on failure.
     """
     for segment in log.segments:
         segment.release()
-    with suppress(FileNotFoundError):  # somebody was faster
+    with suppress(FileNotFoundError):  # already removed
         log.directory.discard(_deleted_name(log, unique), now_ms + log.config.file_delete_delay_ms)
     log.offline_error = DiskError(log.directory.log_dir, f"{log.topic}-{log.partition} was deleted")
 
 
 def set_aside(log: Log, now_ms: int, unique: bytes) -> None:
-    """Another log has taken its place: as `delete`, but who reads here may go on doing so."""
-    with suppress(FileNotFoundError):  # somebody was faster
+    """Delete a replaced log like `delete`, but let current readers continue."""
+    with suppress(FileNotFoundError):  # already removed
         rename_directory(log, _deleted_name(log, unique))
         log.directory.discard_renamed(now_ms + log.config.file_delete_delay_ms)
 
 
 def rename_directory(log: Log, name: str) -> None:
-    """Its directory gets this name; what is open stays open. DiskError, FileNotFoundError."""
+    """Rename the log's directory, keeping its files open.
+
+    Raises FileNotFoundError if it is missing, and DiskError on other failures.
+    """
     log.directory.rename(name)
     path = log.directory.path
     for segment in log.segments:

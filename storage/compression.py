@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 Buffer = bytes | bytearray | memoryview
 
-# What one uncompressed produce request could hold at most (socket.request.max.bytes, its default).
+# The largest uncompressed Produce request (the default of socket.request.max.bytes).
 DECOMPRESSED_BYTES_MAX = 104_857_600
 
 GZIP_LEVEL_DEFAULT = -1
@@ -34,8 +34,8 @@ ZSTD_LEVEL_DEFAULT = 3
 _SNAPPY_MAGIC = b"\x82SNAPPY\x00"
 _SNAPPY_HEADER = _SNAPPY_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"  # version 1, readable by 1
 _SNAPPY_CHUNK_BYTES = 32 * 1024
-_SNAPPY_RATIO_MAX = 22  # its densest element makes 64 bytes of 3
-_SNAPPY_READ_BYTES = 2 * 1024  # what SnappyCompression asks of SnappyInputStream at a time
+_SNAPPY_RATIO_MAX = 22  # at best, 3 bytes expand to 64
+_SNAPPY_READ_BYTES = 2 * 1024  # SnappyCompression's read size on SnappyInputStream
 _READ_BYTES = 1 << 20
 
 _GZIP_HEADER = struct.Struct("<HBB6x")
@@ -43,17 +43,17 @@ _GZIP_MAGIC = 0x8B1F
 _GZIP_DEFLATE = 8
 _GZIP_HEADER_CRC, _GZIP_EXTRA, _GZIP_NAME, _GZIP_COMMENT = 2, 4, 8, 16
 _GZIP_TRAILER = struct.Struct("<II")
-# So few bytes behind a member cannot be another one, and GZIPInputStream does not look at them.
+# GZIPInputStream ignores this many trailing bytes, which are too few for another member.
 _GZIP_IGNORED_MAX = 18
 
 _ZSTD_MAGIC = 0xFD2F_B528
 _ZSTD_SKIPPABLE = 0x184D_2A50
-# What the first bytes of a frame must be a beginning of: those bytes, and the bits that count.
+# The magics that a frame may begin with: bytes, value and mask of the significant bits.
 _ZSTD_MAGICS = (
     (_ZSTD_MAGIC.to_bytes(4, "little"), _ZSTD_MAGIC, 0xFFFF_FFFF),
     (_ZSTD_SKIPPABLE.to_bytes(4, "little"), _ZSTD_SKIPPABLE, 0xFFFF_FFF0),
 )
-_ZSTD_FILL_BYTES = (1 << 17) + 3  # what zstd-jni reads of its source at once
+_ZSTD_FILL_BYTES = (1 << 17) + 3  # zstd-jni's read size
 
 
 class Codec(IntEnum):
@@ -67,7 +67,7 @@ class Codec(IntEnum):
 
 
 def compress(codec: Codec, data: Buffer, level: int | None = None) -> bytes:
-    """`data` compressed; `level` as in compression.<codec>.level, None for Kafka's default."""
+    """Compress `data` at compression.<codec>.level, or at Kafka's default for None."""
     match codec:
         case Codec.NONE:
             return bytes(data)
@@ -94,9 +94,9 @@ def decompress(
     *,
     checks_lz4_header: bool = True,
 ) -> bytes:
-    """`data` decompressed. CompressionError if corrupt, cut off, or larger than `max_bytes`.
+    """Decompress `data`. Raises CompressionError if corrupt, truncated or over `max_bytes`.
 
-    Without `checks_lz4_header` the checksum of an lz4 frame's header may be wrong.
+    Without `checks_lz4_header`, the checksum of an lz4 frame's header is ignored.
     """
     if codec is Codec.NONE and len(data) <= max_bytes:
         return bytes(data)
@@ -110,9 +110,9 @@ def pieces(
     *,
     checks_lz4_header: bool = True,
 ) -> Iterator[bytes]:
-    """As `decompress`, but one piece after the other: a reader that stops early need not hold more.
+    """Decompress `data` lazily in pieces, so that a reader can stop early.
 
-    CompressionError where the stream is corrupt or cut off, or where the pieces exceed `max_bytes`.
+    Raises CompressionError if the stream is corrupt or truncated, or exceeds `max_bytes`.
     """
     match codec:
         case Codec.NONE:
@@ -129,7 +129,7 @@ def pieces(
 
 
 def codec_of(codec_id: int) -> Codec:
-    """The codec of a batch's attribute bits. UnsupportedCompression for 5, 6 and 7."""
+    """Return the codec for attribute bits. Raises UnsupportedCompression for 5 to 7."""
     try:
         return Codec(codec_id)
     except ValueError:
@@ -150,7 +150,7 @@ def _bounded(found: Iterable[bytes], max_bytes: int) -> Iterator[bytes]:
 
 
 def _decompress_gzip(data: Buffer, max_bytes: int) -> Iterator[bytes]:
-    """As java.util.zip.GZIPInputStream: members, up to what does not begin like one."""
+    """Decompress members until no valid header follows, as Java's GZIPInputStream does."""
     remaining = max_bytes
     source = memoryview(data)
     start = _end_of_gzip_header(source)
@@ -187,7 +187,7 @@ def _decompress_gzip(data: Buffer, max_bytes: int) -> Iterator[bytes]:
 
 
 def _end_of_gzip_header(source: memoryview) -> int:
-    """Where the header of the member ends. CompressionError."""
+    """Return the size of a member's header. Raises CompressionError if it is invalid."""
     position = _GZIP_HEADER.size
     if len(source) < position:
         raise CompressionError("gzip: the stream ends early")
@@ -222,7 +222,7 @@ def _compress_snappy(data: Buffer) -> bytes:
 
 
 def _decompress_snappy(data: Buffer, max_bytes: int) -> Iterator[bytes]:
-    """As SnappyInputStream: up to where no length of a chunk is left."""
+    """Decompress chunks until no chunk length is left, as SnappyInputStream does."""
     view = memoryview(data)
     if view[:8] != _SNAPPY_MAGIC:
         yield _decompress_snappy_block(view, max_bytes)
@@ -246,7 +246,7 @@ def _decompress_snappy(data: Buffer, max_bytes: int) -> Iterator[bytes]:
                     raise CompressionError(f"snappy: unsupported stream version {version}")
             elif not of_this_read:
                 return
-            else:  # A wrong header ends only the read that meets it. The next goes on behind it.
+            else:  # A bad header ends only the current read. The next continues after it.
                 of_this_read = 0
             position = end
             continue
@@ -261,7 +261,7 @@ def _decompress_snappy(data: Buffer, max_bytes: int) -> Iterator[bytes]:
 
 
 def _decompress_snappy_block(block: memoryview, remaining: int, max_bytes: int = 0) -> bytes:
-    """One bare block; the size it declares is checked before anything is allocated."""
+    """Decompress one raw block, checking its declared size before allocating."""
     import snappy
 
     declared = shift = 0
@@ -318,9 +318,9 @@ def _decompress_zstd(data: Buffer, max_bytes: int) -> Iterator[bytes]:
 
 
 def _check_zstd_complete(view: memoryview) -> None:
-    """Walk the frames: the library's reader takes a cut-off stream for a short one.
+    """Raise CompressionError for a truncated stream, which the library would accept.
 
-    So does zstd-jni, where a frame ended in what it read last of its source.
+    As in zstd-jni, truncation is tolerated if a frame ended within the last buffer read.
     """
     position = 0
     size = len(view)
@@ -335,7 +335,7 @@ def _check_zstd_complete(view: memoryview) -> None:
 
 
 def _end_of_zstd_frame(view: memoryview, position: int) -> int:
-    """Where the frame ends, or a position behind the end of `view` if it is cut off."""
+    """Return the frame's end, which lies past the end of `view` if it is truncated."""
     import zstandard
 
     cut_off = len(view) + 1

@@ -14,9 +14,9 @@ if TYPE_CHECKING:
 
 
 def _load() -> Crc32c:
-    """The function of the crc32c package's extension, without the package's __init__.
+    """Load the crc32c package's extension without running the package's __init__.
 
-    That one asks importlib.metadata for a version: 10 ms, a good part of the broker's start.
+    That asks importlib.metadata for a version, which adds 10 ms to the broker's start.
     """
     package = find_spec("crc32c")
     if package is not None:

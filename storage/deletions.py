@@ -1,8 +1,8 @@
 """Files and directories that wait to be removed. Kafka deletes in two steps.
 
-What is no longer part of a log is renamed at once (`.deleted`, `-delete`), and removed after
-`file.delete.delay.ms` by the caller of `take_expired`. So a fetch that is reading the file can end.
-After a crash in between, the next start finds the names and removes the files.
+They are renamed at once (`.deleted`, `-delete`), and removed after `file.delete.delay.ms` by the
+caller of `take_expired`, so that fetches in progress can finish. After a crash in between, the next
+start finds the names and removes the files.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ class Deletion(NamedTuple):
     is_dir: bool
 
     def run(self, disk: Disk) -> None:
-        """Remove it; it may be gone already. DiskError."""
+        """Remove the path if it still exists. Raises DiskError on failure."""
         if self.is_dir:
             disk.remove_tree(self.path)
         else:
@@ -30,7 +30,7 @@ class Deletion(NamedTuple):
 
 
 class Deletions:
-    """The waiting ones of any number of logs, soonest first."""
+    """The pending deletions of any number of logs, soonest first."""
 
     __slots__ = ("_heap",)
 
@@ -42,14 +42,14 @@ class Deletions:
 
     @property
     def next_due_ms(self) -> int | None:
-        """When `take_expired` will have something, None if nothing waits."""
+        """The time of the next deletion, or None if there is none."""
         return self._heap[0].due_ms if self._heap else None
 
     def add(self, path: str, due_ms: int, *, is_dir: bool = False) -> None:
         heapq.heappush(self._heap, Deletion(due_ms, path, is_dir))
 
     def take_expired(self, now_ms: int) -> list[Deletion]:
-        """Those that are due, soonest first. They are the caller's to `run`."""
+        """Pop the deletions that are due, soonest first, for the caller to `run`."""
         expired = []
         while self._heap and self._heap[0].due_ms <= now_ms:
             expired.append(heapq.heappop(self._heap))

@@ -1,8 +1,8 @@
-"""What a log directory contains, and whether this broker may use it.
+"""Checks the contents of a log directory, and whether this broker may use it.
 
-In a directory that is in use, files do not matter, and every subdirectory must be a partition's
-(Kafka's LogManager). A directory that is not in use yet is formatted by the first start, although
-nobody has run `kafka-storage format` on it. So it must contain nothing that somebody might miss.
+In a formatted directory, files are ignored and every subdirectory must be a partition's (Kafka's
+LogManager). An unformatted one is formatted at the first start without `kafka-storage format`, so
+it must contain no user data.
 """
 
 from __future__ import annotations
@@ -22,15 +22,14 @@ if TYPE_CHECKING:
 # Written by `kbroker serve` before it opens the directory. Apache Kafka ignores them.
 PID_FILE_NAME: Final = "kbroker.pid"
 LOG_FILE_NAME: Final = "kbroker.log"
-# Left by file systems, by systems that show directories, and by whoever keeps an empty directory
-# in a repository or an image.
+# Harmless names: those from file systems and file browsers, and placeholders for empty directories.
 _NOBODYS: Final = re.compile(
     r"lost\+found|\.snapshots?|\.zfs|aquota\.(user|group)|\.nfs[0-9a-f]+|\.fuse_hidden[0-9a-f]+"
     r"|\.DS_Store|\._.*|\.Spotlight-V100|\.Trashes|\.TemporaryItems|\.fseventsd"
     r"|\.directory|Thumbs\.db|desktop\.ini|System Volume Information|\$RECYCLE\.BIN"
     r"|\.(git|docker)?keep|\.gitignore|\.placeholder"
 )
-# Ours, of a start that did not come as far as meta.properties.
+# Left by a format that was interrupted before it wrote meta.properties.
 _OF_A_FORMAT: Final = frozenset(
     (LOCK_FILE_NAME, PID_FILE_NAME, LOG_FILE_NAME, "bootstrap.checkpoint")
 )
@@ -52,7 +51,7 @@ class ForeignLogDir(StorageError):
 
 
 def check_contents(disk: Disk, path: str) -> None:
-    """ForeignLogDir for a directory that does not look like one of Kafka's, or a new one."""
+    """Raise ForeignLogDir unless the directory is new or looks like one of Kafka's."""
     contents = disk.list_dir(path)
     if META_PROPERTIES not in contents:
         _check_new(disk, path, contents)
@@ -72,7 +71,7 @@ def check_contents(disk: Disk, path: str) -> None:
 def check_owner(
     path: str, meta: MetaProperties, node_id: int | None, cluster_id: str | None
 ) -> None:
-    """ForeignLogDir for a directory of another node or cluster (None: any)."""
+    """Raise ForeignLogDir if another node or cluster owns the directory. None matches any."""
     if meta.node_id is None or meta.cluster_id is None:
         missing = "cluster.id" if meta.cluster_id is None else "broker.id"
         raise ForeignLogDir(path, f"its {META_PROPERTIES} has no {missing}")
@@ -89,11 +88,11 @@ class PartitionDirs(NamedTuple):
 
     logs: dict[Partition, str]
     futures: dict[Partition, str]
-    leftovers: list[str]  # what is to be deleted
+    leftovers: list[str]  # to be deleted
 
 
 def find_partition_dirs(disk: Disk, path: str, contents: list[str]) -> PartitionDirs:
-    """Those among `contents`, the names in the log directory `path`."""
+    """Classify the partition directories among `contents`, the names in `path`."""
     found = PartitionDirs({}, {}, [])
     for name in contents:
         parsed = names.parse_partition_dir(name)
@@ -137,7 +136,7 @@ def _check_new(disk: Disk, path: str, contents: list[str]) -> None:
 
 
 def _is_only_formatted(disk: Disk, path: str) -> bool:
-    """Whether nothing was ever written to the metadata log in this directory."""
+    """Return True if nothing was ever written to the metadata log in this directory."""
     return disk.is_dir(path) and all(map(_BOOTSTRAP_SNAPSHOT.fullmatch, disk.list_dir(path)))
 
 

@@ -1,8 +1,7 @@
-"""How much of a compacted log waits to be cleaned (Kafka's LogCleanerManager).
+"""Finds the part of a compacted log that needs cleaning (Kafka's LogCleanerManager).
 
-The dirty part begins where the last cleaning ended. It ends with the last whole segment of which
-nothing is open: not the active one, none with records above the last stable offset, none that
-`min.compaction.lag.ms` keeps.
+The dirty part begins where the last cleaning ended. It ends before the first segment that is
+active, has records above the last stable offset, or is protected by `min.compaction.lag.ms`.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class DirtyPart(NamedTuple):
-    """`ratio`: of its bytes to those of the log up to `end_offset`."""
+    """A range to clean. `ratio` is its share of the log's bytes up to `end_offset`."""
 
     start_offset: int
     end_offset: int
@@ -25,9 +24,10 @@ class DirtyPart(NamedTuple):
 
 
 def dirty_part(log: Log, last_stable_offset: Callable[[], int], now_ms: int) -> DirtyPart | None:
-    """None if it is not time yet: `min.cleanable.dirty.ratio`, `max.compaction.lag.ms`. DiskError.
+    """Return the range to clean, or None if cleaning is not due.
 
-    Opens a log only if it may be time.
+    `min.cleanable.dirty.ratio` and `max.compaction.lag.ms` decide. The log is opened only if
+    cleaning may be due. Raises DiskError on failure.
     """
     if not log.config.compacts or len(log.segments) < 2:
         return None
@@ -81,7 +81,7 @@ def _part(
 
 
 def _is_overdue(log: Log, dirty: list[LogSegment], now_ms: int) -> bool:
-    """Whether records have waited for longer than `max.compaction.lag.ms`."""
+    """Return True if records have waited for longer than `max.compaction.lag.ms`."""
     oldest_ms = now_ms - log.config.max_compaction_lag_ms
     return oldest_ms > 0 and any(
         0 < (segment.first_timestamp() or 0) < oldest_ms + log.aged_ms(segment.base_offset)

@@ -1,9 +1,9 @@
-"""The interface to the file system: storage does everything to files through a `Disk`.
+"""The interface to the file system: storage accesses all files through a `Disk`.
 
-`os_disk.OsDisk` is the one of the operating system. In tests, `tests/sim/disk.py` loses, tears and
-reorders what was not synced. A failed call raises `DiskError` and nothing else, but for a file that
-does not exist: that is `FileNotFoundError`. What must survive a power loss needs two syncs:
-`File.fsync` for the bytes of a file, `Disk.fsync_dir` for its name (create, rename, unlink).
+`os_disk.OsDisk` is the real one. In tests, `tests/sim/disk.py` loses, tears and reorders unsynced
+writes. A failed call raises only `DiskError`, or `FileNotFoundError` for a missing file. Surviving
+a power loss takes two syncs: `File.fsync` for a file's bytes, and `Disk.fsync_dir` for its name
+(create, rename, unlink).
 """
 
 from __future__ import annotations
@@ -30,49 +30,50 @@ class File(Protocol):
     size: int  # bytes; where the next append goes
 
     def append(self, chunk: ReadableBuffer) -> int:
-        """Write all of `chunk` at the end; the position it starts at.
+        """Write all of `chunk` at the end, and return the position where it starts.
 
-        DiskError: `size` is what it was, and the file is cut back to it as far as the disk still
-        obeys.
+        Raises DiskError on failure. `size` is then unchanged, and the file is truncated back to it
+        if possible.
         """
         ...
 
     def read_at(self, position: int, size: int) -> bytes:
-        """Up to `size` bytes from `position`; fewer only at the end of the file."""
+        """Read `size` bytes from `position`, or fewer at the end of the file."""
         ...
 
     def write_at(self, position: int, chunk: ReadableBuffer) -> None:
-        """Write all of `chunk` at `position`, which may lie behind the end."""
+        """Write all of `chunk` at `position`, which may lie past the end."""
         ...
 
     def truncate(self, size: int) -> None:
-        """Cut or extend (with zeros) to `size` bytes."""
+        """Truncate the file, or extend it with zeros, to `size` bytes."""
         ...
 
     def reserve(self, size: int) -> None:
-        """Extend the file on disk to `size` bytes ahead of appends, which still start at
-        `self.size`.
-        """
+        """Preallocate the file to `size` bytes. Appends still start at `self.size`."""
         ...
 
     def fsync(self) -> None:
-        """Return when the bytes written so far survive a power loss. May run in a thread."""
+        """Make the bytes written so far durable. May run in a thread."""
         ...
 
     def is_resident(self, position: int, size: int) -> bool:
-        """Whether a read would probably not wait for the disk: a few pages of it are looked at."""
+        """Return True if the range is probably in the page cache, by sampling pages."""
         ...
 
     def read_resident(self, position: int, size: int) -> bytes | bytearray | None:
-        """As `read_at`, but None where that would wait for the disk."""
+        """Read like `read_at`, but return None instead of waiting for the disk."""
         ...
 
     def warm(self, position: int, size: int) -> None:
-        """Read it into the page cache. Blocks; for a thread. DiskError."""
+        """Read the range into the page cache. Blocks, so use a thread.
+
+        Raises DiskError on failure.
+        """
         ...
 
     def fileno(self) -> int:
-        """The descriptor, for sendfile. Valid while this object is referenced."""
+        """Return the descriptor for sendfile, valid while this object is referenced."""
         ...
 
     def close(self) -> None:
@@ -84,38 +85,39 @@ class DirectoryLock(Protocol):
     """Exclusive use of a directory."""
 
     def release(self) -> None:
-        """Let others have it. Idempotent."""
+        """Release the lock. Idempotent."""
         ...
 
 
 class Disk(Protocol):
-    """A file system. Paths are absolute or relative to the process; parents must exist unless
-    said.
+    """A file system.
+
+    Paths are absolute or relative to the working directory. Parents must exist unless stated
+    otherwise.
     """
 
     def open(self, path: str, *, create: bool = False) -> File:
-        """Open for reading and writing; with `create` an absent file is made. FileNotFoundError."""
+        """Open for reading and writing. Raises FileNotFoundError if missing, unless `create`."""
         ...
 
     def map(self, path: str, size: int) -> memoryview:
-        """The file, cut or extended to `size` (> 0) bytes, as shared writable memory until
-        released. After an error it has its old size.
+        """Resize the file to `size` (> 0) bytes and map it as shared, writable memory.
 
-        Writes show in reads of the file at once and are durable after an fsync of the file. A page
-        that was never written through a `File` may have no room on the disk: write zeros there
-        first, or a full disk is fatal.
+        The mapping lasts until it is released. After an error the file has its old size. Writes are
+        visible to reads at once, and durable after an fsync of the file. A page never written
+        through a `File` may have no disk block: write zeros there first, or a full disk is fatal.
         """
         ...
 
     def read_file(self, path: str) -> bytes:
-        """All of a small file. FileNotFoundError."""
+        """Read all of a small file. Raises FileNotFoundError if it is missing."""
         ...
 
     def write_file_atomic(self, path: str, content: bytes, *, sync: bool = True) -> None:
-        """Replace a small file whole: after a crash it has the old content or the new (with `sync`,
-        the new).
+        """Replace a small file atomically: a crash leaves the old or the new content.
 
-        Without `sync` a power loss may leave anything, an empty file included.
+        With `sync`, the new content is durable on return. Without it, a power loss may leave
+        anything, including an empty file.
         """
         ...
 
@@ -124,57 +126,61 @@ class Disk(Protocol):
     def is_dir(self, path: str) -> bool: ...
 
     def size(self, path: str) -> int:
-        """Bytes. FileNotFoundError."""
+        """Return the file's size in bytes. Raises FileNotFoundError if it is missing."""
         ...
 
     def modified_ms(self, path: str) -> int:
-        """When the file was last written, milliseconds since the epoch. FileNotFoundError."""
+        """Return the mtime in epoch milliseconds. Raises FileNotFoundError if missing."""
         ...
 
     def set_modified_ms(self, path: str, modified_ms: int) -> None:
-        """As if the file had last been written then. FileNotFoundError."""
+        """Set the file's mtime. Raises FileNotFoundError if it is missing."""
         ...
 
     def list_dir(self, path: str) -> list[str]:
-        """Names in a directory, sorted. FileNotFoundError."""
+        """Return a directory's sorted names. Raises FileNotFoundError if it is missing."""
         ...
 
     def make_dir(self, path: str) -> None:
-        """Make the directory and its parents; one that is there is fine."""
+        """Create the directory and its parents, unless it exists."""
         ...
 
     def rename(self, old: str, new: str) -> None:
-        """Atomic; replaces a file named `new`. FileNotFoundError."""
-        ...
+        """Rename atomically, replacing a file `new`.
 
-    def unlink(self, path: str) -> None:
-        """Remove a file; one that is not there is fine."""
-        ...
-
-    def remove_tree(self, path: str) -> None:
-        """Remove a directory with all in it; one that is not there is fine."""
-        ...
-
-    def fsync_dir(self, path: str) -> None:
-        """Return when names made, renamed and removed in `path` survive a power loss. May run in a
-        thread.
+        Raises FileNotFoundError if `old` is missing.
         """
         ...
 
+    def unlink(self, path: str) -> None:
+        """Remove a file if it exists."""
+        ...
+
+    def remove_tree(self, path: str) -> None:
+        """Remove a directory and its contents if it exists."""
+        ...
+
+    def fsync_dir(self, path: str) -> None:
+        """Make creations, renames and removals in `path` durable. May run in a thread."""
+        ...
+
     def lock(self, path: str) -> DirectoryLock:
-        """Take the directory by its `.lock` file, against this and other processes.
-        LogDirLocked.
+        """Lock the directory through its `.lock` file, against this and other processes.
+
+        Raises LogDirLocked if it is already locked.
         """
         ...
 
     def space(self, path: str) -> tuple[int, int]:
-        """(total, usable) bytes of the volume that holds `path`."""
+        """Return the total and usable bytes of the volume that holds `path`."""
         ...
 
 
 class FileRange:
-    """`size` bytes of a file from `position`, open for as long as this is referenced. Sent, not
-    read, unless `content` has them: a few that were read when they were looked for.
+    """A byte range of a file, which stays open while this is referenced.
+
+    It is normally sent without being read. `content` holds the bytes of a small range that the
+    lookup has already read.
     """
 
     __slots__ = ("content", "file", "position", "size")
@@ -190,17 +196,16 @@ class FileRange:
 
     @property
     def is_resident(self) -> bool:
-        """Whether to read it would probably not wait for the disk."""
+        """Whether the range can probably be read without waiting for the disk."""
         return self.content is not None or self.file.is_resident(self.position, self.size)
 
     def read_resident(self) -> bytes | bytearray | None:
-        """The bytes themselves; None where that would wait for the disk."""
+        """Return the bytes, or None if that would wait for the disk."""
         if self.content is not None:
             return self.content
         return self.file.read_resident(self.position, self.size)
 
     def read(self) -> bytes:
-        """The bytes themselves."""
         if self.content is not None:
             return self.content
         return self.file.read_at(self.position, self.size)
@@ -208,8 +213,10 @@ class FileRange:
 
 @contextmanager
 def syncing() -> Iterator[None]:
-    """Inside, only syncs. One that finds no room for what was written before raises DiskError, not
-    DiskFull: unlike a refused write, it may have lost that, and must not be tried again.
+    """Convert DiskFull to DiskError in a block that only syncs.
+
+    Unlike a rejected write, a sync that runs out of space may have lost data, and must not be
+    retried.
     """
     try:
         yield
@@ -220,7 +227,7 @@ def syncing() -> Iterator[None]:
 
 
 def disk_error(path: str, error: OSError) -> DiskError:
-    """What a failed call on `path` is to storage's callers."""
+    """Convert an OSError on `path` to the matching DiskError."""
     kind = DiskError
     if error.errno in (errno.ENOSPC, errno.EDQUOT):
         kind = DiskFull

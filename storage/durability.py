@@ -1,8 +1,8 @@
-"""What of a log survives a power loss: the recovery point, and what is written but not synced.
+"""Tracks a log's durability: its recovery point and its unsynced writes.
 
-A crash rebuilds indexes from the segment of the recovery point on. So the indexes of the active
-segment need no fsync. Those of a segment that has rolled need one before the recovery point may
-pass its end.
+Crash recovery rebuilds indexes from the segment of the recovery point on, so the active segment's
+indexes need no fsync. Those of a rolled segment need one before the recovery point may pass its
+end.
 """
 
 from __future__ import annotations
@@ -34,21 +34,22 @@ class Durability:
     def __init__(
         self, disk: Disk, recovery_point: int, *, indexed_to: int, checkpointed_offset: int
     ) -> None:
-        """`indexed_to`: the indexes of segments that start below it are synced.
+        """Start tracking at `recovery_point`.
 
-        `checkpointed_offset`: the recovery point as the checkpoint has it.
+        Segments that start below `indexed_to` have synced indexes. `checkpointed_offset` is the
+        recovery point in the checkpoint file.
         """
         self.recovery_point = recovery_point
         self._checkpointed_offset = checkpointed_offset
         self._disk = disk
-        self._truncations = 0  # how many: a flush that began before one proves nothing after it
+        self._truncations = 0  # a truncation invalidates flushes that began before it
         self._indexed_to = indexed_to
         self._paths: list[str] = []
         self._directories: set[str] = set()
 
     @property
     def truncations(self) -> int:
-        """How often the log was cut since it was opened."""
+        """The number of truncations since the log was opened."""
         return self._truncations
 
     @property
@@ -56,15 +57,15 @@ class Durability:
         return bool(self._directories)
 
     def note_file(self, path: str) -> None:
-        """A file was written that is not synced yet."""
+        """Record a file that needs a sync."""
         self._paths.append(path)
 
     def note_names(self, directory: str) -> None:
-        """Names were made, renamed or removed in it."""
+        """Record a directory whose entries have changed and need a sync."""
         self._directories.add(directory)
 
     def update_directory(self, old: str, new: str) -> None:
-        """The partition's directory has been renamed, which is not synced."""
+        """Record an unsynced rename of the partition's directory."""
         self._paths = [path.replace(old, new, 1) for path in self._paths]
         if old in self._directories:
             self._directories.remove(old)
@@ -72,25 +73,25 @@ class Durability:
         self._directories.add(os.path.dirname(new))
 
     def note_cut(self) -> None:
-        """The log begins to be cut, and no cleaning may go on."""
+        """Record the start of a truncation, which aborts any cleaning."""
         self._truncations += 1
 
     def note_end(self, end_offset: int, active_base_offset: int) -> None:
-        """The log was cut to end here; its indexes with it."""
+        """Record that the log and its indexes were truncated to `end_offset`."""
         self._truncations += 1
         self.recovery_point = min(self.recovery_point, end_offset)
         self._indexed_to = min(self._indexed_to, active_base_offset)
 
     def note_start(self, offset: int) -> None:
-        """The log is empty, and that is synced; its next record gets `offset`."""
+        """Record that the log is durably empty and restarts at `offset`."""
         self._truncations += 1
         self.recovery_point = self._indexed_to = offset
 
     def sync_before_roll(self, segment: LogSegment, base_offset: int) -> None:
-        """A segment is to start at `base_offset`, behind `segment`.
+        """Sync `segment` if recovery would skip it after a roll at `base_offset`.
 
-        If the checkpoint says just this offset (the log was closed here, opened, and a crash had it
-        mended), recovery would begin behind `segment`: what was written to it must be synced first.
+        That happens if the checkpoint already has this offset: the log was closed here, reopened,
+        and repaired after a crash.
         """
         if base_offset <= self._checkpointed_offset and segment.is_written:
             plan = FlushPlan(self._disk, base_offset, segment.base_offset, self._truncations)
@@ -108,7 +109,7 @@ class Durability:
                 if end_offset > self.recovery_point:
                     plan.files.append(segment.file)
                 break
-            # Below the recovery point its batches are safe already, which costs nothing then.
+            # This sync is free if the segment lies below the recovery point.
             plan.files.append(segment.file)
             plan.paths += segment.index_paths()
         plan.paths += self._paths
@@ -125,20 +126,20 @@ class Durability:
             self._indexed_to = max(self._indexed_to, min(plan.active_base_offset, plan.end_offset))
 
     def take_back(self, plan: FlushPlan) -> None:
-        """The plan has not been run to its end, and no sync has failed."""
+        """Requeue the work of an unfinished plan in which no sync has failed."""
         assert plan.error is None, "a failed flush is told by `fail`"
         self._paths += plan.paths
         self._directories.update(plan.directories)
 
     def closed(self, end_offset: int) -> None:
-        """All is synced, the indexes of the active segment too."""
+        """Record that everything is synced, including the active segment's indexes."""
         self._indexed_to = self.recovery_point = end_offset
 
     def checkpoint_offset(self, segments: Segments, log_end_offset: int) -> int:
-        """The recovery point for the checkpoint, which the caller now writes.
+        """Return the recovery point to checkpoint, which the caller must now write.
 
-        It lies below the end of the first segment whose indexes are not synced, because a segment
-        may come to start at that end, and recovery would begin with that one.
+        It lies below the end of the first segment with unsynced indexes, because a new segment may
+        start at that end, and recovery would begin there.
         """
         unsynced = segments.floor(self._indexed_to) or segments.first
         behind = segments.after(unsynced)

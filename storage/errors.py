@@ -30,9 +30,9 @@ class RecordError(NamedTuple):
 
 
 class InvalidRecord(StorageError):
-    """INVALID_RECORD: the bytes are whole, what they say is refused.
+    """INVALID_RECORD: the bytes are intact, but their content is invalid.
 
-    `record_errors` names the refused records; it is empty where the batch as a whole is at fault.
+    `record_errors` lists the invalid records, and is empty if the whole batch is at fault.
     """
 
     def __init__(self, message: str, record_errors: Sequence[RecordError] = ()) -> None:
@@ -150,7 +150,7 @@ class DiskError(StorageError):
 
 
 class DiskFull(DiskError):
-    """There is no room. What failed, if it was a write, changed nothing and may be tried again."""
+    """The disk is full. A write that fails this way changed nothing and may be retried."""
 
 
 class OutOfDescriptors(DiskFull):
@@ -158,7 +158,7 @@ class OutOfDescriptors(DiskFull):
 
 
 class MissingFile(DiskError, FileNotFoundError):
-    """A file or directory is not there. Some need not be; of one that must, the disk has failed."""
+    """A file or directory is missing. If it is required, this counts as a disk failure."""
 
 
 class UnknownFormat(DiskError):
@@ -184,7 +184,7 @@ class LogDirLocked(StorageError):
 
 
 class CorruptFile(StorageError):
-    """A file of ours does not hold what its format demands."""
+    """A file's content does not match its format."""
 
     def __init__(self, path: str, reason: str) -> None:
         super().__init__(f"{path}: {reason}")
@@ -193,8 +193,8 @@ class CorruptFile(StorageError):
 
 
 class CorruptSnapshot(CorruptFile):
-    """A producer snapshot; the state is rebuilt from an older one and the log."""
+    """A damaged producer snapshot. The state is rebuilt from an older one and the log."""
 
 
 class CorruptIndex(CorruptFile):
-    """An index; it is rebuilt from the log."""
+    """A damaged index, which is rebuilt from the log."""

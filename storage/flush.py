@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 
 
 def begin_flush(log: Log, up_to: int | None = None) -> FlushPlan:
-    """What must be synced for all offsets below `up_to` (None: all) to survive a power loss.
+    """Plan the syncs that make all offsets below `up_to` (None: all) durable.
 
-    Between this and `finish_flush` the log may be used as usual. DiskError; after DiskFull nothing
+    The log stays usable until `finish_flush`. Raises DiskError on failure. After DiskFull, no flush
     has begun.
     """
     if log.offline_error is not None:
@@ -34,19 +34,19 @@ def begin_flush(log: Log, up_to: int | None = None) -> FlushPlan:
 
 
 def finish_flush(log: Log, plan: FlushPlan, now_ms: int | None = None) -> None:
-    """The plan has run: its offsets are safe, unless the log was truncated meanwhile."""
+    """Advance the recovery point after the plan has run, unless the log was truncated."""
     log.durability.finish(plan)
     log.checkpoint_queue[log] = None
     log.last_flush_ms = log.now_ms if now_ms is None else now_ms
 
 
 def abandon_flush(log: Log, plan: FlushPlan) -> None:
-    """The plan was not run, or ended in DiskFull: the next flush syncs what it had to."""
+    """Leave a plan that was not run, or that raised DiskFull, to the next flush."""
     log.durability.take_back(plan)
 
 
 def flush(log: Log, now_ms: int | None = None) -> None:
-    """All three steps at once. DiskError; after DiskFull the log goes on."""
+    """Flush the log synchronously. Raises DiskError on failure, but survives DiskFull."""
     plan = begin_flush(log)
     try:
         plan.run()

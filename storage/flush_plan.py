@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class FlushPlan:
-    """What to sync so that all offsets below `end_offset` survive a power loss."""
+    """The syncs that make all offsets below `end_offset` durable."""
 
     __slots__ = (
         "_disk",
@@ -33,23 +33,23 @@ class FlushPlan:
     def __init__(
         self, disk: Disk, end_offset: int, active_base_offset: int, truncations: int
     ) -> None:
-        """`truncations`: how often the log had been truncated when this was planned."""
+        """Create an empty plan. `truncations` is the log's current truncation count."""
         self._disk = disk
         self.end_offset = end_offset
         self.active_base_offset = active_base_offset
         self.truncations = truncations
         self.files: list[File] = []  # open ones
-        self.paths: list[str] = []  # files to open for it; one that is gone needs no sync
+        self.paths: list[str] = []  # files to open and sync, if they still exist
         self.directories: list[str] = []
-        self.write_epochs: Callable[[], None] | None = None  # where the file lags
+        self.write_epochs: Callable[[], None] | None = None  # set if the epoch file is stale
         self.error: DiskError | None = None
         self.is_done = False
 
     def run(self) -> None:
-        """Sync. DiskError.
+        """Run the syncs. Raises DiskError on failure.
 
-        After DiskFull (OutOfDescriptors is one) no sync has failed: call `flush.abandon_flush`, and
-        flush again later. After any other the log must be told (`Log.fail`).
+        After DiskFull, including OutOfDescriptors, no sync has failed: call `flush.abandon_flush`
+        and retry later. After any other error, call `Log.fail`.
         """
         try:
             if self.write_epochs is not None:
@@ -57,7 +57,7 @@ class FlushPlan:
                     self.write_epochs()
             self._sync()
         except DiskFull:
-            raise  # the file of epochs is as it was
+            raise  # the epoch file is unchanged
         except DiskError as error:
             self.error = error
             raise

@@ -1,7 +1,7 @@
-"""Record batches of every format that a log may contain: 2, and before it 0 and 1.
+"""Record batches of every format that a log may contain: 0, 1 and 2.
 
-Code that reads a log, or what a fetch brought, reads through this module. Producers send format 2
-alone, and code that appends uses `batch`. Of a later format only the magic is known.
+Code that reads a log or fetched data uses this module. Producers send only format 2, so code that
+appends uses `batch`. For later formats, only the magic is known.
 """
 
 from __future__ import annotations
@@ -23,24 +23,24 @@ if TYPE_CHECKING:
     from .compression import Buffer
     from .record import Record
 
-SIZE_MIN = legacy.SIZE_MIN  # the least that a batch of any format takes
+SIZE_MIN = legacy.SIZE_MIN  # minimum size of a batch in any format
 FRAME = MAGIC_AT + 1  # bytes that have the same meaning in all formats
 
 
 def header_of(view: Buffer, position: int = 0) -> BatchHeader:
-    """The header of the batch there, which is whole or has SIZE_MIN bytes at least. Not checked."""
+    """Parse, without validation, the header of a batch with at least SIZE_MIN bytes."""
     if legacy.is_legacy(view, position):
         return legacy.LegacyHeader(view, position)
     return BatchHeader(view, position)
 
 
 def read_header(content: bytes) -> BatchHeader:
-    """As `header_of`, of what was read where a batch begins, be it cut off. Not checked."""
+    """Parse a possibly truncated header without validation."""
     return header_of(content.ljust(HEADER, b"\0"))
 
 
 def check_header(header: BatchHeader) -> None:
-    """That length and magic can be a batch's. CorruptBatch."""
+    """Validate a header's length and magic. Raises CorruptBatch if either is wrong."""
     if _is_legacy(header):
         legacy.check_header(header)
     else:
@@ -48,12 +48,12 @@ def check_header(header: BatchHeader) -> None:
 
 
 def length_min(magic: int) -> int:
-    """The least that the length field of a batch can say, of a later format too."""
+    """Return the minimum value of the length field for `magic`, including later formats."""
     return HEADER - batch_format.LOG_OVERHEAD if magic == MAGIC else legacy.LENGTH_MIN
 
 
 def verify_crc(batch: memoryview) -> None:
-    """CorruptBatch unless the stored CRC of `batch` (exactly one) is right."""
+    """Check the stored CRC of exactly one batch. Raises CorruptBatch if it is wrong."""
     if legacy.is_legacy(batch):
         legacy.verify_crc(batch)
     else:
@@ -63,7 +63,7 @@ def verify_crc(batch: memoryview) -> None:
 def batches(
     view: memoryview, *, check_crc: bool = False, partial_tail: bool = False
 ) -> Iterator[tuple[BatchHeader, memoryview]]:
-    """Each batch of consecutive ones of any format in `view`, as `batch.batches`."""
+    """Yield the batches in `view`, of any format, like `batch.batches`."""
     while view:
         if len(view) >= SIZE_MIN and legacy.is_legacy(view):
             header: BatchHeader = legacy.LegacyHeader(view)
@@ -92,9 +92,9 @@ def records(
     *,
     check_crc: bool = False,
 ) -> Iterator[Record]:
-    """The records of `batch` (exactly one), as `batch.records`.
+    """Iterate over the records of exactly one batch, like `batch.records`.
 
-    `check_crc` checks what has a CRC of its own within the batch: CorruptBatch.
+    With `check_crc`, raises CorruptBatch if an inner legacy message has a wrong CRC.
     """
     if header is None:
         header = header_of(batch)
@@ -122,7 +122,7 @@ def timestamps(
     record_bytes_max: int = RECORD_BYTES_MAX,
     max_bytes: int = DECOMPRESSED_BYTES_MAX,
 ) -> Iterator[tuple[int, int]]:
-    """(offset, timestamp) of each record of `batch`, as `batch.timestamps`."""
+    """Iterate over each record's (offset, timestamp), like `batch.timestamps`."""
     if header is None:
         header = header_of(batch)
     if _is_legacy(header):
@@ -131,9 +131,10 @@ def timestamps(
 
 
 def first_offset(batch: memoryview, header: BatchHeader | None = None) -> int:
-    """The offset where the batch at the beginning of `batch` begins.
+    """Return the first offset of the first batch in `batch`.
 
-    Of a compressed one of an older format only its inside tells; where that is broken, the last.
+    A compressed legacy batch must be decompressed for this. If that fails, its last offset is
+    returned.
     """
     if header is None:
         header = header_of(batch)

@@ -26,21 +26,21 @@ class HostedLogs:
         return len(self.opened) + len(self.found)
 
     def holds(self, topic: str, partition: int) -> bool:
-        """Whether the partition has a directory here."""
+        """Return True if the partition has a directory here."""
         return (topic, partition) in self.opened or (topic, partition) in self.found
 
     def partitions(self) -> list[Partition]:
-        """All that have a directory here."""
+        """Return all partitions that have a directory here, sorted."""
         return sorted(self.found.keys() | self.opened.keys())
 
     def add(self, log: Log) -> None:
-        """The log was opened, or made."""
+        """Register a log that was opened or created."""
         key = (log.topic, log.partition)
         self.opened[key] = log
         self.found.pop(key, None)
 
     def has_open(self, log: Log) -> bool:
-        """Whether this log object is the partition's."""
+        """Return True if this object is its partition's open log."""
         return self.opened.get((log.topic, log.partition)) is log
 
     def clear(self) -> None:

@@ -1,9 +1,9 @@
-"""What the two mapped indexes of a segment share: the file, its mapping and the binary search.
+"""The base of a segment's two mapped indexes: the file, its mapping and the binary search.
 
 Kafka's AbstractIndex. Opening a log reads no index: the first lookup or append loads it. An empty
-file is mapped only when its first entry is written. A file that exists is taken to be full of
-entries, because closing an index trims it. That is true after a clean stop; after any other stop,
-recovery rebuilds the index from the log file.
+file is mapped only when its first entry is written. An existing file is assumed to be full of
+entries, because closing an index trims it. After an unclean stop, recovery rebuilds the index from
+the log file.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class MappedIndex:
     )
 
     def __init__(self, disk: Disk, path: str, base_offset: int, max_bytes: int) -> None:
-        """`max_bytes`: how large an active segment's index may grow (`segment.index.bytes`)."""
+        """Create an index that may grow to `max_bytes` (`segment.index.bytes`)."""
         self._disk = disk
         self.path = path
         self.base_offset = base_offset
@@ -51,11 +51,11 @@ class MappedIndex:
         self._file_size = 0
         self._loaded = False
         self._view = _NO_VIEW
-        self._written = 0  # bytes of the file that surely have room on the disk
+        self._written = 0  # bytes known to have disk blocks
 
     @property
     def entries(self) -> int:
-        """How many entries there are."""
+        """The number of entries."""
         if not self._loaded:
             self._load()
         return self._entries
@@ -82,7 +82,7 @@ class MappedIndex:
         self._on_entries_changed()
 
     def trim(self) -> None:
-        """Cut the file to its entries: the segment is no longer active, or closes. DiskError."""
+        """Truncate the file to its entries on roll or close. Raises DiskError on failure."""
         if not self._loaded:
             return
         size = self._entries * self.ENTRY_SIZE
@@ -97,7 +97,7 @@ class MappedIndex:
         self.release()
 
     def release(self) -> None:
-        """Unmap without writing anything: the disk has failed, or the file is to go."""
+        """Unmap without writing, after a disk failure or before deletion."""
         self._release()
         self._loaded = False
 
@@ -114,8 +114,9 @@ class MappedIndex:
         self._on_entries_changed()
 
     def reserve(self) -> bool:
-        """Make room for one more entry, so that adding it cannot fail; False if it is full.
-        DiskError.
+        """Reserve space so that the next append cannot fail. Return False if full.
+
+        Raises DiskError on failure.
         """
         if not self._loaded:
             self._load()
@@ -127,7 +128,7 @@ class MappedIndex:
         return True
 
     def _next_slot(self) -> int:
-        """The byte position for one more entry, mapped and with room on the disk."""
+        """Return the position of the next entry, mapped and backed by disk space."""
         if not self._loaded:
             self._load()
         at = self._entries * self.ENTRY_SIZE
@@ -141,8 +142,8 @@ class MappedIndex:
         if self._file_size < self.max_bytes:
             self._release()
             self._resize(self.max_bytes)
-        # A store into a mapped page that the full disk has no block for kills the process
-        # (SIGBUS); a write of zeros fails politely instead.
+        # On a full disk, storing into an unallocated mapped page kills the process (SIGBUS).
+        # Writing zeros raises an error instead.
         written = -(-end // _PAGE) * _PAGE
         written = min(written, self.max_bytes)
         self._disk.open(self.path).write_at(self._written, bytes(written - self._written))
@@ -157,7 +158,7 @@ class MappedIndex:
         try:
             self._view = self._disk.map(self.path, size)
         except DiskError:
-            self._loaded = False  # as it was before
+            self._loaded = False  # reload the unchanged file on next use
             raise
         self._file_size = size
 
@@ -168,9 +169,7 @@ class MappedIndex:
             view.release()
 
     def _floor(self, key: struct.Struct, at: int, target: int) -> int:
-        """The last slot whose key, `at` bytes into the entry, is at or below `target`; -1 if
-        none.
-        """
+        """Return the last slot whose key, `at` bytes into the entry, is <= `target`, or -1."""
         view = self._view
         size = self.ENTRY_SIZE
         unpack_from = key.unpack_from
@@ -191,5 +190,5 @@ class MappedIndex:
         return None
 
     def _on_entries_changed(self) -> None:
-        """Refresh what is cached of the last entry."""
+        """Refresh the cached last entry."""
         raise NotImplementedError

@@ -40,13 +40,13 @@ class LeaderEpochCache:
     """The leader epochs of one partition."""
 
     def __init__(self, disk: Disk, directory: str, *, is_new: bool = False) -> None:
-        """Loads the file, if there is one; a new directory has none. CorruptFile."""
+        """Load the checkpoint unless the directory is new. Raises CorruptFile if damaged."""
         self._disk = disk
         self._path = os.path.join(directory, LEADER_EPOCH_CHECKPOINT)
         self._epochs: list[int] = []
         self._start_offsets: list[int] = []
         self._stored = [] if is_new else read_leader_epochs(disk, self._path)
-        self._changes = self._written = 0  # writes that were wanted; the newest that was done
+        self._changes = self._written = 0  # numbers of the last requested and completed writes
         self._writing = threading.Lock()
         for epoch, start_offset in self._stored:
             self._assign(epoch, start_offset)
@@ -61,9 +61,9 @@ class LeaderEpochCache:
         return list(zip(self._epochs, self._start_offsets, strict=True))
 
     def assign(self, epoch: int, start_offset: int, *, write: bool = True) -> None:
-        """`epoch` starts at `start_offset`. An epoch that is the latest already changes nothing.
+        """Record that `epoch` starts at `start_offset`, unless it is already the latest.
 
-        Without `write` the file lags behind until `flush`.
+        Without `write`, the file is stale until `flush`.
         """
         if self._epochs and self._epochs[-1] == epoch and self._start_offsets[-1] <= start_offset:
             return
@@ -85,10 +85,11 @@ class LeaderEpochCache:
         self._start_offsets[keep:] = [start_offset]
 
     def end_offset_for(self, requested_epoch: int, log_end_offset: int) -> EpochEndOffset:
-        """The largest epoch <= the requested one and its end offset; O(log n).
+        """Return the largest epoch <= the requested one and its end offset, in O(log n).
 
-        The latest epoch ends at `log_end_offset`. If all known ones are later: the *requested*
-        epoch, ending where the first one starts. UNDEFINED (-1, -1) if it is later than all, or -1.
+        The latest epoch ends at `log_end_offset`. If all known epochs are later, the result is the
+        requested epoch, ending where the first one starts. It is (-1, -1) if the request is -1 or
+        later than all.
         """
         epochs = self._epochs
         if requested_epoch == UNDEFINED_EPOCH or not epochs or requested_epoch > epochs[-1]:
@@ -100,37 +101,37 @@ class LeaderEpochCache:
         return EpochEndOffset(epoch, self._start_offsets[index])
 
     def epoch_for_offset(self, offset: int) -> int | None:
-        """The epoch that `offset` was written in; None before the first."""
+        """Return the epoch in which `offset` was written, or None before the first."""
         index = bisect_right(self._start_offsets, offset)
         return self._epochs[index - 1] if index else None
 
     def previous_epoch(self, epoch: int) -> int | None:
-        """The latest epoch before `epoch`."""
+        """Return the latest epoch before `epoch`, or None."""
         index = bisect_right(self._epochs, epoch - 1)
         return self._epochs[index - 1] if index else None
 
     def truncate_from_end(self, end_offset: int, *, write: bool = True) -> bool:
-        """The log now ends at `end_offset` (exclusive): drop epochs that start there or later.
+        """Drop the epochs that start at or after `end_offset`. Return True if there were any.
 
-        Returns whether there were any. Without `write` the file lags behind until `flush` or
-        `begin_write`: for who will look at every batch behind `end_offset` again after a crash.
+        Without `write`, the file is stale until `flush` or `begin_write`. That is safe if every
+        batch after `end_offset` is read again after a crash.
         """
         keep = len(self._epochs)
         while keep and self._start_offsets[keep - 1] >= end_offset:
             keep -= 1
         if end_offset >= 0 and keep < len(self._epochs):
             del self._epochs[keep:], self._start_offsets[keep:]
-            # At once: what replaces the cut batches may be of an epoch before the dropped ones,
-            # and then nothing would tell after a crash that these are stale.
+            # Write at once: the replacement batches may have an earlier epoch, and then recovery
+            # could not tell that these entries are stale.
             if write:
                 self._write()
             return True
         return False
 
     def truncate_from_start(self, start_offset: int) -> None:
-        """The log now starts at `start_offset`: the epoch that holds it starts there too.
+        """Drop the epochs before `start_offset`, and start the one that holds it there.
 
-        The file may lag: loading a log cuts again.
+        The file may stay stale, because loading a log truncates again.
         """
         drop = bisect_right(self._start_offsets, start_offset)
         if drop and not (drop == 1 and self._start_offsets[0] == start_offset):
@@ -138,9 +139,7 @@ class LeaderEpochCache:
             self._start_offsets[0] = start_offset
 
     def clear(self, *, write: bool = True) -> bool:
-        """Forget all epochs, in the file too unless `write` is left to the caller; whether there
-        were any.
-        """
+        """Drop all epochs, on disk too if `write`. Return True if there were any."""
         if not self._epochs and not self._stored:
             return False
         self._epochs.clear()
@@ -156,9 +155,10 @@ class LeaderEpochCache:
             write()
 
     def begin_flush(self, end_offset: int) -> Callable[[], None] | None:
-        """The write that does it, which blocks and may be run in a thread; None: none is needed.
+        """Return the blocking write that `flush` needs, or None if the file is current.
 
-        It raises DiskError, or FileNotFoundError where the partition's directory is gone.
+        It may run in a thread. It raises DiskError, or FileNotFoundError if the partition's
+        directory is gone.
         """
         if self._below(end_offset, self.entries) == self._below(end_offset, self._stored):
             return None
@@ -169,14 +169,14 @@ class LeaderEpochCache:
         return [entry for entry in entries if entry[1] < end_offset]
 
     def update_directory(self, directory: str) -> None:
-        """The partition's directory has been renamed."""
+        """Update the path after the partition's directory was renamed."""
         self._path = os.path.join(directory, LEADER_EPOCH_CHECKPOINT)
 
     def _write(self) -> None:
         self.begin_write()()
 
     def begin_write(self) -> Callable[[], None]:
-        """The write of the epochs of this moment, as that of `begin_flush`."""
+        """Return a blocking call that writes the current epochs. See `begin_flush`."""
         self._changes += 1
         return partial(self._write_entries, self.entries, self._changes)
 

@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 
 LENGTH_MIN = 14  # of format 0, without key and value
 SIZE_MIN = LOG_OVERHEAD + LENGTH_MIN
-NO_COUNT = -1  # of records: a batch does not say how many it holds
+NO_COUNT = -1  # legacy batches have no record count
 
 _MAGIC_AT = 16
 _TIMESTAMP_AT = 18
@@ -60,10 +60,10 @@ _SIZE = struct.Struct(">i")
 
 
 class LegacyHeader(BatchHeader):
-    """What a batch of format 0 or 1 says of itself, as a BatchHeader.
+    """The header of a batch of format 0 or 1, presented as a BatchHeader.
 
-    `base_offset` is the offset of its last record, which is the only one it names: `first_offset`
-    looks inside. There is no producer and no epoch. struct.error if the header is cut off.
+    `base_offset` is the offset of the last record, the only one in the header: see `first_offset`.
+    There is no producer and no epoch. Raises struct.error if the header is truncated.
     """
 
     __slots__ = ()
@@ -92,12 +92,12 @@ class LegacyHeader(BatchHeader):
 
 
 def is_legacy(view: Buffer, position: int = 0) -> bool:
-    """Whether the batch there, of which 17 bytes are at hand, is of format 0 or 1."""
+    """Return True if the batch has format 0 or 1. Needs its first 17 bytes."""
     return view[position + _MAGIC_AT] < 2
 
 
 def check_header(header: BatchHeader) -> None:
-    """That the length can be that of a batch of its format, 0 or 1. CorruptBatch."""
+    """Raise CorruptBatch if the length is too small for the batch's format."""
     if header.length < _LENGTHS_MIN[header.magic]:
         raise CorruptBatch(
             f"a batch of magic {header.magic} has {header.length} bytes, but needs at least "
@@ -106,7 +106,7 @@ def check_header(header: BatchHeader) -> None:
 
 
 def verify_crc(batch: memoryview) -> None:
-    """CorruptBatch unless the stored CRC of `batch` (exactly one) is right."""
+    """Check the stored CRC of exactly one batch. Raises CorruptBatch if it is wrong."""
     computed = zlib.crc32(batch[_MAGIC_AT:])
     (stored,) = _CRC.unpack_from(batch, _CRC_AT)
     if computed != stored:
@@ -122,10 +122,10 @@ def records(
     *,
     check_crc: bool = False,
 ) -> Iterator[Record]:
-    """The records of `batch` (exactly one), in order, decompressed first where need be.
+    """Yield the records of exactly one batch, decompressing it if needed.
 
-    InvalidRecord where a message or the compressed stream is broken, or where that takes over
-    `max_bytes` of memory. With `check_crc` those of the messages within are checked: CorruptBatch.
+    Raises InvalidRecord if a message or the stream is corrupt, or the stream exceeds `max_bytes`.
+    With `check_crc`, raises CorruptBatch if an inner message has a wrong CRC.
     """
     for message in _messages(batch, header, max_bytes):
         if check_crc:
@@ -140,16 +140,17 @@ def timestamps(
     message_bytes_max: int = RECORD_BYTES_MAX,
     max_bytes: int = DECOMPRESSED_BYTES_MAX,
 ) -> Iterator[tuple[int, int]]:
-    """(offset, timestamp) of each record of `batch`; else as `records`.
+    """Yield (offset, timestamp) for each record of `batch`.
 
-    InvalidRecord too where a message in a compressed batch takes over `message_bytes_max`.
+    Raises InvalidRecord like `records`, and also if a compressed message exceeds
+    `message_bytes_max`.
     """
     for message in _messages(batch, header, max_bytes, message_bytes_max):
         yield message.offset, message.timestamp
 
 
 def first_offset(batch: memoryview, header: BatchHeader) -> int:
-    """The offset of the first record. InvalidRecord."""
+    """Return the first record's offset. Raises InvalidRecord if the batch is corrupt."""
     return next(timestamps(batch, header))[0]
 
 
@@ -205,7 +206,7 @@ def _codec(header: BatchHeader) -> Codec:
 
 
 def _inner(content: memoryview, wrapper: BatchHeader, message_bytes_max: int) -> Iterator[_Message]:
-    """The messages as they say; one that is cut off at the end is left out, as Java leaves it."""
+    """Yield inner messages with their stored offsets. Like Java, ignore a partial last one."""
     is_append_time = wrapper.timestamp_type is TimestampType.LOG_APPEND_TIME
     position = 0
     while len(content) - position >= LOG_OVERHEAD:
@@ -237,14 +238,14 @@ def _inner(content: memoryview, wrapper: BatchHeader, message_bytes_max: int) ->
 
 
 def _key_and_value(message: memoryview) -> tuple[bytes | None, bytes | None]:
-    """Of a message from its offset field on. InvalidRecord where they do not fit in it."""
+    """Parse a whole message's key and value. Raises InvalidRecord if they overrun it."""
     key, position = _sized(message, _KEY_SIZE_AT[message[_MAGIC_AT]])
     value, _ = _sized(message, position)
     return key, value
 
 
 def _sized(message: memoryview, position: int) -> tuple[bytes | None, int]:
-    """What lies behind its size (negative: null), and the position after it."""
+    """Read a length-prefixed field (negative: null). Return it and the next position."""
     start = position + _SIZE.size
     if start > len(message):
         raise InvalidRecord(f"a message of {len(message)} bytes ends within a size field")

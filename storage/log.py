@@ -57,7 +57,7 @@ logger = logging.getLogger(__name__)
 
 
 class Log:
-    """One partition's log. `log_opening.open_log` makes it."""
+    """One partition's log, created by `log_opening.open_log`."""
 
     __slots__ = (
         "_disk",
@@ -102,10 +102,10 @@ class Log:
         epochs: LeaderEpochCache,
         producers: ProducerState | None,
     ) -> None:
-        """Of what recovery found. `producers` are loaded when needed where None.
+        """Create a log from recovered state. If `producers` is None, it loads on demand.
 
-        Without `is_tail_known` the end offset comes from the checkpoint of a clean stop, and is
-        compared with the segment when that is first used.
+        Without `is_tail_known`, the end offset comes from a clean shutdown's checkpoint, and is
+        verified when the segment is first used.
         """
         self.directory = directory
         self.topic = topic
@@ -126,11 +126,11 @@ class Log:
         self.offline_error: DiskError | None = None
         # Below this offset there is one record of each key (`cleaning`). None: it was not cleaned.
         self.cleaned_to: int | None = None
-        # Where offsets are missing since a crash (`recovery`). Another replica may have them.
+        # The start of a gap left by a crash (`recovery`). Another replica may have the records.
         self.lacks_from: int | None = None
-        # A cleaned segment that a start after a crash would put in place, though it is not yet.
+        # A cleaned segment that is not in place yet, but that crash recovery would swap in.
         self.swapped_in: LogSegment | None = None
-        # Has logs give some back where this one finds none; whether any could.
+        # Makes other logs close descriptors, and returns True if any did.
         self.free_descriptors: Callable[[], bool] = lambda: False
         # (end offset, ms): a test advanced the clock by so much while the log ended there.
         self.ageing: Sequence[tuple[int, int]] = ()
@@ -141,24 +141,22 @@ class Log:
 
     @property
     def size(self) -> int:
-        """Bytes of batches."""
+        """The total size of the batches in bytes."""
         return self.segments.size
 
     @property
     def whole_to(self) -> int:
-        """Up to where (exclusive) a crash has taken nothing from its middle: a follower goes on
-        from there.
-        """
+        """The end (exclusive) of the part without crash gaps, from which a follower fetches."""
         return self.log_end_offset if self.lacks_from is None else self.lacks_from
 
     @property
     def recovery_point(self) -> int:
-        """Up to where (exclusive) a power loss takes nothing."""
+        """The offset below which all records survive a power loss."""
         return self.durability.recovery_point
 
     @property
     def unflushed_records(self) -> int:
-        """How many a power loss could take (flush.messages goes by it)."""
+        """The number of records that a power loss could lose, for flush.messages."""
         return self.log_end_offset - max(self.recovery_point, self.log_start_offset)
 
     @property
@@ -198,7 +196,7 @@ class Log:
         return now_ms + aged_ms - segment.largest_timestamp()
 
     def update_config(self, config: LogConfig) -> None:
-        """From the next decision on; an open segment keeps its index settings."""
+        """Replace the configuration. An open segment keeps its index settings."""
         self.config = config
         if self.loaded_producers is not None:
             self.loaded_producers.expiration_ms = config.producer_id_expiration_ms
@@ -215,14 +213,15 @@ class Log:
         transaction_version: int = -1,
         verification: Verification | None = None,
     ) -> AppendInfo:
-        """Append as the leader: one batch, which gets its offsets and the epoch in place.
+        """Append one batch as the leader, setting its offsets and epoch in place.
 
-        `records` is checked as `origin` demands, and must be writable (a read-only one is copied).
-        As for `transaction_version` and `verification`, see `ProducerState.check_and_prepare`.
-        Raises what `validation.prepare` and `ProducerState.check_and_prepare` raise,
-        RecordBatchTooLarge and DiskError. Nothing has been appended then, and after DiskFull the
-        log goes on. After any other exception in the middle of a write it is offline.
-        `assigned_batches` appends batches that have their offsets already.
+        `origin` decides how `records` is validated. A read-only buffer is copied. See
+        `ProducerState.check_and_prepare` for `transaction_version` and `verification`.
+
+        Raises RecordBatchTooLarge, DiskError, and the errors of `validation.prepare` and
+        `ProducerState.check_and_prepare`. Nothing is appended then. The log survives DiskFull, but
+        goes offline after any other exception during a write. Use `assigned_batches` for batches
+        that already have offsets.
         """
         if self.offline_error is not None:
             raise self.offline_error
@@ -270,7 +269,7 @@ class Log:
         try:
             producers = self.loaded_producers or self.producers
             timestamp = header.max_timestamp
-            try:  # as with_descriptors, for every batch
+            try:  # with_descriptors, inlined for speed
                 segment = self.write(batch, last_offset, timestamp, last_offset, now_ms)
             except OutOfDescriptors:
                 if not self.free_descriptors():
@@ -294,7 +293,7 @@ class Log:
                 self.unindex_aborted(first_offset)
             raise
         except Exception as error:
-            # Nobody knows what of it was done, and the next batch must not get its offsets again.
+            # The write may be partly done, and the next batch must not reuse its offsets.
             self.fail(DiskError(self.directory.log_dir, f"an append ended in {error!r}"))
             raise
         return AppendInfo(
@@ -315,8 +314,10 @@ class Log:
         *,
         first_offset: int = 0,
     ) -> None:
-        """Before their markers are written, with `write`: there may be room for those, and not for
-        both. After a crash the index follows from the markers. DiskError.
+        """Index aborted transactions before `write` appends their markers.
+
+        The disk might otherwise have space for the markers but not the index. After a crash the
+        index is rebuilt from the markers. Raises DiskError on failure.
         """
         with self.offline_after_error(but_disk_full=True):
             if self.segments.active.should_roll(
@@ -326,7 +327,10 @@ class Log:
             self.segments.active.txn_index.append(*aborted)
 
     def unindex_aborted(self, first_offset: int) -> None:
-        """The markers, at `first_offset` or behind it, could not be written. DiskError."""
+        """Undo `index_aborted` from `first_offset` on, after the markers failed to append.
+
+        Raises DiskError on failure.
+        """
         with self.offline_after_error():
             self.segments.active.txn_index.truncate_to(first_offset)
 
@@ -340,9 +344,10 @@ class Log:
         *,
         first_offset: int = 0,
     ) -> LogSegment:
-        """Write whole batches at the end, and nothing else; the segment that they are in. A new one
-        begins at `first_offset` if that is above the log end. After DiskFull they are in none, and
-        may be written again.
+        """Write whole batches without updating other state, and return their segment.
+
+        A new segment begins at `first_offset` if that is above the log end. After DiskFull nothing
+        was written, and the call may be retried.
         """
         segment = self.segments.active
         if segment.should_roll(self.config, len(batches), max_timestamp, last_offset, now_ms):
@@ -352,7 +357,7 @@ class Log:
         return segment
 
     def assign_epoch(self, leader_epoch: int) -> None:
-        """A leader begins: its epoch starts at the log end, though nothing is written yet."""
+        """Start a leader epoch at the log end offset, without writing to disk."""
         if self.epochs.latest_epoch != leader_epoch:
             self.epochs.assign(leader_epoch, self.log_end_offset, write=False)
 
@@ -366,11 +371,12 @@ class Log:
         end_offset: int | None = None,
         min_one: bool = True,
     ) -> FetchSlice:
-        """Batches from the one that holds `offset` on, which may begin below it.
+        """Read about `max_bytes` of batches, starting with the one that holds `offset`.
 
-        Nothing at or above `end_offset` (exclusive; None: the log end), about `max_bytes`: the last
-        batch may be cut. With `min_one` the first batch comes whole even if it is larger; without,
-        nothing comes then (KIP-74). OffsetOutOfRange, DiskError.
+        Reading stops before `end_offset` (default: the log end), and the last batch may be partial.
+        An oversized first batch is returned whole with `min_one`, and otherwise not at all
+        (KIP-74). Raises OffsetOutOfRange if `offset` is outside the log, and DiskError if the read
+        fails.
         """
         if self.offline_error is not None:
             raise self.offline_error
@@ -383,7 +389,7 @@ class Log:
             end_offset = log_end_offset
         segments = self.segments
         try:
-            try:  # as with_descriptors, for every read
+            try:  # with_descriptors, inlined for speed
                 return read_slice(
                     segments, offset, max_bytes, end_offset, log_end_offset, min_one=min_one
                 )
@@ -394,15 +400,15 @@ class Log:
                     segments, offset, max_bytes, end_offset, log_end_offset, min_one=min_one
                 )
         except DiskFull:
-            raise  # there is no descriptor for it now
+            raise  # only a temporary lack of descriptors
         except DiskError as error:
             self.fail(error)
             raise
 
     def batches(self, from_offset: int, end_offset: int | None = None) -> Iterator[memoryview]:
-        """Whole raw batches that have offsets in [from_offset, end_offset), read ahead in pieces.
+        """Iterate over whole raw batches in [from_offset, end_offset), with read-ahead.
 
-        Begins at the log start where that is higher. The log must not be truncated meanwhile.
+        Begins at the log start offset if that is higher. The log must not be truncated meanwhile.
         """
         if self.offline_error is not None:
             raise self.offline_error
@@ -411,24 +417,25 @@ class Log:
         return read_batches(self.segments, max(from_offset, self.log_start_offset), end)
 
     def first_unstable_offset(self, high_watermark: int) -> int | None:
-        """Where the first transaction begins that is not decided below the high watermark
-        (exclusive), which never goes back.
+        """Return the start of the first transaction not completed below `high_watermark`.
+
+        The high watermark must never decrease.
         """
-        producers = self.producers  # which may be loaded only now, with all that is decided
+        producers = self.producers  # may load now, including completed transactions
         producers.on_high_watermark(high_watermark)
         offset = producers.first_unstable_offset
         return offset if offset is None else max(offset, self.log_start_offset)
 
     def remove_expired_producers(self, now_ms: int) -> int:
-        """Forget the producers that `producer.id.expiration.ms` rules out; how many. Cheap."""
+        """Expire producers by `producer.id.expiration.ms` and return the count. Cheap."""
         if self.ageing and self.loaded_producers is not None:
             self.loaded_producers.remove_aged(now_ms, self.aged_ms)
         return 0 if self.loaded_producers is None else self.loaded_producers.remove_expired(now_ms)
 
     def roll(self, now_ms: int, *, first_offset: int = 0) -> bool:
-        """Begin a segment at the log end, or at `first_offset` if that is higher; whether so.
+        """Start a segment at the log end, or at `first_offset` if that is higher.
 
-        An empty active segment that would start there already stays. DiskError.
+        Returns False if the empty active segment already starts there. Raises DiskError on failure.
         """
         base_offset = max(first_offset, self.log_end_offset)
         active = self.segments.active
@@ -447,18 +454,18 @@ class Log:
         return True
 
     def begin_cut(self) -> None:
-        """Before anything is cut off. The caller syncs the directory."""
+        """Abort any cleaning before a truncation. The caller syncs the directory."""
         self.durability.note_cut()
         self.take_back_swap()
 
     def take_back_swap(self) -> None:
-        """What a cleaning has made is not to be put in place after a crash."""
+        """Rename a pending swap segment so that crash recovery will not install it."""
         if self.swapped_in is not None:
             self.swapped_in.rename(names.CLEANED)
             self.swapped_in = None
 
     def note_end(self, end_offset: int) -> None:
-        """The log was cut to end here; the caller cuts the leader epochs too."""
+        """Record a truncation to `end_offset`. The caller truncates the leader epochs."""
         self.log_end_offset = end_offset
         if self.cleaned_to is not None:
             self.cleaned_to = min(self.cleaned_to, end_offset)
@@ -467,7 +474,7 @@ class Log:
         self.checkpoint_queue[self] = None
 
     def replay(self, producers: ProducerState) -> None:
-        """Bring the producers to the log end offset."""
+        """Rebuild the producer state up to the log end offset."""
         replay_producers(
             producers,
             self.segments,
@@ -477,7 +484,7 @@ class Log:
         )
 
     def with_descriptors(self, use: Callable[[], T]) -> T:
-        """Do it once more if others give back the descriptor that it lacks."""
+        """Call `use`, and retry once after freeing descriptors if it runs out of them."""
         try:
             return use()
         except OutOfDescriptors:
@@ -486,7 +493,10 @@ class Log:
             return use()
 
     def verify_tail(self) -> None:
-        """Check, once, that the log ends where the checkpoint of the clean stop says. DiskError."""
+        """Check once that the log ends at the offset that the clean shutdown recorded.
+
+        Raises DiskError if the tail cannot be read.
+        """
         if self.is_tail_known:
             return
         try:
@@ -512,7 +522,7 @@ class Log:
     # Failure.
 
     def fail(self, error: DiskError) -> None:
-        """The disk failed: nothing is written or read here any more."""
+        """Take the log offline for reads and writes after a disk failure."""
         if self.offline_error is None:
             what = f"{self.topic}-{self.partition}: {error}"
             self.offline_error = DiskError(self.directory.log_dir, what)
@@ -521,7 +531,7 @@ class Log:
 
     @contextmanager
     def offline_after_error(self, *, but_disk_full: bool = False) -> Iterator[None]:
-        """A DiskError takes the log offline; with `but_disk_full`, a DiskFull does not."""
+        """Take the log offline on DiskError, except for DiskFull with `but_disk_full`."""
         try:
             yield
         except DiskError as error:

@@ -34,7 +34,7 @@ class LogConfig:
     index_interval_bytes: int = 4096
     max_compaction_lag_ms: int = _INT64_MAX
     max_decompressed_batch_bytes: int = DECOMPRESSED_BYTES_MAX
-    max_decompressed_message_bytes: int = RECORD_BYTES_MAX  # which is no limit
+    max_decompressed_message_bytes: int = RECORD_BYTES_MAX  # no limit
     max_message_bytes: int = 1024 * 1024 + 12
     message_timestamp_type: str = "CreateTime"  # or LogAppendTime
     message_timestamp_before_max_ms: int = _INT64_MAX
@@ -55,7 +55,7 @@ class LogConfig:
 
     @property
     def deletes(self) -> bool:
-        """Whether old segments go by time and size."""
+        """Whether old segments are deleted by time and size."""
         return DELETE in self.cleanup_policy
 
     @property

@@ -67,11 +67,11 @@ class LogDir:
     ) -> None:
         self.path = path
         self.meta = meta  # None until `format`
-        self.is_clean = is_clean  # how it was left
-        # By the broker of which epoch it was left clean, None where that is not known (KIP-966).
+        self.is_clean = is_clean  # whether it was closed cleanly
+        # The broker epoch of the clean shutdown, or None if unknown (KIP-966).
         self.closed_epoch = closed_epoch
         self.logs = logs
-        self.futures = futures  # copies of logs of other directories, on their way into this one
+        self.futures = futures  # copies of logs that are moving here
         self.checkpoints = OffsetCheckpoints(disk, path, logs, futures)
         self.deletions = Deletions()
         self._disk = disk
@@ -79,13 +79,13 @@ class LogDir:
         self._rng = rng
 
     def format(self, meta: MetaProperties) -> None:
-        """Make a fresh directory this broker's."""
+        """Write meta.properties to a fresh directory."""
         assert self.meta is None, f"{self.path} is formatted already"
         write_meta_properties(self._disk, self.path, meta)
         self.meta = meta
 
     def assign_directory_id(self, directory_id: bytes) -> None:
-        """Give an id to a directory of Kafka 3.3 to 3.6, which had none. DiskError."""
+        """Assign an id to a directory from Kafka 3.3 to 3.6. Raises DiskError on failure."""
         assert self.meta is not None, f"{self.path} is not formatted"
         meta = self.meta._replace(directory_id=directory_id)
         write_meta_properties(self._disk, self.path, meta)
@@ -100,15 +100,15 @@ class LogDir:
 
     @property
     def log_count(self) -> int:
-        """How many logs are here, opened or not, with the copies on their way here."""
+        """The number of logs here, open or not, including future logs."""
         return len(self.logs) + len(self.futures)
 
     def all_logs(self) -> list[Log]:
-        """Those that are open, with the copies on their way here."""
+        """Return the open logs, including future logs."""
         return [*self.logs.opened.values(), *self.futures.opened.values()]
 
     def topic_id(self, topic: str, partition: int) -> bytes | None:
-        """What the partition's directory says it belongs to. CorruptFile."""
+        """Return the partition's stored topic id. Raises CorruptFile if it is damaged."""
         opened = self.logs.opened.get((topic, partition))
         if opened is not None:
             return opened.directory.topic_id
@@ -163,7 +163,7 @@ class LogDir:
             )
         except StorageError:
             if self._disk.is_dir(path):
-                self.logs.found[key] = path  # so that no other directory gets one
+                self.logs.found[key] = path  # so that no other directory creates it
             raise
         self.logs.add(log)
         self._check_recovery_point(key, log)
@@ -180,7 +180,7 @@ class LogDir:
                     f"the file system of {self.path} ignores case"
                 )
 
-    # Copies on their way between directories.
+    # Future logs.
 
     def open_future(
         self,
@@ -192,11 +192,11 @@ class LogDir:
         topic_id: bytes,
         start_offset: int = 0,
     ) -> Log:
-        """The copy of the partition's log that was begun here, or a new one from `start_offset` on.
+        """Open the partition's future log, or create one at `start_offset`.
 
-        One that belongs to another topic id goes. The caller writes the offset checkpoints before
-        it appends to a new one: they may tell of a log that lay here before. DiskError,
-        CorruptFile.
+        One with another topic id is deleted. The caller must write the offset checkpoints before
+        appending to a new one, since they may describe an earlier log. Raises DiskError or
+        CorruptFile on failure.
         """
         key = (topic, partition)
         assert not self.logs.holds(topic, partition), f"{key} is in {self.path} itself"
@@ -224,7 +224,7 @@ class LogDir:
             )
         except StorageError:
             if is_new:
-                self.deletions.add(path, now_ms, is_dir=True)  # what there is of it
+                self.deletions.add(path, now_ms, is_dir=True)  # partly created
             raise
         self.futures.add(log)
         self._check_recovery_point(key, log)
@@ -243,7 +243,7 @@ class LogDir:
         keeps_synced: bool = False,
         is_copy: bool = False,
     ) -> Log:
-        """With the offsets in the checkpoints; `start_offset` is for a log without one there."""
+        """Open a log with its checkpointed offsets. `start_offset` is the default log start."""
         checkpoints = self.checkpoints
         log_start_offset = checkpoints.log_start_offset(key)
         cleaned_to = checkpoints.cleaned_to(key)
@@ -261,7 +261,7 @@ class LogDir:
             deletions=self.deletions,
             checkpoint_queue=checkpoints.queue,
             keeps_synced=keeps_synced,
-            is_copy=is_copy and cleaned_to is None,  # else offsets are missing, and rightly so
+            is_copy=is_copy and cleaned_to is None,  # gaps are normal after compaction
         )
         if cleaned_to is not None:
             log.cleaned_to = min(cleaned_to, log.log_end_offset)
@@ -279,7 +279,7 @@ class LogDir:
         step_bytes: int,
         goes_on: Callable[[int], bool],
     ) -> Cleaning:
-        """To be done in its steps: see Cleaning."""
+        """Create a Cleaning for the dirty `part`. The caller runs its steps."""
         return Cleaning(
             self._disk,
             log,
@@ -293,12 +293,15 @@ class LogDir:
         )
 
     def _check_recovery_point(self, key: Partition, log: Log) -> None:
-        """What is appended from now on must not pass for synced after the next crash."""
+        """Fix a checkpoint beyond the log end, or recovery would trust unsynced appends."""
         if (self.checkpoints.recovery_point(key) or 0) > log.log_end_offset:
             self.checkpoints.write_offsets()
 
     def promote_future(self, topic: str, partition: int) -> Log:
-        """The copy is the partition's log from now on: all others must be set aside. DiskError."""
+        """Make the future log the partition's log. All others must already be set aside.
+
+        Raises DiskError on failure.
+        """
         key = (topic, partition)
         log = self.futures.opened[key]
         closing.rename_directory(log, names.partition_dir(topic, partition))
@@ -307,7 +310,7 @@ class LogDir:
         return log
 
     def promote_found_future(self, topic: str, partition: int) -> None:
-        """As `promote_future`, of one that is not open: a crash came in between."""
+        """Promote an unopened future log whose swap a crash interrupted."""
         key = (topic, partition)
         new = f"{self.path}/{names.partition_dir(topic, partition)}"
         old = self.futures.found[key]
@@ -318,9 +321,9 @@ class LogDir:
         del self.futures.found[key]
 
     def drop_future(self, topic: str, partition: int, now_ms: int, delay_ms: int) -> None:
-        """Remove the copy, opened or not, after so long.
+        """Schedule the future log, open or not, for deletion after a delay.
 
-        A power loss may undo it until `sync_names`. DiskError.
+        This is durable only after `sync_names`. Raises DiskError on failure.
         """
         key = (topic, partition)
         self.checkpoints.note_directory_removed(key)
@@ -336,16 +339,16 @@ class LogDir:
         self.deletions.add(new, now_ms + delay_ms, is_dir=True)
 
     def set_log_aside(self, topic: str, partition: int, now_ms: int) -> None:
-        """Another directory's log takes the place of this one. DiskError."""
+        """Retire a log that another directory's copy replaces. Raises DiskError on failure."""
         log = self.logs.opened.pop((topic, partition))
         self.checkpoints.note_log_removed((topic, partition))
         closing.set_aside(log, now_ms, self._rng.randbytes(16))
         self.checkpoints.queue.pop(log, None)
 
     def delete_log(self, topic: str, partition: int, now_ms: int) -> None:
-        """Remove the partition: set aside now, off the disk after `file.delete.delay.ms`.
+        """Rename the partition's directory, and remove it after `file.delete.delay.ms`.
 
-        A power loss may undo it until `sync_names`. DiskError.
+        This is durable only after `sync_names`. Raises DiskError on failure.
         """
         log = self.logs.opened.pop((topic, partition))
         self.checkpoints.note_log_removed((topic, partition))
@@ -353,11 +356,14 @@ class LogDir:
         closing.delete(log, now_ms, self._rng.randbytes(16))
 
     def sync_names(self) -> None:
-        """Make renames in this directory durable. Blocks; may be run in a thread. DiskError."""
+        """Make renames in this directory durable. Raises DiskError on failure.
+
+        Blocks, and may run in a thread.
+        """
         self._disk.fsync_dir(self.path)
 
     def set_aside(self, topic: str, partition: int, mark: str) -> str:
-        """Rename the directory of a partition that is not open; its new path."""
+        """Rename the directory of an unopened partition, and return its new path."""
         old = self.logs.found.pop((topic, partition))
         self.checkpoints.note_log_removed((topic, partition))
         new = f"{self.path}/{names.marked_dir(topic, partition, self._rng.randbytes(16), mark)}"
@@ -367,8 +373,10 @@ class LogDir:
         return new
 
     def stored_topic_id(self, topic: str, partition: int) -> bytes | None:
-        """As `topic_id`, of a log that is here and not open. After an unclean stop, None if it
-        cannot be read. CorruptFile.
+        """Read the topic id of an unopened log.
+
+        If the file is damaged, this returns None after an unclean stop, and otherwise raises
+        CorruptFile.
         """
         return self._topic_id_in(self.logs.found[topic, partition])
 
@@ -378,12 +386,12 @@ class LogDir:
         except CorruptFile:
             if self.is_clean:
                 raise
-            return None  # recovery sees to it
+            return None  # recovery handles it
 
     def probe(self) -> None:
-        """Write something and read it back. DiskError, but DiskFull does not count.
+        """Write a file and read it back. Raises DiskError on any failure but DiskFull.
 
-        Blocks; may be run in a thread.
+        Blocks, and may run in a thread.
         """
         path = f"{self.path}/{PROBE_FILE}"
         with suppress(DiskFull):
@@ -398,7 +406,7 @@ class LogDir:
             raise DiskError(self.path, "its files are missing")
 
     def fail(self, error: DiskError) -> None:
-        """The directory has failed: release all files and the lock. Only the next start uses it."""
+        """Release all files and the lock of a failed directory, until the next start."""
         for log in self.all_logs():
             log.fail(error)
         self.logs.clear()
@@ -407,23 +415,26 @@ class LogDir:
         self._lock.release()
 
     def space(self) -> tuple[int, int]:
-        """Bytes of the file system, and of these what this process may still write. DiskError."""
+        """Return the file system's total and usable bytes. Raises DiskError on failure."""
         return self._disk.space(self.path)
 
     # Deletions.
 
     def take_expired_deletions(self, now_ms: int) -> list[Callable[[], None]]:
-        """Removals that are due. Each blocks, may be run in a thread, and may raise DiskError."""
+        """Return the removals that are due.
+
+        Each blocks, may run in a thread, and may raise DiskError.
+        """
         expired = self.deletions.take_expired(now_ms)
         return [partial(deletion.run, self._disk) for deletion in expired]
 
-    # The end.
+    # Shutdown.
 
     def close(self, *, broker_epoch: int = -1) -> None:
-        """Close every log, write the checkpoints, leave the marker, release the lock.
+        """Close every log, write the checkpoints and the marker, and release the lock.
 
-        Blocks for the fsyncs of what was written; may be run in a thread. The first DiskError is
-        raised when all logs have had their turn: the marker is not written then.
+        Blocks on fsyncs, and may run in a thread. If a log fails, no marker is written, and the
+        first DiskError is raised after all logs were tried.
         """
         failure: DiskError | None = None
         try:
@@ -433,7 +444,7 @@ class LogDir:
                     closing.close(log, sync_log_dir=False)
                 except DiskError as error:
                     failure = failure or error
-            # What a crash left and could not be opened has still to be recovered.
+            # Logs that were not opened since a crash still need recovery.
             is_whole = self.is_clean or not (self.logs.found or self.futures.found)
             if failure is None and is_whole and not any(log.is_offline for log in logs):
                 self._disk.fsync_dir(self.path)
@@ -448,9 +459,9 @@ class LogDir:
             raise failure
 
     def abandon(self) -> None:
-        """Release it as it was found, for a caller that has opened it and cannot use it.
+        """Release the directory as it was found. Nothing may have been appended to its logs.
 
-        Nothing has been appended to its logs. DiskError.
+        Raises DiskError on failure.
         """
         try:
             if self.is_clean:

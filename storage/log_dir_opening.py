@@ -32,10 +32,11 @@ def open_log_dir(
     cluster_id: str | None = None,
     deletion_delay_ms: int = 60_000,
 ) -> LogDir:
-    """Take the directory into use; it is made where it is not there.
+    """Open and lock a log directory, creating it if needed.
 
-    Where it has a meta.properties, that must agree with `node_id` and `cluster_id` (None: any).
-    Raises LogDirLocked, ForeignLogDir, CorruptFile, DiskError, and has changed nothing then.
+    An existing meta.properties must match `node_id` and `cluster_id`, where None matches any.
+    Raises LogDirLocked if it is in use, ForeignLogDir if it is not ours, and CorruptFile or
+    DiskError if it is unreadable. Nothing has changed then.
     """
     if not disk.is_dir(path):
         if disk.exists(path):

@@ -52,17 +52,20 @@ def open_log(
     keeps_synced: bool = False,
     is_copy: bool = False,
 ) -> Log:
-    """The log in `directory` (`.../topic-3`), made if it is not there.
+    """Open or create the log in `directory` (`.../topic-3`).
 
-    `clean`: the log directory was closed in order; `recovery_point` and `log_start_offset` are what
-    the checkpoints say, None where they say nothing. `topic_id` is written to a new log; with
-    `is_identified` the caller has read there that it is this one. What is deleted waits in
+    `clean` means that the log directory was closed cleanly. `recovery_point` (None if unknown) and
+    `log_start_offset` come from the checkpoints. `topic_id` is written to a new log, and
+    `is_identified` means that the caller has already verified it. Deleted files wait in
     `deletions`, which logs may share. The log adds itself to `checkpoint_queue` when its recovery
-    point or its log start offset may have changed. `keeps_synced`: damage below the recovery point,
-    which no crash does, is an error; otherwise the log is cut there, as Kafka does. After a crash a
-    log goes on behind missing offsets, as Kafka's does, but for one with `keeps_synced`, and for a
-    copy, where another log has them: these end there. A compacted log lacks offsets anyway.
-    DiskError, CorruptFile.
+    point or log start offset may have changed.
+
+    Damage below the recovery point, which no crash causes, is an error with `keeps_synced`.
+    Otherwise the log is truncated there, as in Kafka. After a crash a log continues past missing
+    offsets, as in Kafka, but ends at the gap with `keeps_synced`, or with `is_copy`, where another
+    log has them. Gaps are normal in a compacted log.
+
+    Raises DiskError if the disk fails, and CorruptFile for damage that is not repaired.
     """
     log_dir, _, name = directory.rpartition("/")
     parsed = names.parse_partition_dir(name)
@@ -80,7 +83,7 @@ def open_log(
         if not found.segments:
             found.add_empty(log_start_offset)
         if found.suspect_offset is not None:
-            # What was synced behind it is not given up for what may be wrong there.
+            # Damage there must not cause later, synced segments to be dropped.
             drops_from = found.unsynced_base(recovery_point or 0, clean=clean)
             clean = False
             recovery_point = min(recovery_point or 0, found.suspect_offset)
@@ -91,7 +94,7 @@ def open_log(
         except CorruptFile:
             if keeps_synced:
                 raise
-            clean = False  # recovery makes the file anew
+            clean = False  # recovery rebuilds the file
     recovery = Recovery(
         disk,
         directory,

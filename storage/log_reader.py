@@ -18,10 +18,9 @@ if TYPE_CHECKING:
 
 
 class FetchSlice(NamedTuple):
-    """What a read found: `records` is None where there is nothing to read yet.
+    """The result of a read. `records` is None if there is nothing to read yet.
 
-    `segment_base_offset` and `position` tell where the first batch lies, as Kafka's
-    LogOffsetMetadata does.
+    `segment_base_offset` and `position` locate the first batch, like Kafka's LogOffsetMetadata.
     """
 
     records: FileRange | None
@@ -38,7 +37,7 @@ def read_slice(
     *,
     min_one: bool,
 ) -> FetchSlice:
-    """As `Log.read`, for an offset within the log and `end_offset` <= `log_end_offset`."""
+    """Implement `Log.read` for an offset in the log and `end_offset` <= `log_end_offset`."""
     active = segments.active
     if offset < end_offset:
         segment: LogSegment | None = active
@@ -66,7 +65,7 @@ def read_slice(
 
 
 def end_position(segments: Segments, segment: LogSegment, end_offset: int) -> int:
-    """Up to where in this segment the batches end below or at `end_offset` (exclusive)."""
+    """Return the position in `segment` where the batches below `end_offset` end."""
     behind = segments.after(segment)
     if behind is not None and behind.base_offset <= end_offset:
         return segment.size
@@ -75,7 +74,7 @@ def end_position(segments: Segments, segment: LogSegment, end_offset: int) -> in
 
 
 def read_batches(segments: Segments, from_offset: int, end_offset: int) -> Iterator[memoryview]:
-    """Whole batches that have offsets in [from_offset, end_offset), read ahead in pieces."""
+    """Yield whole batches with offsets in [from_offset, end_offset), with read-ahead."""
     for segment in segments.from_offset(from_offset):
         if segment.base_offset >= end_offset:
             return
@@ -89,7 +88,7 @@ def read_batches(segments: Segments, from_offset: int, end_offset: int) -> Itera
 def aborted_transactions(
     segments: Segments, offset: int, fetched: FetchSlice, end_offset: int
 ) -> list[AbortedTransaction]:
-    """Those that overlap with what `read_slice` found from `offset` on."""
+    """Return the aborted transactions that overlap the slice fetched from `offset`."""
     found: list[AbortedTransaction] = []
     if fetched.records is None:
         return found

@@ -1,9 +1,8 @@
-"""Reads batches of one plain record each, many at once: a coordinator's log is made of them.
+"""A fast path for reading single-record batches, which make up a coordinator's log.
 
-A replay walks a million of them, so header and record are read in one step. This reads only
-batches of which it knows every byte: format 2, one record, not compressed, no control batch, no
-producer, no headers. It stops before any other batch. `batch` reads that, and says what is wrong
-with it.
+A replay may read a million of them, so header and record are parsed in one step. Only plain batches
+qualify: format 2, one record, uncompressed, not control, no producer, no headers. Reading stops at
+any other batch, which `batch` then parses or rejects.
 """
 
 from __future__ import annotations
@@ -26,15 +25,15 @@ _SIZE_MAX = 0x3FFF  # of a varint of two bytes
 
 
 class LoneRecords(NamedTuple):
-    """What `lone_records` found, and where it stopped."""
+    """The records that `lone_records` read, and where it stopped."""
 
     found: list[KeyValue]
-    position: int  # of the first byte that was not taken
-    next_offset: int  # after the last batch that was; as given, where none was
+    position: int  # the first unread byte
+    next_offset: int  # after the last batch read, else unchanged
 
 
 def lone_records(chunk: bytes, position: int, next_offset: int, count_max: int) -> LoneRecords:
-    """Up to `count_max` records of `chunk`, which are consecutive batches, from `position` on."""
+    """Read up to `count_max` single-record batches from `chunk`, starting at `position`."""
     found: list[KeyValue] = []
     last_position = len(chunk) - _BATCH_BYTES_MIN
     try:
@@ -51,8 +50,8 @@ def lone_records(chunk: bytes, position: int, next_offset: int, count_max: int) 
                 or end > len(chunk)
             ):
                 break
-            # Sizes of up to two bytes, which is why none within may be of more; all else but them
-            # is of one, and the deltas are zero.
+            # The record length takes at most two bytes, so inner lengths do too. All other fields
+            # take one byte, and the deltas are zero.
             at = position + HEADER
             size = chunk[at]
             if size >= 0x80:

@@ -34,7 +34,7 @@ _STRIPE = 16
 
 
 def blocks(view: memoryview, *, checks_header: bool = True) -> Iterator[bytes]:
-    """What each block of the frame at the beginning holds. CompressionError."""
+    """Yield the first frame's decompressed blocks. Raises CompressionError if corrupt."""
     flags, block_bytes_max, position = _read_header(view, checks_header)
     has_checksums = flags & _BLOCK_CHECKSUMS
     while True:
@@ -62,12 +62,12 @@ def blocks(view: memoryview, *, checks_header: bool = True) -> Iterator[bytes]:
             if int.from_bytes(view[end:position], "little") != xxh32(block):
                 raise CompressionError("lz4: the checksum of a block is wrong")
         if not content:
-            return  # which Java's readers take for the end
+            return  # Java's readers treat an empty block as the end
         yield content
 
 
 def _read_header(view: memoryview, checks_checksum: bool) -> tuple[int, int, int]:
-    """Flags, the most that a block holds, and where the first block begins."""
+    """Return the frame's flags, maximum block size and first block position."""
     if len(view) < 6:
         raise CompressionError("lz4: the stream ends early")
     if view[:4] != _MAGIC:
@@ -90,7 +90,7 @@ def _read_header(view: memoryview, checks_checksum: bool) -> tuple[int, int, int
 
 @lru_cache(maxsize=64)
 def _header_checksum(described: bytes) -> int:
-    """Of the two bytes that nearly all headers are, it is asked for again and again."""
+    """Compute a header's checksum. Cached, since nearly all headers are the same two bytes."""
     return xxh32(described) >> 8 & 0xFF
 
 
@@ -105,8 +105,10 @@ def _decompress(block: memoryview, bytes_max: int) -> bytes:
 
 
 def xxh32(data: bytes | memoryview) -> int:
-    """The 32-bit xxHash with seed 0. Slow: for headers, and for blocks that have checksums, which
-    no client of Kafka writes by default.
+    """Compute the 32-bit xxHash with seed 0.
+
+    This is slow, but only headers and block checksums need it, and no Kafka client writes those
+    checksums by default.
     """
     first, second, third, fourth, fifth = _PRIMES
     size = len(data)

@@ -33,7 +33,7 @@ _FILE = re.compile(r"^(\d{20})(\.log|\.index|\.timeindex|\.txnindex|\.snapshot)$
 
 
 class PartitionDir(NamedTuple):
-    """What a directory's name says. `mark` is one of the three directory suffixes, or empty."""
+    """A parsed directory name. `mark` is one of the three directory suffixes, or empty."""
 
     topic: str
     partition: int
@@ -41,7 +41,7 @@ class PartitionDir(NamedTuple):
 
 
 def parse_partition_dir(name: str) -> PartitionDir | None:
-    """None where the name is no partition's."""
+    """Parse a partition directory's name. Return None for any other name."""
     mark = ""
     marked = _MARKED_DIR.match(name)
     if marked is not None:
@@ -54,22 +54,21 @@ def parse_partition_dir(name: str) -> PartitionDir | None:
 
 
 def partition_dir(topic: str, partition: int) -> str:
-    """The directory of a partition."""
     return f"{topic}-{partition}"
 
 
 def marked_dir(topic: str, partition: int, unique: bytes, mark: str) -> str:
-    """The directory of a partition set aside; `unique` is 16 random bytes. Long topics are cut."""
+    """Build a directory name with `mark` and 16 random bytes, shortening a long topic."""
     suffix = f"-{partition}.{unique.hex()}{mark}"
     return topic[: _NAME_BYTES_MAX - len(suffix)] + suffix
 
 
 def file_name(offset: int, suffix: str) -> str:
-    """A segment's or a snapshot's file: 20 digits, then what it is."""
+    """Build a segment or snapshot file name: a 20-digit offset and a suffix."""
     return f"{offset:020d}{suffix}"
 
 
 def parse_file_name(name: str) -> tuple[int, str] | None:
-    """(offset, suffix), None where the name is not one of ours."""
+    """Parse a file name into (offset, suffix). Return None if it is not one of ours."""
     match = _FILE.match(name)
     return None if match is None else (int(match[1]), match[2])

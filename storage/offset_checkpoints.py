@@ -43,7 +43,7 @@ class OffsetCheckpoints:
     """The four files, and the offsets that their next writes contain."""
 
     def __init__(self, disk: Disk, directory: str, logs: HostedLogs, futures: HostedLogs) -> None:
-        """`directory` is the log directory, `logs` and `futures` what it holds."""
+        """Load the checkpoints of the log directory that holds `logs` and `futures`."""
         self._logs = logs
         self._futures = futures
         # A write in a thread and one on the event loop may overlap. Both use the same temporary
@@ -65,45 +65,45 @@ class OffsetCheckpoints:
         )
         if not disk.exists(f"{directory}/{LOG_START_OFFSET_CHECKPOINT}"):
             self._log_start_offsets.note_change()  # Kafka writes this file even if it is empty
-        # Logs whose offsets may have changed since they were last taken up here.
+        # Logs whose offsets may have changed since they were last recorded here.
         self.queue: dict[Log, None] = {}
         # Partitions that may no longer have a directory here.
         self._gone: set[Partition] = set()
         for file in self._files:
             self._gone.update(key for key in file.offsets if not self._has_directory(key))
 
-    # What the files said at the start, and since.
+    # Lookups.
 
     def knows(self, key: Partition) -> bool:
-        """Whether the next write would contain offsets of this partition's log."""
+        """Return True if the next write would contain offsets of this partition's log."""
         return key in self._recovery_points.offsets or key in self._log_start_offsets.offsets
 
     def recovery_point(self, key: Partition) -> int | None:
-        """None if it is not known."""
+        """Return the partition's recovery point, or None if it is unknown."""
         return self._recovery_points.offsets.get(key)
 
     def log_start_offset(self, key: Partition) -> int | None:
-        """None if the log starts with its first segment, or if it is not known."""
+        """Return the log start offset, or None if unknown or that of the first segment."""
         return self._log_start_offsets.offsets.get(key)
 
     def cleaned_to(self, key: Partition) -> int | None:
-        """None if the log was never compacted."""
+        """Return the end of the compacted part, or None if the log was never compacted."""
         return self._cleaned_ends.offsets.get(key)
 
     def high_watermark(self, topic: str, partition: int) -> int:
-        """0 if it is not known."""
+        """Return the partition's high watermark, or 0 if it is unknown."""
         return self._high_watermarks.offsets.get((topic, partition), 0)
 
-    # What changes.
+    # Updates.
 
     def note_high_watermark(self, topic: str, partition: int, high_watermark: int) -> None:
-        """The next write of the high watermarks contains this one."""
+        """Record a high watermark for the next write."""
         self._high_watermarks.set((topic, partition), high_watermark)
 
     def note_offsets(self, most: int) -> int:
-        """Take up the offsets of up to `most` queued logs; how many it was.
+        """Record the offsets of up to `most` queued logs, and return their number.
 
-        A caller that lets others run in between can thus take up many logs in steps.
+        The limit lets the caller yield to other tasks between steps.
         """
         count = min(most, len(self.queue))
         for _ in range(count):
@@ -111,16 +111,16 @@ class OffsetCheckpoints:
         return count
 
     def note_log_removed(self, key: Partition) -> None:
-        """Its log is here no longer. The next one of its name must not get its high watermark."""
+        """Forget a removed log, so that a successor does not inherit its high watermark."""
         self.note_directory_removed(key)
         self._high_watermarks.remove(key)
 
     def note_directory_removed(self, key: Partition) -> None:
-        """A directory of the partition has gone, be it its log or a future log."""
+        """Record that the directory of the partition's log or future log is gone."""
         self._gone.add(key)
 
     def forget_gone(self) -> None:
-        """The next writes contain nothing of partitions that have no directory here any more."""
+        """Drop the offsets of partitions that no longer have a directory here."""
         for key in sorted(self._gone):
             if not self._has_directory(key):
                 for file in self._files:
@@ -130,9 +130,9 @@ class OffsetCheckpoints:
     # Writing.
 
     def offset_writes(self) -> list[Callable[[], None]]:
-        """The writes of all but the high watermarks, if they have changed.
+        """Return the writes of all changed checkpoints except the high watermarks.
 
-        Each blocks, may be run in a thread, and may raise DiskError.
+        Each blocks, may run in a thread, and may raise DiskError.
         """
         self.note_offsets(len(self.queue))
         self.forget_gone()
@@ -143,12 +143,15 @@ class OffsetCheckpoints:
         ]
 
     def high_watermark_writes(self) -> list[Callable[[], None]]:
-        """The write of the high watermarks, as `offset_writes`."""
+        """Return the write of the high watermarks, if changed. See `offset_writes`."""
         self.forget_gone()
         return self._high_watermarks.writes()
 
     def write_offsets(self) -> None:
-        """Write at once: after a truncation, before the log is appended to again. DiskError."""
+        """Write the checkpoints now, as required between a truncation and the next append.
+
+        Raises DiskError on failure.
+        """
         for write in self.offset_writes():
             write()
 
@@ -190,7 +193,7 @@ class _OffsetCheckpoint:
     )
 
     def __init__(self, disk: Disk, directory: str, name: str, lock: threading.Lock) -> None:
-        """`lock` is held by a write."""
+        """Load the checkpoint. `lock` serializes writes."""
         self._disk = disk
         self._directory = directory
         self._name = name
@@ -212,11 +215,11 @@ class _OffsetCheckpoint:
             self._changes += 1
 
     def note_change(self) -> None:
-        """The file is to be written, whatever its offsets are."""
+        """Force the next write even if no offset has changed."""
         self._changes += 1
 
     def writes(self) -> list[Callable[[], None]]:
-        """The write of the offsets of this moment; none if the file contains them."""
+        """Return a write of the current offsets, or nothing if the file is up to date."""
         if self._changes == self._written:
             return []
         return [partial(self._write, dict(self.offsets), self._changes)]

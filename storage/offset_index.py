@@ -28,7 +28,7 @@ class OffsetIndex(MappedIndex):
         self._last = self._entry(self._entries - 1) if self._entries else (self.base_offset, 0)
 
     def append(self, offset: int, position: int) -> None:
-        """Offset and position must be above the last ones, and the index not full."""
+        """Add an entry. Both values must exceed the last ones, and the index must not be full."""
         at = self._next_slot()
         assert offset > self._last[0] or not at, f"{self.path}: {offset} after {self._last}"
         _ENTRY.pack_into(self._view, at, offset - self.base_offset, position)
@@ -36,7 +36,7 @@ class OffsetIndex(MappedIndex):
         self._last = (offset, position)
 
     def lookup(self, offset: int) -> tuple[int, int]:
-        """The last entry (offset, position) at or below `offset`; (base offset, 0) if none."""
+        """Return the last (offset, position) at or below `offset`, else (base offset, 0)."""
         if not self._loaded:
             self._load()
         last = self._last
@@ -46,9 +46,9 @@ class OffsetIndex(MappedIndex):
         return (self.base_offset, 0) if slot < 0 else self._entry(slot)
 
     def upper_bound(self, position: int) -> int | None:
-        """The offset of the first entry at or after `position`, None if there is none.
+        """Return the offset of the first entry at or after `position`, or None.
 
-        It lies outside of what can be read before `position` (Kafka's fetchUpperBoundOffset).
+        It is above every offset readable before `position` (Kafka's fetchUpperBoundOffset).
         """
         self.load()
         slot = self._floor(_RELATIVE_OFFSET, 4, position - 1) + 1
@@ -60,12 +60,12 @@ class OffsetIndex(MappedIndex):
         self._keep(self._floor(_RELATIVE_OFFSET, 0, offset - self.base_offset - 1) + 1)
 
     def last_entry(self) -> tuple[int, int]:
-        """(offset, position), or (base offset, 0)."""
+        """Return the last (offset, position), or (base offset, 0) if the index is empty."""
         self.load()
         return self._last
 
     def defect(self) -> str | None:
-        """Why the file cannot be trusted, if so (Kafka's sanity check)."""
+        """Return why the file fails Kafka's sanity check, or None."""
         reason = self._size_defect()
         if reason is None and self._entries and self._last[0] < self.base_offset:
             reason = f"the last offset {self._last[0]} is below the base offset {self.base_offset}"

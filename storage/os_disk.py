@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 # From file systems without F_FULLFSYNC, such as network shares.
 _UNSUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
 _RWF_NOWAIT = getattr(os, "RWF_NOWAIT", 0)
-_PROBE_BYTES = 128 * 1024  # what the kernel reads ahead, so what is there or not as a whole
-_BUFFERS_MAX = 64  # of one call; the system has a limit, 1024 on Linux
+_PROBE_BYTES = 128 * 1024  # the kernel's read-ahead unit, cached as a whole
+_BUFFERS_MAX = 64  # per call; Linux allows 1024
 
 
 class OsFile:
@@ -49,7 +49,7 @@ class OsFile:
             if written != size:
                 _write_rest(self._fd, memoryview(chunk).cast("B"), position, written)
         except OSError as error:
-            # What was written of it must not be found by recovery, which could take it for whole.
+            # Remove the partial write, which recovery could mistake for a complete one.
             try:
                 os.ftruncate(self._fd, position)
             except OSError as also:
@@ -128,8 +128,8 @@ class OsFile:
         end = position + size
         try:
             if hasattr(os, "posix_fadvise"):
-                # All of it at once, a window a call, then a byte of each to wait for it:
-                # nothing is copied.
+                # Request every window first, then read one byte of each to wait for it without
+                # copying.
                 windows = range(position, end, _PROBE_BYTES)
                 for at in windows:
                     os.posix_fadvise(
@@ -138,7 +138,7 @@ class OsFile:
                 for at in windows:
                     os.pread(self._fd, 1, min(at + _PROBE_BYTES, end) - 1)
                 return
-            # What is read is thrown away: into one buffer, over and over.
+            # The data is discarded, so reuse one buffer.
             buffer = memoryview(bytearray(min(_PROBE_BYTES, size)))
             while position < end:
                 whole, rest = divmod(end - position, len(buffer))
@@ -201,7 +201,7 @@ class OsDisk:
             raise disk_error(path, error) from error
 
     def read_file(self, path: str) -> bytes:
-        # Kafka takes the right to write away from its snapshots.
+        # Kafka makes its snapshots read-only.
         try:
             fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
             file = OsFile(path, fd, os.fstat(fd).st_size)
@@ -248,7 +248,7 @@ class OsDisk:
     def make_dir(self, path: str) -> None:
         try:
             try:
-                os.mkdir(path)  # its parents are most often there
+                os.mkdir(path)  # the parents usually exist
             except FileNotFoundError:
                 os.makedirs(path, exist_ok=True)
             except FileExistsError:
@@ -339,7 +339,7 @@ def _sync(fd: int, plain_sync: Callable[[int], None]) -> None:
 
 
 def _why_not_made(path: str, error: OSError) -> str:
-    """Why a directory could not be made, by what stands in its place or on the way to it."""
+    """Explain why a directory could not be created, by inspecting its path."""
     wanted = place = os.path.abspath(path)
     while not os.path.lexists(place):
         place = os.path.dirname(place)
@@ -353,7 +353,7 @@ def _why_not_made(path: str, error: OSError) -> str:
         if failed.errno == errno.ELOOP:
             return f"{what} is a link that leads to itself"
     if error.errno == errno.EACCES:
-        return str(error.strerror)  # it may be there
+        return str(error.strerror)  # it may exist
     return f"it cannot be created: {error.strerror}"
 
 

@@ -1,8 +1,7 @@
-"""The directory of one partition: makes, renames and removes the files of its log.
+"""The directory of one partition: creates, renames and removes the files of its log.
 
-What is removed is renamed at once, and taken off the disk later (`Deletions`). The log's
-`Durability` is told of all that is made, renamed or removed here, because a power loss may undo it
-until the directory is synced.
+Removed files are renamed at once and deleted later (`Deletions`). Every change is reported to the
+log's `Durability`, because a power loss may undo it until the directory is synced.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class PartitionDirectory:
-    """Not thread-safe. Every method may raise DiskError."""
+    """A partition's directory. Not thread-safe. Every method may raise DiskError."""
 
     __slots__ = ("_disk", "_durability", "_rng", "_topic_id", "deletions", "path")
 
@@ -40,7 +39,7 @@ class PartitionDirectory:
         rng: Random,
         topic_id: bytes | None = None,
     ) -> None:
-        """`topic_id` if the caller has read it here already."""
+        """Wrap the directory at `path`. Pass `topic_id` if it was already read from there."""
         self.path = path
         self.deletions = deletions
         self._disk = disk
@@ -55,7 +54,7 @@ class PartitionDirectory:
 
     @property
     def topic_id(self) -> bytes | None:
-        """The 16 bytes in partition.metadata, None if there is no such file. CorruptFile."""
+        """The id in partition.metadata, or None if missing. Raises CorruptFile if damaged."""
         if self._topic_id is None:
             self._topic_id = read_partition_metadata(self._disk, self._metadata_path)
         return self._topic_id
@@ -69,7 +68,7 @@ class PartitionDirectory:
             self.note_unsynced(self._metadata_path)
 
     def create_segment(self, base_offset: int, config: LogConfig, now_ms: int) -> LogSegment:
-        """Make the files of a new segment."""
+        """Create the files of a new segment."""
         segment = new_segment(self._disk, self.path, base_offset, config, now_ms, self._rng)
         segment.create()
         self._durability.note_names(self.path)
@@ -80,29 +79,29 @@ class PartitionDirectory:
         active = segments.active
         active.deactivate()
         self._durability.sync_before_roll(active, base_offset)
-        # Each mapping holds a descriptor; it comes back when it is needed.
+        # Each mapping holds a descriptor, and is reopened on demand.
         active.release_indexes()
         segments.add(self.create_segment(base_offset, config, now_ms))
         if not active.size:
-            # Assigned offsets are far ahead. An empty segment would look like one that lost all.
+            # Assigned offsets jumped ahead. An empty segment would look as if it had lost its data.
             segments.remove(active)
             active.unlink()
 
     def discard_segment(self, segment: LogSegment, due_ms: int) -> None:
-        """Remove its files at `due_ms`. Whoever reads them may go on until then."""
+        """Schedule a segment's removal at `due_ms`. Readers may continue until then."""
         segment.release()
         for path in segment.rename(names.DELETED):
             self.deletions.add(path, due_ms)
         self._durability.note_names(self.path)
 
     def discard_snapshot(self, path: str, due_ms: int) -> None:
-        """The same of a snapshot of producers."""
+        """Schedule a producer snapshot's removal at `due_ms`."""
         self._disk.rename(path, path + names.DELETED)
         self.deletions.add(path + names.DELETED, due_ms)
         self._durability.note_names(self.path)
 
     def note_unsynced(self, path: str) -> None:
-        """A file was written here that is not synced yet."""
+        """Record a file in this directory that needs a sync."""
         self._durability.note_file(path)
         self._durability.note_names(self.path)
 
@@ -111,23 +110,26 @@ class PartitionDirectory:
         self._disk.fsync_dir(self.path)
 
     def rename(self, name: str) -> None:
-        """Durable once the log directory is synced. FileNotFoundError."""
+        """Rename the directory. Raises FileNotFoundError if it is missing.
+
+        This is durable once the log directory is synced.
+        """
         old, new = self.path, f"{self.log_dir}/{name}"
         self._disk.rename(old, new)
         self.path = new
         self._durability.update_directory(old, new)
 
     def discard(self, name: str, due_ms: int) -> None:
-        """Rename it, and remove it with all files at `due_ms`. FileNotFoundError.
+        """Rename the directory and schedule its removal at `due_ms`.
 
-        Durable once the log directory is synced.
+        This is durable once the log directory is synced. Raises FileNotFoundError if it is missing.
         """
         path = f"{self.log_dir}/{name}"
         self._disk.rename(self.path, path)
         self.deletions.add(path, due_ms, is_dir=True)
 
     def discard_renamed(self, due_ms: int) -> None:
-        """Remove it at `due_ms`. It has the name of a deleted one, which is synced here."""
+        """Sync an earlier rename for deletion, and schedule the removal at `due_ms`."""
         self._disk.fsync_dir(self.log_dir)
         self.deletions.add(self.path, due_ms, is_dir=True)
 

@@ -35,7 +35,7 @@ PRODUCER_EPOCH_MAX = 32767
 
 
 class Duplicate:
-    """The batch was appended before: what to answer with. Offsets are inclusive."""
+    """The original result of a batch that was already appended. Offsets are inclusive."""
 
     __slots__ = ("first_offset", "last_offset", "timestamp")
 
@@ -46,7 +46,7 @@ class Duplicate:
 
 
 class ProducerAppendInfo:
-    """A checked append that `commit` will make known; opaque to others."""
+    """A validated append for `commit` to apply. Opaque to other code."""
 
     __slots__ = (
         "coordinator_epoch",
@@ -84,11 +84,11 @@ class ProducerAppendInfo:
 
 
 def check_sequence(entry: ProducerStateEntry, header: BatchHeader) -> None:
-    """That the batch continues the producer's last one. OutOfOrderSequence."""
+    """Raise OutOfOrderSequence unless the batch continues the producer's last one."""
     current_epoch = entry.producer_epoch
     sequence = header.base_sequence
     if current_epoch == NO_PRODUCER_EPOCH:
-        return  # nothing is known of it: any sequence may be the first
+        return  # an unknown producer may start at any sequence
     if header.producer_epoch != current_epoch:
         if sequence:
             raise OutOfOrderSequence(
@@ -112,9 +112,10 @@ def prepare_marker(
     origin: Origin,
     transaction_version: int,
 ) -> ProducerAppendInfo:
-    """Check a transaction marker. `batch` is all of it.
+    """Validate a transaction marker, given the whole `batch`.
 
-    Raises InvalidProducerEpoch, TransactionCoordinatorFenced, or InvalidRecord for a broken marker.
+    Raises InvalidProducerEpoch or TransactionCoordinatorFenced for a stale epoch, and InvalidRecord
+    for a corrupt marker.
     """
     if batch is None:
         raise ValueError("a transaction marker is needed whole")
@@ -150,7 +151,7 @@ def prepare_marker(
 
 
 def old_epoch(producer_id: int, epoch: int, current_epoch: int) -> InvalidProducerEpoch:
-    """A newer instance of the producer has written."""
+    """Build the error for a producer that a newer epoch has fenced."""
     return InvalidProducerEpoch(
         f"epoch of producer {producer_id} is {epoch}, "
         f"which is smaller than the last seen epoch {current_epoch}"
@@ -160,7 +161,10 @@ def old_epoch(producer_id: int, epoch: int, current_epoch: int) -> InvalidProduc
 def _check_marker_epoch(
     entry: ProducerStateEntry, producer_epoch: int, transaction_version: int
 ) -> None:
-    """Version 2 (KIP-890) bumps the epoch with each marker; only a repeated marker has it again."""
+    """Raise InvalidProducerEpoch if the marker's epoch is stale.
+
+    Transaction version 2 (KIP-890) bumps the epoch with each marker, so only a retry may repeat it.
+    """
     current_epoch = entry.producer_epoch
     if producer_epoch > current_epoch:
         return

@@ -1,4 +1,4 @@
-"""What is known of one producer: its epochs, its last batches, its open transaction.
+"""The state of one producer: its epochs, last batches and open transaction.
 
 Kafka's ProducerStateEntry.
 """
@@ -67,7 +67,7 @@ class ProducerStateEntry:
 
     @classmethod
     def from_snapshot(cls, saved: SnapshotEntry) -> ProducerStateEntry:
-        """Only the last batch is in a snapshot."""
+        """Restore an entry from a snapshot, which has only the last batch."""
         batches = []
         if saved.last_offset >= 0:
             batches.append(

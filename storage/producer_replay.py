@@ -21,7 +21,7 @@ def replay_producers(
     end_offset: int,
     now_ms: int,
 ) -> None:
-    """Bring `producers` to what the log says of them at `end_offset` (exclusive)."""
+    """Rebuild `producers` from the log up to `end_offset` (exclusive)."""
     producers.truncate_and_reload(log_start_offset, end_offset, now_ms)
     from_offset = producers.map_end_offset
     if from_offset < end_offset:

@@ -29,7 +29,7 @@ _OFFSET_DIGITS = 20
 
 
 class SnapshotEntry(NamedTuple):
-    """One producer. -1 is none: last offset, coordinator epoch, transaction's first offset."""
+    """One producer in a snapshot. Missing offsets and coordinator epochs are -1."""
 
     producer_id: int
     producer_epoch: int
@@ -42,12 +42,12 @@ class SnapshotEntry(NamedTuple):
 
 
 def snapshot_name(offset: int) -> str:
-    """The file name of the snapshot that holds the state before `offset`."""
+    """Return the file name of the snapshot that holds the state before `offset`."""
     return f"{offset:0{_OFFSET_DIGITS}d}{SNAPSHOT_SUFFIX}"
 
 
 def snapshot_offset(name: str) -> int | None:
-    """The offset in a snapshot's file name; None if it is no such name."""
+    """Parse the offset in a snapshot's file name. Return None for any other name."""
     digits = name.removesuffix(SNAPSHOT_SUFFIX)
     if digits == name or len(digits) != _OFFSET_DIGITS or not digits.isdecimal():
         return None
@@ -55,7 +55,6 @@ def snapshot_offset(name: str) -> int | None:
 
 
 def encode_snapshot(entries: Iterable[SnapshotEntry]) -> bytes:
-    """The content of a snapshot file."""
     body = bytearray(_COUNT.size)
     count = 0
     for entry in entries:
@@ -66,7 +65,7 @@ def encode_snapshot(entries: Iterable[SnapshotEntry]) -> bytes:
 
 
 def decode_snapshot(content: bytes, path: str) -> list[SnapshotEntry]:
-    """The entries of a snapshot file. CorruptSnapshot names `path`."""
+    """Decode a snapshot. Raises CorruptSnapshot, naming `path`, if it is damaged."""
     if len(content) < _PREFIX.size + _COUNT.size:
         raise CorruptSnapshot(path, f"a producer snapshot of {len(content)} bytes is too short")
     version, stored = _PREFIX.unpack_from(content)
@@ -89,7 +88,7 @@ class SnapshotFiles:
     """The snapshots in a partition's directory, by offset."""
 
     def __init__(self, disk: Disk, directory: str, names: Iterable[str] | None = None) -> None:
-        """`names` are the directory's file names, where the caller has listed them already."""
+        """Find the snapshots. Pass `names` if the directory was already listed."""
         self._disk = disk
         self._directory = directory
         found = map(snapshot_offset, disk.list_dir(directory) if names is None else names)
@@ -97,7 +96,7 @@ class SnapshotFiles:
 
     @property
     def offsets(self) -> tuple[int, ...]:
-        """Ascending."""
+        """The snapshots' offsets in ascending order."""
         return tuple(self._offsets)
 
     @property
@@ -105,16 +104,19 @@ class SnapshotFiles:
         return self._offsets[-1] if self._offsets else None
 
     def path(self, offset: int) -> str:
-        """Where the snapshot of `offset` is or would be."""
+        """Return the path for a snapshot at `offset`, whether or not it exists."""
         return os.path.join(self._directory, snapshot_name(offset))
 
     def read(self, offset: int) -> list[SnapshotEntry]:
-        """CorruptSnapshot, FileNotFoundError."""
+        """Read a producer snapshot.
+
+        Raises CorruptSnapshot if it is damaged, and FileNotFoundError if it is missing.
+        """
         path = self.path(offset)
         return decode_snapshot(self._disk.read_file(path), path)
 
     def write(self, offset: int, entries: Iterable[SnapshotEntry], *, sync: bool) -> str:
-        """Write the snapshot of `offset`, over an older one if need be; its path."""
+        """Write or replace the snapshot at `offset`, and return its path."""
         path = self.path(offset)
         self._disk.write_file_atomic(path, encode_snapshot(entries), sync=sync)
         if not self._has(offset):
@@ -122,27 +124,27 @@ class SnapshotFiles:
         return path
 
     def delete(self, offset: int) -> None:
-        """One that is not there is fine."""
+        """Delete the snapshot at `offset` if it exists."""
         if self._has(offset):
             self._disk.unlink(self.path(offset))
             self._offsets.remove(offset)
 
     def delete_before(self, offset: int) -> None:
-        """Those of lower offsets."""
+        """Delete the snapshots below `offset`."""
         for lower in self._offsets[: bisect_left(self._offsets, offset)]:
             self.delete(lower)
 
     def release(self, offset: int) -> str | None:
-        """Leave the file to the caller, who deletes it later; its path, None if there is none."""
+        """Forget a snapshot, and return its path for the caller to delete, or None."""
         if not self._has(offset):
             return None
         self._offsets.remove(offset)
         return self.path(offset)
 
     def delete_stray(self, segment_base_offsets: Iterable[int]) -> None:
-        """Delete those that belong to no segment, but for the newest, which a clean stop leaves.
+        """Delete snapshots that match no segment, except the newest, left by a clean stop.
 
-        The newest goes too where a segment starts behind it.
+        The newest is deleted too if a segment starts after it.
         """
         base_offsets = set(segment_base_offsets)
         stray = [offset for offset in self._offsets if offset not in base_offsets]
@@ -152,7 +154,7 @@ class SnapshotFiles:
             self.delete(stray[-1])
 
     def update_directory(self, directory: str) -> None:
-        """The partition's directory has been renamed."""
+        """Update the path after the partition's directory was renamed."""
         self._directory = directory
 
     def _has(self, offset: int) -> bool:

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 BATCHES_RETAINED = 5
-# How long after transaction.max.timeout.ms an open transaction counts as left behind.
+# How long after transaction.max.timeout.ms an open transaction counts as hanging.
 LATE_TRANSACTION_BUFFER_MS = 5 * 60 * 1000
 _NEVER = INT64_MAX
 
@@ -65,9 +65,9 @@ class ProducerState:
         expiration_ms: int,
         names: Iterable[str] | None = None,
     ) -> None:
-        """`names` are the directory's file names, where the caller has listed them already.
+        """Create an empty state for `truncate_and_reload` to load.
 
-        The state is empty: `truncate_and_reload` loads it.
+        Pass `names` if the directory was already listed.
         """
         self.expiration_ms = expiration_ms
         self.map_end_offset = 0
@@ -75,10 +75,10 @@ class ProducerState:
         self._producers: dict[int, ProducerStateEntry] = {}
         # First offset -> producer id, ascending by offset, as transactions start at the log's end.
         self._ongoing: dict[int, int] = {}
-        # A heap of decided transactions, by their first and last offsets. The marker of the first
-        # one is not below the high watermark, as far as that is known here.
+        # A heap of completed transactions as (first offset, last offset). The first one's marker is
+        # not below the last known high watermark.
         self._unreplicated: list[tuple[int, int]] = []
-        # No producer without an open transaction was last heard of before this.
+        # A lower bound on the last timestamp of producers without an open transaction.
         self._oldest_timestamp = _NEVER
         self._last_snapshot_offset = 0
         self._verifications = Verifications()
@@ -88,10 +88,11 @@ class ProducerState:
     def begin_verification(
         self, producer_id: int, epoch: int, sequence: int, *, bumps_epoch: bool, now_ms: int
     ) -> Verification:
-        """What the append of a transactional batch has to name, after the coordinator was asked.
+        """Return the guard to pass to the append once the coordinator has verified it.
 
-        HAS_BEGUN if nobody has to ask. `sequence` is the first of the batch, `bumps_epoch` says
-        that the producer gets a new epoch for each transaction. InvalidProducerEpoch.
+        Returns HAS_BEGUN if no verification is needed. `sequence` is the batch's first, and
+        `bumps_epoch` means that each transaction gets a new epoch. Raises InvalidProducerEpoch if
+        the epoch is stale.
         """
         entry = self._producers.get(producer_id)
         if entry is not None and epoch < entry.producer_epoch:
@@ -111,12 +112,13 @@ class ProducerState:
         transaction_version: int = -1,
         verification: Verification | None = None,
     ) -> Duplicate | ProducerAppendInfo:
-        """Check one batch of an idempotent or transactional producer; nothing changes yet.
+        """Validate a batch of an idempotent or transactional producer, changing no state.
 
-        `batch` is needed for a transaction marker, `transaction_version` where its sender told one.
-        `verification` comes from `begin_verification`, if the coordinator was to be asked.
-        Raises InvalidProducerEpoch, OutOfOrderSequence, InvalidTransactionState,
-        TransactionCoordinatorFenced, or InvalidRecord for a broken marker.
+        A transaction marker needs `batch`, and `transaction_version` if its sender gave one.
+        `verification` comes from `begin_verification`, if that was required. Raises
+        InvalidProducerEpoch, OutOfOrderSequence, InvalidTransactionState or
+        TransactionCoordinatorFenced if the batch conflicts with the state, and InvalidRecord for a
+        corrupt marker.
         """
         entry = self._producers.get(header.producer_id)
         if header.attributes & CONTROL_MASK:
@@ -162,9 +164,9 @@ class ProducerState:
         )
 
     def commit(self, prepared: ProducerAppendInfo, last_offset: int) -> CompletedTransaction | None:
-        """Make an append known that has been written and ends with `last_offset` (inclusive).
+        """Apply an append that was written and ends at `last_offset` (inclusive).
 
-        A completed transaction, if any, is then given to `complete_transaction`.
+        Returns the transaction that it completes, if any, to pass to `complete_transaction`.
         """
         self.map_end_offset = last_offset + 1
         producer_id = prepared.producer_id
@@ -204,9 +206,9 @@ class ProducerState:
     def update(
         self, header: BatchHeader, batch: memoryview | None = None
     ) -> CompletedTransaction | None:
-        """Take in a batch that is in the log (recovery) or comes from the leader: not judged again.
+        """Apply a recovered or replicated batch without validating it again.
 
-        `batch` is needed for a transaction marker. As for the result, see `commit`.
+        A transaction marker needs `batch`. Returns the same as `commit`.
         """
         if header.producer_id < 0:
             self.map_end_offset = header.next_offset
@@ -216,7 +218,7 @@ class ProducerState:
         return self.commit(prepared, header.last_offset)
 
     def adopt(self, other: ProducerState) -> None:
-        """Take in the producers that `other` still knows, though their batches have gone."""
+        """Copy the producers that only `other` knows, because their batches were deleted."""
         ongoing = dict(self._ongoing)
         for producer_id, entry in other._producers.items():
             if producer_id in self._producers:
@@ -231,7 +233,7 @@ class ProducerState:
 
     @property
     def first_unstable_offset(self) -> int | None:
-        """Where the first transaction begins that is open, or not yet decided for all replicas."""
+        """The start of the first transaction that is open or has an unreplicated marker."""
         if not self._ongoing and not self._unreplicated:
             return None
         first_ongoing = next(iter(self._ongoing), _NEVER)
@@ -239,11 +241,11 @@ class ProducerState:
 
     @property
     def first_undecided_offset(self) -> int | None:
-        """Where the first open transaction begins."""
+        """The start of the first open transaction."""
         return next(iter(self._ongoing), None)
 
     def last_stable_offset(self, completed: CompletedTransaction) -> int:
-        """The last stable offset once `completed` is: where the next open transaction begins."""
+        """Return the last stable offset after `completed` has ended."""
         for first_offset, producer_id in self._ongoing.items():
             if producer_id != completed.producer_id:
                 return first_offset
@@ -252,7 +254,7 @@ class ProducerState:
     def aborted_by(
         self, prepared: ProducerAppendInfo, last_offset: int
     ) -> AbortedTransaction | None:
-        """What the marker of an abort ends, if it gets `last_offset`; None if nothing is open."""
+        """Return the transaction that an abort marker at `last_offset` would end, or None."""
         entry = prepared.entry
         if entry is None or entry.current_transaction_first_offset is None:
             return None
@@ -264,13 +266,14 @@ class ProducerState:
     def aborted_among(
         self, batches: Sequence[tuple[BatchHeader, memoryview]]
     ) -> list[AbortedTransaction]:
-        """What the markers among `batches` end, which are to be appended as they are.
-        InvalidRecord.
+        """Return the transactions that appending `batches` unchanged would abort.
+
+        Raises InvalidRecord if a marker is corrupt.
         """
         if not any(header.is_control for header, _ in batches):
             return []
-        begun: dict[int, int] = {}  # by producer id, where transactions begin among these batches
-        ended: set[int] = set()  # whose open transaction ends among them
+        begun: dict[int, int] = {}  # first offsets of new transactions, by producer id
+        ended: set[int] = set()  # producers with a marker among the batches
         aborted = []
         for header, batch in batches:
             producer_id = header.producer_id
@@ -308,9 +311,10 @@ class ProducerState:
     def complete_transaction(
         self, completed: CompletedTransaction, index: TransactionIndex | None = None
     ) -> None:
-        """`completed` is no longer open; it stays unstable until the high watermark passes it.
+        """Close a transaction, which stays unstable until the high watermark passes it.
 
-        If it is aborted it enters `index`, that of the marker's segment; None if it is there.
+        An aborted one is added to `index`, that of the marker's segment. Pass None if it is already
+        indexed.
         """
         if completed.is_aborted and index is not None:
             index.append(self._aborted(completed))
@@ -319,13 +323,13 @@ class ProducerState:
         heappush(self._unreplicated, (completed.first_offset, completed.last_offset))
 
     def on_high_watermark(self, high_watermark: int) -> None:
-        """The high watermark (exclusive) moved: transactions decided below it are stable."""
+        """Mark the transactions completed below `high_watermark` as stable."""
         decided = self._unreplicated
         while decided and decided[0][1] < high_watermark:
             heappop(decided)
 
     def has_late_transaction(self, now_ms: int, transaction_timeout_max_ms: int) -> bool:
-        """Whether the oldest open transaction has been silent for longer than any may be."""
+        """Return True if the oldest open transaction has been idle beyond any timeout."""
         producer_id = next(iter(self._ongoing.values()), None)
         if producer_id is None:
             return False
@@ -337,13 +341,13 @@ class ProducerState:
 
     @property
     def producers(self) -> Mapping[int, ProducerStateEntry]:
-        """By producer id. Live: read it before anything else is called."""
+        """A live view by producer id, which any other call may change."""
         return self._producers
 
     def remove_expired(self, now_ms: int) -> int:
-        """Forget producers not heard of for `expiration_ms` and without a transaction; how many.
+        """Remove producers idle for `expiration_ms` with no transaction. Return the count.
 
-        Costs nothing while none can be expired, else a walk over all of them.
+        This scans all producers only if one may have expired.
         """
         self._verifications.forget_before(now_ms - self.expiration_ms)
         if now_ms - self._oldest_timestamp < self.expiration_ms:
@@ -378,10 +382,10 @@ class ProducerState:
     # Truncation and loading.
 
     def truncate_and_reload(self, log_start_offset: int, log_end_offset: int, now_ms: int) -> None:
-        """Go to the state before the newest snapshot within the log's offsets, or to none.
+        """Load the newest snapshot within the log's offsets, or else an empty state.
 
-        Snapshots outside (log start, log end] are deleted. Afterwards `map_end_offset` tells from
-        where on the log is to be replayed through `update`.
+        Snapshots outside (log start, log end] are deleted. The caller then replays the log from
+        `map_end_offset` through `update`.
         """
         for snapshot in self.snapshots.offsets:
             if snapshot > log_end_offset or snapshot <= log_start_offset:
@@ -397,7 +401,7 @@ class ProducerState:
                 self.snapshots.delete(offset)
                 continue
             except CorruptSnapshot as error:
-                # A crash may do this to the latest, which is not synced, and the log says it all.
+                # A crash may damage the latest, unsynced snapshot. The log has the same data.
                 logger.warning("removing a damaged producer snapshot: %s", error)
                 self.snapshots.delete(offset)
                 continue
@@ -415,7 +419,7 @@ class ProducerState:
         self.map_end_offset = offset
 
     def on_log_start_offset_incremented(self, log_start_offset: int) -> None:
-        """The log now starts later; producers stay until they expire."""
+        """Apply a higher log start offset. Producers stay until they expire."""
         self.on_high_watermark(log_start_offset)
         self.map_end_offset = max(self.map_end_offset, log_start_offset)
         latest = self.snapshots.latest_offset
@@ -444,7 +448,7 @@ class ProducerState:
     # Snapshots.
 
     def take_snapshot(self, *, sync: bool = True) -> str | None:
-        """Write the state at `map_end_offset`; its path. None where that snapshot is the last."""
+        """Write a snapshot at `map_end_offset`. Return its path, or None if it is not new."""
         offset = self.map_end_offset
         if offset <= self._last_snapshot_offset:
             return None

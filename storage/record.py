@@ -14,11 +14,11 @@ from .varint import VARINT_BYTES_MAX, VARLONG_BYTES_MAX, read_varint
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-# Seven varints of one byte: the least a record takes.
+# The smallest record: seven one-byte fields.
 RECORD_BYTES_MIN = 7
-# The size of what is null: -1 as a varint.
+# The length of a null field: -1 as a varint.
 NULL = 1
-# As much as a record can declare behind its length: Java's largest array.
+# The largest length that a record can declare: Java's largest array.
 RECORD_BYTES_MAX = 2**31 - 9
 
 
@@ -55,23 +55,23 @@ class Record:
         )
 
 
-# What `spans` tells of a record: offset delta, timestamp delta, where the key starts and its size,
-# where the value starts and its size, where the first header starts and how many there are.
+# A record from `spans`: offset delta, timestamp delta, key position and size, value position and
+# size, header position and count.
 Span = tuple[int, int, int, int, int, int, int, int]
 
 
 def spans(data: bytes, record_count: int) -> Iterator[Span]:
-    """Walk `record_count` records over an uncompressed payload; sizes of -1 are null.
+    """Yield the spans of `record_count` uncompressed records. A size of -1 means null.
 
-    InvalidRecord where a size, a varint or a header count is wrong, a record overlaps the next one,
-    or bytes remain after the last. The walk ends with the payload, whatever `record_count` claims.
+    Raises InvalidRecord if a size, varint or header count is wrong, records overlap, or bytes
+    remain after the last. It never reads past the payload, whatever `record_count` claims.
     """
     if record_count < 0:
         raise InvalidRecord(f"invalid record count {record_count} in a record batch")
     position = 0
     size = len(data)
     try:
-        # One-byte varints, nearly all there are, are read in line: this loop is what a walk costs.
+        # This is the hot loop, so one-byte varints, the usual case, are decoded inline.
         for _ in range(record_count):
             body_size = data[position]
             if body_size < 0x80:
@@ -141,13 +141,16 @@ def spans(data: bytes, record_count: int) -> Iterator[Span]:
         raise InvalidRecord(f"{size - position} bytes after the last record of a batch")
 
 
-# What `keyed` tells of a record: where it starts and ends in the payload, offset delta, timestamp
-# delta, key, whether its value is null. Nothing is quicker to make than a tuple.
+# A record from `keyed`: start and end in the payload, offset delta, timestamp delta, key, and
+# whether the value is null. A plain tuple is the fastest to create.
 Keyed = tuple[int, int, int, int, "bytes | None", bool]
 
 
 def keyed(data: bytes, record_count: int) -> Iterator[Keyed]:
-    """Walk the records as `spans` does, but trust what lies behind the key. InvalidRecord."""
+    """Walk the records like `spans`, without validating anything after the key.
+
+    Raises InvalidRecord if a record is malformed.
+    """
     end = 0
     size = len(data)
     try:
@@ -199,14 +202,15 @@ def keyed(data: bytes, record_count: int) -> Iterator[Keyed]:
 def up_to_oversized(
     pieces: Iterable[bytes], record_count: int, record_bytes_max: int
 ) -> tuple[bytes, int]:
-    """The payload before the first record that declares over `record_bytes_max`, and how many
-    records that is: `record_count` if none does. No piece behind it is asked for.
+    """Return the payload and record count up to the first record over `record_bytes_max`.
+
+    No pieces are consumed after that record is found.
     """
     content = bytearray()
     position = index = 0
     for piece in pieces:
         content += piece
-        # A record has more bytes than its length can take.
+        # Every record is longer than the longest length field.
         while index < record_count and position + VARINT_BYTES_MAX <= len(content):
             try:
                 size, start = read_varint(content, position)
@@ -222,7 +226,7 @@ def up_to_oversized(
 
 
 def _skip_headers(data: bytes, position: int, header_count: int, end: int) -> int:
-    """The position after `header_count` headers, none of which passes `end`."""
+    """Return the position after `header_count` headers, which must not pass `end`."""
     if header_count < 0 or header_count > end - position:
         raise InvalidRecord(f"invalid number of record headers: {header_count}")
     for _ in range(header_count):
@@ -241,7 +245,7 @@ def _skip_headers(data: bytes, position: int, header_count: int, end: int) -> in
 def read_headers(
     data: bytes, position: int, header_count: int
 ) -> tuple[tuple[str, bytes | None], ...]:
-    """The headers at `position`, which `spans` has checked."""
+    """Decode the headers at `position`, which `spans` has validated."""
     headers = []
     for _ in range(header_count):
         size, position = read_varint(data, position)

@@ -1,11 +1,10 @@
-"""Checks and mends a log after a crash.
+"""Checks and repairs a log after a crash.
 
 Kafka's LogLoader and LogSegment.recover. Every batch from the recovery point's segment on is
-checked (header, CRC, offsets, epochs). The log is cut at the first byte that is not right, and
-later segments go. Indexes, producers and leader epochs follow from what is left. Offsets below the
-recovery point were synced before it moved there. What is cut and what goes is set aside (`aside`).
-Only what follows from the batches anyway is overwritten or removed: indexes, and the snapshots of
-producers.
+checked (header, CRC, offsets, epochs). Earlier offsets were synced before the recovery point passed
+them. The log is truncated at the first invalid byte, and later segments are removed. Indexes,
+producers and leader epochs are rebuilt from the rest. All removed data is set aside (`aside`). Only
+derived files, the indexes and producer snapshots, are overwritten or deleted.
 """
 
 from __future__ import annotations
@@ -33,10 +32,10 @@ logger = logging.getLogger(__name__)
 
 
 class Recovery:
-    """The recovery of one log. `epochs` and `producers` are what it has found, None before.
+    """The recovery of one log. `epochs` and `producers` are None until it has run.
 
-    `lacks_from`: where offsets are missing above the recovery point, None: nowhere. Either the log
-    was compacted, or a power loss took records that were not synced, and spared later ones.
+    `lacks_from` is the start of the first gap above the recovery point, or None. A gap means that
+    the log was compacted, or that a power loss took unsynced records and spared later ones.
     """
 
     def __init__(
@@ -51,10 +50,10 @@ class Recovery:
         drops_from: int,
         may_lack_offsets: bool,
     ) -> None:
-        """`found` is changed. Nothing is cut below the offset `synced_to`: that is an error.
+        """Prepare to recover `found`, which is modified in place.
 
-        If a segment from `drops_from` on is cut, those behind it go. Without `may_lack_offsets` the
-        log ends where offsets are missing.
+        Damage below `synced_to` is an error. Truncating a segment at or after `drops_from` drops
+        all later ones. Without `may_lack_offsets`, the log ends at the first gap.
         """
         self._disk = disk
         self._directory = directory
@@ -70,11 +69,11 @@ class Recovery:
         self.lacks_from: int | None = None
 
     def recover(self, recovery_point: int, log_start_offset: int) -> int:
-        """Check from the recovery point's segment on, cut what is not right; the end offset."""
+        """Check and repair from the recovery point's segment on. Return the end offset."""
         self._drop_corrupt_topic_id()
         suspects = Segments(self._found.segments).from_offset(recovery_point)
         epochs = self.epochs = self._load_epochs(log_start_offset, suspects[0].base_offset)
-        # From here on the batches themselves say it.
+        # Later epochs are rebuilt from the batches.
         epochs.truncate_from_end(suspects[0].base_offset, write=False)
         producers = self.producers = ProducerState(
             self._disk, self._directory, expiration_ms=self._producer_expiration_ms
@@ -84,7 +83,7 @@ class Recovery:
         try:
             self._replay(log_start_offset, end_offset)
         except CorruptBatch as error:
-            # No crash does this to what was synced: leave it for somebody to look at.
+            # A crash cannot damage synced data, so leave this for an operator.
             raise CorruptFile(
                 self._directory, f"the log is damaged below the recovery point: {error}"
             ) from error
@@ -113,7 +112,7 @@ class Recovery:
         return end_offset
 
     def _end_at(self, end_offset: int, reason: object) -> None:
-        """The log is to end here: CorruptFile where it was synced further."""
+        """Raise CorruptFile if ending the log at `end_offset` would lose synced records."""
         if end_offset < self._synced_to:
             raise CorruptFile(
                 self._directory, f"the log is damaged below the recovery point: {reason}"
@@ -132,9 +131,9 @@ class Recovery:
     def _recover_segment(
         self, segment: LogSegment, behind: list[LogSegment], log_start_offset: int
     ) -> int:
-        """Cut off what is not right, index the rest anew; the offset that comes next.
+        """Truncate a segment's invalid tail, reindex the rest, and return the next offset.
 
-        Where something is cut, `behind` goes too, unless that is known to be synced.
+        A truncation also drops the segments `behind`, unless they are known to be synced.
         """
         assert self.epochs is not None
         assert self.producers is not None
@@ -157,7 +156,7 @@ class Recovery:
                 end_position = position + header.size_bytes
         except (CorruptBatch, InvalidRecord) as error:
             self._end_at(end_offset, error)
-            # In this order: were the end cut first, a crash could leave what lies behind it.
+            # Drop later segments before truncating, or a crash could leave them in place.
             if segment.base_offset >= self._drops_from:
                 self._drop(behind, f"the log is cut at offset {end_offset}")
             self._aside.copy_end(segment.file, end_position, end_offset, error)
@@ -193,13 +192,13 @@ class Recovery:
                 f"offset {header.last_offset} does not fit into segment {segment.base_offset}"
             )
         if 0 <= header.leader_epoch < leader_epoch:
-            # Left behind by a truncation whose disk forgot it.
+            # Left over from a truncation that was not durable.
             raise CorruptBatch(
                 f"leader epoch {header.leader_epoch} follows leader epoch {leader_epoch}"
             )
 
     def _load_epochs(self, log_start_offset: int, checked_from: int) -> LeaderEpochCache:
-        """The epochs of the segments before `checked_from`, at least."""
+        """Load or rebuild the epochs of at least the segments before `checked_from`."""
         try:
             epochs = LeaderEpochCache(self._disk, self._directory)
         except CorruptFile as error:
@@ -207,8 +206,8 @@ class Recovery:
             epochs = LeaderEpochCache(self._disk, self._directory)
         start_offset = max(log_start_offset, self._found.segments[0].base_offset)
         if not epochs.entries or epochs.entries[0][1] > start_offset:
-            # Lost, or cut at a log start that a checkpoint did not keep; or there are none at
-            # first, in batches of the older formats.
+            # The first epochs were lost, or truncated at a log start that was never checkpointed,
+            # or the log begins with legacy batches, which have none.
             found = LeaderEpochCache(self._disk, self._directory, is_new=True)
             for segment in self._found.segments:
                 if segment.base_offset < checked_from:
@@ -240,7 +239,7 @@ class Recovery:
             self._aside.move(path, error.reason)
 
     def _drop(self, segments: list[LogSegment], reason: str) -> None:
-        """Set segments aside, last first; empty ones go, and the snapshots taken at their start."""
+        """Set segments aside, last first. Delete empty ones and the segments' snapshots."""
         assert self.producers is not None
         for segment in reversed(segments):
             self._found.segments.remove(segment)

@@ -23,17 +23,17 @@ if TYPE_CHECKING:
 
 
 def delete_old_segments(log: Log, now_ms: int, high_watermark: int | None = None) -> int:
-    """Drop the segments that retention or the log start offset rule out; how many.
+    """Delete segments by retention and the log start offset, and return their number.
 
-    Only whole segments below the high watermark (None: the log end) go. DiskError; after DiskFull
-    the next call gets further.
+    Only whole segments below the high watermark (None: the log end) are deleted. Raises DiskError
+    on failure. After DiskFull, the next call continues.
     """
     if log.offline_error is not None:
         raise log.offline_error
     limit = log.log_end_offset if high_watermark is None else high_watermark
     with log.offline_after_error(but_disk_full=True):
         if not log.is_tail_known:
-            # To verify it opens the log, and a pass over all logs must not open every one.
+            # Verifying opens the log, and a pass over all logs must not open every one.
             if not _has_outlived(log, now_ms, limit):
                 return 0
             log.verify_tail()
@@ -48,7 +48,7 @@ def delete_old_segments(log: Log, now_ms: int, high_watermark: int | None = None
 
 
 def _remove(log: Log, segments: list[LogSegment], now_ms: int) -> None:
-    """Take the oldest segments out of the log; the log starts behind them."""
+    """Remove the oldest segments, and advance the log start offset past them."""
     if len(segments) == len(log.segments):
         log.roll(now_ms)
     behind = log.segments.after(segments[-1])
@@ -59,7 +59,7 @@ def _remove(log: Log, segments: list[LogSegment], now_ms: int) -> None:
 
 
 def _has_outlived(log: Log, now_ms: int, high_watermark: int) -> bool:
-    """Whether there is any to be taken out. Leaves closed what is."""
+    """Return True if any segment is due for deletion. Closed files stay closed."""
     return any(_outlived(log, rule(log, now_ms), high_watermark) for rule in _rules(log))
 
 
@@ -72,7 +72,7 @@ def _rules(log: Log) -> tuple[Rule, ...]:
 def _outlived(
     log: Log, is_outlived: Callable[[LogSegment], bool], high_watermark: int
 ) -> list[LogSegment]:
-    """The oldest segments, as far as the rule says so of each."""
+    """Return the leading segments below the high watermark that the rule would delete."""
     deletable: list[LogSegment] = []
     for segment in log.segments:
         behind = log.segments.after(segment)
@@ -116,7 +116,7 @@ def _over_age(log: Log, now_ms: int) -> Callable[[LogSegment], bool]:
         was_open = segment.is_open
         age_ms = log.age_ms(segment, now_ms)
         if not was_open:
-            segment.release()  # a look at each log must not leave all of them open
+            segment.release()  # a retention pass must not leave every log open
         return age_ms > retention_ms
 
     return is_outlived

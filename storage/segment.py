@@ -35,7 +35,7 @@ _MIN_LENGTH = HEADER - LOG_OVERHEAD
 
 
 class LogSegment:
-    """Not thread-safe."""
+    """A log file with its indexes. Not thread-safe."""
 
     __slots__ = (
         "_before_tail",
@@ -71,7 +71,7 @@ class LogSegment:
         roll_jitter_ms: int = 0,
         suffix: str = "",
     ) -> None:
-        """`created_ms` decides about rolling while no batch with a timestamp is in it."""
+        """Describe a segment. Rolling uses `created_ms` until a batch has a timestamp."""
         self._disk = disk
         self._config = config
         self._file: File | None = None
@@ -79,13 +79,13 @@ class LogSegment:
         self._bytes_since_index_entry = 0
         self._first_timestamp: int | None = None
         self._max_timestamp: tuple[int, int] | None = None
-        self._is_sane = False  # whether the indexes have been looked at
-        # Of the last append, which most readers are after: offsets above `_before_tail` are at
-        # `_tail_position` or behind it.
+        self._is_sane = False  # whether the indexes have been checked
+        # A shortcut to the last append, which most readers want: offsets above `_before_tail` are
+        # at or after `_tail_position`.
         self._tail_position = 0
         self._before_tail = self._last_offset = INT64_MAX
         self.base_offset = base_offset
-        self.is_written = False  # since it was opened: a close has something to do
+        self.is_written = False  # since it was opened, so closing has work to do
         self.created_ms = created_ms
         self.directory = directory
         self.roll_jitter_ms = roll_jitter_ms
@@ -98,14 +98,14 @@ class LogSegment:
         self.txn_index = TransactionIndex(disk, self.path(names.TXN_INDEX), base_offset)
 
     def path(self, suffix: str) -> str:
-        """Where the file of this kind lies."""
+        """Return the path of the segment's file with this suffix."""
         return f"{self.directory}/{names.file_name(self.base_offset, suffix)}{self.suffix}"
 
     def create(self, *, in_new_directory: bool = False) -> None:
-        """Make the files of a new segment; what lies there under their names goes.
+        """Create the files of a new segment, replacing any with the same names.
 
-        The time index is made before the first batch. Every file costs an inode, and Kafka makes
-        the one that is missing by itself, as long as the offset index is there.
+        The time index is created only at the first append. Every file costs an inode, and Kafka
+        creates a missing time index as long as the offset index exists.
         """
         if not in_new_directory:
             for suffix in names.SEGMENT_SUFFIXES:
@@ -115,25 +115,25 @@ class LogSegment:
         self._is_sane = True
         if self._config.preallocate:
             self._file.reserve(self._config.segment_bytes)
-            self.is_written = True  # a close has to give back what was reserved
+            self.is_written = True  # closing must trim the preallocated space
         # Kafka takes a log file without its offset index for a crashed one.
         self._disk.open(self.path(names.OFFSET_INDEX), create=True)
 
     @property
     def file(self) -> File:
-        """The batches. Whoever holds it keeps it open."""
+        """The log file, which stays open while it is referenced."""
         if self._file is None:
             self._file = self._disk.open(self.path(names.LOG))
             if self._size < 0:
                 self._size = self._file.size
-            self._file.size = self._size  # behind it there is only what was reserved
+            self._file.size = self._size  # the rest is only preallocated
             if not self._is_sane:
                 self._check_indexes()
         return self._file
 
     @property
     def size(self) -> int:
-        """Bytes of batches."""
+        """The total size of the batches in bytes."""
         if self._size < 0:
             self._size = self._disk.size(self.path(names.LOG))
         return self._size
@@ -150,13 +150,13 @@ class LogSegment:
         max_timestamp: int,
         offset_of_max_timestamp: int,
     ) -> int:
-        """Write whole batches; the position of the first. DiskError: nothing was appended.
+        """Write whole batches, whose offsets must fit (`fits`), and return their position.
 
-        `max_timestamp` is the largest of them, `offset_of_max_timestamp` the last offset of the
-        first batch that holds it. The offsets must fit the segment (`fits`).
+        `max_timestamp` is their largest timestamp, and `offset_of_max_timestamp` the last offset of
+        the first batch that has it. Raises DiskError if the write fails, and appends nothing then.
         """
         file = self._file or self.file
-        # Before batches are written that get an entry: once they are, nothing may fail.
+        # Reserve the index entry first: nothing may fail after the batches are written.
         gets_entry = self._reserve_entry()
         if not self._size:
             self._disk.open(self.path(names.TIME_INDEX), create=True)
@@ -173,7 +173,10 @@ class LogSegment:
         return position
 
     def _reserve_entry(self) -> bool:
-        """Whether it is time for an entry, and there is room for it in both indexes. DiskError."""
+        """Reserve an entry in both indexes if one is due. Return True if it was reserved.
+
+        Raises DiskError on failure.
+        """
         return (
             self._bytes_since_index_entry > self._config.index_interval_bytes
             and self.offset_index.reserve()
@@ -189,7 +192,7 @@ class LogSegment:
         offset_of_max_timestamp: int,
         gets_entry: bool,
     ) -> None:
-        """Take batches at `position` into the indexes, as an entry that is reserved or without."""
+        """Account for the batches at `position`, and index them if an entry was reserved."""
         largest = self._max_timestamp or self.max_timestamp_and_offset()
         if max_timestamp > largest[0]:
             largest = self._max_timestamp = (max_timestamp, offset_of_max_timestamp)
@@ -200,7 +203,7 @@ class LogSegment:
         self._bytes_since_index_entry += size
 
     def fits(self, last_offset: int) -> bool:
-        """Whether the offset can be told relative to the base, in 31 bits."""
+        """Return True if the offset, relative to the base offset, fits in 31 bits."""
         return 0 <= last_offset - self.base_offset <= MAX_RELATIVE_OFFSET
 
     def should_roll(
@@ -211,7 +214,7 @@ class LogSegment:
         last_offset: int,
         now_ms: int,
     ) -> bool:
-        """Whether an append of these batches belongs into a new segment (Kafka's shouldRoll)."""
+        """Return True if this append needs a new segment (Kafka's shouldRoll)."""
         size = self.size
         if size > config.segment_bytes - append_bytes:
             return True
@@ -230,9 +233,10 @@ class LogSegment:
         )
 
     def waited_ms(self, now_ms: int, max_timestamp: int) -> int:
-        """How long the segment has waited to be rolled.
+        """Return the segment's age for time-based rolling.
 
-        By the first batch's timestamp where it has one, else by the clock since it was made.
+        It counts from the first batch's timestamp if there is one, else from the segment's
+        creation.
         """
         first_timestamp = self.first_timestamp()
         if first_timestamp is not None and first_timestamp >= 0:
@@ -240,33 +244,34 @@ class LogSegment:
         return now_ms - self.created_ms
 
     def first_timestamp(self) -> int | None:
-        """The largest timestamp of the first batch, None in an empty segment."""
+        """Return the first batch's largest timestamp, or None if the segment is empty."""
         if self._first_timestamp is None and self.size >= SIZE_MIN:
             self._first_timestamp = read_header(self.file.read_at(0, HEADER)).max_timestamp
         return self._first_timestamp
 
     def max_timestamp_and_offset(self) -> tuple[int, int]:
-        """The largest timestamp so far and the last offset of its batch; (-1, base offset)."""
+        """Return the largest timestamp and its batch's last offset, or (-1, base offset)."""
         if self._max_timestamp is None:
             self._max_timestamp = self.time_index.last_entry()
         return self._max_timestamp
 
     def largest_timestamp(self) -> int:
-        """What retention judges by: of the records, else when the file was last written."""
+        """Return the time that retention uses: the largest timestamp, else the mtime."""
         timestamp = self.max_timestamp_and_offset()[0]
         return timestamp if timestamp >= 0 else self._disk.modified_ms(self.path(names.LOG))
 
     def locate(self, offset: int) -> tuple[int, int] | None:
-        """(position, size) of the first batch that ends at or above `offset`; None past the end.
+        """Return (position, size) of the first batch ending at or above `offset`, or None.
 
-        CorruptBatch, UnknownFormat.
+        Raises CorruptBatch if the file is damaged, and UnknownFormat for a later format.
         """
         found = self.find(offset)
         return None if found is None else found[:2]
 
     def find(self, offset: int) -> tuple[int, int, bytes] | None:
-        """As `locate`, with what was read from the batch's position on, which may be anything from
-        nothing to more than the batch.
+        """Search like `locate`, and also return the bytes already read from that position.
+
+        They may be empty, or extend past the batch.
         """
         file = self._file or self.file
         if offset > self._before_tail:
@@ -298,17 +303,17 @@ class LogSegment:
                 )
             position += at
         if position + SIZE_MIN == end:
-            # The smallest batch that there is, of format 0, is a byte short of what is read above.
+            # The smallest format 0 batch is one byte shorter than the loop above needs.
             for at, header in self.headers(position):
                 if header.last_offset >= offset:
                     return at, header.size_bytes, b""
         return None
 
     def batches(self, position: int, end: int | None = None) -> Iterator[tuple[int, memoryview]]:
-        """(position, whole batch) from `position` up to `end`, or what is now the segment's.
+        """Iterate over (position, batch) from `position` to `end`, or the current size.
 
-        Reads ahead a bounded buffer, or one batch where it is larger. CorruptBatch where the bytes
-        cannot be cut into batches, UnknownFormat; the batches themselves are not checked.
+        Reads ahead a bounded buffer, or one larger batch. Raises CorruptBatch for bad framing, and
+        UnknownFormat for a later format. The contents are not checked.
         """
         file = self._file or self.file
         return walk.batches(file, position, self._size if end is None else end, self.base_offset)
@@ -316,12 +321,12 @@ class LogSegment:
     def headers(
         self, position: int = 0, end: int | None = None
     ) -> Iterator[tuple[int, BatchHeader]]:
-        """(position, header) of the batches from `position` up to `end`, else as `batches`."""
+        """Iterate over (position, header) from `position` to `end`, like `batches`."""
         file = self._file or self.file
         return walk.headers(file, position, self._size if end is None else end, self.base_offset)
 
     def next_offset(self) -> int:
-        """One above the last offset in it, or its base. Reads from the last index entry on."""
+        """Return the end offset, or the base if empty. Reads from the last index entry."""
         file = self.file
         next_offset = self.base_offset
         assert file.size >= self._size
@@ -330,20 +335,18 @@ class LogSegment:
         return next_offset
 
     def deactivate(self) -> None:
-        """It is written no more: note its largest timestamp for retention, trim what is
-        reserved.
-        """
+        """Finish writing: index the largest timestamp for retention, and trim the files."""
         if self.max_timestamp_and_offset()[0] >= 0:
             self.time_index.maybe_append(*self.max_timestamp_and_offset())
         self.offset_index.trim()
         self.time_index.trim()
         if self._config.preallocate and self._disk.size(self.path(names.LOG)) > self.size:
-            self.file.truncate(self.size)  # only then: retention may go by the time of its change
+            self.file.truncate(self.size)  # only if needed: retention may use the mtime
 
     def truncate_to(self, offset: int, now_ms: int) -> int:
-        """Drop the batches that end at or above `offset`; the end offset of what is left.
+        """Drop the batches that end at or above `offset`, and return the new end offset.
 
-        That is `offset`, or the base offset of a batch that held `offset` further in.
+        That is `offset`, or the base offset of a batch that contained it.
         """
         found = self.locate(offset)
         self.offset_index.truncate_to(offset)
@@ -361,12 +364,12 @@ class LogSegment:
         return offset
 
     def release(self) -> None:
-        """Let go of the files without writing: the disk has failed, or they are to go."""
+        """Close the files without writing, after a disk failure or before deletion."""
         self.release_indexes()
         self._file = None
 
     def release_descriptors(self) -> None:
-        """Give its descriptors back; it takes them again when it is used. DiskError."""
+        """Close the files until their next use. Raises DiskError on failure."""
         self._file = None  # first of all: trimming the indexes needs a descriptor
         self.offset_index.close()
         self.time_index.close()
@@ -379,11 +382,11 @@ class LogSegment:
         self.txn_index.release()
 
     def index_paths(self) -> list[str]:
-        """What a flush must sync beside the log file, if it is there."""
+        """Return the paths of the indexes, which a flush must sync if they exist."""
         return [self.offset_index.path, self.time_index.path, self.txn_index.path]
 
     def rename(self, suffix: str) -> list[str]:
-        """Give its files another suffix behind their names (`.deleted`, none); the new paths."""
+        """Change the files' extra suffix, such as `.deleted`, and return the new paths."""
         old = [self.path(kind) for kind in names.SEGMENT_SUFFIXES]
         self.suffix = suffix
         renamed = []
@@ -395,7 +398,7 @@ class LogSegment:
         return renamed
 
     def update_directory(self, directory: str) -> None:
-        """The partition's directory has been renamed."""
+        """Update the paths after the partition's directory was renamed."""
         self.directory = directory
         self._moved()
 
@@ -413,7 +416,7 @@ class LogSegment:
         self.txn_index.path = self.path(names.TXN_INDEX)
 
     def _scanned_max_timestamp(self) -> tuple[int, int]:
-        """As the index has it, or larger behind the index's last entry."""
+        """Find the largest timestamp from the time index and the batches after its end."""
         largest = self.time_index.last_entry()
         for _, header in self.headers(self.offset_index.lookup(largest[1])[1]):
             if header.max_timestamp > largest[0]:
@@ -430,7 +433,7 @@ class LogSegment:
         self._is_sane = True
 
     def reset_indexes(self) -> None:
-        """Empty, to be filled again batch by batch (`reindex`)."""
+        """Empty the offset and time indexes for `reindex` to refill."""
         self._is_sane = True
         self.is_written = True
         self.offset_index.reset()
@@ -440,9 +443,10 @@ class LogSegment:
         self._max_timestamp = None
 
     def reindex(self, position: int, header: BatchHeader) -> None:
-        """Take the batch at `position` into the emptied indexes."""
+        """Add the batch at `position` to the indexes being rebuilt."""
         last_offset = header.last_offset
-        # There may be no room: appends count anew from each opening, and want fewer entries.
+        # The index may fill up: appends restart the interval at each open, so they added fewer
+        # entries.
         gets_entry = self._reserve_entry()
         self._note(
             position,
@@ -454,14 +458,14 @@ class LogSegment:
         )
 
     def rebuild_indexes(self) -> None:
-        """Make offset and time index anew from the headers of the batches."""
+        """Rebuild the offset and time indexes from the batch headers."""
         self.reset_indexes()
         for position, header in self.headers():
             self.reindex(position, header)
         self.deactivate()
 
     def cut(self, position: int) -> None:
-        """End the log file here: recovery found nothing valid behind."""
+        """Truncate the log file at `position`."""
         self.file.truncate(position)
         self._size = position
         self.is_written = True
@@ -477,7 +481,7 @@ def new_segment(
     *,
     suffix: str = "",
 ) -> LogSegment:
-    """A segment of a log, with its share of the roll jitter; its files are not made here."""
+    """Create a segment object with random roll jitter, without creating its files."""
     jitter_ms = min(config.segment_jitter_ms, config.segment_ms)
     return LogSegment(
         disk,

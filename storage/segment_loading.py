@@ -1,7 +1,7 @@
 """Finds the segments in a partition's directory, before anything in them is checked.
 
-Kafka's LogLoader. What an interrupted deletion or compaction left behind is cleared away, and
-missing indexes are rebuilt. Otherwise nothing is read but the directory.
+Kafka's LogLoader. Files left by an interrupted deletion or compaction are cleaned up, and missing
+indexes are rebuilt. Otherwise only the directory is read.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger(__name__)
 
-# KRaft's snapshots lie in the same directory under a name of their own; Raft sees to them.
+# KRaft snapshots share the directory, and the Raft code manages them.
 _RAFT_SNAPSHOT_DELETED = ".checkpoint.deleted"
 
-# What something that was cut short leaves behind.
+# Suffixes left by interrupted operations.
 _LEFT_BEHIND = (names.DELETED, TEMPORARY_SUFFIX, names.CLEANED, names.SWAP)
 
 
@@ -36,16 +36,16 @@ class FoundSegments:
     def __init__(
         self, disk: Disk, directory: str, config: LogConfig, now_ms: int, rng: Random
     ) -> None:
-        """Empty; `load` looks into the directory."""
+        """Start with no segments. `load` reads the directory."""
         self._disk = disk
         self._directory = directory
         self._config = config
         self._now_ms = now_ms
         self._rng = rng
         self.segments: list[LogSegment] = []
-        # Where a segment begins whose indexes only a recovery can mend.
+        # The base offset of the first segment whose indexes only recovery can fix.
         self.suspect_offset: int | None = None
-        # Segments from here on may have been cut or indexed anew, which is not synced.
+        # Segments from here on may have unsynced truncations or rebuilt indexes.
         self.indexed_to = 0
 
     @property
@@ -58,22 +58,22 @@ class FoundSegments:
         self.segments.append(segment)
 
     def unsynced_base(self, recovery_point: int, *, clean: bool) -> int:
-        """Where the first segment begins that need not be synced; behind all after a clean stop."""
+        """Return the base of the first possibly unsynced segment, or past all if `clean`."""
         if clean:
             return self.last_base_offset + 1
         return Segments(self.segments).from_offset(recovery_point)[0].base_offset
 
     def may_end_at(self, offset: int) -> bool:
-        """Whether the log may end there, by what a look at the last segment says."""
+        """Return True if the last segment is consistent with this log end offset."""
         last = self.segments[-1]
         return offset > last.base_offset or (offset == last.base_offset and not last.size)
 
     def read_end_offset(self) -> int:
-        """One above the last record's offset."""
+        """Read the log end offset from the last segment."""
         return self.segments[-1].next_offset()
 
     def load(self) -> None:
-        """Clear away what an interrupted deletion or compaction left, and note the segments."""
+        """Clean up after interrupted deletions and compactions, and list the segments."""
         files = self._finish_swaps()
         parsed = {file: names.parse_file_name(file) for file in files}
         bases = {found[0] for found in parsed.values() if found and found[1] == names.LOG}
@@ -124,9 +124,9 @@ class FoundSegments:
             self.suspect_offset = segment.base_offset
 
     def _finish_swaps(self) -> list[str]:
-        """Remove `.deleted`, `.cleaned` and temporary files; carry through complete swaps.
+        """Remove `.deleted`, `.cleaned` and temporary files, and finish complete swaps.
 
-        Returns the names that are there then.
+        Returns the remaining file names.
         """
         swaps: list[str] = []
         cleaned_offsets = []
@@ -147,8 +147,8 @@ class FoundSegments:
                 self._disk.unlink(self._path(file))
             elif mark == names.SWAP and names.parse_file_name(base) is not None:
                 swaps.append(base)
-        # A `.cleaned` file tells of a split or compaction that had not finished writing: swaps at
-        # or above it belong to that.
+        # A `.cleaned` file marks an unfinished split or compaction, and swaps at or above it are
+        # part of that.
         complete = []
         for base in swaps:
             found = names.parse_file_name(base)

@@ -25,7 +25,7 @@ class Segments:
         return len(self._segments)
 
     def __iter__(self) -> Iterator[LogSegment]:
-        """Ascending, over the segments of this moment."""
+        """Iterate over a copy of the current segments, in ascending order."""
         return iter(self._segments.copy())
 
     @property
@@ -34,32 +34,32 @@ class Segments:
 
     @property
     def size(self) -> int:
-        """Bytes of batches in all of them."""
+        """The total size of all batches in bytes."""
         return sum(segment.size for segment in self._segments)
 
     def floor(self, offset: int) -> LogSegment | None:
-        """The last segment that starts at or below `offset`."""
+        """Return the last segment that starts at or below `offset`, or None."""
         slot = bisect_right(self._bases, offset)
         return self._segments[slot - 1] if slot else None
 
     def after(self, segment: LogSegment) -> LogSegment | None:
-        """The one behind it, None for the active one."""
+        """Return the next segment, or None after the active one."""
         slot = bisect_right(self._bases, segment.base_offset)
         return self._segments[slot] if slot < len(self._segments) else None
 
     def from_offset(self, offset: int) -> list[LogSegment]:
-        """The one that holds `offset`, or the first above it, and all behind it."""
+        """Return the segments from the one holding `offset`, or the first above it, on."""
         return self._segments[max(bisect_right(self._bases, offset) - 1, 0) :]
 
     def add(self, segment: LogSegment) -> None:
-        """It must start above all others: it is the active one from now on."""
+        """Add a new active segment, which must start above all others."""
         assert not self._bases or segment.base_offset > self._bases[-1]
         self._segments.append(segment)
         self._bases.append(segment.base_offset)
         self.active = segment
 
     def replace(self, segments: list[LogSegment], segment: LogSegment) -> None:
-        """Put one in the place of some that follow each other. None of them is the active one."""
+        """Replace consecutive inactive segments with one."""
         slot = self._segments.index(segments[0])
         end = slot + len(segments)
         assert self._segments[slot:end] == segments
@@ -68,7 +68,7 @@ class Segments:
         self._bases[slot:end] = [segment.base_offset]
 
     def remove(self, segment: LogSegment) -> None:
-        """Take it out. While others are added in its place the log may be without an active one."""
+        """Remove a segment. The log may have no active one until another is added."""
         slot = self._segments.index(segment)
         del self._segments[slot], self._bases[slot]
         if self._segments:

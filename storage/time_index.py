@@ -21,7 +21,7 @@ class TimeIndex(MappedIndex):
     """Timestamps to offsets of one segment. Nothing is read before it is first used."""
 
     ENTRY_SIZE = 12
-    # The last slot is for the entry a roll or close writes: by it retention judges the segment.
+    # The last slot is for the entry written on roll or close, which retention uses.
     RESERVED_ENTRIES = 1
 
     __slots__ = ("_last",)
@@ -44,7 +44,7 @@ class TimeIndex(MappedIndex):
         self._last = (timestamp, offset)
 
     def lookup(self, timestamp: int) -> tuple[int, int]:
-        """The last entry (timestamp, offset) at or below; (-1, base offset) if there is none."""
+        """Return the last (timestamp, offset) up to `timestamp`, or (-1, base offset)."""
         self.load()
         slot = self._floor(_TIMESTAMP, 0, timestamp)
         return (NO_TIMESTAMP, self.base_offset) if slot < 0 else self._entry(slot)
@@ -55,12 +55,12 @@ class TimeIndex(MappedIndex):
         self._keep(self._floor(_RELATIVE_OFFSET, 8, offset - self.base_offset - 1) + 1)
 
     def last_entry(self) -> tuple[int, int]:
-        """(timestamp, offset), or (-1, base offset)."""
+        """Return the last (timestamp, offset), or (-1, base offset) if there is none."""
         self.load()
         return self._last
 
     def defect(self) -> str | None:
-        """Why the file cannot be trusted, if so (Kafka's sanity check)."""
+        """Return why the file fails Kafka's sanity check, or None."""
         reason = self._size_defect()
         if reason is None and self._entries:
             timestamp, offset = self._last

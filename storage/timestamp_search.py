@@ -29,9 +29,9 @@ class TimestampOffset(NamedTuple):
 def offset_for_timestamp(
     log: Log, timestamp: int, end_offset: int | None = None
 ) -> TimestampOffset | None:
-    """The first record at or after `timestamp` (KIP-79).
+    """Find the first record at or after `timestamp` (KIP-79).
 
-    None if none is below `end_offset` (None: the log end).
+    Returns None unless it lies below `end_offset`, by default the log end.
     """
     log.verify_tail()
     for segment in log.segments:
@@ -42,9 +42,9 @@ def offset_for_timestamp(
 
 
 def offset_of_max_timestamp(log: Log, end_offset: int | None = None) -> TimestampOffset | None:
-    """The first record that has the largest timestamp of all, which is -1 where none has any.
+    """Find the first record with the largest timestamp, which is -1 if no record has one.
 
-    None as above.
+    Returns None unless it lies below `end_offset`, by default the log end.
     """
     log.verify_tail()
     return _below(log, _find_max(log), end_offset)
@@ -59,7 +59,7 @@ def _below(
 
 def _find_in_segment(segment: LogSegment, timestamp: int, log: Log) -> TimestampOffset | None:
     from_offset = log.log_start_offset
-    # The entry tells an offset up to which all timestamps are below or at its own.
+    # No record up to the entry's offset has a larger timestamp than the entry.
     known_offset = segment.time_index.lookup(timestamp)[1]
     position = segment.offset_index.lookup(max(known_offset, from_offset))[1]
     for at, header in segment.headers(position):

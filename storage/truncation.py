@@ -1,14 +1,13 @@
-"""Cuts a log at either end: what a leader tells a follower to drop, and what is deleted.
+"""Truncates a log at either end: a follower's divergent tail, or deleted records.
 
 Kafka's UnifiedLog.truncateTo, truncateFullyAndStartAt and maybeIncrementLogStartOffset. Leader
-epochs and producers follow from what is left. A cut at the end is synced before the caller can
-append again: what was cut off must not come back behind newer batches, be it as bytes of the file,
-or as a segment or a snapshot whose removal the disk forgot.
+epochs and producers are rebuilt from the rest. Truncation of the tail is synced before the caller
+can append again, so that a crash cannot bring back removed bytes, segments or snapshots after newer
+batches.
 
-A cut at the end is made in steps, for callers that must not block. Each step that is yielded
-blocks, and may be run in a thread. The log may be read meanwhile, but not appended to. A step that
-raises DiskFull may be run again. After any other DiskError the caller takes the log offline
-(`Log.fail`).
+The tail is truncated in steps, for callers that must not block. Each yielded step blocks and may
+run in a thread. The log may be read meanwhile, but not appended to. A step that raises DiskFull may
+be retried. After any other DiskError the caller takes the log offline (`Log.fail`).
 """
 
 from __future__ import annotations
@@ -27,9 +26,10 @@ if TYPE_CHECKING:
 
 
 def truncate_to(log: Log, offset: int, now_ms: int) -> bool:
-    """Drop the batches that end at or above `offset`; False if the log ends there or before.
+    """Drop the batches that end at or above `offset`. Return False if there are none.
 
-    The caller writes the recovery point checkpoint before it appends again. DiskError.
+    The caller must checkpoint the recovery point before appending again. Raises DiskError on
+    failure.
     """
     if log.offline_error is not None:
         raise log.offline_error
@@ -42,7 +42,7 @@ def truncate_to(log: Log, offset: int, now_ms: int) -> bool:
 
 
 def truncation(log: Log, offset: int, now_ms: int) -> Iterator[Callable[[], None]]:
-    """The steps of `truncate_to`. DiskError."""
+    """Yield the blocking steps of `truncate_to`. Raises DiskError on failure."""
     if log.offline_error is not None:
         raise log.offline_error
     log.verify_tail()
@@ -60,7 +60,7 @@ def truncation(log: Log, offset: int, now_ms: int) -> Iterator[Callable[[], None
     for segment in reversed(behind):
         discard_segment(log, segment, now_ms)
     if behind:
-        # If one came back it could hide from recovery that the segment before was cut.
+        # A segment that reappeared after a crash could hide the truncation from recovery.
         yield partial(_sync, log.directory.sync)
         if offset < log.segments.first.base_offset:  # retention has taken the rest meanwhile
             yield from restart(log, offset, now_ms)
@@ -77,7 +77,7 @@ def truncation(log: Log, offset: int, now_ms: int) -> Iterator[Callable[[], None
 def truncate_fully_and_start_at(
     log: Log, offset: int, now_ms: int, *, log_start_offset: int | None = None
 ) -> None:
-    """Drop everything; the next record gets `offset`. DiskError."""
+    """Empty the log and restart it at `offset`. Raises DiskError on failure."""
     with log.offline_after_error():
         for step in restart(log, offset, now_ms, log_start_offset=log_start_offset):
             step()
@@ -86,7 +86,7 @@ def truncate_fully_and_start_at(
 def restart(
     log: Log, offset: int, now_ms: int, *, log_start_offset: int | None = None
 ) -> Iterator[Callable[[], None]]:
-    """The steps of `truncate_fully_and_start_at`. DiskError."""
+    """Yield the steps of `truncate_fully_and_start_at`. Raises DiskError on failure."""
     if log.offline_error is not None:
         raise log.offline_error
     log.begin_cut()
@@ -113,9 +113,10 @@ def _sync(sync: Callable[[], None]) -> None:
 
 
 def increment_log_start_offset(log: Log, offset: int) -> bool:
-    """Records below `offset` are no longer readable (DeleteRecords); whether that is news.
+    """Advance the log start offset, as for DeleteRecords. Return True if it moved.
 
-    The caller holds it to the high watermark. OffsetOutOfRange above the log end; DiskError.
+    The caller must cap `offset` at the high watermark. Raises OffsetOutOfRange if it is above the
+    log end, and DiskError if the disk fails.
     """
     if log.offline_error is not None:
         raise log.offline_error
@@ -125,18 +126,21 @@ def increment_log_start_offset(log: Log, offset: int) -> bool:
     if offset <= log.log_start_offset:
         return False
     with log.offline_after_error(but_disk_full=True):
-        producers = log.producers  # which may have to be loaded, before anything changes
+        producers = log.producers  # load them before anything changes
     log.log_start_offset = offset
     log.checkpoint_queue[log] = None
-    # The recovery point stays: segments that go have gone for good only after a flush, and if a
-    # power loss brings one back, it must be checked.
+    # Keep the recovery point: deletions are durable only after a flush, and a segment that
+    # reappears after a power loss must be checked.
     log.epochs.truncate_from_start(offset)
     producers.on_log_start_offset_incremented(offset)
     return True
 
 
 def discard_segment(log: Log, segment: LogSegment, now_ms: int) -> None:
-    """Take it out of the log. Its files are removed after `file.delete.delay.ms`. DiskError."""
+    """Remove a segment from the log, and its files after `file.delete.delay.ms`.
+
+    Raises DiskError on failure.
+    """
     log.segments.remove(segment)
     due_ms = now_ms + log.config.file_delete_delay_ms
     log.checkpoint_queue[log] = None

@@ -41,7 +41,7 @@ class TransactionIndex:
         self.base_offset = base_offset
 
     def append(self, *aborted: AbortedTransaction) -> None:
-        """All of them or none. Last offsets ascend. DiskError."""
+        """Append all entries or none, by ascending last offset. Raises DiskError on failure."""
         records = self.records()
         assert not records or aborted[0].last_offset > records[-1].last_offset
         if self._file is None:
@@ -50,13 +50,16 @@ class TransactionIndex:
         records += aborted
 
     def records(self) -> list[AbortedTransaction]:
-        """All of them. CorruptIndex."""
+        """Return all entries. Raises CorruptIndex if the file is damaged."""
         if self._records is None:
             self._records = self._read()
         return self._records
 
     def collect(self, fetch_offset: int, end_offset: int) -> tuple[list[AbortedTransaction], bool]:
-        """Those that overlap [fetch_offset, end_offset), and whether later segments hold none."""
+        """Return the entries that overlap [fetch_offset, end_offset).
+
+        The second result is True if later segments need not be searched.
+        """
         found = []
         for aborted in self.records():
             if aborted.last_offset >= fetch_offset and aborted.first_offset < end_offset:
@@ -82,12 +85,12 @@ class TransactionIndex:
         self._records = []
 
     def release(self) -> None:
-        """Let go of the file. It opens again if it is used again."""
+        """Close the file until its next use."""
         self._file = None
         self._records = None
 
     def defect(self) -> str | None:
-        """Why the file cannot be trusted, if so (Kafka's sanity check)."""
+        """Return why the file fails Kafka's sanity check, or None."""
         try:
             records = self.records()
         except CorruptIndex as error:

@@ -66,10 +66,10 @@ _RECORD_ERRORS_MAX = 10_000
 
 
 class Prepared:
-    """A batch fit to be appended, once its base offset and leader epoch are set in place.
+    """A validated batch that needs only its base offset and leader epoch set in place.
 
-    `batch` is writable and exactly one batch, the caller's own bytes where nothing had to change in
-    size; `header` is its header. `append_time_ms` is what LogAppendTime stamped, else -1.
+    `batch` is writable and exactly one batch. It is the caller's own buffer unless its size had to
+    change. `append_time_ms` is the LogAppendTime stamp, or -1.
     """
 
     __slots__ = ("append_time_ms", "batch", "header", "is_rebuilt")
@@ -90,11 +90,11 @@ def prepare(
     *,
     origin: Origin = Origin.CLIENT,
 ) -> Prepared:
-    """Check the one batch in `view` for an append by CLIENT or COORDINATOR.
+    """Validate the one batch in `view` for an append by CLIENT or COORDINATOR.
 
-    Raises CorruptBatch, InvalidRecord, InvalidTimestamp, RecordTooLarge, UnsupportedCompression, in
-    Kafka's order of checks. What a Produce request must have beyond that, whatever the log, the
-    handler of Produce checks: for it one batch fills `view`.
+    Raises CorruptBatch, InvalidRecord, InvalidTimestamp, RecordTooLarge or UnsupportedCompression,
+    in Kafka's order of checks. The Produce handler makes the checks that do not depend on the log,
+    and passes a `view` of exactly one batch.
     """
     size = len(view)
     if size < HEADER:
@@ -172,9 +172,10 @@ def prepare(
 
 
 def _only_batch(view: memoryview) -> memoryview:
-    """The one whole batch in `view`, which does not simply fill it.
+    """Extract the single batch from a `view` that it does not fill exactly.
 
-    An incomplete batch behind it is left out, as Kafka does. Raises where there is none or another.
+    A trailing partial batch is ignored, as in Kafka. Raises InvalidRecord if there is no whole
+    batch, or more than one.
     """
     size = _whole_batch_size(view)
     if size is None:
@@ -192,7 +193,10 @@ def _only_batch(view: memoryview) -> memoryview:
 
 
 def _whole_batch_size(view: memoryview) -> int | None:
-    """The size of the first batch in `view`; None if it is cut off. CorruptBatch."""
+    """Return the first batch's size, or None if it is truncated.
+
+    Raises CorruptBatch for a bad length or magic.
+    """
     if len(view) < LOG_OVERHEAD:
         return None
     length = int.from_bytes(view[LENGTH_AT:LOG_OVERHEAD], "big", signed=True)
@@ -232,7 +236,7 @@ def _check_producer(header: BatchHeader) -> None:
 
 
 def _check_first_record(view: memoryview, size: int, count: int) -> None:
-    """That `count` records fit in the uncompressed batch, and that the first ends where it may."""
+    """Check that `count` records fit in the uncompressed batch, given the first's length."""
     room = size - HEADER
     if count * RECORD_BYTES_MIN > room:
         raise InvalidRecord(f"{count} records do not fit in {room} bytes")
@@ -264,7 +268,7 @@ class _Found(NamedTuple):
 def _check_records(
     content: bytes, header: BatchHeader, config: LogConfig, now_ms: int, is_client: bool
 ) -> _Found:
-    """Walk the records; InvalidRecord or InvalidTimestamp with what is wrong with each."""
+    """Validate each record. Raises InvalidRecord or InvalidTimestamp listing the bad ones."""
     base_timestamp = header.base_timestamp
     append_time = header.max_timestamp if header.attributes & TIMESTAMP_TYPE_MASK else None
     is_append_time = config.message_timestamp_type == LOG_APPEND_TIME
@@ -309,7 +313,7 @@ def _check_records(
 def _rebuild(
     content: bytes, header: BatchHeader, config: LogConfig, codec: Codec, found: _Found
 ) -> memoryview:
-    """The batch with the topic's codec. Records go over as they are unless their deltas are off."""
+    """Recompress the batch with `codec`, re-encoding records only if their deltas are off."""
     level = {
         Codec.GZIP: config.compression_gzip_level,
         Codec.LZ4: config.compression_lz4_level,

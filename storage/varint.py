@@ -22,7 +22,7 @@ def append_varint(out: bytearray, value: int) -> None:
 
 
 def varint_size(value: int) -> int:
-    """Bytes that `value` takes as a zigzag varint."""
+    """Return the size of `value` as a zigzag varint."""
     value = value << 1 if value >= 0 else (-value << 1) - 1
     return (value.bit_length() + 6) // 7 or 1
 
@@ -30,9 +30,9 @@ def varint_size(value: int) -> int:
 def read_varint(
     data: bytes | bytearray | memoryview, position: int, bytes_max: int = VARINT_BYTES_MAX
 ) -> tuple[int, int]:
-    """The zigzag varint at `position`, and the position after it.
+    """Decode the zigzag varint at `position`, and return it with the next position.
 
-    IndexError where the data ends inside it; ValueError where it is longer than `bytes_max`.
+    Raises IndexError if it is truncated, and ValueError if it is longer than `bytes_max`.
     """
     byte = data[position]
     if byte < 0x80:

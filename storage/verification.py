@@ -1,9 +1,9 @@
-"""Whether the coordinator knows of a transaction that is to begin in a partition (KIP-890).
+"""Guards the start of a transaction in a partition against races (KIP-890).
 
-Before the first batch of a transaction is appended, the coordinator is asked whether the partition
-belongs to it. The transaction may end before the answer comes. A batch that is appended then would
-begin a transaction that nobody ends. Therefore the question is kept as a Verification, which the
-marker of the transaction removes, and the append has to name it.
+Before a transaction's first batch is appended, the coordinator is asked whether the partition
+belongs to it. The transaction may end before the response arrives, and the append would then start
+a hanging transaction. So the append must present a Verification, which the transaction's marker
+invalidates.
 
 Kafka's VerificationStateEntry and VerificationGuard.
 """
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class Verification:
-    """A question about one producer. `bumps_epoch`: each of its transactions has another epoch."""
+    """A producer's pending verification. With `bumps_epoch`, each transaction has a new epoch."""
 
     __slots__ = ("bumps_epoch", "epoch", "lowest_sequence", "since_ms")
 
@@ -31,13 +31,13 @@ class Verification:
         self.since_ms = since_ms
 
 
-# Nothing has to be asked: the transaction has begun in the partition. It must not have ended when
+# No verification is needed: the transaction is open in this partition. It must still be open when
 # the batch is appended.
 HAS_BEGUN: Final = Verification(-1, 0, bumps_epoch=False, since_ms=0)
 
 
 class Verifications:
-    """Those of one partition, by producer id."""
+    """A partition's pending verifications, by producer id."""
 
     def __init__(self) -> None:
         self._pending: dict[int, Verification] = {}
@@ -45,7 +45,7 @@ class Verifications:
     def begin(
         self, producer_id: int, epoch: int, sequence: int, *, bumps_epoch: bool, now_ms: int
     ) -> Verification:
-        """The one that stands for the producer, with the lowest sequence that it was asked for."""
+        """Return or create the producer's verification, tracking its lowest sequence."""
         found = self._pending.get(producer_id)
         if found is None:
             found = Verification(epoch, sequence, bumps_epoch=bumps_epoch, since_ms=now_ms)
@@ -64,10 +64,10 @@ class Verifications:
         *,
         has_sequence: bool,
     ) -> None:
-        """That a transactional batch may be appended. With None nobody has asked, or had to.
+        """Check that a transactional batch may be appended. `given` is None if unverified.
 
-        InvalidTransactionState if its transaction has ended since. OutOfOrderSequence if an earlier
-        batch is still to come: its producer sends it again.
+        Raises InvalidTransactionState if the transaction has ended since, and OutOfOrderSequence if
+        an earlier batch is outstanding, which makes the producer retry.
         """
         pending = self._pending.get(header.producer_id)
         if (
@@ -89,14 +89,14 @@ class Verifications:
             )
 
     def end(self, producer_id: int, epoch: int, *, is_marker: bool) -> None:
-        """The producer has begun its transaction here, or ended it."""
+        """Drop the verification after the producer's transaction has begun or ended here."""
         found = self._pending.get(producer_id)
-        # The marker of one transaction says nothing of the next one, which has its epoch.
+        # A marker carries the next transaction's epoch, and must not cancel its verification.
         if found is not None and not (is_marker and found.bumps_epoch and found.epoch == epoch):
             del self._pending[producer_id]
 
     def forget_before(self, oldest_ms: int) -> None:
-        """Those that nobody has come back with."""
+        """Drop unused verifications that began at or before `oldest_ms`."""
         if self._pending:
             self._pending = {
                 producer_id: each
@@ -109,7 +109,7 @@ class Verifications:
 
 
 def has_begun(entry: ProducerStateEntry | None, epoch: int) -> bool:
-    """Whether the producer has a transaction of this epoch in the partition."""
+    """Return True if the producer has an open transaction of this epoch in the partition."""
     return (
         entry is not None
         and entry.current_transaction_first_offset is not None

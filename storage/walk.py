@@ -1,7 +1,7 @@
 """Walks a segment's file from batch to batch, whatever their formats are.
 
-CorruptBatch if the bytes cannot be divided into batches, UnknownFormat if a batch is of a later
-format. The contents of the batches are not checked.
+Raises CorruptBatch if the bytes cannot be divided into batches, and UnknownFormat for a batch of a
+later format. The contents of the batches are not checked.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from .disk import File
 
-# Headers are read one by one: small batches come many to a read.
+# The read size when scanning headers. One read covers many small batches.
 SCAN_BYTES = 2048
 
 _READ_BYTES = 128 * 1024
@@ -31,7 +31,7 @@ _UP_TO_HEADER = bytes(HEADER)
 def batches(
     file: File, position: int, end: int, base_offset: int
 ) -> Iterator[tuple[int, memoryview]]:
-    """(position, whole batch) from `position` up to `end`, in a segment of this base offset."""
+    """Yield (position, batch) from `position` to `end` in the segment at `base_offset`."""
     while position < end:
         chunk = memoryview(file.read_at(position, min(_READ_BYTES, end - position)))
         at = 0
@@ -61,7 +61,7 @@ def batches(
 def headers(
     file: File, position: int, end: int, base_offset: int
 ) -> Iterator[tuple[int, BatchHeader]]:
-    """(position, header) of the batches, else as `batches`."""
+    """Yield (position, header) for each batch, like `batches`."""
     while position < end:
         chunk = file.read_at(position, min(SCAN_BYTES, end - position))
         limit = len(chunk) - HEADER
@@ -93,10 +93,10 @@ def headers(
 def check_whole(
     file: File, chunk: bytes | memoryview, at: int, position: int, end: int, base_offset: int
 ) -> None:
-    """That a batch of a known format, which ends before `end`, begins `at` bytes into what was read
-    at `position`.
+    """Check that a batch of a known format starts at `chunk[at]` and ends by `end`.
 
-    What is of no known format is damage, unless its offset and its length fit in there.
+    `chunk` was read at `position`. Raises UnknownFormat for a later format with a plausible offset
+    and length, and CorruptBatch for any other failure.
     """
     offset, length, magic = _FRAME.unpack_from(chunk, at)
     position += at

@@ -29,37 +29,40 @@ M = TypeVar("M", bound=Message)
 
 
 def decode(cls: type[M], version: int, buffer: Buffer, position: int = 0) -> M:
-    """A message that fills the buffer from `position` to its end.
+    """Decode a message that fills the buffer from `position` to its end.
 
-    Records are memoryviews of the buffer, all else is copied. ProtocolError for malformed bytes,
-    ValueError for a version the class does not have.
+    Records are memoryviews of the buffer, and all else is copied. Raises ProtocolError for
+    malformed bytes, and ValueError for a version that the class lacks.
     """
     return decoder(cls, version)(buffer, position)
 
 
 def encode(message: Message, version: int) -> bytes:
-    """EncodeError for what the version cannot say; records must be bytes-like."""
+    """Encode a message, whose records must be bytes-like.
+
+    Raises EncodeError if the version cannot represent it.
+    """
     return b"".join(cast("list[bytes]", chunk_encoder(type(message), version)(message)))
 
 
 def encode_chunks(message: Message, version: int) -> list[bytes | Blob]:
-    """The pieces that follow each other on the wire. The first is bytes; records are passed on."""
+    """Encode a message as chunks. The first is bytes, and records are not copied."""
     return chunk_encoder(type(message), version)(message)
 
 
 def decoder(
     cls: type[M], version: int, exact: bool = True, limits: Limits = NO_LIMITS
 ) -> Callable[[Buffer, int], M]:
-    """`decode` for one class and version, within `limits`.
+    """Return a `decode` function for one class and version, within `limits`.
 
-    Not `exact`: what follows the message is left alone.
+    Unless `exact`, trailing bytes are ignored.
     """
     made: Callable[[Buffer, int], M] = _decoder(cast("Hashable", cls), version, exact, limits)
     return made
 
 
 def chunk_encoder(cls: type[M], version: int) -> Callable[[M], list[bytes | Blob]]:
-    """`encode_chunks` for one class and version."""
+    """Return an `encode_chunks` function for one class and version."""
     made: Callable[[M], list[bytes | Blob]] = _chunk_encoder(cast("Hashable", cls), version)
     return made
 

@@ -11,7 +11,7 @@ from typing import Final
 
 
 class ResourceType(IntEnum):
-    """What a configuration belongs to (ConfigResource.Type)."""
+    """The kind of resource that a configuration belongs to (ConfigResource.Type)."""
 
     TOPIC = 2
     BROKER = 4
@@ -39,7 +39,7 @@ class ConfigSource(IntEnum):
 
 
 class ConfigOperation(IntEnum):
-    """What to do to a key (AlterConfigOp.OpType)."""
+    """An operation on a configuration key (AlterConfigOp.OpType)."""
 
     SET = 0
     DELETE = 1
@@ -48,7 +48,7 @@ class ConfigOperation(IntEnum):
 
 
 class UpgradeType(IntEnum):
-    """How far a feature's level may go (FeatureUpdate.UpgradeType)."""
+    """The allowed change of a feature's level (FeatureUpdate.UpgradeType)."""
 
     UPGRADE = 1
     SAFE_DOWNGRADE = 2

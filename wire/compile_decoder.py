@@ -36,10 +36,11 @@ if TYPE_CHECKING:
 def decoder_source(
     cls: type[Message], version: int, exact: bool = True, limits: Limits = NO_LIMITS
 ) -> Source:
-    """Defines `decode(buffer, position) -> message`, whose message ends the buffer if `exact`.
+    """Generate `decode(buffer, position) -> message`, with no trailing bytes if `exact`.
 
-    `buffer` is bytes, or for classes with records (`has_records`) a memoryview. Raises
-    ProtocolError, struct.error, IndexError, UnicodeDecodeError.
+    `buffer` is bytes, or a memoryview for classes with records (`has_records`). The generated
+    function raises ProtocolError, struct.error, IndexError or UnicodeDecodeError for malformed
+    bytes.
     """
     return _DecoderText(cls, version, exact, limits).source
 
@@ -68,7 +69,7 @@ class _DecoderText:
         source.name("bad_end", _bad_end)
 
     def struct(self, cls: type[Struct], target: str, flexible: bool) -> None:
-        """Creates the object as `target` and fills it. Leaves fields pending."""
+        """Emit code that creates and fills `target`. Some fields may stay pending."""
         source = self.source
         present = untagged(cls, self.version)
         source.line(f"{target} = new({source.name(cls.__name__, cls)})")
@@ -103,7 +104,7 @@ class _DecoderText:
             self.text_or_bytes(field, target, flexible, nullable)
 
     def nested(self, cls: type[Struct], target: str, flexible: bool, null: int | None) -> None:
-        """`null` is the byte that stands for null, where that is allowed."""
+        """Emit code that reads a nested struct. `null` is its null byte, if nullable."""
         source = self.source
         inner = source.fresh("o")
         if null is None:
@@ -124,7 +125,7 @@ class _DecoderText:
         source.line(f"    bad_length({cls.__name__!r}, {present}, end - p)")
 
     def length(self, flexible: bool, form: str) -> tuple[str, int]:
-        """Reads a length into a variable; the number that stands for null comes with its name."""
+        """Emit code that reads a length. Return its variable and the value for null."""
         source = self.source
         if not flexible:
             length = source.fresh("n")
@@ -137,7 +138,7 @@ class _DecoderText:
         return length, 0
 
     def first_byte(self) -> str:
-        """Reads a varint's first byte into a variable; `more` reads the rest if it is over 127."""
+        """Emit code that reads a varint's first byte. `more` reads the rest if over 127."""
         source = self.source
         first = source.fresh("n")
         if self.pending:
@@ -257,7 +258,7 @@ class _DecoderText:
                 source.line(f"p = {stop}")
 
     def flush(self) -> None:
-        """Unpacks what is pending."""
+        """Emit one unpack for all pending fields."""
         if not self.pending:
             return
         source = self.source
@@ -269,7 +270,7 @@ class _DecoderText:
 
 
 def has_records(cls: type[Struct]) -> bool:
-    """Whether a field of the class, or of one nested in it, holds records."""
+    """Return True if the class, or a struct nested in it, has a records field."""
     return any(
         field.element == "records" if isinstance(field.element, str) else has_records(field.element)
         for field in fields_of(cls)

@@ -22,9 +22,10 @@ if TYPE_CHECKING:
 
 
 def encoder_source(cls: type[Message], version: int) -> Source:
-    """Defines `encode(message) -> chunks`.
+    """Generate `encode(message) -> chunks`.
 
-    Raises EncodeError, struct.error, UnicodeEncodeError, TypeError, AttributeError.
+    The generated function raises EncodeError, struct.error, UnicodeEncodeError, TypeError or
+    AttributeError for an invalid message.
     """
     return _EncoderText(cls, version).source
 
@@ -55,7 +56,7 @@ class _EncoderText:
                 source.line("return [join(out)]")
 
     def struct(self, cls: type[Struct], value: str, flexible: bool) -> None:
-        """Writes a struct that a variable holds. Leaves fields pending."""
+        """Emit code that writes the struct in `value`. Some fields may stay pending."""
         source = self.source
         for field in fields_of(cls):
             if self.version not in field.versions and not field.ignorable:
@@ -68,7 +69,7 @@ class _EncoderText:
             self.tags(cls, value)
 
     def is_set(self, field: Field, value: str) -> str:
-        """The condition under which a field has not its default, as Kafka's classes compare it."""
+        """Return an expression that tests for a non-default value, as Kafka's classes do."""
         if field.default is None:
             return f"{value} is not None"
         if field.is_array:
@@ -114,7 +115,7 @@ class _EncoderText:
         self.pending.append((FIXED[str(field.element)][0], value))
 
     def nested(self, cls: type[Struct], value: str, flexible: bool, null: int | None) -> None:
-        """`null` is the byte that stands for null, where that is allowed."""
+        """Emit code that writes a nested struct. `null` is its null byte, if nullable."""
         source = self.source
         if null is None:
             self.struct(cls, value, flexible)
@@ -129,7 +130,7 @@ class _EncoderText:
             self.flush()
 
     def length(self, length: str, flexible: bool, form: str) -> None:
-        """Writes what is pending and then a length, which a variable holds (flexible: one more)."""
+        """Emit the pending fields, then the variable `length` (already +1 if flexible)."""
         source = self.source
         if not flexible:
             self.pending.append((form, length))
@@ -239,7 +240,7 @@ class _EncoderText:
         source.line("    w(b'\\0')")
 
     def flush(self) -> None:
-        """Packs what is pending."""
+        """Emit one pack for all pending fields."""
         if not self.pending:
             return
         form = ">" + "".join(each for each, _ in self.pending)

@@ -13,11 +13,11 @@ logger = logging.getLogger("kbroker.requests")
 
 
 class ProtocolError(ValueError):
-    """Bytes that are not what they should be. The connection they came from is lost."""
+    """Malformed bytes. The connection that they came from must be closed."""
 
 
 class EncodeError(ValueError):
-    """A message that its schema cannot say: a value out of range, or null where null is not."""
+    """A message that violates its schema: a value out of range, or a forbidden null."""
 
 
 class UnsupportedFieldError(EncodeError):
@@ -37,7 +37,7 @@ class RequestError(Exception):
 
 
 class ErrorCode(IntEnum):
-    """What stands in `error_code` fields. `retriable`: a client may try again."""
+    """The value of `error_code` fields. A client may retry if it is `retriable`."""
 
     retriable: bool
     message: str
@@ -414,10 +414,10 @@ class ErrorCode(IntEnum):
 
 
 def refusal(error: Exception, what: str) -> RequestError:
-    """What a client is told of `error`, which ended `what`: a request, or one part of it.
+    """Convert the error that ended `what`, a request or part of one, for the client.
 
-    A RequestError is meant for the client. Any other error is not: it is logged, and answered
-    UNKNOWN_SERVER_ERROR. An AssertionError is raised again, since it stops the broker.
+    A RequestError is returned as it is. An AssertionError is re-raised, since it stops the broker.
+    Any other error is logged and becomes UNKNOWN_SERVER_ERROR.
     """
     if isinstance(error, RequestError):
         return error

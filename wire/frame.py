@@ -35,7 +35,7 @@ _unpack = _HEADER.unpack_from
 
 
 class RequestHeader:
-    """What stands before a request's body, which starts at `body_position`."""
+    """A parsed request header. The body starts at `body_position`."""
 
     __slots__ = ("api_key", "api_version", "body_position", "client_id", "correlation_id")
 
@@ -51,10 +51,10 @@ class RequestHeader:
 
 
 def parse_request_header(view: Buffer, limits: Limits = NO_LIMITS) -> RequestHeader:
-    """The header of a frame (without its size). ProtocolError if it is malformed.
+    """Parse the header of a frame without its size. Raises ProtocolError if malformed.
 
-    A key or version that we do not know is no error here: ApiVersions of the future has to be
-    answered. Of a key that we do not know, the header is read as version 1.
+    An unknown key or version is not an error here, because future ApiVersions versions need a
+    response. An unknown key's header is read as version 1.
     """
     try:
         api_key, api_version, correlation_id, length = _unpack(view, 0)
@@ -67,7 +67,7 @@ def parse_request_header(view: Buffer, limits: Limits = NO_LIMITS) -> RequestHea
             end = position + length
             if end > len(view):
                 raise ProtocolError(f"client id of {length} bytes in a frame of {len(view)}")
-            # Kafka minds neither a client id that is not UTF-8 nor one of any negative length.
+            # Kafka accepts a client id that is not UTF-8, and any negative length.
             header.client_id = str(view[position:end], "utf-8", "replace")
             position = end
         else:
@@ -86,7 +86,7 @@ def parse_request_header(view: Buffer, limits: Limits = NO_LIMITS) -> RequestHea
 def request_header(
     api_key: int, api_version: int, correlation_id: int, client_id: str | None
 ) -> bytes:
-    """The header a client sends."""
+    """Encode a request header."""
     text = None if client_id is None else client_id.encode()
     length = -1 if text is None else len(text)
     head = _HEADER.pack(api_key, api_version, correlation_id, length) + (text or b"")
@@ -98,14 +98,14 @@ def response_header(api_key: int, api_version: int, correlation_id: int) -> byte
 
 
 def response_header_suffix(api_key: int, api_version: int) -> bytes:
-    """What follows the correlation id in a response's header."""
+    """Return the bytes that follow the correlation id in a response header."""
     if api_key == ApiKey.API_VERSIONS or api_version < _FIRST_FLEXIBLE.get(api_key, _NEVER):
         return b""
     return b"\0"
 
 
 def parse_response_header(api_key: int, api_version: int, view: Buffer) -> tuple[int, int]:
-    """(correlation id, where the body starts). ProtocolError if it is malformed."""
+    """Return (correlation id, body position). Raises ProtocolError if malformed."""
     try:
         correlation_id: int = _CORRELATION_ID.unpack_from(view, 0)[0]
         position = _CORRELATION_ID.size
@@ -120,7 +120,7 @@ def parse_response_header(api_key: int, api_version: int, view: Buffer) -> tuple
 
 
 def _skip_tags(view: Buffer, position: int, first: int, limits: Limits = NO_LIMITS) -> int:
-    """The position after a tagged section that is not empty; `first` is its count's first byte."""
+    """Return the position after a non-empty tagged section whose first byte was `first`."""
     count = first
     if first > 127:
         count, position = continue_unsigned(view, position, first)

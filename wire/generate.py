@@ -28,7 +28,7 @@ HERE = Path(__file__).parent
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Returns the exit status: 1 if `--check` finds a difference."""
+    """Run the generator and return the exit status: 1 if `--check` finds a difference."""
     parser = argparse.ArgumentParser(prog="kbroker.wire.generate", description=__doc__)
     source = parser.add_mutually_exclusive_group(required=True)
     source.add_argument("--jars", type=Path, help="folder with Kafka's jars")
@@ -60,12 +60,12 @@ def main(argv: list[str] | None = None) -> int:
 
 
 def definitions_of(texts: Iterable[tuple[str, str]]) -> list[Definition]:
-    """Each text as a definition; `texts` as `texts_of_jars` gives them."""
+    """Parse the output of `texts_of_jars` into definitions."""
     return [definition_from_json(module, _load(text)) for module, text in texts]
 
 
 def generate(definitions: list[Definition]) -> dict[str, str]:
-    """File name (relative to this folder) -> text."""
+    """Return the text of each generated file, keyed by its path relative to this folder."""
     live = [definition for definition in definitions if definition.versions is not None]
     modules: dict[str, list[Definition]] = {}
     for definition in live:
@@ -78,7 +78,7 @@ def generate(definitions: list[Definition]) -> dict[str, str]:
 
 
 def texts_of_jars(folder: Path) -> Iterator[tuple[str, str]]:
-    """(jar's name without its version, JSON text) of every definition."""
+    """Yield (jar name without version, JSON text) for every definition."""
     for jar in sorted(folder.glob("kafka-*.jar")):
         with zipfile.ZipFile(jar) as archive:
             for name in sorted(archive.namelist()):
@@ -105,7 +105,7 @@ def _current(name: str) -> str | None:
 
 
 def _load(text: str) -> dict[str, object]:
-    """Kafka's JSON has whole lines of // comments."""
+    """Parse Kafka's JSON, which has whole-line // comments."""
     lines = (line for line in text.splitlines() if not line.lstrip().startswith("//"))
     loaded = json.loads("\n".join(lines))
     assert isinstance(loaded, dict)

@@ -1,4 +1,4 @@
-"""How much of one message is decoded at most. Only some releases of Kafka have limits."""
+"""Limits on decoding one message. Only some releases of Kafka have them."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from typing import Final, NamedTuple
 
 
 class Limits(NamedTuple):
-    """None: only what the bytes themselves allow."""
+    """Decoding limits. With None, only the size of the message limits a count."""
 
-    elements_max: int | None = None  # of one array
-    tagged_fields_max: int | None = None  # of one section, known or not; more than 127
+    elements_max: int | None = None  # per array
+    tagged_fields_max: int | None = None  # per section, known or not; must exceed 127
 
 
 NO_LIMITS: Final = Limits()

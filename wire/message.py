@@ -63,7 +63,7 @@ class Message(Struct):
 
     __slots__ = ()
 
-    API_KEY: ClassVar[int | None] = None  # of records: the record type
+    API_KEY: ClassVar[int | None] = None  # for records: the record type
     MIN_VERSION: ClassVar[int] = 0
     MAX_VERSION: ClassVar[int] = 0
     FLEXIBLE: ClassVar[int | None] = None  # the first flexible version
@@ -73,12 +73,12 @@ if TYPE_CHECKING:
     ResponseT_co = TypeVar("ResponseT_co", bound=Message, covariant=True)
 
     class Request(Message, Generic[ResponseT_co]):
-        """A request, whose type says of which class its response is."""
+        """A request, parameterized by the class of its response."""
 
 else:
 
     class Request(Message):
-        """While a program runs, `Request["..."]` is this class: typing's would slow the imports."""
+        """The runtime `Request["..."]`, which avoids the import cost of typing's generics."""
 
         __slots__ = ()
 

@@ -37,7 +37,7 @@ else:
 def decode(
     cls: type[M], version: int, buffer: Buffer, position: int = 0, limits: Limits = NO_LIMITS
 ) -> M:
-    """A message that fills the buffer from `position` to its end. ProtocolError if it does not."""
+    """Decode the rest of the buffer as one message. Raises ProtocolError if malformed."""
     check_version(cls, version)
     reader = _Reader(memoryview(buffer), position, version, limits)
     message = reader.read_struct(cls, is_flexible(cls, version))
@@ -47,7 +47,7 @@ def decode(
 
 
 def encode(message: Message, version: int) -> bytes:
-    """EncodeError for what the version cannot say."""
+    """Encode a message. Raises EncodeError if the version cannot represent it."""
     cls = type(message)
     check_version(cls, version)
     writer = _Writer(version)

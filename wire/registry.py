@@ -13,24 +13,24 @@ if TYPE_CHECKING:
 
 
 def metadata_record(api_key: int) -> type[Message]:
-    """The class of a record of `__cluster_metadata`. KeyError if there is no such type."""
+    """Return a `__cluster_metadata` record class. Raises KeyError for an unknown type."""
     return _load(tables.METADATA[api_key])
 
 
 def group_record(record_type: int) -> tuple[type[Message], type[Message]]:
-    """Key and value class of a record of `__consumer_offsets`. KeyError if there is none such."""
+    """Return `__consumer_offsets` key and value classes. Raises KeyError if unknown."""
     key, value = tables.GROUP[record_type]
     return _load(key), _load(value)
 
 
 def transaction_record(record_type: int) -> tuple[type[Message], type[Message]]:
-    """Key and value class of a record of `__transaction_state`. KeyError if there is none such."""
+    """Return `__transaction_state` key and value classes. Raises KeyError if unknown."""
     key, value = tables.TRANSACTION[record_type]
     return _load(key), _load(value)
 
 
 def share_record(record_type: int) -> tuple[type[Message], type[Message]]:
-    """Key and value class of a record of `__share_group_state`. KeyError if there is none such."""
+    """Return `__share_group_state` key and value classes. Raises KeyError if unknown."""
     key, value = tables.SHARE[record_type]
     return _load(key), _load(value)
 

@@ -52,7 +52,7 @@ class Versions:
 
 
 class Field:
-    """One field. `element` is a primitive's name, or the struct, also of an array's elements."""
+    """One field. `element` is its type, or its items': a primitive's name or a struct."""
 
     __slots__ = (
         "default",
@@ -79,18 +79,18 @@ class Field:
         self.tag = cast(int, options.get("tag", -1))
         self.ignorable = "ignorable" in options
         self.flexible = Versions(cast(str, options.get("flexible", "0+")))
-        # Of arrays and structs: None if null, anything else for an empty one.
+        # For arrays and structs, None means null and anything else means empty.
         self.default = options.get("default", _ZEROES.get(str(self.element), 0))
 
     def null_struct(self, version: int) -> int:
-        """The byte that stands for a nullable struct that is null; 1 stands before one that is not.
+        """Return the byte that encodes a null struct. A present struct is preceded by 1.
 
         Kafka writes a signed byte in place, but a varint in the tagged section.
         """
         return 0 if version in self.tagged else -1
 
     def default_value(self) -> object:
-        """A new one, where the value could be changed."""
+        """Return the default, as a new object if it is mutable."""
         if self.default is None:
             return None
         if self.is_array:
@@ -98,7 +98,7 @@ class Field:
         return self.default if isinstance(self.element, str) else self.element()
 
     def is_default(self, value: object) -> bool:
-        """As in Kafka, a struct is compared field by field, at all versions."""
+        """Return True for the default. As in Kafka, structs compare all versions' fields."""
         return value == self.default_value() and (value is None) == (self.default is None)
 
 
@@ -112,18 +112,18 @@ def _fields_of(cls: type[Struct]) -> tuple[Field, ...]:
 
 
 def untagged(cls: type[Struct], version: int) -> list[Field]:
-    """Those that stand in their place at the version, in order."""
+    """Return the version's untagged fields in order."""
     return [f for f in fields_of(cls) if version in f.versions and version not in f.tagged]
 
 
 def tagged(cls: type[Struct], version: int) -> list[Field]:
-    """Those that stand in the tagged section at the version, by tag."""
+    """Return the version's tagged fields, sorted by tag."""
     found = [f for f in fields_of(cls) if version in f.versions and version in f.tagged]
     return sorted(found, key=lambda f: f.tag)
 
 
 def tags_of_other_versions(cls: type[Struct], version: int) -> list[int]:
-    """Tags that are fields of other versions only: Kafka refuses those and skips unknown ones."""
+    """Return the tags used only by other versions. Kafka rejects them but skips unknown ones."""
     found = {f.tag for f in fields_of(cls) if f.tag >= 0}
     return sorted(found - {f.tag for f in tagged(cls, version)})
 
@@ -133,14 +133,14 @@ def is_flexible(cls: type[Message], version: int) -> bool:
 
 
 def check_version(cls: type[Message], version: int) -> None:
-    """ValueError for a version the message does not have: the caller's mistake, not the bytes'."""
+    """Raise ValueError if the message lacks this version, which is the caller's mistake."""
     if not cls.MIN_VERSION <= version <= cls.MAX_VERSION:
         known = f"{cls.MIN_VERSION} to {cls.MAX_VERSION}"
         raise ValueError(f"{cls.__name__} has versions {known}, not {version}")
 
 
 def size_min(cls: type[Struct], version: int, flexible: bool) -> int:
-    """The fewest bytes a struct takes at a version: bounds an array's count by what is left."""
+    """Return a struct's minimum encoded size, which bounds array counts by the bytes left."""
     return sum(field_size_min(f, version, flexible) for f in untagged(cls, version)) + flexible
 
 
@@ -160,7 +160,7 @@ def field_size_min(field: Field, version: int, flexible: bool) -> int:
 
 
 def element_size_min(field: Field, version: int, flexible: bool) -> int:
-    """As `size_min`, of one element of an array; at least 1."""
+    """Return the minimum encoded size of an array element, at least 1."""
     if not isinstance(field.element, str):
         return max(1, size_min(field.element, version, flexible))
     if field.element in FIXED:

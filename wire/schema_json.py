@@ -27,7 +27,7 @@ class FieldDefinition:
     tagged: str | None
     ignorable: bool
     flexible: str | None  # differs from the message's only in RequestHeader's client id
-    default: Default  # of arrays and structs: None if null, else "" for an empty one
+    default: Default  # for arrays and structs: None if null, "" if empty
 
     @property
     def is_struct(self) -> bool:
@@ -49,7 +49,7 @@ class Definition:
     kind: str
     name: str
     api_key: int | None
-    versions: tuple[int, int] | None  # None: "none", nothing valid is left
+    versions: tuple[int, int] | None  # None if no valid version is left
     flexible: int | None
     listeners: list[str]
     latest_unstable: bool
@@ -67,7 +67,7 @@ def snake_case(name: str) -> str:
 
 
 def version_range(text: str) -> tuple[int, int | None] | None:
-    """`"none"` -> None, `"3+"` -> (3, None), `"0-4"` -> (0, 4), `"2"` -> (2, 2)."""
+    """Parse a range: "none" -> None, "3+" -> (3, None), "0-4" -> (0, 4), "2" -> (2, 2)."""
     if text == "none":
         return None
     if text.endswith("+"):
@@ -144,7 +144,7 @@ def _field(source: Json) -> FieldDefinition:
 
 
 def _default(element: str, is_array: bool, given: object) -> Default:
-    """Kafka's rules: `"null"` is null; JSON's own null, or nothing, is the type's zero."""
+    """Parse a default as Kafka does: "null" is null, and JSON null or none is the zero value."""
     if given == "null":
         return None
     if is_array or element not in PRIMITIVES:

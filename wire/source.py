@@ -38,7 +38,7 @@ class Source:
         return name
 
     def struct(self, method: str, form: str) -> str:
-        """The name of a Struct's bound `pack` or `unpack_from`."""
+        """Return a global name for a Struct's bound `pack` or `unpack_from`."""
         name = f"{method}_{form[1:].replace('?', 'bool')}"
         if name not in self.names:
             self.names[name] = getattr(struct.Struct(form), method)
@@ -49,7 +49,7 @@ class Source:
         return "\n".join(self.lines) + "\n"
 
     def function(self, name: str, filename: str) -> Any:
-        """Compiles the text and returns the function it defines."""
+        """Compile the text and return the function that it defines."""
         scope = dict(self.names)
         exec(compile(self.text, filename, "exec"), scope)
         return scope[name]

@@ -28,12 +28,12 @@ _COORDINATORS = {
 
 
 def message_module(definitions: list[Definition]) -> str:
-    """A request with its response, or one record. Structs stand before what holds them."""
+    """Generate the module for a request and its response, or a record, inner structs first."""
     counted = Counter(struct.name for each in definitions for struct in each.structs)
     bodies: list[str] = []
     for definition in definitions:
         structs = definition.structs
-        # Request and response may use one name for two structs: their own names tell them apart.
+        # If request and response use the same struct name, prefix it with the message name.
         prefix = {name: definition.name if times > 1 else "" for name, times in counted.items()}
         names = {s.name: prefix[s.name] + s.name for s in structs}
         bodies += [_class_text(struct, definition, names) for struct in structs]
@@ -50,7 +50,7 @@ def message_module(definitions: list[Definition]) -> str:
 
 
 def api_keys_module(definitions: list[Definition]) -> str:
-    """`ApiKey` and `API_TABLE`; keys that have no valid version any more are only named."""
+    """Generate `ApiKey` and `API_TABLE`. Keys without a valid version appear in a comment."""
     requests = {d.api_key: d for d in definitions if d.kind == "request" and d.api_key is not None}
     lines = [FIRST_LINE]
     gone = sorted((key, d.api_name) for key, d in requests.items() if d.versions is None)
@@ -81,7 +81,7 @@ def api_keys_module(definitions: list[Definition]) -> str:
 
 
 def record_tables_module(definitions: list[Definition]) -> str:
-    """Record type -> where its classes are, for the metadata log and the coordinators' logs."""
+    """Generate the tables from record type to class, for the metadata and coordinator logs."""
     metadata = sorted((d.api_key, d.name) for d in definitions if d.kind == "metadata")
     lines = [FIRST_LINE, _FUTURE, "from typing import TYPE_CHECKING, Final\n"]
     lines.append("\nif TYPE_CHECKING:\n    from collections.abc import Mapping\n\n")

@@ -7,7 +7,7 @@ from .errors import ProtocolError
 
 
 def tag_at(buffer: varint.Buffer, position: int, last: int, end: int) -> tuple[int, int, int]:
-    """(tag, where its value starts, where it ends); tags must rise."""
+    """Return (tag, value start, value end) for the next tag, which must exceed `last`."""
     tag, position = varint.decode_unsigned(buffer, position)
     size, position = varint.decode_unsigned(buffer, position)
     if tag <= last:
@@ -18,7 +18,7 @@ def tag_at(buffer: varint.Buffer, position: int, last: int, end: int) -> tuple[i
 
 
 def skip_tags(buffer: varint.Buffer, position: int, count: int, end: int) -> int:
-    """The position after `count` tags, none of which is known. Each takes two bytes or more."""
+    """Return the position after `count` unknown tags. Each takes at least two bytes."""
     tag = -1
     for _ in range(count):
         tag, _, position = tag_at(buffer, position, tag, end)

@@ -15,17 +15,16 @@ _FROM_URL = str.maketrans("-_", "+/", "+/")
 
 
 def uuid_text(uuid: bytes) -> str:
-    """As Kafka's Uuid.toString. ValueError unless there are 16 bytes."""
+    """Format like Kafka's Uuid.toString. Raises ValueError unless there are 16 bytes."""
     if len(uuid) != 16:
         raise ValueError(f"a UUID has 16 bytes, not {len(uuid)}")
     return b2a_base64(uuid, newline=False).translate(_TO_URL)[:22].decode()
 
 
 def parse_uuid(text: str) -> bytes:
-    """The 16 bytes of a text, as Kafka's Uuid.fromString. ValueError if it is not one.
+    """Parse a UUID like Kafka's Uuid.fromString. Raises ValueError if it is invalid.
 
-    Padding may be there, and the last character's four spare bits may be set: cluster ids in the
-    wild have them.
+    Padding is allowed, and so are the last character's four spare bits: real cluster ids have them.
     """
     try:
         uuid = a2b_base64(text.removesuffix("==").translate(_FROM_URL) + "==", strict_mode=True)
@@ -37,9 +36,9 @@ def parse_uuid(text: str) -> bytes:
 
 
 def random_uuid(rng: random.Random) -> bytes:
-    """A version 4 UUID that is not reserved and whose text does not start with `-`.
+    """Generate a version 4 UUID that is not reserved and does not print with a leading `-`.
 
-    Kafka's Uuid.randomUuid skips those too: tools would take such a text for an option.
+    Kafka's Uuid.randomUuid skips those too, since tools would mistake them for options.
     """
     while True:
         value = rng.getrandbits(128)

@@ -13,7 +13,7 @@ ONE_BYTE: Final = tuple(bytes((value,)) for value in range(128))
 
 
 def encode_unsigned(value: int) -> bytes:
-    """`value` must be in 0..2**32-1; up to 5 bytes."""
+    """Encode a value in 0..2**32-1 as up to 5 bytes."""
     if value < 128:
         return ONE_BYTE[value]
     encoded = bytearray()
@@ -25,7 +25,7 @@ def encode_unsigned(value: int) -> bytes:
 
 
 def decode_unsigned(buffer: Buffer, position: int) -> tuple[int, int]:
-    """(value, next position). ProtocolError if it is cut short or longer than 32 bits."""
+    """Return (value, next position). Raises ProtocolError if truncated or over 32 bits."""
     try:
         value = buffer[position]
         if value < 128:
@@ -36,9 +36,10 @@ def decode_unsigned(buffer: Buffer, position: int) -> tuple[int, int]:
 
 
 def continue_unsigned(buffer: Buffer, position: int, first: int) -> tuple[int, int]:
-    """The rest of a varint whose first byte, over 127, stood before `position`.
+    """Finish decoding a varint whose first byte, over 127, came just before `position`.
 
-    IndexError where the buffer ends. Bits above the 32nd are an error, where Kafka loses them.
+    Raises IndexError if it is truncated, and ProtocolError for bits above the 32nd, which Kafka
+    drops.
     """
     value = first & 127
     for shift in (7, 14, 21, 28):
@@ -53,11 +54,11 @@ def continue_unsigned(buffer: Buffer, position: int, first: int) -> tuple[int, i
 
 
 def encode_signed(value: int) -> bytes:
-    """Zigzag, for -2**31..2**31-1."""
+    """Encode a value in -2**31..2**31-1 as a zigzag varint."""
     return encode_unsigned((value << 1 ^ value >> 31) & 0xFFFFFFFF)
 
 
 def decode_signed(buffer: Buffer, position: int) -> tuple[int, int]:
-    """(value, next position) of a zigzag varint. ProtocolError as `decode_unsigned`."""
+    """Return (value, next position) for a zigzag varint. Raises like `decode_unsigned`."""
     value, position = decode_unsigned(buffer, position)
     return value >> 1 ^ -(value & 1), position

@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 class Behaviour(NamedTuple):
-    """What one release does; the defaults are the newest one's."""
+    """The behaviour of one release. The defaults are those of the newest."""
 
     shows_bounds_of_group_keys: bool = True
     """A group's key out of bounds is refused with the numbers, not with the broker's keys."""
