@@ -2,587 +2,147 @@
 
 No other place says which APIs are served: ApiVersions, dispatch, the README's table and the tests
 read this table. A broker that answers as an older release serves what that release has of it.
+
+An API's handler and messages are imported at its first request, which keeps the start short.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
-from functools import cache
+from functools import cache, partial
+from importlib import import_module
 from typing import TYPE_CHECKING
 
-from kbroker.handlers import (
-    add_offsets_to_txn,
-    add_partitions_to_txn,
-    add_raft_voter,
-    alter_client_quotas,
-    alter_configs,
-    alter_partition_reassignments,
-    alter_replica_log_dirs,
-    alter_share_group_offsets,
-    alter_user_scram_credentials,
-    api_versions,
-    consumer_group_describe,
-    consumer_group_heartbeat,
-    create_acls,
-    create_delegation_token,
-    create_partitions,
-    create_topics,
-    delete_acls,
-    delete_groups,
-    delete_records,
-    delete_share_group_offsets,
-    delete_topics,
-    describe_acls,
-    describe_client_quotas,
-    describe_cluster,
-    describe_configs,
-    describe_delegation_token,
-    describe_groups,
-    describe_log_dirs,
-    describe_producers,
-    describe_quorum,
-    describe_share_group_offsets,
-    describe_topic_partitions,
-    describe_transactions,
-    describe_user_scram_credentials,
-    elect_leaders,
-    end_txn,
-    expire_delegation_token,
-    fetch,
-    find_coordinator,
-    get_telemetry_subscriptions,
-    heartbeat,
-    incremental_alter_configs,
-    init_producer_id,
-    join_group,
-    leave_group,
-    list_config_resources,
-    list_groups,
-    list_offsets,
-    list_partition_reassignments,
-    list_transactions,
-    metadata,
-    offset_commit,
-    offset_delete,
-    offset_fetch,
-    offset_for_leader_epoch,
-    produce,
-    push_telemetry,
-    remove_raft_voter,
-    renew_delegation_token,
-    sasl_authenticate,
-    sasl_handshake,
-    share_acknowledge,
-    share_fetch,
-    share_group_describe,
-    share_group_heartbeat,
-    share_group_state,
-    streams_group_describe,
-    streams_group_heartbeat,
-    streams_group_topology_description_update,
-    sync_group,
-    txn_offset_commit,
-    unregister_broker,
-    unregister_controller,
-    update_features,
-    write_txn_markers,
-)
-from kbroker.requests.api import IN_HANDLER, OPEN, Api, serve
-from kbroker.requests.share_checks import refuse_with_message, refuse_without_message
-from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
-from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
-from kbroker.wire.messages.add_raft_voter import AddRaftVoterRequest
-from kbroker.wire.messages.alter_client_quotas import AlterClientQuotasRequest
-from kbroker.wire.messages.alter_configs import AlterConfigsRequest
-from kbroker.wire.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest
-from kbroker.wire.messages.alter_replica_log_dirs import AlterReplicaLogDirsRequest
-from kbroker.wire.messages.alter_share_group_offsets import AlterShareGroupOffsetsRequest
-from kbroker.wire.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
-from kbroker.wire.messages.api_versions import ApiVersionsRequest
-from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
-from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
-from kbroker.wire.messages.create_acls import CreateAclsRequest
-from kbroker.wire.messages.create_delegation_token import CreateDelegationTokenRequest
-from kbroker.wire.messages.create_partitions import CreatePartitionsRequest
-from kbroker.wire.messages.create_topics import CreateTopicsRequest
-from kbroker.wire.messages.delete_acls import DeleteAclsRequest
-from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
-from kbroker.wire.messages.delete_records import DeleteRecordsRequest
-from kbroker.wire.messages.delete_share_group_offsets import DeleteShareGroupOffsetsRequest
-from kbroker.wire.messages.delete_share_group_state import DeleteShareGroupStateRequest
-from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
-from kbroker.wire.messages.describe_acls import DescribeAclsRequest
-from kbroker.wire.messages.describe_client_quotas import DescribeClientQuotasRequest
-from kbroker.wire.messages.describe_cluster import DescribeClusterRequest
-from kbroker.wire.messages.describe_configs import DescribeConfigsRequest
-from kbroker.wire.messages.describe_delegation_token import DescribeDelegationTokenRequest
-from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
-from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsRequest
-from kbroker.wire.messages.describe_producers import DescribeProducersRequest
-from kbroker.wire.messages.describe_quorum import DescribeQuorumRequest
-from kbroker.wire.messages.describe_share_group_offsets import DescribeShareGroupOffsetsRequest
-from kbroker.wire.messages.describe_topic_partitions import DescribeTopicPartitionsRequest
-from kbroker.wire.messages.describe_transactions import DescribeTransactionsRequest
-from kbroker.wire.messages.describe_user_scram_credentials import (
-    DescribeUserScramCredentialsRequest,
-)
-from kbroker.wire.messages.elect_leaders import ElectLeadersRequest
-from kbroker.wire.messages.end_txn import EndTxnRequest
-from kbroker.wire.messages.expire_delegation_token import ExpireDelegationTokenRequest
-from kbroker.wire.messages.fetch import FetchRequest
-from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
-from kbroker.wire.messages.get_telemetry_subscriptions import GetTelemetrySubscriptionsRequest
-from kbroker.wire.messages.heartbeat import HeartbeatRequest
-from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
-from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
-from kbroker.wire.messages.initialize_share_group_state import InitializeShareGroupStateRequest
-from kbroker.wire.messages.join_group import JoinGroupRequest
-from kbroker.wire.messages.leave_group import LeaveGroupRequest
-from kbroker.wire.messages.list_config_resources import ListConfigResourcesRequest
-from kbroker.wire.messages.list_groups import ListGroupsRequest
-from kbroker.wire.messages.list_offsets import ListOffsetsRequest
-from kbroker.wire.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
-from kbroker.wire.messages.list_transactions import ListTransactionsRequest
-from kbroker.wire.messages.metadata import MetadataRequest
-from kbroker.wire.messages.offset_commit import OffsetCommitRequest
-from kbroker.wire.messages.offset_delete import OffsetDeleteRequest
-from kbroker.wire.messages.offset_fetch import OffsetFetchRequest
-from kbroker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest
-from kbroker.wire.messages.produce import ProduceRequest
-from kbroker.wire.messages.push_telemetry import PushTelemetryRequest
-from kbroker.wire.messages.read_share_group_state import ReadShareGroupStateRequest
-from kbroker.wire.messages.read_share_group_state_summary import ReadShareGroupStateSummaryRequest
-from kbroker.wire.messages.remove_raft_voter import RemoveRaftVoterRequest
-from kbroker.wire.messages.renew_delegation_token import RenewDelegationTokenRequest
-from kbroker.wire.messages.sasl_authenticate import SaslAuthenticateRequest
-from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest
-from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
-from kbroker.wire.messages.share_fetch import ShareFetchRequest
-from kbroker.wire.messages.share_group_describe import ShareGroupDescribeRequest
-from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
-from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest
-from kbroker.wire.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
-from kbroker.wire.messages.streams_group_topology_description_update import (
-    StreamsGroupTopologyDescriptionUpdateRequest,
-)
-from kbroker.wire.messages.sync_group import SyncGroupRequest
-from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
-from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
-from kbroker.wire.messages.unregister_controller import UnregisterControllerRequest
-from kbroker.wire.messages.update_features import UpdateFeaturesRequest
-from kbroker.wire.messages.write_share_group_state import WriteShareGroupStateRequest
-from kbroker.wire.messages.write_txn_markers import WriteTxnMarkersRequest
+from kbroker.requests.api import IN_HANDLER, OPEN, Api, Handler
+from kbroker.requests.refusal import refuse
+from kbroker.wire.api_keys import API_TABLE, ApiKey
 
 if TYPE_CHECKING:
     from kbroker.releases.release import Release
+
+
+def _row(
+    key: ApiKey,
+    min_version: int,
+    max_version: int,
+    *,
+    rule: str,
+    module: str | None = None,
+    advertised_min_version: int | None = None,
+    is_advertised: bool = True,
+) -> Api:
+    """Build a row that a module of `handlers` serves, by default the one named after the API."""
+    return Api(
+        key=key,
+        min_version=min_version,
+        max_version=max_version,
+        load=partial(_import_handler, module or API_TABLE[key].module),
+        advertised_min_version=(
+            min_version if advertised_min_version is None else advertised_min_version
+        ),
+        is_advertised=is_advertised,
+        rule=rule,
+    )
+
+
+def _import_handler(name: str) -> Handler:
+    """Import a handler. Without a `refuse` of its own, its response has a single error code."""
+    module = import_module(f"kbroker.handlers.{name}")
+    return Handler(module.handle, getattr(module, "refuse", refuse))
+
 
 # Versions are those that the newest release advertises on a broker's listener.
 APIS: tuple[Api, ...] = (
     # Kafka advertises Produce from v0, which it refuses: old librdkafka needs to see it
     # (KAFKA-18659).
-    serve(
-        ProduceRequest,
-        3,
-        13,
-        produce.handle,
-        produce.refuse,
-        advertised_min_version=0,
-        rule="records:produce",
-    ),
-    serve(FetchRequest, 4, 18, fetch.handle, fetch.refuse, rule=IN_HANDLER),
-    serve(
-        ListOffsetsRequest,
-        1,
-        11,
-        list_offsets.handle,
-        list_offsets.refuse,
-        rule="records:list_offsets",
-    ),
-    serve(MetadataRequest, 0, 13, metadata.handle, metadata.refuse, rule="metadata:metadata"),
-    serve(
-        OffsetCommitRequest,
-        2,
-        10,
-        offset_commit.handle,
-        offset_commit.refuse,
-        rule="offsets:commit",
-    ),
-    serve(
-        OffsetFetchRequest, 1, 10, offset_fetch.handle, offset_fetch.refuse, rule="offsets:fetch"
-    ),
-    serve(
-        FindCoordinatorRequest,
-        0,
-        6,
-        find_coordinator.handle,
-        find_coordinator.refuse,
-        rule="groups:find_coordinator",
-    ),
-    serve(JoinGroupRequest, 0, 9, join_group.handle, join_group.refuse, rule="groups:read"),
-    serve(HeartbeatRequest, 0, 4, heartbeat.handle, rule="groups:read"),
-    serve(LeaveGroupRequest, 0, 5, leave_group.handle, rule="groups:read"),
-    serve(SyncGroupRequest, 0, 5, sync_group.handle, rule="groups:read"),
-    serve(
-        DescribeGroupsRequest,
-        0,
-        6,
-        describe_groups.handle,
-        describe_groups.refuse,
-        rule="groups:describe_groups",
-    ),
-    serve(ListGroupsRequest, 0, 5, list_groups.handle, rule="groups:list_groups"),
-    serve(SaslHandshakeRequest, 0, 1, sasl_handshake.handle, rule=OPEN),
-    serve(ApiVersionsRequest, 0, 5, api_versions.handle, rule=OPEN),
-    serve(
-        CreateTopicsRequest,
-        2,
-        7,
-        create_topics.handle,
-        create_topics.refuse,
-        rule="topics:create_topics",
-    ),
-    serve(
-        DeleteTopicsRequest,
-        1,
-        6,
-        delete_topics.handle,
-        delete_topics.refuse,
-        rule="topics:delete_topics",
-    ),
-    serve(
-        DeleteRecordsRequest,
-        0,
-        2,
-        delete_records.handle,
-        delete_records.refuse,
-        rule="records:delete_records",
-    ),
-    serve(
-        InitProducerIdRequest,
-        0,
-        5,
-        init_producer_id.handle,
-        init_producer_id.refuse,
-        rule="transactions:init_producer_id",
-    ),
-    serve(
-        AddPartitionsToTxnRequest,
-        0,
-        5,
-        add_partitions_to_txn.handle,
-        add_partitions_to_txn.refuse,
-        rule="transactions:add_partitions",
-    ),
-    serve(AddOffsetsToTxnRequest, 0, 4, add_offsets_to_txn.handle, rule="transactions:add_offsets"),
-    serve(EndTxnRequest, 0, 5, end_txn.handle, rule="transactions:write"),
-    serve(
-        WriteTxnMarkersRequest,
-        1,
-        2,
-        write_txn_markers.handle,
-        write_txn_markers.refuse,
-        rule="cluster:alter_or_action",
-    ),
-    serve(
-        TxnOffsetCommitRequest,
-        0,
-        6,
-        txn_offset_commit.handle,
-        txn_offset_commit.refuse,
-        rule="offsets:commit_in_transaction",
-    ),
-    serve(
-        OffsetForLeaderEpochRequest,
-        2,
-        4,
-        offset_for_leader_epoch.handle,
-        offset_for_leader_epoch.refuse,
-        rule="records:offset_for_leader_epoch",
-    ),
-    serve(DescribeAclsRequest, 1, 3, describe_acls.handle, rule="cluster:describe"),
-    serve(CreateAclsRequest, 1, 3, create_acls.handle, create_acls.refuse, rule="cluster:alter"),
-    serve(DeleteAclsRequest, 1, 3, delete_acls.handle, delete_acls.refuse, rule="cluster:alter"),
-    serve(
-        DescribeConfigsRequest,
-        1,
-        4,
-        describe_configs.handle,
-        describe_configs.refuse,
-        rule="configs:describe",
-    ),
-    serve(
-        AlterConfigsRequest, 0, 2, alter_configs.handle, alter_configs.refuse, rule="configs:alter"
-    ),
-    serve(
-        AlterReplicaLogDirsRequest,
-        1,
-        2,
-        alter_replica_log_dirs.handle,
-        alter_replica_log_dirs.refuse,
-        rule="cluster:alter",
-    ),
-    serve(DescribeLogDirsRequest, 1, 5, describe_log_dirs.handle, rule="cluster:describe"),
-    serve(SaslAuthenticateRequest, 0, 2, sasl_authenticate.handle, rule=OPEN),
-    serve(
-        CreatePartitionsRequest,
-        0,
-        3,
-        create_partitions.handle,
-        create_partitions.refuse,
-        rule="topics:create_partitions",
-    ),
-    serve(CreateDelegationTokenRequest, 1, 3, create_delegation_token.handle, rule=IN_HANDLER),
-    serve(RenewDelegationTokenRequest, 1, 2, renew_delegation_token.handle, rule=OPEN),
-    serve(ExpireDelegationTokenRequest, 1, 2, expire_delegation_token.handle, rule=OPEN),
-    serve(DescribeDelegationTokenRequest, 1, 3, describe_delegation_token.handle, rule=IN_HANDLER),
-    serve(
-        DeleteGroupsRequest,
-        0,
-        3,
-        delete_groups.handle,
-        delete_groups.refuse,
-        rule="groups:delete_groups",
-    ),
-    serve(
-        ElectLeadersRequest, 0, 2, elect_leaders.handle, elect_leaders.refuse, rule="cluster:alter"
-    ),
-    serve(
-        IncrementalAlterConfigsRequest,
-        0,
-        1,
-        incremental_alter_configs.handle,
-        incremental_alter_configs.refuse,
-        rule="configs:alter",
-    ),
-    serve(
-        AlterPartitionReassignmentsRequest,
-        0,
-        1,
-        alter_partition_reassignments.handle,
-        alter_partition_reassignments.refuse,
-        rule="cluster:alter",
-    ),
-    serve(
-        ListPartitionReassignmentsRequest,
-        0,
-        0,
-        list_partition_reassignments.handle,
-        list_partition_reassignments.refuse,
-        rule="cluster:describe",
-    ),
-    serve(OffsetDeleteRequest, 0, 0, offset_delete.handle, rule="offsets:delete"),
-    serve(
-        DescribeClientQuotasRequest,
-        0,
-        1,
-        describe_client_quotas.handle,
-        describe_client_quotas.refuse,
-        rule="cluster:describe_configs",
-    ),
-    serve(
-        AlterClientQuotasRequest,
-        0,
-        1,
-        alter_client_quotas.handle,
-        alter_client_quotas.refuse,
-        rule="cluster:alter_configs",
-    ),
-    serve(
-        DescribeUserScramCredentialsRequest,
-        0,
-        0,
-        describe_user_scram_credentials.handle,
-        describe_user_scram_credentials.refuse,
-        rule="cluster:describe",
-    ),
-    serve(
-        AlterUserScramCredentialsRequest,
-        0,
-        0,
-        alter_user_scram_credentials.handle,
-        alter_user_scram_credentials.refuse,
-        rule="cluster:alter",
-    ),
-    serve(DescribeQuorumRequest, 0, 2, describe_quorum.handle, rule="cluster:describe"),
-    serve(UpdateFeaturesRequest, 0, 2, update_features.handle, rule="cluster:alter"),
-    serve(DescribeClusterRequest, 0, 2, describe_cluster.handle, rule="cluster:describe_cluster"),
-    serve(
-        DescribeProducersRequest,
-        0,
-        0,
-        describe_producers.handle,
-        describe_producers.refuse,
-        rule="records:describe_producers",
-    ),
-    serve(UnregisterBrokerRequest, 0, 0, unregister_broker.handle, rule="cluster:alter"),
-    serve(
-        DescribeTransactionsRequest,
-        0,
-        0,
-        describe_transactions.handle,
-        describe_transactions.refuse,
-        rule="transactions:describe",
-    ),
-    serve(
-        ListTransactionsRequest,
-        0,
-        2,
-        list_transactions.handle,
-        rule="transactions:list_transactions",
-    ),
-    serve(
-        ConsumerGroupHeartbeatRequest,
-        0,
-        1,
-        consumer_group_heartbeat.handle,
-        rule="consumer_groups:heartbeat",
-    ),
-    serve(
-        ConsumerGroupDescribeRequest,
-        0,
-        1,
-        consumer_group_describe.handle,
-        consumer_group_describe.refuse,
-        rule="consumer_groups:describe",
-    ),
+    _row(ApiKey.PRODUCE, 3, 13, advertised_min_version=0, rule="records:produce"),
+    _row(ApiKey.FETCH, 4, 18, rule=IN_HANDLER),
+    _row(ApiKey.LIST_OFFSETS, 1, 11, rule="records:list_offsets"),
+    _row(ApiKey.METADATA, 0, 13, rule="metadata:metadata"),
+    _row(ApiKey.OFFSET_COMMIT, 2, 10, rule="offsets:commit"),
+    _row(ApiKey.OFFSET_FETCH, 1, 10, rule="offsets:fetch"),
+    _row(ApiKey.FIND_COORDINATOR, 0, 6, rule="groups:find_coordinator"),
+    _row(ApiKey.JOIN_GROUP, 0, 9, rule="groups:read"),
+    _row(ApiKey.HEARTBEAT, 0, 4, rule="groups:read"),
+    _row(ApiKey.LEAVE_GROUP, 0, 5, rule="groups:read"),
+    _row(ApiKey.SYNC_GROUP, 0, 5, rule="groups:read"),
+    _row(ApiKey.DESCRIBE_GROUPS, 0, 6, rule="groups:describe_groups"),
+    _row(ApiKey.LIST_GROUPS, 0, 5, rule="groups:list_groups"),
+    _row(ApiKey.SASL_HANDSHAKE, 0, 1, rule=OPEN),
+    _row(ApiKey.API_VERSIONS, 0, 5, rule=OPEN),
+    _row(ApiKey.CREATE_TOPICS, 2, 7, rule="topics:create_topics"),
+    _row(ApiKey.DELETE_TOPICS, 1, 6, rule="topics:delete_topics"),
+    _row(ApiKey.DELETE_RECORDS, 0, 2, rule="records:delete_records"),
+    _row(ApiKey.INIT_PRODUCER_ID, 0, 5, rule="transactions:init_producer_id"),
+    _row(ApiKey.ADD_PARTITIONS_TO_TXN, 0, 5, rule="transactions:add_partitions"),
+    _row(ApiKey.ADD_OFFSETS_TO_TXN, 0, 4, rule="transactions:add_offsets"),
+    _row(ApiKey.END_TXN, 0, 5, rule="transactions:write"),
+    _row(ApiKey.WRITE_TXN_MARKERS, 1, 2, rule="cluster:alter_or_action"),
+    _row(ApiKey.TXN_OFFSET_COMMIT, 0, 6, rule="offsets:commit_in_transaction"),
+    _row(ApiKey.OFFSET_FOR_LEADER_EPOCH, 2, 4, rule="records:offset_for_leader_epoch"),
+    _row(ApiKey.DESCRIBE_ACLS, 1, 3, rule="cluster:describe"),
+    _row(ApiKey.CREATE_ACLS, 1, 3, rule="cluster:alter"),
+    _row(ApiKey.DELETE_ACLS, 1, 3, rule="cluster:alter"),
+    _row(ApiKey.DESCRIBE_CONFIGS, 1, 4, rule="configs:describe"),
+    _row(ApiKey.ALTER_CONFIGS, 0, 2, rule="configs:alter"),
+    _row(ApiKey.ALTER_REPLICA_LOG_DIRS, 1, 2, rule="cluster:alter"),
+    _row(ApiKey.DESCRIBE_LOG_DIRS, 1, 5, rule="cluster:describe"),
+    _row(ApiKey.SASL_AUTHENTICATE, 0, 2, rule=OPEN),
+    _row(ApiKey.CREATE_PARTITIONS, 0, 3, rule="topics:create_partitions"),
+    _row(ApiKey.CREATE_DELEGATION_TOKEN, 1, 3, rule=IN_HANDLER),
+    _row(ApiKey.RENEW_DELEGATION_TOKEN, 1, 2, rule=OPEN),
+    _row(ApiKey.EXPIRE_DELEGATION_TOKEN, 1, 2, rule=OPEN),
+    _row(ApiKey.DESCRIBE_DELEGATION_TOKEN, 1, 3, rule=IN_HANDLER),
+    _row(ApiKey.DELETE_GROUPS, 0, 3, rule="groups:delete_groups"),
+    _row(ApiKey.ELECT_LEADERS, 0, 2, rule="cluster:alter"),
+    _row(ApiKey.INCREMENTAL_ALTER_CONFIGS, 0, 1, rule="configs:alter"),
+    _row(ApiKey.ALTER_PARTITION_REASSIGNMENTS, 0, 1, rule="cluster:alter"),
+    _row(ApiKey.LIST_PARTITION_REASSIGNMENTS, 0, 0, rule="cluster:describe"),
+    _row(ApiKey.OFFSET_DELETE, 0, 0, rule="offsets:delete"),
+    _row(ApiKey.DESCRIBE_CLIENT_QUOTAS, 0, 1, rule="cluster:describe_configs"),
+    _row(ApiKey.ALTER_CLIENT_QUOTAS, 0, 1, rule="cluster:alter_configs"),
+    _row(ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS, 0, 0, rule="cluster:describe"),
+    _row(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, 0, 0, rule="cluster:alter"),
+    _row(ApiKey.DESCRIBE_QUORUM, 0, 2, rule="cluster:describe"),
+    _row(ApiKey.UPDATE_FEATURES, 0, 2, rule="cluster:alter"),
+    _row(ApiKey.DESCRIBE_CLUSTER, 0, 2, rule="cluster:describe_cluster"),
+    _row(ApiKey.DESCRIBE_PRODUCERS, 0, 0, rule="records:describe_producers"),
+    _row(ApiKey.UNREGISTER_BROKER, 0, 0, rule="cluster:alter"),
+    _row(ApiKey.DESCRIBE_TRANSACTIONS, 0, 0, rule="transactions:describe"),
+    _row(ApiKey.LIST_TRANSACTIONS, 0, 2, rule="transactions:list_transactions"),
+    _row(ApiKey.CONSUMER_GROUP_HEARTBEAT, 0, 1, rule="consumer_groups:heartbeat"),
+    _row(ApiKey.CONSUMER_GROUP_DESCRIBE, 0, 1, rule="consumer_groups:describe"),
     # Kafka advertises these two only with a client metrics reporter, but always serves them.
-    serve(
-        GetTelemetrySubscriptionsRequest,
-        0,
-        0,
-        get_telemetry_subscriptions.handle,
-        is_advertised=False,
-        rule=OPEN,
+    _row(ApiKey.GET_TELEMETRY_SUBSCRIPTIONS, 0, 0, is_advertised=False, rule=OPEN),
+    _row(ApiKey.PUSH_TELEMETRY, 0, 0, is_advertised=False, rule=OPEN),
+    _row(ApiKey.LIST_CONFIG_RESOURCES, 0, 1, rule="cluster:describe_configs"),
+    _row(ApiKey.DESCRIBE_TOPIC_PARTITIONS, 0, 0, rule="metadata:topic_partitions"),
+    _row(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, rule="share_groups:heartbeat"),
+    _row(ApiKey.SHARE_GROUP_DESCRIBE, 1, 1, rule="share_groups:describe"),
+    _row(ApiKey.SHARE_FETCH, 1, 2, rule=IN_HANDLER),
+    _row(ApiKey.SHARE_ACKNOWLEDGE, 1, 2, rule=IN_HANDLER),
+    _row(ApiKey.ADD_RAFT_VOTER, 0, 1, rule="cluster:alter"),
+    _row(ApiKey.REMOVE_RAFT_VOTER, 0, 0, rule="cluster:alter"),
+    _row(
+        ApiKey.INITIALIZE_SHARE_GROUP_STATE, 0, 0, rule="cluster:action", module="share_group_state"
     ),
-    serve(PushTelemetryRequest, 0, 0, push_telemetry.handle, is_advertised=False, rule=OPEN),
-    serve(
-        ListConfigResourcesRequest,
+    _row(ApiKey.READ_SHARE_GROUP_STATE, 0, 0, rule="cluster:action", module="share_group_state"),
+    _row(ApiKey.WRITE_SHARE_GROUP_STATE, 0, 1, rule="cluster:action", module="share_group_state"),
+    _row(ApiKey.DELETE_SHARE_GROUP_STATE, 0, 0, rule="cluster:action", module="share_group_state"),
+    _row(
+        ApiKey.READ_SHARE_GROUP_STATE_SUMMARY,
         0,
         1,
-        list_config_resources.handle,
-        rule="cluster:describe_configs",
-    ),
-    serve(
-        DescribeTopicPartitionsRequest,
-        0,
-        0,
-        describe_topic_partitions.handle,
-        describe_topic_partitions.refuse,
-        rule="metadata:topic_partitions",
-    ),
-    serve(
-        ShareGroupHeartbeatRequest,
-        1,
-        1,
-        share_group_heartbeat.handle,
-        rule="share_groups:heartbeat",
-    ),
-    serve(
-        ShareGroupDescribeRequest,
-        1,
-        1,
-        share_group_describe.handle,
-        share_group_describe.refuse,
-        rule="share_groups:describe",
-    ),
-    serve(ShareFetchRequest, 1, 2, share_fetch.handle, refuse_without_message, rule=IN_HANDLER),
-    serve(
-        ShareAcknowledgeRequest,
-        1,
-        2,
-        share_acknowledge.handle,
-        refuse_without_message,
-        rule=IN_HANDLER,
-    ),
-    serve(AddRaftVoterRequest, 0, 1, add_raft_voter.handle, rule="cluster:alter"),
-    serve(RemoveRaftVoterRequest, 0, 0, remove_raft_voter.handle, rule="cluster:alter"),
-    serve(
-        InitializeShareGroupStateRequest,
-        0,
-        0,
-        share_group_state.handle,
-        share_group_state.refuse,
         rule="cluster:action",
+        module="share_group_state",
     ),
-    serve(
-        ReadShareGroupStateRequest,
-        0,
-        0,
-        share_group_state.handle,
-        share_group_state.refuse,
-        rule="cluster:action",
-    ),
-    serve(
-        WriteShareGroupStateRequest,
-        0,
-        1,
-        share_group_state.handle,
-        share_group_state.refuse,
-        rule="cluster:action",
-    ),
-    serve(
-        DeleteShareGroupStateRequest,
-        0,
-        0,
-        share_group_state.handle,
-        share_group_state.refuse,
-        rule="cluster:action",
-    ),
-    serve(
-        ReadShareGroupStateSummaryRequest,
-        0,
-        1,
-        share_group_state.handle,
-        share_group_state.refuse,
-        rule="cluster:action",
-    ),
-    serve(
-        StreamsGroupHeartbeatRequest,
-        0,
-        1,
-        streams_group_heartbeat.handle,
-        rule="streams_groups:heartbeat",
-    ),
-    serve(
-        StreamsGroupDescribeRequest,
-        0,
-        1,
-        streams_group_describe.handle,
-        streams_group_describe.refuse,
-        rule="streams_groups:describe",
-    ),
-    serve(
-        DescribeShareGroupOffsetsRequest,
-        0,
-        1,
-        describe_share_group_offsets.handle,
-        describe_share_group_offsets.refuse,
-        rule="share_groups:describe_offsets",
-    ),
-    serve(
-        AlterShareGroupOffsetsRequest,
-        0,
-        0,
-        alter_share_group_offsets.handle,
-        refuse_with_message,
-        rule="share_groups:alter_offsets",
-    ),
-    serve(
-        DeleteShareGroupOffsetsRequest,
-        0,
-        0,
-        delete_share_group_offsets.handle,
-        refuse_with_message,
-        rule="share_groups:delete_offsets",
-    ),
-    serve(
-        StreamsGroupTopologyDescriptionUpdateRequest,
-        0,
-        0,
-        streams_group_topology_description_update.handle,
-        rule="groups:read",
-    ),
-    serve(UnregisterControllerRequest, 0, 0, unregister_controller.handle, rule="cluster:alter"),
+    _row(ApiKey.STREAMS_GROUP_HEARTBEAT, 0, 1, rule="streams_groups:heartbeat"),
+    _row(ApiKey.STREAMS_GROUP_DESCRIBE, 0, 1, rule="streams_groups:describe"),
+    _row(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS, 0, 1, rule="share_groups:describe_offsets"),
+    _row(ApiKey.ALTER_SHARE_GROUP_OFFSETS, 0, 0, rule="share_groups:alter_offsets"),
+    _row(ApiKey.DELETE_SHARE_GROUP_OFFSETS, 0, 0, rule="share_groups:delete_offsets"),
+    _row(ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE, 0, 0, rule="groups:read"),
+    _row(ApiKey.UNREGISTER_CONTROLLER, 0, 0, rule="cluster:alter"),
 )
 
 
@@ -594,3 +154,9 @@ def apis_of(release: Release) -> tuple[Api, ...]:
         for api in sorted(APIS, key=lambda row: row.key)  # the order of Kafka's ApiVersions
         if (versions := release.api_versions(api.key)) is not None
     )
+
+
+def load_handlers() -> None:
+    """Import the handlers and messages of all APIs now, instead of at their first requests."""
+    for api in APIS:
+        _ = api.handle, api.request

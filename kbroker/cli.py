@@ -5,6 +5,7 @@ An error that the user caused becomes one sentence on standard error and exit st
 
 from __future__ import annotations
 
+import gc
 import sys
 from importlib import import_module
 from typing import TYPE_CHECKING, Protocol, cast
@@ -100,12 +101,28 @@ def _run(words: list[str]) -> int:
         words[: len(each)] == each for each in LOCAL_COMMANDS
     ):
         raise UserError(sentence)
-    command = cast("Command", import_module(f"kbroker.commands.{words[0].replace('-', '_')}"))
+    command = _import_command(words[0])
     help_text = COMMANDS[words[0]]
     sentence = help_text[:1].upper() + help_text[1:] + "."
     parser = Parser(prog=f"kbroker {words[0]}", description=sentence)
     command.add_arguments(parser)
     return command.run(parser.parse_args(as_positionals(parser, words[1:])))
+
+
+def _import_command(name: str) -> Command:
+    """Import a command with the garbage collector paused, since imports leave little garbage."""
+    module = f"kbroker.commands.{name.replace('-', '_')}"
+    if module not in sys.modules and gc.isenabled():
+        gc.disable()
+        try:
+            import_module(module)
+            if not gc.get_freeze_count():
+                # This moves all objects to the oldest generation without scanning them.
+                gc.freeze()
+                gc.unfreeze()
+        finally:
+            gc.enable()
+    return cast("Command", import_module(module))
 
 
 def _without_command(words: list[str]) -> int:

@@ -25,9 +25,7 @@ from kbroker.wire.messages.begin_quorum_epoch import BeginQuorumEpochRequest
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest
 from kbroker.wire.messages.broker_registration import BrokerRegistrationRequest
 from kbroker.wire.messages.controller_registration import ControllerRegistrationRequest
-from kbroker.wire.messages.describe_acls import DescribeAclsRequest
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest
-from kbroker.wire.messages.describe_configs import DescribeConfigsRequest
 from kbroker.wire.messages.end_quorum_epoch import EndQuorumEpochRequest
 from kbroker.wire.messages.envelope import EnvelopeRequest
 from kbroker.wire.messages.fetch import FetchRequest
@@ -57,9 +55,11 @@ def _serve(
     return serve(request, min_version, max_version, cast("Any", handle), rule=rule)
 
 
+_DECIDED = frozenset(request.API_KEY for request in DECISIONS)
+
 CONTROLLER_APIS: tuple[Api, ...] = (
-    *(api for api in APIS if api.request in DECISIONS),
-    *(api for api in APIS if api.request in (DescribeAclsRequest, DescribeConfigsRequest)),
+    *(api for api in APIS if api.key in _DECIDED),
+    *(api for api in APIS if api.key in (ApiKey.DESCRIBE_ACLS, ApiKey.DESCRIBE_CONFIGS)),
     *(api for api in APIS if api.key in (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)),
     _serve(ApiVersionsRequest, 0, 5, api_versions.handle, rule=OPEN),
     _serve(

@@ -8,7 +8,7 @@ from enum import Enum, auto
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 
-from kbroker.requests.api import IN_HANDLER, OPEN, Api
+from kbroker.requests.api import IN_HANDLER, OPEN, Api, Handler
 from kbroker.requests.authorized_operations import NOT_ASKED
 from kbroker.requests.results import amended
 from kbroker.security.acl import CLUSTER_NAME, AclOperation, AclResource
@@ -61,7 +61,7 @@ def guarded(api: Api, authorizer: Authorizer) -> Api:
     def handle(request: Message, ctx: RequestContext) -> Result:
         return rule(request, Call(api, ctx, authorizer.access(ctx.connection)))
 
-    return replace(api, handle=handle)
+    return replace(api, load=lambda: Handler(handle, api.refuse))
 
 
 class Call:

@@ -18,6 +18,7 @@ import trio
 from kbroker.commands.serve import serve_file
 from kbroker.local.cluster.layout import HOST, dialled_host
 from kbroker.local.inputs import UserError, address_text, parse_topic
+from kbroker.local.late_imports import reserve_for_imports
 from kbroker.local.settings import broker_settings, listener, with_test_defaults
 from kbroker.node.errors import BrokerStopped
 
@@ -88,7 +89,8 @@ def _run_with_broker(arguments: argparse.Namespace, keys: dict[str, str], comman
     keys.setdefault("listeners", listener(HOST, FREE_PORT))
     settings = broker_settings(keys, None, arguments.topic, release=arguments.release)
     try:
-        return trio.run(_run, settings, command)
+        with reserve_for_imports():
+            return trio.run(_run, settings, command)
     except BrokerStopped as error:
         raise UserError(str(error)) from error
 

@@ -22,6 +22,7 @@ from kbroker.commands.shared.standard_streams import OutputError
 from kbroker.config.environment import cluster_id_from
 from kbroker.descriptors import raise_limit
 from kbroker.local.inputs import UserError, address_text, parse_address
+from kbroker.local.late_imports import reserve_for_imports
 from kbroker.local.settings import broker_settings, listener
 from kbroker.node.broker import leaves
 from kbroker.node.errors import BrokerStopped
@@ -103,7 +104,8 @@ def _run_broker(settings: BrokerSettings, companions: Companions) -> int:
     # startup time with 10,000 partitions, so the collector is off until `_keep`.
     gc.disable()
     try:
-        trio.run(_serve, settings, companions)
+        with reserve_for_imports():
+            trio.run(_serve, settings, companions)
     except BaseExceptionGroup as group:
         # Not `except*`: before Python 3.11.4, an exception raised in it is wrapped in a group.
         stopped, others = group.split((BrokerStopped, UserError))

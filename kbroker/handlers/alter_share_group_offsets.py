@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.requests.share_checks import check_enabled
+from kbroker.requests.share_checks import check_enabled, refuse_with_message
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.alter_share_group_offsets import (
@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.requests.services import RequestContext
+
+refuse = refuse_with_message
 
 
 async def handle(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.requests.share_checks import check_enabled
+from kbroker.requests.share_checks import check_enabled, refuse_with_message
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.delete_share_group_offsets import (
     DeleteShareGroupOffsetsRequest,
@@ -14,6 +14,8 @@ from kbroker.wire.messages.delete_share_group_offsets import (
 
 if TYPE_CHECKING:
     from kbroker.requests.services import RequestContext
+
+refuse = refuse_with_message
 
 
 async def handle(

@@ -7,9 +7,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.requests.share_checks import refuse_without_message
+
 if TYPE_CHECKING:
     from kbroker.requests.services import RequestContext
     from kbroker.wire.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
+
+refuse = refuse_without_message
 
 
 async def handle(request: ShareFetchRequest, ctx: RequestContext) -> ShareFetchResponse:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 from kbroker.requests.refusal import refuse as refuse_with_one_code
 from kbroker.wire.api_keys import API_TABLE, ApiKey
@@ -19,28 +20,53 @@ if TYPE_CHECKING:
     # The response, or who will have it: others while the connection goes on (Later), or a task
     # while it waits. None where the request has no response.
     Result = Message | Later[Any] | Coroutine[Any, Any, Message | Later[Any] | None] | None
+    Handle = Callable[[Any, RequestContext], Result]
+    # (request, version, code, message) -> the response; None if no response can carry the code.
+    Refuse = Callable[[Any, int, ErrorCode, str | None], Message | None]
 
 # Rules that are no function in `kbroker.authorization`.
 OPEN: Final = "open"  # every client that is connected may send the request
 IN_HANDLER: Final = "in handler"  # the handler asks `services.authorizer` itself
 
 
-@dataclass(frozen=True, slots=True)
+class Handler(NamedTuple):
+    """The functions that serve an API."""
+
+    handle: Handle
+    refuse: Refuse
+
+
+@dataclass(frozen=True, kw_only=True, eq=False)
 class Api:
-    """An API as served here."""
+    """An API as served here. Its handler and messages are loaded on first use."""
 
     key: ApiKey
-    name: str
     min_version: int
     max_version: int
-    request: type[Message]
-    response: type[Message]
-    handle: Callable[[Any, RequestContext], Result]
-    # (request, version, code, message) -> the response; None if no response can carry the code.
-    refuse: Callable[[Any, int, ErrorCode, str | None], Message | None]
+    load: Callable[[], Handler]
     advertised_min_version: int
     is_advertised: bool  # ApiVersions tells of it
     rule: str  # who may send it: `module:function` in `kbroker.authorization`, OPEN or IN_HANDLER
+
+    @property
+    def name(self) -> str:
+        return API_TABLE[self.key].name
+
+    @property
+    def request(self) -> type[Message]:
+        return API_TABLE[self.key].request
+
+    @property
+    def response(self) -> type[Message]:
+        return API_TABLE[self.key].response
+
+    @cached_property
+    def handle(self) -> Handle:
+        return self.load().handle
+
+    @cached_property
+    def refuse(self) -> Refuse:
+        return self.load().refuse
 
     @property
     def versions(self) -> str:
@@ -57,28 +83,16 @@ def serve(
     min_version: int,
     max_version: int,
     handle: Callable[[RequestT, RequestContext], Result],
-    refuse: Callable[[RequestT, int, ErrorCode, str | None], Message | None] = refuse_with_one_code,
     *,
     rule: str,
-    advertised_min_version: int | None = None,
-    is_advertised: bool = True,
 ) -> Api:
-    """A row, checked by the type checker: its functions take this request.
-
-    Without a `refuse` of its own, the response has one error code, for the whole request.
-    """
-    key = ApiKey(request.API_KEY or 0)
-    entry = API_TABLE[key]
+    """Build a row from a function. A refusal has one error code, for the whole request."""
     return Api(
-        key,
-        entry.name,
-        min_version,
-        max_version,
-        request,
-        entry.response,
-        handle,
-        refuse,
-        min_version if advertised_min_version is None else advertised_min_version,
-        is_advertised,
-        rule,
+        key=ApiKey(request.API_KEY or 0),
+        min_version=min_version,
+        max_version=max_version,
+        load=lambda: Handler(handle, refuse_with_one_code),
+        advertised_min_version=min_version,
+        is_advertised=True,
+        rule=rule,
     )

@@ -88,7 +88,11 @@ def _template_command() -> list[str]:
     What the test's own folders have comes last, and the working directory not at all (-P): a file
     of the test's that is called `types.py` must not be taken for Python's.
     """
-    code = f"import sys; sys.path += sys.argv[1:]; from {__package__}.template import main; main()"
+    # Imports leave little garbage, so the collector is off until the template has finished them.
+    code = (
+        "import gc, sys; gc.disable(); sys.path += sys.argv[1:]; "
+        f"from {__package__}.template import main; main()"
+    )
     folders = [each for each in sys.path if isinstance(each, str) and each]
     return [sys.executable, "-P", "-c", code, *folders]
 

@@ -100,6 +100,7 @@ class _Template:
         """Returns in each copy, with its work, and once in the template, when it is to end."""
         warmup.for_a_start()
         self._keep()
+        gc.enable()  # the launcher starts this process with the collector off
         # A process forked by the test's may hold the other end for longer than the test's lives.
         while self._is_wanted and os.getppid() == self._parent:
             if self._wait():

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.apis import load_handlers
 from kbroker.control.hosting import HubPort
 from kbroker.local.inputs import UserError
 from kbroker.wire.uuids import random_uuid, uuid_text
@@ -40,6 +41,7 @@ class BrokerThread:
             self._settings = settings_of(topics, settings, place)
         except UserError as error:
             raise BrokerFailed(cannot_start(error)) from error
+        load_handlers()  # the test may later use up descriptors or replace the file system
         self._place = place
         self._seed = seed
         self._is_up = threading.Event()

@@ -6,7 +6,7 @@ from contextlib import suppress
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from kbroker.apis import apis_of
+from kbroker.apis import apis_of, load_handlers
 from kbroker.releases.release import DEFAULT
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codec import chunk_encoder, decoder
@@ -68,6 +68,7 @@ ASKED = frozenset(
 
 def for_a_start() -> None:
     """A tenth of a second at most: the first broker waits for it."""
+    load_handlers()
     import_module("kbroker.controller.snapshot")
     import_module("kbroker.controller.state.cluster_stop")
     "localhost".encode("idna")  # the resolver's, which comes with its first use

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.apis import load_handlers
 from kbroker.config.environment import CLUSTER_ID, read_environment
 from kbroker.local.forks import ProcessLog, describe_ending, leave_terminal
 from kbroker.local.inputs import UserError
@@ -109,6 +110,7 @@ def launch(nodes: Sequence[NodeFiles], cluster_id: str) -> list[NodeProcess] | N
 
     Comes before the first thread and the first event loop, which a fork would not copy.
     """
+    load_handlers()  # once for all nodes
     gc.freeze()  # a look for garbage in a node would touch, and so copy, all that there is here
     signal.pthread_sigmask(signal.SIG_BLOCK, HELD_BACK)
     launcher = os.getpid()

@@ -1,0 +1,96 @@
+"""Lets a broker import modules after its process has run out of file descriptors.
+
+Handlers, decisions and records are imported on first use. An import opens one directory or file at
+a time, so one spare descriptor is enough. It is released only for a read that failed without it.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import sys
+from contextlib import contextmanager, suppress
+from functools import partial
+from importlib.machinery import PathFinder, SourceFileLoader
+from typing import TYPE_CHECKING, TypeVar
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Sequence
+    from importlib.machinery import ModuleSpec
+    from types import ModuleType
+
+    T = TypeVar("T")
+
+
+@contextmanager
+def reserve_for_imports() -> Iterator[None]:
+    """Keep a file descriptor for imports of Python source during the block."""
+    spare = _Spare()
+    finder = _Finder(spare)
+    sys.meta_path.insert(sys.meta_path.index(PathFinder), finder)
+    try:
+        spare.acquire()
+        yield
+    finally:
+        sys.meta_path.remove(finder)
+        spare.release()
+
+
+class _Spare:
+    """The spare descriptor."""
+
+    def __init__(self) -> None:
+        self._held: list[int] = []  # a list, because `pop` lets only one thread close it
+
+    def acquire(self) -> None:
+        """Open the descriptor, unless it is open or none is free."""
+        if not self._held:
+            with suppress(OSError):  # the next import tries again
+                self._held.append(os.open(os.devnull, os.O_RDONLY))
+
+    def release(self) -> bool:
+        """Close the descriptor. Returns False if it was not open."""
+        try:
+            os.close(self._held.pop())
+        except IndexError:
+            return False
+        return True
+
+    def call(self, read: Callable[[], T]) -> T:
+        """Call `read`, and once more with the descriptor released if no other one was free."""
+        try:
+            return read()
+        except OSError as error:
+            if error.errno not in (errno.EMFILE, errno.ENFILE) or not self.release():
+                raise
+        try:
+            return read()
+        finally:
+            self.acquire()
+
+
+class _Finder:
+    """Python's path finder, with the spare descriptor for listing directories."""
+
+    def __init__(self, spare: _Spare) -> None:
+        self._spare = spare
+
+    def find_spec(
+        self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
+    ) -> ModuleSpec | None:
+        self._spare.acquire()
+        spec = self._spare.call(partial(PathFinder.find_spec, name, path, target))
+        if spec is not None and type(spec.loader) is SourceFileLoader:
+            spec.loader = _Loader(name, spec.loader.path, self._spare)
+        return spec
+
+
+class _Loader(SourceFileLoader):
+    """Python's loader, with the spare descriptor for reading source and bytecode."""
+
+    def __init__(self, name: str, path: str, spare: _Spare) -> None:
+        super().__init__(name, path)
+        self._spare = spare
+
+    def get_data(self, path: str) -> bytes:
+        return self._spare.call(partial(super().get_data, path))

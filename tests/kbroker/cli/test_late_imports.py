@@ -1,0 +1,79 @@
+"""What a start leaves for later, and that it can still be imported without a free descriptor."""
+
+import subprocess
+import sys
+from inspect import signature
+
+import pytest
+
+from kbroker.apis import APIS
+
+# Runs `serve`, and a client thread that takes all free descriptors before each request.
+EXHAUSTED = """
+import contextlib, os, resource, socket, struct, sys, threading
+from kbroker.cli import main
+from kbroker.commands import serve
+
+def ask(client, key, body=b""):
+    client.sendall(struct.pack(">ihhih", 10 + len(body), key, 0, 1, -1) + body)
+    (size,) = struct.unpack(">i", client.recv(4, socket.MSG_WAITALL))
+    return client.recv(size, socket.MSG_WAITALL)
+
+def talk(address):
+    taken = []
+    try:
+        client = socket.create_connection(address)
+        ask(client, 18)
+        for key, name, body in ((16, "list_groups", b""), (17, "sasl_handshake", bytes(2))):
+            with contextlib.suppress(OSError):
+                while True:
+                    taken.append(os.dup(1))
+            sys.path_importer_cache.clear()  # directories must be listed again
+            was_loaded = f"kbroker.handlers.{name}" in sys.modules
+            print(name, was_loaded, ask(client, key, body)[5], flush=True)
+    finally:
+        for each in taken:
+            os.close(each)
+        os.kill(os.getpid(), 15)
+
+resource.setrlimit(resource.RLIMIT_NOFILE, (128, 128))
+serve._say_ready = lambda addresses, _: threading.Thread(target=talk, args=addresses).start()
+finders = list(sys.meta_path)
+print(main(["serve", "--listen", "127.0.0.1:0"]), sys.meta_path == finders)
+"""
+
+
+def output_of(script):
+    command = [sys.executable, "-c", script]
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True, timeout=120).stdout
+
+
+@pytest.mark.slow
+def test_a_handler_is_imported_at_its_first_request_without_a_free_descriptor():
+    illegal_sasl_state = 34
+    assert output_of(EXHAUSTED).splitlines() == [
+        "list_groups False 0",
+        f"sasl_handshake False {illegal_sasl_state}",
+        "0 True",
+    ]
+
+
+@pytest.mark.slow
+def test_the_template_imports_all_handlers_and_messages():
+    script = "import sys, kbroker.testing.warmup as w; w.for_a_start(); print(*sys.modules)"
+    needed = {each.__module__ for api in APIS for each in (api.handle, api.refuse, api.request)}
+    assert needed <= set(output_of(script).split())
+
+
+def test_the_collector_runs_again_after_a_command_is_imported():
+    script = "import gc, kbroker.cli; kbroker.cli.main(['stop', '-h']); print(gc.isenabled())"
+    assert output_of(script).endswith("True\n")
+
+
+def test_no_row_has_the_functions_of_another_api():
+    requests = {api.request.__name__ for api in APIS}
+    for api in APIS:
+        for function, count in ((api.handle, 2), (api.refuse, 4)):
+            parameters = list(signature(function).parameters.values())
+            assert len(parameters) == count, api.name
+            assert parameters[0].annotation not in requests - {api.request.__name__}, api.name
