@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from .state.sessions import BrokerSessions
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
 class DecisionContext:
     """What the active controller knows when it decides. A decision changes only quota usage."""
 
@@ -34,7 +34,7 @@ class DecisionContext:
     mutation_buckets: dict[tuple[str, str, str], tuple[float, int]] = field(default_factory=dict)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
 class QuorumContext:
     """The quorum's state as seen by any one of its nodes."""
 

@@ -64,7 +64,7 @@ if TYPE_CHECKING:
     from .voter_changes import VoterChange
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
 class Decision:
     """A request that the active controller decides. `function` has the form `module:name`."""
 
@@ -85,7 +85,7 @@ class Decision:
         return found
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
 class Question:
     """A read-only request about the quorum itself. `function` is as in `Decision`."""
 
@@ -98,7 +98,7 @@ class Question:
         return found
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
 class Reconfiguration:
     """A request to the leader to change the voter set. `function` is as in `Decision`."""
 

@@ -69,7 +69,7 @@ if TYPE_CHECKING:
 GRACE_S = 0.75  # for requests in flight when the broker stops
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
 class Parts:
     """The parts of a broker that `Broker` runs or uses."""
 

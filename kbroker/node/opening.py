@@ -49,7 +49,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("kbroker.logs")
 
 
-@dataclass(slots=True, kw_only=True)
+@dataclass(slots=True, kw_only=True, eq=False, repr=False)
 class Node:
     """The resources that `open_node` opened. `close` flushes them and marks them clean."""
 

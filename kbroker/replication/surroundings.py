@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from kbroker.partitions.throttles import Throttle
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
 class Surroundings:
     """A fetcher's dependencies. `address_of` returns a broker's host and port, or None."""
 

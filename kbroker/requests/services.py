@@ -44,7 +44,7 @@ class CloseConnection(Exception):
     """The connection must be closed instead of responding. The message says why."""
 
 
-@dataclass(slots=True, kw_only=True)
+@dataclass(slots=True, kw_only=True, eq=False, repr=False)
 class NodeServices:
     """The services available to handlers on every listener."""
 
@@ -62,7 +62,7 @@ class NodeServices:
     authorizer: Authorizer | None = None
 
 
-@dataclass(slots=True, kw_only=True)
+@dataclass(slots=True, kw_only=True, eq=False, repr=False)
 class ControllerServices(NodeServices):
     """The services on controller listeners, where `controller` never forwards."""
 
@@ -78,7 +78,7 @@ class ControllerServices(NodeServices):
     answer_enveloped: Callable[[memoryview, ConnectionInfo], Awaitable[bytes]]
 
 
-@dataclass(slots=True, kw_only=True)
+@dataclass(slots=True, kw_only=True, eq=False, repr=False)
 class Services(NodeServices):
     """The parts of one broker. Nothing here is shared between brokers of a process."""
 

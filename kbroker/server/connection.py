@@ -64,7 +64,7 @@ CLOSED = (trio.BrokenResourceError, trio.ClosedResourceError, OSError)
 log = logging.getLogger("kbroker.connection")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
 class Shared:
     """The parts that a server's connections share. `securing.py` replaces some for one of them."""
 

@@ -53,7 +53,7 @@ class Meter(Protocol):
     def count(self, request: Message, response: Message | None, started_s: float) -> None: ...
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False, repr=False)
 class Deferred:
     """A response that must wait, and that blocks the connection's next request.
 
@@ -92,10 +92,11 @@ class Pending:
 class _Route:
     """One API at one version, with its codecs at hand."""
 
-    __slots__ = ("api", "decode", "encode_chunks", "header", "meter")
+    __slots__ = ("api", "decode", "encode_chunks", "handle", "header", "meter")
 
     def __init__(self, api: Api, version: int, limits: Limits) -> None:
         self.api = api
+        self.handle = api.handle
         self.meter: Meter | None = None
         # Kafka reads no further than the request's end, and librdkafka 2.x sends more (Metadata).
         self.decode = codec.decoder(api.request, version, exact=False, limits=limits)
@@ -190,9 +191,9 @@ class Dispatcher:
             ctx.usage = self._quotas.usage(request, ctx, len(view), started_s)
         try:
             if self._intercepts and header.api_key in self._intercepts:
-                result = self._intercepts[ApiKey(header.api_key)](request, ctx, route.api.handle)
+                result = self._intercepts[ApiKey(header.api_key)](request, ctx, route.handle)
             else:
-                result = route.api.handle(request, ctx)
+                result = route.handle(request, ctx)
             if ctx.usage is not None:
                 result = ctx.usage.finish(result)
             if result is None:
@@ -232,7 +233,7 @@ class Dispatcher:
             header.client_id,
         )
         try:
-            result = route.api.handle(request, ctx)
+            result = route.handle(request, ctx)
             response = await result if type(result) is CoroutineType else result
             assert response is not None
             answer: Answer | None = _frame(route, header.correlation_id, response)  # type: ignore[arg-type]

@@ -77,7 +77,7 @@ class NewReplay(Protocol[ShardT_contra]):
         ...
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
 class CoordinatedTopic(Generic[ShardT]):
     """An internal topic, as its coordinator describes it to the runtime."""
 

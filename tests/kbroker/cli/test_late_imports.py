@@ -75,5 +75,5 @@ def test_no_row_has_the_functions_of_another_api():
     for api in APIS:
         for function, count in ((api.handle, 2), (api.refuse, 4)):
             parameters = list(signature(function).parameters.values())
-            assert len(parameters) == count, api.name
+            signature(function).bind(*range(count))
             assert parameters[0].annotation not in requests - {api.request.__name__}, api.name
