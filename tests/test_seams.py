@@ -21,6 +21,7 @@ NOT_SIMULATED = (
     "kbroker/commands/",
     "kbroker/control/",
     "kbroker/local/",
+    "kbroker/registry/",
     "kbroker/web/",
     "kbroker/testing/",
     "kbroker/docs.py",

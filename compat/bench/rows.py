@@ -353,6 +353,14 @@ ROWS = (
         )
     ),
     *(
+        Row(name=f"registry.{name}", group="registry", title=title, unit=unit, limit=limit)
+        for name, title, unit, limit in (
+            ("start", "start with --registry, more than without", "s", 0.5),
+            ("memory", "memory with --registry, more than without", "MB", 40),
+            ("lookup", "lookup by id, 10,000 schemas over 100", "x", 1.2),
+        )
+    ),
+    *(
         Row(name=f"control.{name}", group="control", title=title, unit=unit, digits=1, limit=limit)
         for name, title, unit, limit in (
             ("fixture", "a fixture's start and stop", "ms", 40),

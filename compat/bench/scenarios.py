@@ -142,6 +142,7 @@ SCENARIOS = (
     Scenario(frozenset({"handshakes"}), tls.handshakes),
     Scenario(frozenset({"metrics"}), web.counting, is_long=True),
     Scenario(frozenset({"console"}), web.console, is_long=True),
+    Scenario(frozenset({"registry"}), web.registry, is_long=True),
     Scenario(frozenset({"control"}), control.operations, is_long=True),
     Scenario(frozenset({"secure-fixture"}), tls.secure_fixture),
 )

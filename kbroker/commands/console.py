@@ -11,6 +11,7 @@ import trio
 
 from kbroker.web import CONSOLE_TOKEN_VARIABLE, require_extra
 
+from .shared.decoding import add_decode, decoder_from
 from .shared.remote import add_bootstrap, open_cluster, run_client
 
 if TYPE_CHECKING:
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_bootstrap(parser)
+    add_decode(parser)
     parser.add_argument(
         "--listen",
         default="0",
@@ -40,7 +42,9 @@ async def _serve(arguments: argparse.Namespace) -> None:
     from kbroker.web.server import WebServer, loopback_address
 
     token = token_from(CONSOLE_TOKEN_VARIABLE)
-    console = Console(partial(open_cluster, arguments))
+    decoder = decoder_from(arguments)
+    decode = None if decoder is None else decoder.decode_in_thread
+    console = Console(partial(open_cluster, arguments), decode=decode)
     with closing(WebServer(*loopback_address(arguments.listen, "--listen"))) as server:
         async with console.connect():
             pass  # a wrong address or password is reported in the terminal

@@ -20,12 +20,14 @@ from kbroker.text import count_text
 from kbroker.wire.errors import ErrorCode
 
 from .shared.arguments import at_least, seconds
+from .shared.decoding import add_decode, decode_records, decoder_from
 
 if TYPE_CHECKING:
     import argparse
     from collections.abc import Iterator
 
     from kbroker.client.cluster import Cluster, Topic, TopicPartition
+    from kbroker.client.records import ConsumedRecord
 
 WAIT_S = 0.5  # how long a fetch waits; also how late a rebalance or --timeout may be noticed
 LEADER_EVERY_S = 1.0  # how often to recheck a partition that started without a leader
@@ -85,6 +87,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "read_committed)",
     )
     add_format(parser)
+    add_decode(parser)
     add_bootstrap(parser)
 
 
@@ -104,6 +107,7 @@ class _Consume:
     def __init__(self, arguments: argparse.Namespace) -> None:
         self._arguments = arguments
         self._output = RecordOutput(arguments)
+        self._decoder = decoder_from(arguments)
         self._isolation = Isolation[arguments.isolation_level.upper()]
         self._start_at, self._count_back = _start(arguments)
         self._end_at: int | None = END if arguments.until_end else None
@@ -233,7 +237,7 @@ class _Consume:
             where = (records[0].topic, records[0].partition)
             end = self._ends.get(where)
             wanted = records if end is None else [r for r in records if r.offset < end]
-            shown = self._output.show(wanted)
+            shown = self._output.show(await self._decoded(wanted))
             self._last_record_at, self._found_nothing = trio.current_time(), False
             if len(shown) < len(wanted):
                 cut[where] = wanted[len(shown)].offset
@@ -248,6 +252,14 @@ class _Consume:
         self._drop_finished(reader)
         progress.update(self._output.count, self._output.count, self._output.size_bytes)
         return moved
+
+    async def _decoded(self, records: list[ConsumedRecord]) -> list[ConsumedRecord]:
+        """Apply --decode to as many records as --max still allows."""
+        if self._decoder is None:
+            return records
+        if self._arguments.max is not None:
+            records = records[: self._arguments.max - self._output.count]
+        return await decode_records(self._decoder, records)
 
     def _is_over(self, reader: Reader) -> bool:
         """Return True if reading should stop. --timeout applies only after an empty read."""

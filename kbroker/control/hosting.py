@@ -140,6 +140,8 @@ async def _serve_call(hub: Hub, link: Link, name: str, arguments: Fields) -> Any
             return await hub.serve_agent(link.call, name, arguments)
         case "plant":
             return await _plant_file(hub, **arguments)
+        case "start_service":
+            return {"url": await hub.services[arguments["service"]](hub)}
         case "freeze":
             return await _freeze(hub, arguments["node"])
         case "thaw":

@@ -79,6 +79,8 @@ class Hub:
         # Reaches the brokers of the cluster that are not under this hub.
         self.connect_other: Connect | None = None
         self.nodes: dict[int, Node] = {}
+        # What `kbroker.testing` can start beside the hub, by name. Each returns its URL.
+        self.services: dict[str, Callable[[Hub], Awaitable[str]]] = {}
         self.rules = Rules()
         self.clock = Clock()
         self.snapshots: dict[str, Snapshot] = {}

@@ -20,6 +20,7 @@ from kbroker.control.errors import ControlError, InvalidArgument, WaitTimeout
 from kbroker.local.cluster.layout import HOST
 from kbroker.local.inputs import UserError
 from kbroker.local.secure import SECURE_DIR
+from kbroker.registry import require_registry
 
 from .arguments import check_port, setting_texts, topic_texts
 from .faults import Fault, Rule
@@ -63,6 +64,7 @@ def broker(
     port: int = 0,
     seed: str | os.PathLike[str] | None = None,
     secure: bool = False,
+    registry: bool = False,
     in_process: bool = False,
 ) -> Iterator[Kafka]:
     """Run a fresh broker, on a free port unless `port` is given.
@@ -71,6 +73,7 @@ def broker(
     `settings` are keys of server.properties, and `seed` is a file of topics and records. Log
     messages are logged in the test's process: at once with `in_process`, else after each phase.
     With `secure`, clients need TLS and a login: see `Kafka.client_settings`.
+    With `registry`, a schema registry runs at `Kafka.registry_url`.
 
     Raises BrokerFailed if it cannot start, and at the end of the block if it has failed.
     """
@@ -78,6 +81,8 @@ def broker(
     with starting():
         topics, keys = topic_texts(topics), setting_texts(settings)
         check_port(port)
+        if registry:
+            require_registry("registry=True")
         if port:
             if "listeners" in keys:
                 raise UserError("give either port or the setting listeners, not both.")
@@ -99,6 +104,8 @@ def broker(
         stack.callback(running.stop)
         remote = stack.enter_context(closing(Remote(started.hub)))
         kafka = Kafka(started.host, started.port, remote, keys.get(SECURE_DIR))
+        if registry:
+            _start_registry(remote, kafka)
         with reporting(remote, kafka.bootstrap):
             yield kafka
 
@@ -112,6 +119,7 @@ def cluster(
     port: int = 0,
     seed: str | os.PathLike[str] | None = None,
     secure: bool = False,
+    registry: bool = False,
     in_process: bool = False,
 ) -> Iterator[KafkaCluster]:
     """Run a fresh cluster, each node of which is broker and controller. See `broker`.
@@ -126,6 +134,8 @@ def cluster(
     with starting():
         topics = topic_texts(topics)
         check_port(port)
+        if registry:
+            require_registry("registry=True")
         running = KafkaCluster(
             nodes, setting_texts(settings), port=port, secure=secure, in_process=in_process
         )
@@ -133,10 +143,19 @@ def cluster(
         running.start()
         with starting():
             running.remote.call("plant", {"topics": topics, "seed": _path(seed)})
+        if registry:
+            _start_registry(running.remote, running, *running.nodes)
         with reporting(running.remote, running.bootstrap):
             yield running
     finally:
         running.end()
+
+
+def _start_registry(remote: Remote, *owners: Kafka | KafkaCluster) -> None:
+    with starting():
+        url = remote.call("start_service", {"service": "registry"})["url"]
+    for each in owners:
+        each._registry_url = url
 
 
 def _path(seed: str | os.PathLike[str] | None) -> str | None:

@@ -39,16 +39,24 @@ class Operations:
     Each method raises InvalidArgument for wrong arguments, and ControlError if it fails otherwise.
     """
 
-    __slots__ = ("_connected",)
+    __slots__ = ("_connected", "_registry_url")
 
     def __init__(self, remote: Remote | None) -> None:
         self._connected = remote
+        self._registry_url: str | None = None
 
     @property
     def _remote(self) -> Remote:
         if self._connected is None:
             raise ControlError("This broker was not started by kbroker.testing.")
         return self._connected
+
+    @property
+    def registry_url(self) -> str:
+        """The URL of the schema registry that `registry=True` starts."""
+        if self._registry_url is None:
+            raise ControlError("There is no schema registry. Start the broker with registry=True.")
+        return self._registry_url
 
     @property
     def faults(self) -> Faults:

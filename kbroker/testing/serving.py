@@ -10,12 +10,14 @@ import trio
 from kbroker.control.hosting import HubPort, cluster_node, open_hub, single_broker
 from kbroker.control.messages import HubAddress
 from kbroker.control.seed import read_seed
+from kbroker.local.cluster.layout import HOST
 
 from .kafka import Started
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable
 
+    from kbroker.control.hub import Hub
     from kbroker.node.settings import BrokerSettings
 
     from .kafka import NodePlace
@@ -33,6 +35,7 @@ async def serving(
         return
     with closing(HubPort()) as port:
         async with open_hub(port) as hub, single_broker(hub, settings, read_seed(seed)) as agent:
+            hub.services["registry"] = _start_registry
             yield Started(*agent.addresses[0], port.address)
 
 
@@ -40,8 +43,20 @@ def run_hub(port: HubPort, wait_for_end: Callable[[], object]) -> None:
     """Run the hub of a cluster in this thread, until the blocking `wait_for_end` returns."""
 
     async def run() -> None:
-        async with open_hub(port):
+        async with open_hub(port) as hub:
+            hub.services["registry"] = _start_registry
             await trio.to_thread.run_sync(wait_for_end, abandon_on_cancel=True)
 
     with closing(port):
         trio.run(run)
+
+
+async def _start_registry(hub: Hub) -> str:
+    """Serve a schema registry on a free port for as long as the hub runs, and return its URL."""
+    from kbroker.registry.api.app import registry_app
+    from kbroker.registry.store import Store
+    from kbroker.web.server import WebServer
+
+    with closing(WebServer(HOST, 0)) as server:
+        await hub.nursery.start(server.serve, registry_app(Store(hub)))
+    return server.url

@@ -44,6 +44,14 @@ def add_companion_options(parser: argparse.ArgumentParser) -> None:
         "its URL",
     )
     parser.add_argument(
+        "--registry",
+        nargs="?",
+        const="8081",
+        metavar="HOST:PORT",
+        help="serve a schema registry at this loopback address (default: port 8081); port 0 picks "
+        "a free port",
+    )
+    parser.add_argument(
         "--metrics",
         metavar="HOST:PORT",
         help="serve /metrics for Prometheus, /health and /ready at this address",
@@ -62,8 +70,8 @@ class Companions:
         """Check the options and read the seed. Raises UserError."""
         self.environment: dict[str, str] = {}  # where programs find the services, once they run
         self._hosted = None
-        options = (arguments.control, arguments.console, arguments.metrics, arguments.seed)
-        if any(each is not None for each in options):
+        options = ("control", "console", "registry", "metrics", "seed")
+        if any(getattr(arguments, each) is not None for each in options):
             from .hosted import Hosted
 
             self._hosted = Hosted(arguments, self.environment)

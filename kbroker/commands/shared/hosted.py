@@ -6,6 +6,7 @@ import json
 import os
 import shutil
 from contextlib import ExitStack, asynccontextmanager, closing
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import trio
@@ -18,6 +19,7 @@ from kbroker.control.seed import read_seed
 from kbroker.local.inputs import UserError
 from kbroker.local.temporary import make_temporary_directory
 from kbroker.local.text_files import read_text
+from kbroker.registry import REGISTRY_URL_VARIABLE, require_registry
 from kbroker.web import (
     CONSOLE_TOKEN_VARIABLE,
     CONSOLE_URL_VARIABLE,
@@ -37,6 +39,7 @@ if TYPE_CHECKING:
     from kbroker.local.cluster.layout import Ports
     from kbroker.local.cluster.running import Task
     from kbroker.node.settings import BrokerSettings
+    from kbroker.web.console.context import Decode
     from kbroker.web.server import WebServer
 
     # Bound servers, each with what creates its application.
@@ -54,6 +57,7 @@ class Hosted:
         self._environment = environment
         self._seed = read_seed(arguments.seed)
         self._started = trio.Event()
+        self._decode: Decode | None = None
         self.console_url: str | None = None
 
     def _bind_services(self, stack: ExitStack) -> Services:
@@ -70,9 +74,28 @@ class Hosted:
             server = stack.enter_context(closing(WebServer(*address)))
             self._environment |= {URL_VARIABLE: server.url, TOKEN_VARIABLE: token}
             services.append((server, lambda hub: Guarded(control_app(hub), token)))
+        if self._arguments.registry is not None:  # before the console, which decodes with it
+            services += self._bind_registry(stack)
         if self._arguments.console is not None:
             services += self._bind_console(stack)
         return services
+
+    def _bind_registry(self, stack: ExitStack) -> Services:
+        require_registry("--registry")
+        from kbroker.registry.api.app import registry_app
+        from kbroker.registry.decoding import decode_stored
+        from kbroker.registry.store import Store
+        from kbroker.web.server import WebServer, loopback_address
+
+        def create_app(hub: Hub) -> ASGIApp:
+            store = Store(hub)
+            self._decode = partial(decode_stored, store)
+            return registry_app(store)
+
+        address = loopback_address(self._arguments.registry, "--registry")
+        server = stack.enter_context(closing(WebServer(*address)))
+        self._environment[REGISTRY_URL_VARIABLE] = server.url
+        return [(server, create_app)]
 
     def _bind_console(self, stack: ExitStack) -> Services:
         require_extra("--console")
@@ -82,7 +105,7 @@ class Hosted:
 
         def create_app(hub: Hub) -> ASGIApp:
             control = None if self._arguments.control is None else hub
-            return console_app(Console(hub.client, control), token)
+            return console_app(Console(hub.client, control, self._decode), token)
 
         token = token_from(CONSOLE_TOKEN_VARIABLE)
         address = loopback_address(self._arguments.console, "--console")

@@ -1,0 +1,120 @@
+"""Routes HTTP requests to the handlers."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final, TypeAlias
+from urllib.parse import unquote
+
+from starlette.applications import Starlette
+from starlette.responses import Response
+from starlette.routing import Route
+
+from kbroker.registry.errors import RegistryError, unsupported
+from kbroker.registry.schema import SCHEMA_BYTES_MAX, TYPES
+from kbroker.web.guards import Guarded
+
+from . import deletion, reads, registration, settings
+from .call import Call
+
+if TYPE_CHECKING:
+    from starlette.requests import Request
+    from starlette.types import ASGIApp
+
+    from kbroker.registry.state import Record, State
+    from kbroker.registry.store import Store
+
+Methods: TypeAlias = dict[str, Callable[[Call], object]]
+
+MEDIA_TYPE: Final = "application/vnd.schemaregistry.v1+json"
+BODY_BYTES_MAX: Final = 2 * SCHEMA_BYTES_MAX
+
+_CONFIG: Final[Methods] = {
+    "GET": settings.get_config,
+    "PUT": settings.set_config,
+    "DELETE": settings.delete_config,
+}
+_MODE: Final[Methods] = {
+    "GET": settings.get_mode,
+    "PUT": settings.set_mode,
+    "DELETE": settings.delete_mode,
+}
+ROUTES: Final[dict[str, Methods]] = {
+    "": {"GET": lambda _: {}},
+    "contexts": {"GET": lambda _: ["."]},
+    "schemas": {"GET": reads.list_schemas},
+    "schemas/types": {"GET": lambda _: TYPES},
+    "schemas/ids/:id": {"GET": reads.get_schema},
+    "schemas/ids/:id/schema": {"GET": lambda call: reads.get_schema(call)["schema"]},
+    "schemas/ids/:id/subjects": {"GET": reads.list_subjects_of_id},
+    "schemas/ids/:id/versions": {"GET": reads.list_versions_of_id},
+    "subjects": {"GET": reads.list_subjects},
+    "subjects/:subject": {"POST": registration.look_up, "DELETE": deletion.delete_subject},
+    "subjects/:subject/versions": {"GET": reads.list_versions, "POST": registration.register},
+    "subjects/:subject/versions/:version": {
+        "GET": reads.get_version,
+        "DELETE": deletion.delete_version,
+    },
+    "subjects/:subject/versions/:version/schema": {
+        "GET": lambda call: reads.get_version(call)["schema"]
+    },
+    "subjects/:subject/versions/:version/referencedby": {"GET": reads.list_referrers},
+    "compatibility/subjects/:subject/versions": {"POST": registration.check_compatibility},
+    "compatibility/subjects/:subject/versions/:version": {"POST": registration.check_compatibility},
+    "config": _CONFIG,
+    "config/:subject": _CONFIG,
+    "mode": _MODE,
+    "mode/:subject": _MODE,
+}
+
+
+def registry_app(store: Store) -> ASGIApp:
+    """Create the application. It needs no token, since stock clients send none."""
+
+    async def respond(request: Request) -> Response:
+        try:
+            return await _respond(store, request)
+        except RegistryError as error:
+            return _error(error.status, error.code, str(error))
+
+    route = Route("/{path:path}", respond, methods=["GET", "POST", "PUT", "DELETE"])
+    return Guarded(Starlette(routes=[route]), None, body_bytes_max=BODY_BYTES_MAX)
+
+
+def find_route(raw_path: str) -> tuple[Methods, dict[str, str]]:
+    """Return a path's handlers and parameters. Raises RegistryError if it is out of scope."""
+    # Split before decoding: the subjects of Protobuf imports contain slashes.
+    segments = list(map(unquote, raw_path.strip("/").split("/")))
+    for pattern, methods in ROUTES.items():
+        names = pattern.split("/")
+        if len(names) == len(segments):
+            pairs = list(zip(names, segments, strict=True))
+            if all(name.startswith(":") or name == given for name, given in pairs):
+                return methods, {name[1:]: given for name, given in pairs if name.startswith(":")}
+    if segments[0] in ("contexts", "exporters", "dek-registry"):
+        raise unsupported(segments[0])
+    return {}, {}
+
+
+async def _respond(store: Store, request: Request) -> Response:
+    methods, path = find_route(request.scope["raw_path"].decode(errors="replace"))
+    method = "GET" if request.method == "HEAD" else request.method
+    if not methods:
+        return _error(404, 404, "HTTP 404 Not Found")
+    if method not in methods:
+        return _error(405, 405, "HTTP 405 Method Not Allowed")
+    content = await request.body()
+
+    def decide(state: State) -> tuple[str, list[Record]]:
+        call = Call(state, path, request.query_params, content)
+        result = methods[method](call)
+        return result if isinstance(result, str) else json.dumps(result), call.records
+
+    text = (await store.read(decide))[0] if method == "GET" else await store.change(decide)
+    return Response(text, media_type=MEDIA_TYPE)
+
+
+def _error(status: int, code: int, message: str) -> Response:
+    content = json.dumps({"error_code": code, "message": message})
+    return Response(content, status, media_type=MEDIA_TYPE)

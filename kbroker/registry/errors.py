@@ -1,0 +1,50 @@
+"""The registry's errors, with the codes of Confluent's REST API."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+
+
+class Code(IntEnum):
+    """An `error_code`. Its first three digits are the HTTP status."""
+
+    BAD_REQUEST = 400
+    INCOMPATIBLE = 409
+    UNPROCESSABLE = 422
+    SUBJECT_NOT_FOUND = 40401
+    VERSION_NOT_FOUND = 40402
+    SCHEMA_NOT_FOUND = 40403
+    SUBJECT_SOFT_DELETED = 40404
+    SUBJECT_NOT_SOFT_DELETED = 40405
+    VERSION_SOFT_DELETED = 40406
+    VERSION_NOT_SOFT_DELETED = 40407
+    NO_SUBJECT_LEVEL = 40408
+    NO_SUBJECT_MODE = 40409
+    INVALID_SCHEMA = 42201
+    INVALID_VERSION = 42202
+    INVALID_LEVEL = 42203
+    INVALID_MODE = 42204
+    NOT_PERMITTED = 42205
+    REFERENCE_EXISTS = 42206
+    INVALID_SUBJECT = 42208
+    SCHEMA_TOO_LARGE = 42209
+    STORE_FAILED = 50001
+    TIMED_OUT = 50002
+
+
+class RegistryError(Exception):
+    """A request is refused or has failed."""
+
+    def __init__(self, code: Code, message: str) -> None:
+        super().__init__(message)
+        self.code = code
+        self.status = int(str(code.value)[:3])
+
+
+class InvalidSchema(RegistryError):
+    def __init__(self, reason: str) -> None:
+        super().__init__(Code.INVALID_SCHEMA, f"Invalid schema: {reason:.1000}")
+
+
+def unsupported(what: str) -> RegistryError:
+    return RegistryError(Code.UNPROCESSABLE, f"kbroker's registry does not support {what}.")

@@ -1,0 +1,69 @@
+"""Two ways to send the registry a request: over HTTP, and straight to its handlers."""
+
+import json
+from contextlib import closing
+from http.client import HTTPConnection
+from urllib.parse import parse_qsl
+
+from kbroker.registry.api.app import find_route
+from kbroker.registry.api.call import Call
+from kbroker.registry.errors import RegistryError
+from kbroker.registry.state import State
+
+
+def record(name="R", **types):
+    """Build an Avro record. A type given as (type, default) has a default."""
+    fields = [
+        {"name": n, "type": t[0], "default": t[1]} if type(t) is tuple else {"name": n, "type": t}
+        for n, t in types.items()
+    ]
+    return {"type": "record", "name": name, "fields": fields}
+
+
+def reference(name, subject, version=1):
+    return [{"name": name, "subject": subject, "version": version}]
+
+
+class Client:
+    """Returns the JSON of a response, or the code of an error, whose message it keeps."""
+
+    def __call__(self, request, **body):
+        if not isinstance(body.get("schema", ""), str):
+            body["schema"] = json.dumps(body["schema"])
+        result = self.send(*request.split(" "), json.dumps(body).encode())
+        if isinstance(result, dict) and "error_code" in result:
+            self.message = result["message"]
+            return result["error_code"]
+        return result
+
+    def register(self, subject, schema, kind=None, **body):
+        result = self(f"POST /subjects/{subject}/versions", schema=schema, schemaType=kind, **body)
+        return result["id"] if isinstance(result, dict) else result
+
+
+class Direct(Client):
+    def __init__(self):
+        self.state = State()
+        self.state.writer = "test"
+
+    def send(self, method, target, content):
+        path, _, query = target.partition("?")
+        try:
+            methods, parameters = find_route(path)
+            call = Call(self.state, parameters, dict(parse_qsl(query)), content)
+            result = methods[method](call)
+        except RegistryError as error:
+            return {"error_code": error.code, "message": str(error)}
+        for key, value in call.records:
+            self.state.replay(key, value)
+        return result
+
+
+class Http(Client):
+    def __init__(self, url):
+        self.address = url.removeprefix("http://")
+
+    def send(self, method, target, content, **headers):
+        with closing(HTTPConnection(self.address, timeout=90)) as connection:
+            connection.request(method, target, content, headers)
+            return json.load(connection.getresponse())

@@ -1,0 +1,108 @@
+"""The registry beside real brokers: its topic, resets, failures and decoding."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from kbroker import testing
+from kbroker.registry.decoding import Decoder
+from tests.kbroker.registry.clients import Http, record, reference
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def shared():
+    with testing.broker(registry=True) as kafka:
+        yield kafka
+
+
+@pytest.fixture
+def api(shared):
+    shared.reset()
+    return Http(shared.registry_url)
+
+
+def test_concurrent_registrations_get_different_ids(api):
+    with ThreadPoolExecutor(8) as pool:
+        ids = pool.map(lambda n: api.register(f"s{n}", record(f"R{n}")), range(16))
+    assert sorted(ids) == list(range(1, 17))
+
+
+def test_snapshots_and_resets_include_schemas(api, shared):
+    api.register("a", record("A"))
+    api("PUT /config", compatibility="FULL")
+    saved = shared.snapshot()
+    assert api.register("b", record("B")) == 2
+    shared.reset()
+    assert api("GET /subjects") == []
+    shared.restore(saved)
+    assert (api("GET /subjects"), api("GET /config")) == (["a"], {"compatibilityLevel": "FULL"})
+
+
+def test_an_id_is_not_given_again_after_compaction(api, shared):
+    api.register("a", record("A"))
+    api("DELETE /subjects/a")
+    api("DELETE /subjects/a?permanent=true")
+    shared.produce("_schemas", [{"key": "no JSON", "value": "x"}])
+    shared.compact("_schemas")
+    shared.restore(shared.snapshot())
+    assert api.register("b", record("B")) == 2
+
+
+def test_without_a_broker_only_changes_fail(api, shared):
+    api.register("a", record("A"))
+    shared.kill()
+    assert (api("GET /subjects"), api.register("a", record("A"))) == (["a"], 1)
+    assert api.register("b", record("B")) == 50001
+    shared.start()
+    assert api.register("b", record("B")) == 2
+
+
+def test_a_second_registry_fences_the_first(api, shared):
+    api.register("a", record("A"))
+    second = Http(shared._remote.call("start_service", {"service": "registry"})["url"])
+    assert second.register("b", record("B")) == 2
+    assert api.register("c", record("C")) == 50001
+    assert "Another registry" in api.message
+    assert second.register("d", record("D")) == 3
+    assert b'"c"' not in b"".join(each.key for each in shared.records("_schemas"))
+
+
+def test_a_topic_that_would_lose_schemas_is_refused(api, shared):
+    shared.create_topics(["_schemas:1"])
+    assert api.register("a", record()) == 50001
+    assert "cleanup.policy=compact" in api.message
+
+
+def test_http_errors(api):
+    assert (api("GET /nothing"), api("PUT /subjects"), api("GET /")) == (404, 405, {})
+    assert api.send("PUT", "/config", b"{")["error_code"] == 400
+    assert api.send("PUT", "/config", bytes(3 << 20))["error"] == "ContentTooLarge"
+    assert api.send("GET", "/", b"", Origin="null")["error"] == "Forbidden"
+
+
+def test_decoding(api, shared):
+    api.register("a%2Fb", record("Day", day={"type": "int", "logicalType": "date"}))
+    outer = record(at="Day", raw=["null", "bytes"])
+    api.register("outer", outer, references=reference("Day", "a/b"))
+    api.register("nulls", {"type": "array", "items": "null"})
+    decode = Decoder(shared.registry_url).decode
+    assert decode(b"\0\0\0\0\2" + b"\2\2\2\xff") == '{"at":{"day":"1970-01-02"},"raw":"ÿ"}'
+    assert decode(b"plain text") is decode((7).to_bytes(8)) is None
+    for rest in (b"\2\2", b"\1\2\2", b"\x09", b"\3\xfe\xff\xff\xff\x7f"):
+        with pytest.raises(ValueError, match=f"Cannot decode with schema {rest[0]}"):
+            decode(bytes(4) + rest)
+
+
+def test_the_registry_outlives_the_leader_of_its_topic():
+    with testing.cluster(registry=True) as kafka:
+        api = Http(kafka.registry_url)
+        assert api.register("a", record("A")) == 1, api.message
+        kafka.nodes[kafka.move_leader("_schemas") - 1].stop()
+        assert api.register("b", record("B")) == 2, api.message
+
+
+def test_in_process():
+    with testing.broker(registry=True, in_process=True) as kafka:
+        assert Http(kafka.registry_url).register("a", record()) == 1
