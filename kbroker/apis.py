@@ -1,6 +1,6 @@
 """The API table. Each row is one API that the broker serves.
 
-No other place says which APIs are served: ApiVersions, dispatch, the README's table and the tests
+No other place says which APIs are served: ApiVersions, dispatch, docs/apis.md and the tests
 read this table. A broker that answers as an older release serves what that release has of it.
 
 An API's handler and messages are imported at its first request, which keeps the start short.
