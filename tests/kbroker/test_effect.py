@@ -483,18 +483,6 @@ REFUSED = {
 # What they do takes other nodes, real sockets, or a controller that is away: the tests of the parts
 # that read them show it.
 ELSEWHERE = {
-    "group.consumer.assignors",
-    "group.consumer.heartbeat.interval.ms",
-    "group.consumer.max.assignment.interval.ms",
-    "group.consumer.max.heartbeat.interval.ms",
-    "group.consumer.max.session.timeout.ms",
-    "group.consumer.max.size",
-    "group.consumer.migration.policy",
-    "group.consumer.min.assignment.interval.ms",
-    "group.consumer.min.heartbeat.interval.ms",
-    "group.consumer.min.session.timeout.ms",
-    "group.consumer.regex.refresh.interval.ms",
-    "group.consumer.session.timeout.ms",
     "group.coordinator.rebalance.protocols",
     "add.partitions.to.txn.retry.backoff.max.ms",
     "add.partitions.to.txn.retry.backoff.ms",
@@ -592,10 +580,9 @@ def test_every_key_with_a_sentence_is_tried() -> None:
     # The tests in authentication/ cover these, which need a listener with TLS or SASL.
     secure = ("ssl.", "sasl.", "delegation.", "connections.max.reauth", "connection.failed.auth")
     documented = {name for name in documented if not name.startswith(secure)}
-    # See coordinators/group/streams/.
-    documented -= {name for name in documented if name.startswith("group.streams.")}
-    # coordinators/share/test_keys.py makes the same check for these.
-    documented -= {name for name in documented if name.startswith(("group.share.", "share."))}
+    # test_keys.py in coordinators/group/ and coordinators/share/ makes the same check for these.
+    of_groups = ("group.consumer.", "group.streams.", "group.share.", "share.")
+    documented -= {name for name in documented if name.startswith(of_groups)}
     assert tried | ELSEWHERE == documented - (dynamic - tried)
     assert not tried & ELSEWHERE
 

@@ -228,6 +228,8 @@ def test_a_wrong_rule_is_explained_and_changes_nothing(kafka, clients):
         ({"api": "Produce"}, "needs an effect"),
         ({"error": "INVALID_RECORD", "no_response": True}, "only one of"),
         ({"api": "Produce", "group": "g", "delay": 1}, "Produce requests name no group"),
+        ({"api": "SaslHandshake", "delay": 1}, "Logins pass neither the fault rules"),
+        ({"api": "SaslAuthenticate", "delay": 1}, "Logins pass neither the fault rules"),
         ({"node": 7, "delay": 1}, "There is no node 7"),
         ({"delay": 1, "count": 0}, "count must be at least 1"),
         ({"delay": 1, "count": True}, "count must be a whole number"),

@@ -1,10 +1,15 @@
 """Starts commands that serve HTTP, and sends them requests."""
 
+import json
 import subprocess
 import sys
 from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 from urllib.parse import urlsplit
+
+from prometheus_client.parser import text_string_to_metric_families
+
+from tests.kbroker.control.clients import QUICK
 
 KBROKER = [sys.executable, "-m", "kbroker"]
 SMALL = "--set=offsets.topic.num.partitions=1"
@@ -30,3 +35,25 @@ def fetch(url, path, body=None, **headers):
         connection.request("GET" if body is None else "POST", path, body, headers)
         response = connection.getresponse()
         return response.status, response.read().decode(), response.headers
+
+
+class Served:
+    def __init__(self, variables):
+        self.variables = variables
+        self.url = variables["KBROKER_METRICS_URL"]
+        self.config = {"bootstrap.servers": variables["KAFKA_BOOTSTRAP_SERVERS"], **QUICK}
+
+    def total(self, ending, **labels):
+        """Add up the samples whose names end so. A label that is None must be absent."""
+        return sum(
+            each.value
+            for family in text_string_to_metric_families(fetch(self.url, "/metrics")[1])
+            for each in family.samples
+            if each.name.endswith(f"_{ending}")
+            and all(each.labels.get(name) == value for name, value in labels.items())
+        )
+
+    def control(self, name, **fields):
+        url, token = (self.variables[f"KBROKER_CONTROL_{each}"] for each in ("URL", "TOKEN"))
+        response = fetch(url, f"/v1/{name}", json.dumps(fields), Authorization=f"Bearer {token}")
+        assert response[0] == 200, response

@@ -1,41 +1,17 @@
 """What a broker counts, and its probes. compat/web has Prometheus and a cluster."""
 
-import json
 from pathlib import Path
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient
-from prometheus_client.parser import text_string_to_metric_families
+from confluent_kafka.admin import AdminClient, NewTopic
 
 from kbroker.metrics.families import FAMILIES
-from tests.kbroker.control.clients import QUICK, TIMEOUT_S, send, until
+from tests.kbroker.control.clients import TIMEOUT_S, send, until
 
-from .serving import SMALL, fetch, started
+from .serving import SMALL, Served, fetch, started
 
 pytestmark = pytest.mark.slow
-
-
-class Served:
-    def __init__(self, variables):
-        self.variables = variables
-        self.url = variables["KBROKER_METRICS_URL"]
-        self.config = {"bootstrap.servers": variables["KAFKA_BOOTSTRAP_SERVERS"], **QUICK}
-
-    def total(self, ending, **labels):
-        """Add up the samples whose names end so. A label that is None must be absent."""
-        return sum(
-            each.value
-            for family in text_string_to_metric_families(fetch(self.url, "/metrics")[1])
-            for each in family.samples
-            if each.name.endswith(f"_{ending}")
-            and all(each.labels.get(name) == value for name, value in labels.items())
-        )
-
-    def control(self, name, **fields):
-        url, token = (self.variables[f"KBROKER_CONTROL_{each}"] for each in ("URL", "TOKEN"))
-        response = fetch(url, f"/v1/{name}", json.dumps(fields), Authorization=f"Bearer {token}")
-        assert response[0] == 200, response
 
 
 @pytest.fixture(scope="module")
@@ -123,6 +99,26 @@ def test_a_stopped_broker_is_healthy_and_not_ready(served):
     served.control("start")
     assert fetch(served.url, "/ready")[0] == 200
     assert served.total("node_up") == 1
+
+
+@pytest.mark.full
+def test_partitions_are_offline_while_their_only_replica_is_stopped(tmp_path):
+    options = ["--listen=127.0.0.1:0", "--metrics=0", "--control=0", f"--data={tmp_path}", SMALL]
+    with started("cluster", "start", *options) as variables:
+        cluster = Served(variables)
+        admin = AdminClient(cluster.config)
+        topic = NewTopic("t", 3, replica_assignment=[[1], [3], [3]])
+        admin.create_topics([topic])["t"].result(TIMEOUT_S)
+        consumer = Consumer(cluster.config | {"group.id": "g"})
+        consumer.commit(offsets=[TopicPartition("t", n, 0) for n in range(3)], asynchronous=False)
+        consumer.close()
+        assert send(Producer(cluster.config), "t", "a", partition=0) is None
+
+        cluster.control("stop", node=3)
+        until(lambda: cluster.total("offlinepartitionscount", node="1") == 2)
+        until(lambda: cluster.total("lag", consumergroup="g") == 1)  # of the partition that is left
+        cluster.control("start", node=3)
+        until(lambda: cluster.total("offlinepartitionscount") == 0)
 
 
 def test_a_loopback_server_refuses_other_host_names(served):
