@@ -67,6 +67,7 @@ ASKED = pytest.StashKey[set[tuple[int, int]]]()
 
 # Tests want groups to form at once; everything else is as a user finds it.
 SETTINGS = {"group.initial.rebalance.delay.ms": "0"}
+LONGEST = ("compat/replication/", "compat/guides/", "compat/differential/", "compat/files/")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -132,6 +133,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         others = [item for item in items if item.path.relative_to(folder).parts[0] not in JUDGES]
         items[:] = [item for item in items if item not in others]
         config.hook.pytest_deselected(items=others)
+    # Under xdist, the longest tests start first so that the workers finish together.
+    items.sort(key=lambda item: not item.nodeid.startswith(LONGEST))
     for item in items:
         why = _not_judged(item) if bootstrap else None
         if why:
