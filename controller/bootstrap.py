@@ -63,8 +63,9 @@ def bootstrap_batches(
     voters: VoterSet | None = None,
     credentials: Iterable[Message] = (),
 ) -> list[NewBatch]:
-    """The contents of the file; `timestamp_ms` is what its header says. `voters`: the first ones of
-    a quorum whose voters can change. `credentials`: the records of the first SCRAM users.
+    """Return the batches of the bootstrap file, with `timestamp_ms` in its header.
+
+    `voters` are the first voters of a dynamic quorum, and `credentials` the first SCRAM users.
     """
     from .snapshot import snapshot_batches
 

@@ -25,7 +25,7 @@ class ImageDelta:
     topics_created: dict[bytes, TopicImage] = field(default_factory=dict)
     topics_deleted: dict[bytes, TopicImage] = field(default_factory=dict)
     partitions_changed: dict[bytes, set[int]] = field(default_factory=dict)
-    """Topic id -> partitions, those of new topics included, those of deleted ones not."""
+    """The changed partitions by topic id, including new topics and excluding deleted ones."""
     configs_changed: dict[tuple[int, str], dict[str, str | None]] = field(default_factory=dict)
     """(resource type, name) -> key -> new value, None where it was deleted."""
     brokers_changed: set[int] = field(default_factory=set)

@@ -337,9 +337,9 @@ def set_producer(
 def payload(
     batch: memoryview, header: BatchHeader, max_bytes: int = DECOMPRESSED_BYTES_MAX
 ) -> bytes:
-    """The records section of `batch`, decompressed.
+    """Return the decompressed records section of `batch`.
 
-    InvalidRecord if its codec is unknown, its stream broken, or it expands beyond `max_bytes`.
+    Raises InvalidRecord if the codec is unknown, the stream is corrupt, or it exceeds `max_bytes`.
     """
     if not header.attributes & CODEC_MASK:
         return bytes(batch[HEADER : header.size_bytes])  # nothing expands, so no limit applies

@@ -126,8 +126,7 @@ class LogDir:
         keeps_synced: bool = False,
         is_copy: bool = False,
     ) -> Log:
-        """The partition's log, made if there is none. `keeps_synced` and `is_copy` as in
-        `log_opening.open_log`.
+        """Open or create the partition's log. See `log_opening.open_log` for the options.
 
         A directory of the same name that belongs to another topic id is set aside, not deleted.
         Raises DiskError, CorruptFile or CaseCollision.

@@ -53,7 +53,7 @@ class Progress:
     last_fetch_leader_end: int = -1
     last_caught_up_ms: int = -1
     told_ms: int = NEVER_TOLD
-    """When it last showed that it knows its leader."""
+    """The time at which the replica last showed that it knows this leader."""
 
 
 class Tracker:

@@ -18,7 +18,7 @@ TOKEN_MAX = (1 << 31) - 1  # the range of correlation ids
 
 class _UnderWay(NamedTuple):
     token: int | None
-    """None: it has ended, and the next one has to wait."""
+    """None if the request has ended and the next one must wait for the backoff."""
     message: Request | None
     until_ms: int
 

@@ -15,10 +15,10 @@ if TYPE_CHECKING:
 
 
 NEVER = 1 << 62
-"""A deadline that does not come, milliseconds."""
+"""A deadline, in milliseconds, that is never reached."""
 
 TURNS_A_TIMEOUT = 20
-"""In how many turns voters can follow each other before others would stand by themselves."""
+"""The number of slots within an election timeout in which voters take turns to be candidates."""
 
 
 class Unattached(NamedTuple):

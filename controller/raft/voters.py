@@ -9,7 +9,7 @@ if TYPE_CHECKING:
 
 
 KRAFT_VERSIONS: Final = (0, 1)
-"""The lowest and the highest that this software knows."""
+"""The lowest and highest kraft.version that kbroker supports."""
 
 
 class ReplicaKey(NamedTuple):

@@ -32,10 +32,10 @@ RESPONSE_BYTES_MAX = 256 * 1024 * 1024
 _SIZE = Struct(">i")
 _TLS_ALERT = b"\x15\x03"  # as a size, this is above RESPONSE_BYTES_MAX
 
-# The range this client speaks, where it is not all that the schemas have: above these versions
-# topics go by id, a transaction takes in partitions by itself and changes the producer's epoch at
-# its end; below these coordinators are looked up one at a time, groups have no state, only client
-# metrics are listed, and a downgrade is not told from an upgrade.
+# The version ranges that this client uses, where narrower than the schemas'. In higher versions,
+# topics are identified by id, and transactions add partitions implicitly and bump the producer
+# epoch when they end. In lower versions, coordinators are looked up one at a time, groups have no
+# state, only client metrics are listed, and there is no upgrade type.
 COMMAND_VERSIONS: Mapping[int, tuple[int, int]] = {
     ApiKey.PRODUCE: (3, 11),
     ApiKey.FETCH: (4, 12),
@@ -78,7 +78,7 @@ class LoginStream:
 
 
 class Connection:
-    """Made by `open`; `close` it. Any failure closes it: `is_open` tells."""
+    """A connection created by `open`. The caller must `close` it; any failure also does."""
 
     def __init__(
         self, stream: Stream, address: str, spoken: Mapping[int, tuple[int, int]], timeout_s: float
@@ -136,8 +136,10 @@ class Connection:
         *,
         timeout_s: float | None = None,
     ) -> ResponseT:
-        """The response. Disconnected, or ClientError where the broker lacks the API or the request
-        cannot hold what it is given. `timeout_s`: of this request, if not as of all.
+        """Send a request and return its response. `timeout_s` overrides the default timeout.
+
+        Raises Disconnected if the connection fails, and ClientError if the broker lacks the API or
+        the request cannot be encoded.
         """
         assert request.API_KEY is not None
         version = self.version(request.API_KEY)
@@ -158,7 +160,7 @@ class Connection:
             ) from error
 
     async def tell(self, request: Message) -> None:
-        """Send a request that has no answer (Produce with acks=0). Errors as of `ask`."""
+        """Send a request that has no response (Produce with acks=0). Raises like `ask`."""
         assert request.API_KEY is not None
         version = self.version(request.API_KEY)
         payload = _encoded(request, request.API_KEY, version)
@@ -173,7 +175,7 @@ class Connection:
             await self._stream.aclose()
 
     def version(self, api_key: int) -> int:
-        """In which both sides speak. Unsupported if there is none."""
+        """Return the API's highest common version. Raises Unsupported if there is none."""
         api = API_TABLE[api_key]
         low, high = self._spoken.get(api_key, (api.min_version, api.max_version))
         if api_key not in self._spoken and api.latest_version_unstable:
@@ -193,7 +195,7 @@ class Connection:
         )
         for version in (3, 0):
             body = await self._exchange(request, ApiKey.API_VERSIONS, version)
-            # An older broker answers in the shape of v0, whose first field is the error code.
+            # An older broker responds in the v0 format, whose first field is the error code.
             if version and body[4:6] == ErrorCode.UNSUPPORTED_VERSION.to_bytes(2, "big"):
                 continue
             try:
@@ -228,7 +230,7 @@ class Connection:
     async def _exchange(
         self, request: Message, api_key: int, version: int, timeout_s: float | None = None
     ) -> memoryview:
-        """One request and its answer (header and body)."""
+        """Send one request and return the bytes of its response, header included."""
         payload = _encoded(request, api_key, version)
         within_s = self._timeout_s if timeout_s is None else timeout_s
         body = await self._in_turn(api_key, version, payload, within_s, is_answered=True)
@@ -238,10 +240,10 @@ class Connection:
     async def _in_turn(
         self, api_key: int, version: int, payload: bytes, timeout_s: float, *, is_answered: bool
     ) -> memoryview | None:
-        """Send a request when those before it are done, and receive the answer if it has one.
+        """Send a request once earlier ones are done, and receive its response if it has one.
 
-        What stops half-way, even by cancellation, spoils the connection for the next one and closes
-        it.
+        Any interruption, even cancellation, closes the connection, because it is unusable
+        afterwards.
         """
         if self._turn.locked():
             await self._turn.acquire()
@@ -282,7 +284,7 @@ class Connection:
             raise ClientError(f"The broker at {self.address} needs TLS.")
         if not _SIZE.size <= size <= RESPONSE_BYTES_MAX:
             raise ClientError(f"{self.address} does not speak Kafka's protocol.")
-        missing = _SIZE.size + size - len(received)  # nobody sends more than was asked for
+        missing = _SIZE.size + size - len(received)  # no second response can follow
         if missing > 0:
             parts = [received]
             while missing > 0:
@@ -320,7 +322,7 @@ def _encoded(request: Message, api_key: int, version: int) -> bytes:
 
 
 async def is_served(host: str, port: int, connect: Connect) -> bool:
-    """False if the host is there, and nobody listens at the port. It may take for ever."""
+    """Return False if the host refuses connections to the port. There is no timeout."""
     try:
         stream = await connect(host, port)
     except OSError as error:
@@ -330,7 +332,7 @@ async def is_served(host: str, port: int, connect: Connect) -> bool:
 
 
 def _first_cause(error: BaseException) -> BaseException:
-    """Trio says that all attempts failed; why the first one did lies below."""
+    """Unwrap Trio's "all attempts failed" error to the cause of the first failure."""
     while not (isinstance(error, OSError) and error.errno):
         if isinstance(error, BaseExceptionGroup):
             error = error.exceptions[0]
@@ -344,5 +346,5 @@ def _first_cause(error: BaseException) -> BaseException:
 def _reason(error: BaseException) -> str:
     if not (isinstance(error, OSError) and error.errno):
         return str(error)
-    # Name resolution has numbers of its own, below 0.
+    # Name resolution errors have their own, negative, codes.
     return os.strerror(error.errno) if error.errno > 0 else error.strerror or str(error)

@@ -24,7 +24,7 @@ T = TypeVar("T")
 
 # Without a controller, a broker looks for one for longer than a person wants to wait.
 PATIENCE_S: Final = 3.0
-BROKERS_ASKED: Final = 2  # the first may be cut off from the others
+BROKERS_ASKED: Final = 2  # the first may be isolated
 
 
 async def ask_controller(cluster: Cluster, ask: Callable[[], Awaitable[T]]) -> T | None:

@@ -32,7 +32,7 @@ class Endpoint(NamedTuple):
 
 
 def client_listeners(config: BrokerConfig) -> tuple[Endpoint, ...]:
-    """The listeners that serve clients, in their order; ConfigError."""
+    """Return the client listeners in order. Raises ConfigError if they are invalid."""
     endpoints = _endpoints(config, "listeners", config.listeners)
     known = {*(endpoint.name for endpoint in endpoints), *config.controller_listener_names}
     for name in config.early_start_listeners or ():
@@ -51,14 +51,16 @@ def client_listeners(config: BrokerConfig) -> tuple[Endpoint, ...]:
 
 
 def controller_listeners(config: BrokerConfig) -> tuple[Endpoint, ...]:
-    """The listeners that serve brokers and other controllers; ConfigError."""
+    """Return the controller listeners. Raises ConfigError if they are invalid."""
     endpoints = _endpoints(config, "listeners", config.listeners)
     return tuple(each for each in endpoints if each.name in config.controller_listener_names)
 
 
 def controller_addresses(config: BrokerConfig) -> tuple[Endpoint, ...]:
-    """Where other nodes find this controller: what is advertised, else the listener itself, whose
-    host may be every interface. ConfigError.
+    """Return the advertised address of each controller listener.
+
+    The default is the listener itself, whose host may be a wildcard. Raises ConfigError if the
+    listeners are invalid.
     """
     entries = config.advertised_listeners or ()
     advertised = {e.name: e for e in _endpoints(config, "advertised.listeners", entries)}
@@ -66,14 +68,12 @@ def controller_addresses(config: BrokerConfig) -> tuple[Endpoint, ...]:
 
 
 def reachable(host: str) -> str:
-    """By what name others find a listener of this host: where that is every interface, by that of
-    this machine, as in Apache Kafka.
-    """
+    """Return `host`, or for a wildcard this machine's name, as Apache Kafka does."""
     return socket.getfqdn() if host in ("", *_EVERY_INTERFACE) else host
 
 
 def has_client_listener(config: BrokerConfig) -> bool:
-    """Whether there is a listener that is not the controller's; ConfigError."""
+    """Return True if any listener is not a controller's. Raises ConfigError if one is invalid."""
     return len(controller_listeners(config)) < len(config.listeners)
 
 
@@ -106,7 +106,11 @@ def protocol_code(config: BrokerConfig, listener: str) -> int:
 
 
 def advertised_listeners(config: BrokerConfig) -> dict[str, Endpoint]:
-    """By listener name, what clients are told; no entry: what they dialled. ConfigError."""
+    """Return the endpoints advertised to clients, by listener name.
+
+    A listener without an entry advertises the address that the client dialled. Raises ConfigError
+    if the listeners are invalid.
+    """
     listeners = client_listeners(config)
     entries = config.advertised_listeners
     if entries is None:
@@ -143,13 +147,13 @@ def _of_clients(config: BrokerConfig, endpoints: list[Endpoint]) -> tuple[Endpoi
 
 
 def inter_broker_listener(config: BrokerConfig) -> str:
-    """The name of the listener on which brokers find each other."""
+    """Return the name of the listener that brokers use to reach each other."""
     name = config.inter_broker_listener_name
     return config.security_inter_broker_protocol if name is None else name.upper()
 
 
 def _check_inter_broker(config: BrokerConfig, advertised: tuple[Endpoint, ...]) -> None:
-    """The listener that brokers would use among themselves is one of those that are advertised."""
+    """Raise ConfigError unless the inter-broker listener is valid and advertised."""
     name = inter_broker_listener(config)
     if config.inter_broker_listener_name is not None:
         if "security.inter.broker.protocol" in config.static:

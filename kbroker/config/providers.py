@@ -22,7 +22,7 @@ _CLASSES = "org.apache.kafka.common.config.provider."
 _VARIABLE = r"\$\{([^}]*?):(([^}]*?):)?([^}]*?)\}"
 
 Lookup = Callable[[str, str], str | None]
-"""The value at (path, key); None where it is not. ConfigError."""
+"""Returns the value at (path, key), or None if there is none. May raise ConfigError."""
 
 
 def resolve(settings: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, str]:

@@ -32,7 +32,7 @@ _TIMESTAMP_TYPES = {
 
 
 class GivenRecord(NamedTuple):
-    """A record to write; None where the line leaves the partition or the time to others."""
+    """A record to produce. The timestamp and partition are None if the line omits them."""
 
     key: bytes | None
     value: bytes | None

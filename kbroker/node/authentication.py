@@ -57,7 +57,10 @@ class NodeAuthentication:
         image: Callable[[], MetadataImage],
         clock: Clock,
     ) -> None:
-        """Raises ConfigError for invalid settings."""
+        """Read the configuration.
+
+        Raises ConfigError for invalid settings.
+        """
         self._config = config
         self._protocols = secure_listeners(config)
         self._complaints = Complaints(trio.current_time)

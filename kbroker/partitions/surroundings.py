@@ -47,10 +47,10 @@ class PartitionStore(Protocol):
     """The part of `log_dirs.store.LogStore` that partitions use."""
 
     unsaved_high_watermarks: dict[Partition, None]
-    """Where a partition adds itself when its high watermark has changed."""
+    """The partitions whose high watermark has changed. Each adds itself."""
 
     on_full: Callable[[Partition], None]
-    """Called when there was no room for what was to be appended."""
+    """Called when an append fails because the disk is full."""
 
     def release_descriptors(self) -> bool:
         """Have other logs close files, since this one could not open one."""

@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.message import Message
 
-    # The response, or who will have it: others while the connection goes on (Later), or a task
-    # while it waits. None where the request has no response.
+    # A response, a Later (the connection keeps reading), a coroutine (the connection waits), or
+    # None if the request has no response.
     Result = Message | Later[Any] | Coroutine[Any, Any, Message | Later[Any] | None] | None
     Handle = Callable[[Any, RequestContext], Result]
     # (request, version, code, message) -> the response; None if no response can carry the code.
@@ -45,7 +45,7 @@ class Api:
     max_version: int
     load: Callable[[], Handler]
     advertised_min_version: int
-    is_advertised: bool  # ApiVersions tells of it
+    is_advertised: bool  # listed in ApiVersions
     rule: str  # who may send it: `module:function` in `kbroker.authorization`, OPEN or IN_HANDLER
 
     @property

@@ -23,14 +23,14 @@ from kbroker.local.systems import why_unsupported
 from .channel import Channel
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed
 
-# The process that was started ends by itself in time, and says why; this is for when it cannot.
+# A fallback: the child normally times out by itself and reports why.
 TIMEOUT_S = max(START_TIMEOUT_S, STOP_TIMEOUT_S) + 10.0
 LAST_WORDS_MAX = 10_000
 NO_SIGNAL = getattr(_socket, "MSG_NOSIGNAL", 0)
 
 
 class _System:
-    """Taken at import; functions of a class are not looked for by those who patch modules."""
+    """System functions captured at import. Tools that patch modules do not look in classes."""
 
     close = staticmethod(os.close)
     getcwd = staticmethod(os.getcwd)
@@ -44,7 +44,7 @@ class _System:
 
 
 def launch() -> Link:
-    """A process that waits for a request. BrokerFailed."""
+    """Launch a process that waits for a request. Raises BrokerFailed if it cannot start."""
     try:
         return _the_template().launch()
     except OSError:  # it has been killed
@@ -56,7 +56,7 @@ def launch() -> Link:
 
 
 def gone(words: str) -> BrokerFailed:
-    """What a process is told by that has ended and has not said why."""
+    """Build the error for a process that exited without giving a reason."""
     error = BrokerFailed("The broker's process ended without an error message.")
     if words:
         error.add_note(words)
@@ -110,8 +110,8 @@ class _Template:
                 sys.executable,
                 _template_command(),
                 os.environ,
-                # In this order none takes the place of one that is still needed, be it that the
-                # first descriptors were free.
+                # This order overwrites no descriptor that is still needed, even if 0 to 2 were
+                # free.
                 file_actions=[
                     (os.POSIX_SPAWN_DUP2, theirs.fileno(), 0),
                     (os.POSIX_SPAWN_DUP2, their_words, 2),
@@ -130,7 +130,7 @@ class _Template:
             _System.close(their_words)
 
     def launch(self) -> Link:
-        """OSError where the template has gone."""
+        """Ask the template for a new process. Raises OSError if the template is gone."""
         ours, theirs = _socket.socketpair()
         rights = array.array("i", [theirs.fileno()])
         try:
@@ -155,17 +155,17 @@ class _Template:
         return ""
 
     def end(self) -> None:
-        """Returns when the process has gone, with all its brokers."""
-        if self._owner == _System.getpid():  # not a process that was forked from there
+        """Stop the template, and wait until it and all its brokers have exited."""
+        if self._owner == _System.getpid():  # not in a fork of the owner
             self._control.settimeout(TIMEOUT_S)
             try:
                 self._control.shutdown(_socket.SHUT_WR)
-                self._control.recv(1)  # nothing, once it has gone
+                self._control.recv(1)  # EOF once it has exited
             except TimeoutError:
                 _System.kill(self._pid, signal.SIGKILL)
             except OSError:  # it has gone already
                 pass
-            with suppress(ChildProcessError):  # somebody waits for every child of this process
+            with suppress(ChildProcessError):  # other code may reap all children
                 _System.waitpid(self._pid, 0)
         self._control.close()
         _System.close(self._words)
@@ -195,11 +195,11 @@ class Link:
 
 
 _LOCK = threading.Lock()
-_templates: list[_Template] = []  # this process's, or none
+_templates: list[_Template] = []  # at most one
 
 
 def _the_template(*, is_gone: bool = False) -> _Template:
-    """The one of this process, started where there is none, or `is_gone`. BrokerFailed."""
+    """Return the template, starting one if needed or `is_gone`. Raises BrokerFailed on failure."""
     with _LOCK:
         if is_gone:
             _end_template()

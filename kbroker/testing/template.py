@@ -45,7 +45,7 @@ WATCHDOG_STATUS = 1  # faulthandler's
 
 @dataclass(frozen=True, slots=True)
 class _Copy:
-    """A broker's process, as the template sees it; in the copy itself: what it is to do."""
+    """A forked broker process: the template's handle, and the fork's own job."""
 
     socket: socket.socket
     request: Message
@@ -56,13 +56,13 @@ class _Copy:
         return Channel(self.socket.recv, self.socket.sendall)
 
     def end(self) -> None:
-        """As if the test had asked for no more: the broker stops."""
+        """Stop the broker as if the test had closed the channel."""
         with suppress(OSError):  # the test has gone
             self.socket.shutdown(socket.SHUT_RD)
 
 
 def main() -> None:
-    """Until the process that started this one is gone."""
+    """Run the template until its parent exits."""
     template = _Template(socket.socket(fileno=0))
     work = template.run()
     status = 0
@@ -72,7 +72,7 @@ def main() -> None:
         except BaseException:
             sys.excepthook(*sys.exc_info())  # to the output, which the template passes on
             status = 2
-    # No destructors, no atexit: what they would tidy away is the template's, or gone.
+    # Skip destructors and atexit: their resources are the template's, or already gone.
     os._exit(status)
 
 
@@ -97,11 +97,14 @@ class _Template:
         self._selector.register(self._wakeup[0], selectors.EVENT_READ)
 
     def run(self) -> _Copy | None:
-        """Returns in each copy, with its work, and once in the template, when it is to end."""
+        """Fork brokers on request.
+
+        Return the job in each fork, and None in the exiting template.
+        """
         warmup.for_a_start()
         self._keep()
         gc.enable()  # the launcher starts this process with the collector off
-        # A process forked by the test's may hold the other end for longer than the test's lives.
+        # A fork of the test's process may keep the socket open after the test has exited.
         while self._is_wanted and os.getppid() == self._parent:
             if self._wait():
                 data, descriptors, _, _ = socket.recv_fds(self._control, 1, 1)
@@ -118,7 +121,7 @@ class _Template:
         return None
 
     def _wait(self) -> bool:
-        """For a short while at most: whether a broker is asked for, or nobody is left to ask."""
+        """Wait briefly. Return True if the control socket has a request or has closed."""
         ready = self._selector.select(PARENT_CHECK_S if self._warming is None else 0)
         if not ready:
             self._warm()
@@ -135,18 +138,18 @@ class _Template:
             self._keep()
 
     def _keep(self) -> None:
-        """A look for garbage in a copy would touch, and so copy, all that there is here."""
+        """Freeze the heap, or a collection in a fork would touch, and so copy, every object."""
         gc.collect()
         gc.freeze()
 
     def _start(self, asked: socket.socket) -> _Copy | None:
-        """Its work in the copy, None in the template."""
+        """Fork a broker. Return its job in the fork, and None in the template."""
         asked.settimeout(REQUEST_TIMEOUT_S)
         try:
             request = Channel(asked.recv, asked.sendall).receive()
         except OSError:
             request = None
-        if request is None:  # whoever asked is gone
+        if request is None:  # the requester is gone
             asked.close()
             return None
         asked.settimeout(None)
@@ -178,7 +181,7 @@ class _Template:
         asked.close()
 
     def _forget(self) -> None:
-        """In the copy: what is the template's alone."""
+        """Release the template's sockets and signal handlers in the fork."""
         signal.set_wakeup_fd(-1)
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         self._selector.close()
@@ -197,7 +200,7 @@ class _Template:
                 self._finish(self._copies.pop(pid), os.waitstatus_to_exitcode(status))
 
     def _finish(self, copy: _Copy, status: int) -> None:
-        """The copy has ended: tidy up after one that could not, and let the test see the end."""
+        """Close an exited fork's socket. If it crashed, report that and clean up first."""
         if status != 0:
             message = {"failed": _why(status), "trace": _tail(copy.directory), "log": []}
             copy.socket.settimeout(REPORT_TIMEOUT_S)
@@ -208,7 +211,7 @@ class _Template:
         copy.socket.close()
 
     def _end(self) -> None:
-        """Stop the copies as their tests would, and kill those that do not."""
+        """Stop the forks as their tests would, and kill those that do not exit."""
         for pid, copy in self._copies.items():
             copy.end()
             os.kill(pid, signal.SIGCONT)  # a test may have paused it
@@ -227,7 +230,7 @@ class _Template:
 
 
 def make_directory(request: Message) -> str:
-    """A new one where the test has its temporary files. OSError."""
+    """Create a directory among the test's temporary files. Raises OSError on failure."""
     root = os.path.join(request["directory"] or "/", temporary_root(request["environment"]))
     directory = f"{root}/kbroker-{os.urandom(6).hex()}"
     os.mkdir(directory, 0o700)
@@ -243,7 +246,7 @@ def _why(status: int) -> str:
 
 
 def _tail(directory: str) -> str:
-    """The end of what the process printed."""
+    """Return the end of the process's output."""
     try:
         with open(f"{directory}/{OUTPUT}", "rb") as output:
             output.seek(max(0, os.fstat(output.fileno()).st_size - OUTPUT_MAX))

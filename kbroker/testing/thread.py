@@ -59,7 +59,7 @@ class BrokerThread:
         self._thread.start()
 
     def wait(self) -> Started:
-        """Until it serves clients."""
+        """Wait until the broker serves clients."""
         if not self._is_up.wait(START_TIMEOUT_S):
             raise BrokerFailed(f"The broker did not start within {START_TIMEOUT_S:.0f} s.")
         if self._started is None:
@@ -79,7 +79,7 @@ class BrokerThread:
             raise BrokerFailed(has_failed(self._error)) from self._error
 
     def kill(self) -> None:
-        """As near to it as a thread comes: it ends without a word to the other nodes."""
+        """Approximate a kill: cancel the broker without notifying the other nodes."""
         self.resume()
         if self._token is not None:
             with suppress(trio.RunFinishedError):
@@ -87,7 +87,7 @@ class BrokerThread:
         self._thread.join(STOP_TIMEOUT_S)
 
     def pause(self) -> None:
-        """Hold up the event loop."""
+        """Block the broker's event loop."""
         assert self._token is not None
         self._may_run.clear()
         self._token.run_sync_soon(self._may_run.wait)
@@ -96,7 +96,7 @@ class BrokerThread:
         self._may_run.set()
 
     def end(self) -> None:
-        """Without care for its data. BrokerFailed where it has failed."""
+        """Kill the broker. Raises BrokerFailed if it had failed."""
         self.kill()
         if self._error is not None:
             raise BrokerFailed(has_failed(self._error)) from self._error
@@ -104,7 +104,7 @@ class BrokerThread:
     def _run(self) -> None:
         try:
             trio.run(self._serve)
-        except BaseException as error:  # the thread's edge: start or stop raises it
+        except BaseException as error:  # re-raised by start or stop
             self._error = error
         finally:
             self._is_up.set()

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     from kbroker.wire.message import Message
 
-# What a start writes, and the first topic.
+# The records written at startup and for the first topic.
 RECORDS: tuple[type[Message], ...] = (
     BeginTransactionRecord,
     BrokerRegistrationChangeRecord,
@@ -46,7 +46,7 @@ RECORDS: tuple[type[Message], ...] = (
     TopicRecord,
 )
 
-# What every producer and consumer asks.
+# The APIs that every producer and consumer uses.
 ASKED = frozenset(
     {
         ApiKey.PRODUCE,
@@ -67,11 +67,11 @@ ASKED = frozenset(
 
 
 def for_a_start() -> None:
-    """A tenth of a second at most: the first broker waits for it."""
+    """Warm up what startup needs. Takes at most 0.1 s, since the first broker waits for it."""
     load_handlers()
     import_module("kbroker.controller.snapshot")
     import_module("kbroker.controller.state.cluster_stop")
-    "localhost".encode("idna")  # the resolver's, which comes with its first use
+    "localhost".encode("idna")  # loads the codec that the resolver needs
     for record in RECORDS:
         for version in range(record.MIN_VERSION, record.MAX_VERSION + 1):
             chunk_encoder(record, version)
@@ -90,7 +90,7 @@ def for_security() -> None:
 
 
 def for_clients() -> Iterator[None]:
-    """In small steps, for when there is nothing else to do; the newest versions first."""
+    """Build client codecs, newest versions first, in small steps that can run when idle."""
     rows = [api for api in apis_of(DEFAULT) if api.key in ASKED]
     for age in range(max(api.max_version for api in rows) + 1):
         for api in rows:

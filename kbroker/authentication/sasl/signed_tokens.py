@@ -44,7 +44,10 @@ class SignedValidator:
     def __init__(
         self, settings: SecuritySettings, jaas_options: Mapping[str, str], clock: Clock
     ) -> None:
-        """Raises ConfigError if the JWKS URL, the issuer or the audience is missing."""
+        """Read the configuration.
+
+        Raises ConfigError if the JWKS URL, the issuer or the audience is missing.
+        """
         self._endpoint = Endpoint(settings, Keys.sasl_oauthbearer_jwks_endpoint_url, jaas_options)
         issuer, audience = (
             Keys.sasl_oauthbearer_expected_issuer,

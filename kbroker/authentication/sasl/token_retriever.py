@@ -30,7 +30,10 @@ class TokenRetriever:
     """The counterpart of Kafka's OAuthBearerLoginCallbackHandler."""
 
     def __init__(self, settings: SecuritySettings, jaas: Jaas, clock: Clock) -> None:
-        """Raises ConfigError if the URL or the client's credentials are missing."""
+        """Read the configuration.
+
+        Raises ConfigError if the URL or the client's credentials are missing.
+        """
         settings.class_name(
             Keys.sasl_oauthbearer_jwt_retriever_class,
             f"{JAVA_PACKAGE}.oauthbearer.ClientCredentialsJwtRetriever",

@@ -26,7 +26,10 @@ class UnsecuredValidator:
     """Checks the times and the scope of an unsigned token."""
 
     def __init__(self, jaas: Jaas, clock: Clock) -> None:
-        """Raises ConfigError if the login module is missing or has an invalid option."""
+        """Read the configuration.
+
+        Raises ConfigError if the login module is missing or has an invalid option.
+        """
         options = options_after("unsecuredValidator", jaas)
         self._principal_claim = options.get("PrincipalClaimName", "").strip() or "sub"
         self._scope_claim = options.get("ScopeClaimName", "").strip() or "scope"
@@ -54,7 +57,10 @@ class UnsecuredIssuer:
     """Creates tokens from the `unsecuredLogin...` options."""
 
     def __init__(self, jaas: Jaas, clock: Clock) -> None:
-        """Raises ConfigError if the login module is missing or has an invalid option."""
+        """Read the configuration.
+
+        Raises ConfigError if the login module is missing or has an invalid option.
+        """
         self._clock = clock
         self._lifetime_s = _whole_number(jaas, "unsecuredLoginLifetimeSeconds", 3600)
         self._claims: dict[str, object] = {**options_after("unsecuredLoginStringClaim_", jaas)}

@@ -53,7 +53,7 @@ class PrincipalRules:
     """The rules of `ssl.principal.mapping.rules`."""
 
     def __init__(self, text: str) -> None:
-        """Raises ValueError if a rule is malformed."""
+        """Parse the mapping rules. Raises ValueError if a rule is malformed."""
         self._rules: list[_Rule | None] = []  # None is DEFAULT
         rest = text.strip()
         while rest:

@@ -27,7 +27,10 @@ class TlsServer:
     """A listener's context and principal rules. New stores make a new TlsServer."""
 
     def __init__(self, settings: SecuritySettings, protocol: str) -> None:
-        """Raises ConfigError for an invalid store, password or rule."""
+        """Read the configuration.
+
+        Raises ConfigError for an invalid store, password or rule.
+        """
         identities = load_identities(settings)
         if not identities:
             raise settings.error(

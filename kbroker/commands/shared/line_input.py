@@ -24,7 +24,7 @@ class Source:
     """Where lines come from."""
 
     def __init__(self, path: str | None) -> None:
-        """A file, or standard input. UserError."""
+        """Open `path`, or use standard input if it is None. Raises UserError if that fails."""
         self._name = "Standard input" if path is None else f"--file {path}"
         try:
             self._descriptor = (
@@ -36,15 +36,15 @@ class Source:
 
     @property
     def size_bytes(self) -> int | None:
-        """Of a regular file."""
+        """The input's size, or None unless it is a regular file."""
         found = os.fstat(self._descriptor)
         return found.st_size if stat.S_ISREG(found.st_mode) else None
 
     def read_some(self) -> bytes:
-        """What is there, waiting for at least a byte; empty at the end. UserError.
+        """Read the available input, waiting for at least one byte. Returns b"" at the end.
 
-        It is sent at once: a typed line, or of a pipe, which gives 64 KiB in one go, as much as
-        waits.
+        A typed line is returned at once. A pipe yields only 64 KiB per read, so reading continues
+        while more is ready. Raises UserError if reading fails.
         """
         try:
             data = os.read(self._descriptor, READ_BYTES)
@@ -56,7 +56,7 @@ class Source:
         while parts[-1] and size < READ_BYTES and self._has_more():
             try:
                 parts.append(os.read(self._descriptor, READ_BYTES - size))
-            except OSError:  # the next call meets it too, when this much has been sent
+            except OSError:  # the next call reports it, once this data is sent
                 break
             size += len(parts[-1])
         return b"".join(parts)
@@ -79,7 +79,10 @@ class LineSplitter:
         self._count = 0
 
     def lines(self, data: bytes) -> Iterator[bytes]:
-        """Empty `data` is the end, where the last line may lack its own. UserError."""
+        """Yield the lines that `data` completes. Raises UserError if a line is too long.
+
+        Empty `data` marks the end of the input, where the last line needs no newline.
+        """
         if self._transcoder is None:
             yield from self._split(data)
             return

@@ -88,7 +88,10 @@ class GroupAdministration(Coordinator[GroupShard]):
         entry_class: Callable[..., T],
         deadline_s: float,
     ) -> list[T]:
-        """Groups of one partition, as committed records say; what was loaded must be committed."""
+        """Describe one partition's groups from committed state.
+
+        Waits until the records read during loading are committed.
+        """
         try:
             partition = self._runtime.partition(index)
             if isinstance(partition, ErrorCode):
@@ -105,7 +108,7 @@ class GroupAdministration(Coordinator[GroupShard]):
         return [entry_class(group_id=each, error_code=error) for each in ids]
 
     async def list_groups(self, states: list[str], types: list[str]) -> ListGroupsResponse:
-        """Of this broker's partitions. Filters are case-insensitive, empty ones let all through."""
+        """List this broker's groups. Filters are case-insensitive, and empty ones match all."""
         if self._runtime.is_loading:
             return ListGroupsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         wanted_states = {state.strip().lower() for state in states}
@@ -142,9 +145,7 @@ class GroupAdministration(Coordinator[GroupShard]):
     def delete_groups(
         self, group_ids: list[str]
     ) -> Coroutine[Any, Any, list[DeletableGroupResult]]:
-        """Partition by partition, and there in the order of a HashSet, as Kafka answers; each
-        once.
-        """
+        """Delete each group once. Results are in Kafka's order: by partition, then HashSet."""
         decided: list[_Deletions] = []
         by_partition, failed = self._by_partition(list(dict.fromkeys(group_ids)))
         for index, unordered in by_partition:
@@ -188,8 +189,9 @@ class GroupAdministration(Coordinator[GroupShard]):
     def _by_partition(
         self, group_ids: list[str]
     ) -> tuple[list[tuple[int, list[str]]], dict[str, ErrorCode]]:
-        """The ids of each partition, in the order of Kafka's map from TopicPartition; and those
-        whose partition cannot be told.
+        """Group ids by partition, in the order of Kafka's TopicPartition map.
+
+        Also returns an error for each id whose partition cannot be determined.
         """
         ids: dict[int, list[str]] = {}
         failed: dict[str, ErrorCode] = {}
@@ -203,7 +205,7 @@ class GroupAdministration(Coordinator[GroupShard]):
 
 
 class _Deletions(NamedTuple):
-    """Of one partition, and what they wait for."""
+    """One partition's deletion results, and the offset whose commit they wait for."""
 
     results: list[DeletableGroupResult]
     partition: GroupPartition | None = None

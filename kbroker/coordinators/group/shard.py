@@ -73,8 +73,8 @@ VERSION_WITH_GROUP_NOT_FOUND_IN_TRANSACTIONS = 6  # of TxnOffsetCommit
 VERSION_WITH_STALE_EPOCH_IN_TRANSACTIONS = 6
 VERSION_WITH_GROUP_NOT_FOUND_ON_DESCRIBE = 6
 
-# A clean-up may take many milliseconds, in which nobody is served, and partitions are often loaded
-# together.
+# Cleanups are staggered: each may block requests for many milliseconds, and partitions are often
+# loaded together.
 CLEANUPS_APART_MS = 100
 
 
@@ -152,8 +152,10 @@ class GroupShard:
     def decide_commit(
         self, request: OffsetCommitRequest, api_version: int, now: Now, writer: Writer | None = None
     ) -> GroupResult[OffsetCommitResponse] | ErrorCode:
-        """An error code if the group refuses all of it. With a `writer` the offsets are part of its
-        transaction, and `api_version` is that of TxnOffsetCommit.
+        """Decide an offset commit, or return an error code if the group refuses all of it.
+
+        With a `writer`, the offsets are part of its transaction, and `api_version` is that of
+        TxnOffsetCommit.
         """
         result = self._decide_commit(request, api_version, now, is_transactional=writer is not None)
         if writer is not None and not isinstance(result, ErrorCode):
@@ -173,8 +175,8 @@ class GroupShard:
                 ):
                     return ErrorCode.GROUP_ID_NOT_FOUND
                 return ErrorCode.ILLEGAL_GENERATION
-            # An admin, or a consumer that assigns itself: replay makes a group that only holds
-            # offsets.
+            # An admin client, or a consumer with a manual assignment. Replay creates a group that
+            # only holds offsets.
             return self.offsets.decide_commit(request, now)
         if not isinstance(group, ClassicGroup):
             error = self.modern.rules_of(group).validate_commit(
@@ -201,9 +203,7 @@ class GroupShard:
         require_stable: bool,
         committed_end: int = LATEST,
     ) -> OffsetFetchResponseGroup:
-        """As records below `committed_end` say. A group that nobody knows has no offsets: that is
-        no error.
-        """
+        """Fetch offsets as of `committed_end`. An unknown group has none, which is no error."""
         group_id, topics = request.group_id, request.topics
         if group := self.modern.committed_group(group_id, committed_end):
             error = self.modern.rules_of(group).validate_fetch(group, request)
@@ -226,7 +226,7 @@ class GroupShard:
             result.response = OffsetDeleteResponse(error_code=ErrorCode.GROUP_ID_NOT_FOUND)
             return result
         if isinstance(group, ClassicGroup) and not (group.is_empty or group.uses_consumer_protocol):
-            # Nobody knows what such members are using.
+            # The subscriptions of such members are unknown.
             result.response = OffsetDeleteResponse(error_code=ErrorCode.NON_EMPTY_GROUP)
             return result
         topics = []
@@ -259,8 +259,9 @@ class GroupShard:
     def describe(
         self, group_id: str, api_version: int, *, committed_end: int = LATEST
     ) -> DescribedGroup:
-        """If records below `committed_end` say that it is there; what its members do is told before
-        its record is committed, as in Kafka.
+        """Describe a group if it exists as of `committed_end`.
+
+        As in Kafka, its members' state is reported even before its record is committed.
         """
         group = self._classic.committed_group(group_id, committed_end)
         other = self.modern.committed_group(group_id, committed_end)
@@ -276,7 +277,7 @@ class GroupShard:
     def list_groups(
         self, states: set[str], types: set[str], *, committed_end: int = LATEST
     ) -> list[ListedGroup]:
-        """`states` and `types` in lower case; an empty set lets everything through."""
+        """List the groups that match the lower-case filters. An empty filter matches all."""
         if "not_ready" in states:  # Kafka's spelling of NotReady in this filter
             states = states | {"notready"}
         found = {
@@ -314,7 +315,7 @@ class GroupShard:
         return result
 
     def decide_topics_deleted(self, deleted: Mapping[str, bytes], now: Now) -> GroupResult[None]:
-        """`deleted`: their ids by name."""
+        """Remove the offsets of deleted topics. `deleted` maps their names to their ids."""
         return Result(now, rest=self.offsets.removals_of_topics(deleted))
 
     # --- time
@@ -334,7 +335,7 @@ class GroupShard:
                 return self._classic.on_deadline(event, now)
 
     def _expired(self, now: Now) -> Iterator[list[Record]]:
-        """Tombstones for offsets whose retention is over, and for empty groups that hold none."""
+        """Yield tombstones for expired offsets, and for empty groups left without offsets."""
         for group_id in [*self.groups, *self.modern.groups]:
             has_more = True
             while has_more and (group := self.group(group_id)) is not None:
@@ -349,7 +350,7 @@ class GroupShard:
         interval_ms = self._config.offsets_retention_check_interval_ms
         self._deadlines.set(self._cleanup, now.timer_ms + interval_ms + later_ms)
 
-    # --- what became of records
+    # --- outcomes of writes
 
     def committed(self, on_commit: OnCommit, now: Now) -> GroupResult[Any]:
         return self._classic.committed(on_commit, now)
@@ -364,8 +365,9 @@ class GroupShard:
     def replay_written(
         self, result: GroupResult[Any], first_offset: int, committed_end: int
     ) -> None:
-        """Apply what a decision has written, but for GroupStored: a live group is ahead of its own
-        record, as it knows who is waiting.
+        """Apply a decision's records, except GroupStored.
+
+        A live group is ahead of its own record, since it also tracks parked requests.
         """
         producer_id = NO_PRODUCER if result.writer is None else result.writer.producer_id
         for offset, record in enumerate(result.records, first_offset):
@@ -428,12 +430,12 @@ class GroupShard:
     def end_transaction(
         self, producer_id: int, *, is_commit: bool, offset: int = 0, committed_end: int = LATEST
     ) -> None:
-        """A marker is in the log at `offset`. What is below `committed_end` is committed."""
+        """Apply the marker at `offset`. Records below `committed_end` are committed."""
         self.offsets.end_transaction(
             producer_id, is_commit=is_commit, marker_offset=offset, committed_end=committed_end
         )
 
-    # --- life
+    # --- lifecycle
 
     def summary(self) -> str:
         return count_text(len(self.groups) + len(self.modern.groups), "group")

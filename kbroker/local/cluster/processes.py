@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from .files import NodeFiles
 
 POLL_S: Final = 0.2
-# Until somebody handles them: a launcher that ended here would leave its nodes alone.
+# Blocked until handlers are installed: a launcher that exited now would orphan its nodes.
 HELD_BACK: Final = (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 
@@ -36,7 +36,7 @@ class NodeProcess:
     """One node as the process that launched it sees it."""
 
     def __init__(self, files: NodeFiles, pid: int, output: int, log: ProcessLog) -> None:
-        """`output`: the node's standard output, which ends when the process does."""
+        """Track a node. `output` is its standard output, which closes when it exits."""
         self.files = files
         self.pid: int | None = pid  # None while the node is gone
         self._output = output
@@ -47,11 +47,11 @@ class NodeProcess:
         return self.files.id
 
     async def wait_ready(self) -> bool:
-        """Whether it serves clients now; False: it has ended."""
+        """Wait until the node serves clients. Return False if it exits first."""
         return bool(await self._read())
 
     async def wait_end(self) -> str:
-        """Of the process that was launched; how it ended, as the rest of a sentence about it."""
+        """Wait for the launched process to exit, and return a phrase such as "has stopped"."""
         assert self.pid is not None
         while await self._read():
             pass
@@ -61,7 +61,7 @@ class NodeProcess:
         return describe_ending(status)
 
     async def wait_return(self) -> None:
-        """Until somebody has started the node again."""
+        """Wait until the node has been restarted externally."""
         while True:
             self.pid = self._running()
             if self.pid is not None:
@@ -69,7 +69,7 @@ class NodeProcess:
             await trio.sleep(POLL_S)
 
     async def wait_end_of_other(self) -> None:
-        """Of the process that somebody else has started."""
+        """Wait for an externally started process of this node to exit."""
         while True:
             if self._running() is None:
                 self.pid = None
@@ -83,7 +83,7 @@ class NodeProcess:
                 os.kill(self.pid, signal.SIGCONT)  # it may have been stopped
 
     def abandon(self) -> None:
-        """In a fork: it is somebody else's."""
+        """Close the inherited pipe to this node in a forked sibling."""
         os.close(self._output)
 
     @property
@@ -106,12 +106,13 @@ class NodeProcess:
 
 
 def launch(nodes: Sequence[NodeFiles], cluster_id: str) -> list[NodeProcess] | NodeFiles:
-    """The processes of all nodes; in each of these: which node it is to `become`. UserError.
+    """Fork a process for each node. Raises UserError if that fails.
 
-    Comes before the first thread and the first event loop, which a fork would not copy.
+    The parent gets the processes, and each child gets the node that it must `become`. Call this
+    before starting a thread or an event loop, which a fork would not copy.
     """
     load_handlers()  # once for all nodes
-    gc.freeze()  # a look for garbage in a node would touch, and so copy, all that there is here
+    gc.freeze()  # a collection in a child would touch, and so copy, every object
     signal.pthread_sigmask(signal.SIG_BLOCK, HELD_BACK)
     launcher = os.getpid()
     launched: list[NodeProcess] = []
@@ -138,18 +139,16 @@ def launch(nodes: Sequence[NodeFiles], cluster_id: str) -> list[NodeProcess] | N
 
 
 def become(node: NodeFiles, serve: Callable[[str], int]) -> int:
-    """Runs the node in this process until it is stopped; the exit status."""
+    """Run the node in this process until it stops, and return the exit status."""
     show_command(["kbroker", "serve", "--config", node.config])
-    # Where the environment counts, the file has it.
+    # The file already has the settings from the environment that apply.
     for variable in read_environment(os.environ).variables.values():
         del os.environ[variable]
     return serve(node.config)
 
 
 def _part_from(launcher: int, output: int, log: ProcessLog) -> None:
-    """In the fork: keep nothing of the launcher's, above all not its terminal, where Ctrl-C is for
-    the launcher alone.
-    """
+    """Detach the child from the launcher and its terminal, so Ctrl-C reaches only the launcher."""
     leave_terminal(output, log)
     end_with(launcher)
     signal.pthread_sigmask(signal.SIG_UNBLOCK, HELD_BACK)

@@ -45,10 +45,11 @@ def run_cluster(
     topics: Sequence[TopicArgument] = (),
     around: Callable[[], AbstractAsyncContextManager[None]] = nullcontext,
 ) -> int | None:
-    """The status of `task`, None if a signal came before all nodes served clients. UserError.
+    """Start a cluster, run `task` and return its exit status.
 
-    Returns in each node's process too, with the node's exit status. Without a directory the data
-    is temporary, and the nodes are killed at the end: they have nothing to put in order.
+    Returns None if a signal arrives before all nodes serve clients. Also returns in each node's
+    process, with that node's exit status. Without `directory`, the data is temporary and the nodes
+    are killed at the end. Raises UserError if the cluster cannot start.
     The launcher enters `around` before it waits for the nodes, and leaves it after their end.
     """
     path = directory if directory is not None else make_temporary_directory()

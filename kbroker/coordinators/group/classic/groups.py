@@ -110,8 +110,10 @@ class ClassicGroups:
     def failed(
         self, on_commit: OnCommit, error: ErrorCode, now: Now, *, is_appended: bool
     ) -> GroupResult[Any]:
-        """The records could not be appended, so undo what was done in advance; or they were, but
-        are not committed in time, so that nobody can rely on them.
+        """Handle a failed write.
+
+        If the records were not appended, undo the changes made in advance. If they were appended
+        but not committed in time, they cannot be relied on.
         """
         result: GroupResult[Any] = Result(now)
         group = on_commit.group
