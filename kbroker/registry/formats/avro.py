@@ -5,14 +5,15 @@ from __future__ import annotations
 import io
 import math
 import struct
+import warnings
 from datetime import date, time
-from typing import TYPE_CHECKING, Final, Self
+from typing import TYPE_CHECKING, Any, Final, Self
 
 from avro.compatibility import ReaderWriterCompatibilityChecker, SchemaCompatibilityType
-from avro.errors import AvroException
+from avro.errors import AvroException, IgnoredLogicalType
 from avro.io import BinaryDecoder, DatumReader
 from avro.name import Names
-from avro.schema import Schema, make_avsc_object
+from avro.schema import RecordSchema, Schema, make_avsc_object
 
 from kbroker.registry.schema import compact_json, load_json
 
@@ -21,6 +22,8 @@ if TYPE_CHECKING:
 
     from .parsed import Imports
 
+STEPS_MAX: Final = 200_000
+FIELD_PAIRS_PER_STEP: Final = 200
 VALUES_MAX: Final = 200_000  # in a record: a few bytes can announce an endless array of nulls
 # The library lets Python's own errors through when its input has an unexpected shape.
 _ERRORS: Final = (AvroException, TypeError, AttributeError, LookupError, ArithmeticError)
@@ -31,6 +34,8 @@ class AvroSchema:
 
     def __init__(self, text: str, imports: Imports) -> None:
         document, names = load_json(text), Names()
+        # Unknown logical types are valid, but a test's filters can turn the warning into an error.
+        warnings.simplefilter("ignore", IgnoredLogicalType)
         try:
             for imported in dict.fromkeys(content for _, content in imports):
                 make_avsc_object(load_json(imported), names)
@@ -40,7 +45,7 @@ class AvroSchema:
         self.text = self.serialized = compact_json(document)
 
     def compare(self, writer: Self) -> Iterator[str]:
-        checker = ReaderWriterCompatibilityChecker()  # type: ignore[no-untyped-call]
+        checker = _BoundedChecker()  # type: ignore[no-untyped-call]
         try:
             result = checker.get_compatibility(self._schema, writer._schema)
         except _ERRORS as error:
@@ -61,6 +66,20 @@ class AvroSchema:
         if stream.read(1):
             raise ValueError("there are bytes after the end of the value")
         return _json_value(value)
+
+
+class _BoundedChecker(ReaderWriterCompatibilityChecker):
+    """Raises RecursionError after STEPS_MAX: wide unions and records take quadratic time."""
+
+    _steps = 0
+
+    def calculate_compatibility(self, reader: Schema, writer: Schema, location: list[str]) -> Any:
+        self._steps += 1
+        if isinstance(reader, RecordSchema) and isinstance(writer, RecordSchema):
+            self._steps += len(reader.fields) * len(writer.fields) // FIELD_PAIRS_PER_STEP
+        if self._steps > STEPS_MAX:
+            raise RecursionError
+        return super().calculate_compatibility(reader, writer, location)
 
 
 class _BoundedReader(DatumReader):

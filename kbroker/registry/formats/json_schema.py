@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import json
+from itertools import islice
 from typing import TYPE_CHECKING, Any, Self
 from urllib.parse import urljoin
 
 from jsonschema import Draft3Validator, Draft7Validator
 from jsonschema.exceptions import best_match
-from jsonschema.validators import validator_for
-from referencing import Registry, Resource
+from jsonschema.validators import extend, validator_for
+from referencing import Registry, Resource, Specification
 from referencing.exceptions import Unresolvable
 from referencing.jsonschema import DRAFT7, specification_with
 
@@ -54,19 +55,39 @@ class JsonSchema:
 def _validate(document: Any, draft: Any) -> None:
     if draft is Draft3Validator:
         raise ValueError("draft 3 of JSON Schema is not supported.")
-    # Not check_schema, which would refuse patterns that are valid outside Python.
-    if (error := best_match(draft(draft.META_SCHEMA).iter_errors(document))) is not None:
+    # Not check_schema, which would refuse patterns that are valid outside Python, and take
+    # quadratic time to find duplicates in an enum.
+    meta = {key: value for key, value in draft.META_SCHEMA.items() if key != "$schema"}
+    validator = extend(draft, {"uniqueItems": lambda *_: None})(meta)
+    if (error := best_match(islice(validator.iter_errors(document), 1))) is not None:
         raise ValueError(f"{error.json_path}: {error.message}")
+
+
+def _resource(document: Any, draft: Any) -> Resource[Any]:
+    dialect = specification_with(validator_for(document, draft).META_SCHEMA["$schema"], DRAFT7)
+
+    def children(node: Any) -> list[Any]:
+        # The library stumbles over booleans in draft 4, and over `dependencies` of mixed kinds.
+        rest = dict(node) if isinstance(node, dict) else {}
+        found = [*rest.pop("dependencies", {}).values(), *dialect.subresources_of(rest)]
+        return [each for each in found if isinstance(each, dict)]
+
+    return Specification(  # type: ignore[call-arg]
+        name=dialect.name,
+        id_of=dialect.id_of,
+        subresources_of=children,
+        anchors_in=lambda _, node: dialect.anchors_in(node),
+        maybe_in_subresource=dialect.maybe_in_subresource,
+    ).create_resource(document)
 
 
 def _link(document: Any, imports: Imports) -> None:
     """Validate a document, and replace the value of each `$ref` in reach with its Target."""
     draft = validator_for(document, Draft7Validator)
     _validate(document, draft)
-    dialect = specification_with(draft.META_SCHEMA["$schema"], DRAFT7)
-    root = dialect.create_resource(document)
+    root = _resource(document, draft)
     base = root.id() or ""
-    resources = [(name, Resource.from_contents(load_json(t), dialect)) for name, t in imports]
+    resources = [(name, _resource(load_json(t), draft)) for name, t in imports]
     resources += [(urljoin(base, name), resource) for name, resource in resources]
     registry: Registry[Any] = Registry().with_resources([*resources, (base, root)]).crawl()
     # A $ref can lead to a place that the meta-schema does not cover, so targets come last and are
@@ -87,8 +108,7 @@ def _link(document: Any, imports: Imports) -> None:
             found = resolver.lookup(node["$ref"])
             targets.append((found.contents, found.resolver))
             links.append((node, Target(found.contents)))
-        for child in Resource.from_contents(node, dialect).subresources():
-            if isinstance(child.contents, dict):
-                inside.append((child.contents, resolver.in_subresource(child)))
+        for child in _resource(node, draft).subresources():
+            inside.append((child.contents, resolver.in_subresource(child)))
     for node, target in links:
         node["$ref"] = target

@@ -88,7 +88,7 @@ def _compare_presence(new: dict[int, Any], old: dict[int, Any], name: str) -> It
     for number, field in old.items():
         if number not in new and _is_required(field):
             yield f"REQUIRED_FIELD_REMOVED: {name}.{field.name}"
-        if oneof_index(field) in kept and (number not in new or oneof_index(new[number]) is None):
+        if number not in new and oneof_index(field) in kept:
             yield f"ONEOF_FIELD_REMOVED: {name}.{field.name}"
 
 

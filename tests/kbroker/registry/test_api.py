@@ -102,6 +102,18 @@ def test_compatibility_levels(api, level, accepted):
     assert api.register("s", candidates["d"]) == (3 if "d" in accepted else 409)
 
 
+def test_an_unknown_logical_type_is_valid(api):
+    assert api.register("s", {"type": "long", "logicalType": "fortnights"}) == 1
+
+
+@pytest.mark.slow
+def test_a_comparison_that_would_take_too_long_is_refused(api):
+    fields = {f"f{number}": "int" for number in range(6500)}
+    api.register("s", record(last="int", **fields))
+    assert api.register("s", record(**fields)) == 409
+    assert "cannot be decided" in api.message
+
+
 def test_soft_and_hard_delete(api):
     api.register("s", V1)
     api.register("s", V2)

@@ -62,6 +62,21 @@ def test_a_change_behind_a_reference_is_seen(api):
     assert api.register("s", outer, "JSON", references=reference("n.json", "n", 1)) == 409
 
 
+@pytest.mark.parametrize(
+    "draft",
+    [
+        "http://json-schema.org/draft-04/schema#",
+        "http://json-schema.org/draft-07/schema#",
+        "https://json-schema.org/draft/2020-12/schema",
+    ],
+)
+def test_drafts(api, draft):
+    base = closed(a={"$ref": "#/$defs/a"}) | {"dependencies": {"a": {}, "b": ["a"]}}
+    targets = INTEGER, NUMBER, STRING, {"items": {"type": 1}}
+    versions = (base | {"$schema": draft, "$defs": {"a": each}} for each in targets)
+    assert [api.register("s", each, "JSON") for each in versions] == [1, 2, 409, 42201]
+
+
 def test_a_file_is_no_reference(api, tmp_path):
     (tmp_path / "s.json").write_text("{}")
     assert api.register("s", {"$ref": (tmp_path / "s.json").as_uri()}, "JSON") == 42201

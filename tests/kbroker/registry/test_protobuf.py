@@ -54,6 +54,7 @@ def test_compatibility(api):
         (f"optional {a}", "optional uint64 renamed = 1; optional string new = 2;", None),
         (f"optional {a}", "", None),
         (f"optional {a}", f"oneof o {{ {a} {b} }}", None),
+        (f"oneof o {{ {a} {b} }}", f"oneof o {{ {a} }} optional {b}", None),
         ("optional string a = 1;", "repeated bytes a = 1;", None),
         ("map<int32, int32> a = 1;", "map<int32, int64> b = 1;", None),
         ("map<int32, int32> a = 1;", "map<int32, string> a = 1;", "FIELD_KIND_CHANGED"),

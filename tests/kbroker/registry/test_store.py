@@ -1,11 +1,14 @@
 """The registry beside real brokers: its topic, resets, failures and decoding."""
 
+import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from kbroker import testing
 from kbroker.registry.decoding import Decoder
+from kbroker.registry.schema import Schema
+from kbroker.registry.state import Version
 from tests.kbroker.registry.clients import Http, record, reference
 
 pytestmark = pytest.mark.slow
@@ -69,6 +72,16 @@ def test_a_second_registry_fences_the_first(api, shared):
     assert b'"c"' not in b"".join(each.key for each in shared.records("_schemas"))
 
 
+@pytest.mark.parametrize(("is_own", "subjects"), [(True, ["a", "b", "late"]), (False, ["a", "b"])])
+def test_a_late_write_counts_unless_its_writer_was_replaced(api, shared, is_own, subjects):
+    api.register("a", record("A"))
+    headers = dict(shared.records("_schemas")[-1].headers) if is_own else {"writer": "replaced"}
+    key, value = map(json.dumps, Version("late", 1, 2, Schema("AVRO", '"int"')).record())
+    shared.produce("_schemas", [{"key": key, "value": value, "headers": headers}])
+    assert api.register("b", record("B")) == len(subjects)
+    assert api("GET /subjects") == subjects
+
+
 def test_a_topic_that_would_lose_schemas_is_refused(api, shared):
     shared.create_topics(["_schemas:1"])
     assert api.register("a", record()) == 50001
@@ -95,6 +108,7 @@ def test_decoding(api, shared):
             decode(bytes(4) + rest)
 
 
+@pytest.mark.full
 def test_the_registry_outlives_the_leader_of_its_topic():
     with testing.cluster(registry=True) as kafka:
         api = Http(kafka.registry_url)
