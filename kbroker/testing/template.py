@@ -102,7 +102,7 @@ class _Template:
         Return the job in each fork, and None in the exiting template.
         """
         warmup.for_a_start()
-        self._keep()
+        gc.freeze()  # without a collection, which would delay the first broker by 30 ms
         gc.enable()  # the launcher starts this process with the collector off
         # A fork of the test's process may keep the socket open after the test has exited.
         while self._is_wanted and os.getppid() == self._parent:
