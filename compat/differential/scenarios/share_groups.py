@@ -92,6 +92,8 @@ def offsets(peer: Peer) -> None:
     group.offsets("altered")
     group.delete_offsets("deletes", absent, other, name)
     group.offsets("deleted", {name: [0]})
+    group.alter("again", {0: 2})
+    group.delete_offsets("deletes one topic", name)
     group.alter("past the end", {0: 9})
     group.offsets("past the end")
     more = [CreatePartitionsTopic(name=name, count=2, assignments=None)]
