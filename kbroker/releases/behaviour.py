@@ -28,7 +28,7 @@ class Behaviour(NamedTuple):
     """Nobody can assign a replica to a broker whose log directories are all cordoned."""
 
     says_that_broker_id_is_deprecated: bool = True
-    """The error message for a start with a broker.id that differs from node.id."""
+    """The error for a broker.id that differs from node.id says that broker.id is deprecated."""
 
     assigns_to_empty_groups: bool = True
     """When the last member leaves a modern group, the assignment epoch follows the group epoch."""
