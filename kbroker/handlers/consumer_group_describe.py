@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.coordinators.group.types import CONSUMER
-from kbroker.requests.authorized_operations import GROUP_OPERATIONS
+from kbroker.requests.authorized_operations import set_group_operations
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
@@ -31,9 +31,7 @@ async def handle(
         CONSUMER, request.group_ids, CONSUMER.rules_class.describe, DescribedGroup
     )
     if request.include_authorized_operations:
-        for group in groups:
-            if group.error_code == ErrorCode.NONE:
-                group.authorized_operations = GROUP_OPERATIONS
+        set_group_operations(groups)
     return ConsumerGroupDescribeResponse(groups=groups)
 
 

@@ -8,8 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.requests.authorized_operations import GROUP_OPERATIONS
-from kbroker.wire.errors import ErrorCode
+from kbroker.requests.authorized_operations import set_group_operations
 from kbroker.wire.messages.describe_groups import (
     DescribedGroup,
     DescribeGroupsRequest,
@@ -18,6 +17,7 @@ from kbroker.wire.messages.describe_groups import (
 
 if TYPE_CHECKING:
     from kbroker.requests.services import RequestContext
+    from kbroker.wire.errors import ErrorCode
 
 MESSAGES_SINCE: Final = 6
 
@@ -25,9 +25,7 @@ MESSAGES_SINCE: Final = 6
 async def handle(request: DescribeGroupsRequest, ctx: RequestContext) -> DescribeGroupsResponse:
     groups = await ctx.services.groups.describe_groups(request.groups, ctx.api_version)
     if request.include_authorized_operations:
-        for group in groups:
-            if group.error_code == ErrorCode.NONE:
-                group.authorized_operations = GROUP_OPERATIONS
+        set_group_operations(groups)
     return DescribeGroupsResponse(groups=groups)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.coordinators.group.types import SHARE
-from kbroker.requests.authorized_operations import GROUP_OPERATIONS
+from kbroker.requests.authorized_operations import set_group_operations
 from kbroker.requests.share_checks import check_enabled
 from kbroker.wire.messages.share_group_describe import (
     DescribedGroup,
@@ -25,9 +25,8 @@ async def handle(
     groups = await ctx.services.groups.describe_modern(
         SHARE, request.group_ids, SHARE.rules_class.describe, DescribedGroup
     )
-    for group in groups:
-        if request.include_authorized_operations and not group.error_code:
-            group.authorized_operations = GROUP_OPERATIONS
+    if request.include_authorized_operations:
+        set_group_operations(groups)
     return ShareGroupDescribeResponse(groups=groups)
 
 

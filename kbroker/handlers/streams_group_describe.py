@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.coordinators.group.types import STREAMS
-from kbroker.requests.authorized_operations import GROUP_OPERATIONS
+from kbroker.requests.authorized_operations import set_group_operations
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.streams_group_describe import (
     DescribedGroup,
@@ -32,11 +32,11 @@ async def handle(
     groups = await services.groups.describe_modern(
         STREAMS, request.group_ids, STREAMS.rules_class.describe, DescribedGroup
     )
-    for group in groups:
-        if group.error_code == ErrorCode.NONE:
-            if request.include_authorized_operations:
-                group.authorized_operations = GROUP_OPERATIONS
-            if request.include_topology_description:
+    if request.include_authorized_operations:
+        set_group_operations(groups)
+    if request.include_topology_description:
+        for group in groups:
+            if group.error_code == ErrorCode.NONE:
                 group.topology_description_status = DESCRIPTION_NOT_STORED
     return StreamsGroupDescribeResponse(groups=groups)
 

@@ -5,7 +5,10 @@ Bit n stands for the code n of AclOperation (Kafka's AclEntry.supportedOperation
 
 from __future__ import annotations
 
-from typing import Final
+from typing import TYPE_CHECKING, Final, Protocol
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
 
 _READ, _WRITE, _CREATE, _DELETE, _ALTER, _DESCRIBE = (1 << code for code in range(3, 9))
 _CLUSTER_ACTION, _DESCRIBE_CONFIGS, _ALTER_CONFIGS, _IDEMPOTENT_WRITE = (
@@ -26,3 +29,15 @@ CLUSTER_OPERATIONS: Final = (
     | _IDEMPOTENT_WRITE
 )
 GROUP_OPERATIONS: Final = _READ | _DELETE | _DESCRIBE | _DESCRIBE_CONFIGS | _ALTER_CONFIGS
+
+
+class _DescribedGroup(Protocol):
+    error_code: int
+    authorized_operations: int
+
+
+def set_group_operations(groups: Iterable[_DescribedGroup]) -> None:
+    """Report all operations for each group that was described without an error."""
+    for group in groups:
+        if not group.error_code:
+            group.authorized_operations = GROUP_OPERATIONS

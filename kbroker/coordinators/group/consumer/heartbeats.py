@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.coordinators.group.modern.group import replaced
+from kbroker.coordinators.group.modern.validation import UNCHANGED_TIMEOUT
 from kbroker.wire.messages.consumer_group_heartbeat import (
     Assignment,
     ConsumerGroupHeartbeatResponseTopicPartitions,
@@ -13,7 +14,6 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
 from .group import (
     read_epochs,
 )
-from .validation import UNCHANGED_TIMEOUT
 
 if TYPE_CHECKING:
     from kbroker.coordinators.group.classic.join_rules import Client

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.coordinators.group.modern import membership
 from kbroker.coordinators.group.modern.group import JOIN_EPOCH
+from kbroker.coordinators.group.modern.validation import invalid_request
 from kbroker.coordinators.group.records import WHOLE_GROUP
 from kbroker.wire.messages.streams_group_heartbeat import (
     StreamsGroupHeartbeatResponse,
@@ -22,7 +23,7 @@ from .status import StatusCode
 from .targets import INITIAL_DELAY, update_targets
 from .tasks import Tasks, by_subtopology
 from .topology import by_id, to_record
-from .validation import check_owned_tasks, invalid_request
+from .validation import check_owned_tasks
 
 if TYPE_CHECKING:
     from kbroker.coordinators.group.classic.join_rules import Client

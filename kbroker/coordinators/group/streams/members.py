@@ -6,11 +6,11 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from kbroker.coordinators.group.modern.group import JOIN_EPOCH
+from kbroker.coordinators.group.modern.validation import UNCHANGED_TIMEOUT, invalid_request
 from kbroker.wire.records.streams_group_member_metadata_value import Endpoint, KeyValue
 
 from .group import NO_TOPOLOGY_EPOCH, Member, Progress
 from .layout import TASKS_MAX
-from .validation import UNCHANGED_TIMEOUT, invalid_request
 
 if TYPE_CHECKING:
     from kbroker.coordinators.group.classic.join_rules import Client

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.controller.topic_names import INTERNAL_TOPICS, invalid_topic_name
 from kbroker.coordinators.group.modern.group import JOIN_EPOCH, STATIC_LEAVE_EPOCH
 from kbroker.coordinators.group.modern.membership import check_not_blank
+from kbroker.coordinators.group.modern.validation import check_common_fields, invalid_request
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .topology import named_topics
@@ -22,12 +23,7 @@ if TYPE_CHECKING:
         Topology,
     )
 
-UNCHANGED_TIMEOUT: Final = -1
 SUBTOPOLOGIES_MAX: Final = 1000
-
-
-def invalid_request(message: str) -> RequestError:
-    return RequestError(ErrorCode.INVALID_REQUEST, message)
 
 
 def invalid_topology(message: str) -> RequestError:
@@ -52,13 +48,9 @@ def check_heartbeat(request: StreamsGroupHeartbeatRequest, behaviour: Behaviour)
     check_topic_names(request.topology)
     _check_supported(request, behaviour)
     check_not_blank(request.member_id, "MemberId")
-    check_not_blank(request.group_id, "GroupId")
-    check_not_blank(request.instance_id, "InstanceId")
-    check_not_blank(request.rack_id, "RackId")
+    check_common_fields(request)
     if epoch == JOIN_EPOCH:
         _check_join(request)
-    elif epoch == STATIC_LEAVE_EPOCH and request.instance_id is None:
-        raise invalid_request("InstanceId can't be null.")
     elif epoch < STATIC_LEAVE_EPOCH:
         raise invalid_request(f"MemberEpoch is {epoch}, but must be greater than or equal to -2.")
     roles = (request.active_tasks, request.standby_tasks, request.warmup_tasks)
@@ -99,8 +91,6 @@ def _check_supported(request: StreamsGroupHeartbeatRequest, behaviour: Behaviour
 
 
 def _check_join(request: StreamsGroupHeartbeatRequest) -> None:
-    if request.rebalance_timeout_ms == UNCHANGED_TIMEOUT:
-        raise invalid_request("RebalanceTimeoutMs must be provided in first request.")
     for name, tasks in (
         ("ActiveTasks", request.active_tasks),
         ("StandbyTasks", request.standby_tasks),
