@@ -1,12 +1,10 @@
 """The calls of the console, and its guards. compat/web has the pages."""
 
-import json
 from base64 import b64decode
 from dataclasses import replace
 from functools import partial
 
 import pytest
-import trio
 from confluent_kafka import Consumer, TopicPartition
 
 from kbroker import testing
@@ -17,6 +15,7 @@ from kbroker.web.console import scan
 from kbroker.web.console.app import Console
 from tests.kbroker.control.clients import TIMEOUT_S, Clients, send
 
+from .calls import call_of, open_numeric
 from .serving import fetch, started
 
 COUNT = 300
@@ -42,20 +41,9 @@ def console(kafka, monkeypatch):
     return Console(partial(connect, [(kafka.host, kafka.port)], open_numeric))
 
 
-async def open_numeric(host, port):
-    """Connect without Trio's numeric getaddrinfo, which tests/turns.py takes for a lookup."""
-    sock = trio.socket.socket()
-    await sock.connect((host, port))
-    return trio.SocketStream(sock)
-
-
 @pytest.fixture
 def call(console):
     return partial(call_of, console)
-
-
-def call_of(console, name, **fields):
-    return json.loads(json.dumps(trio.run(console.call, name, fields)))
 
 
 def values(page):

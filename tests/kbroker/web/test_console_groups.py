@@ -12,7 +12,7 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from tests.kbroker.control.clients import TIMEOUT_S, ask
 from tests.kbroker.coordinators.group.streams.rig import join_request
 
-from .test_console import call_of, open_numeric
+from .calls import call_of, open_numeric
 
 JOINS = {
     "consumer": ConsumerGroupHeartbeatRequest(
