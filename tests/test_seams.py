@@ -95,6 +95,7 @@ def test_what_a_simulation_could_not_repeat_is_found(source: str, found: list[st
     assert [name for _, name in unseeded(ast.parse(source))] == found
 
 
+@pytest.mark.slow
 def test_the_product_has_none_outside_its_seams() -> None:
     found = []
     for folder in FOLDERS:

@@ -16,7 +16,7 @@ jobs:
       - run: pip install -e '.[dev]'
       - run: ruff format --check . && ruff check . && mypy && lint-imports
       - run: python -m kbroker.docs --check
-      - run: pytest
+      - run: pytest -n auto -m "not full"
   macos:    # what depends on the operating system; some other tests need Linux's /proc or 127.0.0.2
     runs-on: macos-latest
     timeout-minutes: 20

@@ -24,8 +24,11 @@ SOURCES = (
     *("kbroker", *LINKED, "tests"),
     *("pyproject.toml", "setup.py", "MANIFEST.in", "README.md", "LICENSE"),
 )
-# This test fails if the command line has a command that it does not run.
-EVERY_COMMAND = "tests/kbroker/cli/test_standard_streams.py::test_every_command_works"
+# The first test fails if the command line has a command that these do not run.
+EVERY_COMMAND = (
+    "tests/kbroker/cli/test_standard_streams.py::test_every_command_works",
+    "tests/kbroker/cli/test_standard_streams.py::test_every_control_command_works",
+)
 SYSTEM_TESTS = ("tests/kbroker/server", "tests/storage/test_disk.py")
 FIRST_RECORD = "echo hello | kbroker produce t && kbroker consume t --from-beginning --max 1"
 TIMEOUT_S = 900
@@ -119,7 +122,7 @@ def main(work: Path) -> None:
     newest.check_files(clone)
     newest.check_first_record()  # before the extras can hide a missing dependency
     newest.add_test_libraries(wheel)
-    newest.pytest("user_tests.py", EVERY_COMMAND)
+    newest.pytest("user_tests.py", *EVERY_COMMAND)
 
     _begin("simulated macOS")
     newest.pytest("user_tests.py", *SYSTEM_TESTS, system="macos")
@@ -131,7 +134,7 @@ def main(work: Path) -> None:
     oldest.add_test_libraries(wheel)
     oldest.pip_install(archive)
     oldest.check_files(clone)
-    oldest.pytest("user_tests.py", EVERY_COMMAND)
+    oldest.pytest("user_tests.py", *EVERY_COMMAND)
 
     _begin("an editable install without links")
     shutil.rmtree(oldest.package)  # pip would leave pytest's bytecode, which hides the new install

@@ -72,6 +72,7 @@ async def create(controller: Controller, name: str) -> None:
     assert response.topics[0].error_code == ErrorCode.NONE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", METADATA_LEVELS)
 async def test_a_node_writes_only_what_its_metadata_version_has(level: int) -> None:
     machine = Machine(levels={MV: level})

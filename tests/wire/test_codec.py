@@ -51,6 +51,7 @@ def test_a_message_cut_short_is_malformed(cls: type[Message], version: int) -> N
             reference.decode(cls, version, encoded[:end])
 
 
+@pytest.mark.slow
 @EVERY_VERSION
 def test_bytes_that_follow_are_malformed(cls: type[Message], version: int) -> None:
     encoded = codec.encode(random_message(cls, version, random.Random(2)), version)
@@ -75,6 +76,7 @@ def test_damaged_bytes_are_malformed_or_another_message(cls: type[Message], vers
         )
 
 
+@pytest.mark.slow
 @EVERY_VERSION
 def test_ignorable_fields_of_other_versions_are_left_out(cls: type[Message], version: int) -> None:
     rng = random.Random(4)

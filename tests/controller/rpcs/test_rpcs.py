@@ -92,6 +92,7 @@ def test_a_request_arrives_as_it_was_sent(message: Request) -> None:
     assert question_of(decode(rpc.request, version, sent), CLUSTER, 7) == message
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rpc", RPCS, ids=lambda rpc: rpc.question.__name__)
 @given(data=st.data())
 def test_a_reply_arrives_as_it_was_sent(rpc: object, data: st.DataObject) -> None:

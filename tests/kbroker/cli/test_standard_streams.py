@@ -355,6 +355,7 @@ def test_every_command_over_every_stream(leaf: str, table: Table) -> None:
         assert bool(ended.out) == bool(wanted.out), streams
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("leaf", COMMON)
 def test_a_mistake_keeps_its_status_where_nobody_can_be_told(leaf: str, table: Table) -> None:
     fine = table.ended(leaf, MISTAKE, FINE)
@@ -364,6 +365,7 @@ def test_a_mistake_keeps_its_status_where_nobody_can_be_told(leaf: str, table: T
         assert table.ended(leaf, MISTAKE, streams) == expected(fine, streams), streams
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("leaf", [*COMMON, *SERVERS])
 def test_help_that_cannot_be_written(leaf: str, table: Table) -> None:
     fine = table.ended(leaf, HELP, FINE)

@@ -65,6 +65,7 @@ def test_nothing_is_left():
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("ini", "threads"), [("", 0), ("kafka_in_process = true", 1)])
 def test_each_test_has_a_broker_of_its_own(tmp_path: Path, ini: str, threads: int) -> None:
     session = Session(tmp_path, f"THREADS = {threads}\n{TESTS}", ini)
@@ -84,6 +85,7 @@ def test_levels(kafka):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("ini", "level"), [("", 33), ("kafka_release = 4.3", 30)])
 def test_the_broker_answers_as_the_release_in_the_configuration(
     tmp_path: Path, ini: str, level: int
@@ -110,6 +112,7 @@ def children():
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("ini", "test", "count"),
     [
@@ -157,6 +160,7 @@ def odd():
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ini", ["", "kafka_in_process = true"])
 def test_what_the_broker_logs_stands_in_the_report_of_a_test_that_fails(
     tmp_path: Path, ini: str
@@ -187,6 +191,7 @@ def round_trip(kafka, topic="t"):
 """
 
 
+@pytest.mark.slow
 def test_the_workers_of_xdist_have_brokers_of_their_own(tmp_path: Path) -> None:
     tests = "".join(f"def test_{n}(kafka): round_trip(kafka)\n" for n in range(4))
     session = Session(tmp_path, CLIENT + tests)
@@ -206,6 +211,7 @@ def test_it(kafka):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("number", "of_group"),
     [

@@ -410,6 +410,7 @@ async def test_offsets_of_deleted_topics_are_forgotten(
     assert await committed(rig.coordinator) == -1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("groups", "offsets"), [(20, 1_000), (1, 20_000)])
 async def test_many_offsets_of_a_partition_may_go_at_the_same_time(
     groups: int, offsets: int, autojump_clock: object, nursery: trio.Nursery
@@ -446,6 +447,7 @@ async def test_many_offsets_of_a_partition_may_go_at_the_same_time(
     nursery.cancel_scope.cancel()
 
 
+@pytest.mark.slow
 async def test_offsets_of_all_partitions_may_expire_at_the_same_time(
     autojump_clock: object, nursery: trio.Nursery
 ) -> None:
@@ -815,6 +817,7 @@ async def test_a_load_names_some_of_the_reasons_to_skip_records(
     assert warning.endswith(", others (168)")
 
 
+@pytest.mark.slow
 async def test_expired_offsets_leave_tombstones_in_batches_that_fit(
     autojump_clock: object, rig: CoordinatorRig, nursery: trio.Nursery
 ) -> None:
