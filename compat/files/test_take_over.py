@@ -77,7 +77,7 @@ def test_the_other_broker_goes_on(
         finally:
             broker.kill()
         if end == "stopped":
-            assert_sound(tmp_path / "data")
+            assert_sound(tmp_path / "data", broker.name)
 
 
 def ready(raw: RawClient, before: Seen) -> None:
@@ -95,8 +95,7 @@ def assert_all_there(before: Seen, found: Seen) -> None:
     assert found.features == before.features
     assert found.configs == before.configs
     assert found.offsets == before.offsets
-    # Coordinators add to what is there, also on their own; the groups, transactions and shares that
-    # only Apache Kafka serves lie there too.
+    # Coordinators add to what is there, also on their own.
     assert found.internal.keys() >= before.internal.keys()
     for name, partitions in before.internal.items():
         for old_batches, new_batches in zip(partitions, found.internal[name], strict=True):
@@ -131,8 +130,10 @@ def assert_same_partition(name: str, old: Partition, new: Partition) -> None:
     assert new.producers == old.producers, name
 
 
-def assert_sound(data: Path) -> None:
-    """dump-log reads every file of it."""
+def assert_sound(data: Path, stopped: str) -> None:
+    """Check with dump-log the files that the broker named `stopped` has left."""
+    # Apache Kafka 4.4 does not trim the indexes of its metadata log, and its dump-log refuses them.
+    untrimmed = set(data.glob("__cluster_metadata-0/*index")) if stopped == "apache" else set()
     for pattern, options in (
         ("[!_]*/*.log", ("--deep-iteration",)),
         ("__cluster_metadata-0/*.log", ("--cluster-metadata-decoder",)),
@@ -141,6 +142,6 @@ def assert_sound(data: Path) -> None:
         ("*/*.snapshot", ()),
     ):
         files = [file for file in data.glob(pattern) if not file.parent.name.endswith("-delete")]
-        dump(sorted(files), *options, gaps=True)
+        dump(sorted(set(files) - untrimmed), *options, gaps=True)
     offsets = dump(sorted(data.glob("__consumer_offsets-*/*.log")), "--offsets-decoder")
     assert '"group":"simple"' in "".join(offsets.values())
