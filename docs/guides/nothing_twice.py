@@ -18,6 +18,8 @@ CRASH_AFTER = 105  # payments; the consumer commits every ten
 def write(topic, broker, **settings):
     """The broker hangs three times, and takes in later what it was sent meanwhile."""
     producer = KafkaProducer(bootstrap_servers=broker.bootstrap, request_timeout_ms=500, **settings)
+    # kafka-python gives up for good if its request for a producer id times out, so that goes first.
+    producer.send("warm-up", b"").get()
     for hundred in range(0, PAYMENTS, 100):
         broker.pause()
         threading.Timer(0.8, broker.resume).start()
@@ -110,7 +112,7 @@ def tell(what, counted):
     return counted
 
 
-with cluster(nodes=1, topics=["careless:1", "payments:1", "receipts:1"]) as kafka:
+with cluster(nodes=1, topics=["warm-up:1", "careless:1", "payments:1", "receipts:1"]) as kafka:
     print(f"{'300 payments, and the broker hangs 3 times':<44} read")
     write("careless", kafka.nodes[0], enable_idempotence=False)
     assert tell("enable_idempotence=False", count("careless")) > PAYMENTS

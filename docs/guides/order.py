@@ -133,7 +133,9 @@ def consume(group, threads, done, dies_after=None):
     consumer.close(autocommit=False)
 
 
-with cluster(nodes=1, topics=["one:1", "orders:3", "hasty:1", "calm:1", "grown:3"]) as kafka:
+with cluster(
+    nodes=1, topics=["warm-up:1", "one:1", "orders:3", "hasty:1", "calm:1", "grown:3"]
+) as kafka:
     print(f"{'1000 records of 50 customers':<44} {'late':>7} {'of a customer':>15}")
     write("one")
     assert tell("one partition", read("one")) == 0
@@ -148,6 +150,7 @@ with cluster(nodes=1, topics=["one:1", "orders:3", "hasty:1", "calm:1", "grown:3
             linger_ms=30,
             enable_idempotence=idempotent,
         )
+        producer.send("warm-up", b"").get()  # it must have its producer id before the broker hangs
         for number in range(RECORDS):
             if number == RECORDS // 2:
                 kafka.nodes[0].pause()
