@@ -30,7 +30,9 @@ class Ack(NamedTuple):
     """One record's; `at_s` is the monotonic time at which it came here."""
 
     partition: int
-    offset: int
+    # None for an implicit acknowledgement: librdkafka concludes from the success of a later batch
+    # that one whose response it lost was stored, and does not learn its offset.
+    offset: int | None
     value: int
     at_s: float
 
@@ -96,4 +98,5 @@ class Writer:
                 elif kind == "error":
                     self.errors.append(line.strip())
                 else:
-                    self.acked.append(Ack(int(kind), int(rest[0]), int(rest[1]), at_s))
+                    offset = None if rest[0] == "None" else int(rest[0])
+                    self.acked.append(Ack(int(kind), offset, int(rest[1]), at_s))

@@ -127,6 +127,9 @@ def check(broker: BrokerProcess, writer: Writer, *, once: bool) -> None:
         read.append(int(one.record.value or b""))
     assert len(writer.acked) > ACKED_MIN
     for partition, offset, value, _ in writer.acked:
+        if offset is None:
+            assert value in values[partition], f"{writer.topic}-{partition} lacks {value}"
+            continue
         found = values[partition][offset] if offset < ends[partition] else None
         assert found == value, f"{writer.topic}-{partition} at {offset}: {found}, acked {value}"
     for partition, stored in enumerate(values):

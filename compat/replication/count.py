@@ -54,6 +54,7 @@ def wrong_records(cluster: Sequence[Node], load: Load) -> list[str]:
         (ack.partition, ack.offset): (writer.client, ack.value)
         for writer in load.writers
         for ack in writer.acked
+        if ack.offset is not None  # `belongs` still requires the record, once and in order
     }
     belongs = {(w.client, p): p for w in load.writers for p in range(load.partitions)}
     for message in _read(cluster, load):

@@ -87,7 +87,8 @@ class Load:
         ends = {partition: 0 for partition in range(self.partitions)}
         for writer in self.writers:
             for ack in writer.acked:
-                ends[ack.partition] = max(ends[ack.partition], ack.offset + 1)
+                if ack.offset is not None:
+                    ends[ack.partition] = max(ends[ack.partition], ack.offset + 1)
         deadline = time.monotonic() + PATIENCE_S
         for group in self.groups:
             while True:
