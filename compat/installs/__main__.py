@@ -22,7 +22,7 @@ LINKED = ("wire", "storage", "controller")
 # What a build or the tests read.
 SOURCES = (
     *("kbroker", *LINKED, "tests"),
-    *("pyproject.toml", "setup.py", "MANIFEST.in", "README.md", "LICENSE"),
+    *("pyproject.toml", "MANIFEST.in", "README.md", "LICENSE"),
 )
 # The first test fails if the command line has a command that these do not run.
 EVERY_COMMAND = (
