@@ -118,7 +118,7 @@ def _class_text(struct: StructDefinition, definition: Definition, names: dict[st
     lines += _tuple_lines("__slots__", [f'"{each.name}"' for each in struct.fields])
     lines += _tuple_lines("FIELDS", [_field_tuple(each, names) for each in struct.fields])
     if struct.fields:
-        lines.append("\n    def __init__(\n        self,\n        *,\n")
+        lines.append("\n    def __init__(\n        self,\n")
         lines += [f"        {_parameter(each, names)},\n" for each in struct.fields]
         lines.append("    ) -> None:\n")
         lines += [f"        {_assignment(each, names)}\n" for each in struct.fields]

@@ -54,7 +54,7 @@ def test_slots_fields_and_parameters_agree(cls: type[Message]) -> None:
         names = tuple(f.name for f in fields_of(struct))
         parameters = list(inspect.signature(struct).parameters.values())
         assert struct.__slots__ == names == tuple(each.name for each in parameters)
-        assert all(each.kind is inspect.Parameter.KEYWORD_ONLY for each in parameters)
+        assert all(each.kind is inspect.Parameter.POSITIONAL_OR_KEYWORD for each in parameters)
         assert not any(keyword.iskeyword(name) for name in names)
         value = struct()
         for field in fields_of(struct):

@@ -16,7 +16,6 @@ class AddPartitionsToTxnTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[int] = UNSET,
     ) -> None:
@@ -36,7 +35,6 @@ class AddPartitionsToTxnTransaction(Struct):
 
     def __init__(
         self,
-        *,
         transactional_id: str = "",
         producer_id: int = 0,
         producer_epoch: int = 0,
@@ -73,7 +71,6 @@ class AddPartitionsToTxnRequest(Request["AddPartitionsToTxnResponse"]):
 
     def __init__(
         self,
-        *,
         transactions: list[AddPartitionsToTxnTransaction] = UNSET,
         v3_and_below_transactional_id: str = "",
         v3_and_below_producer_id: int = 0,
@@ -100,7 +97,6 @@ class AddPartitionsToTxnPartitionResult(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         partition_error_code: int = 0,
     ) -> None:
@@ -117,7 +113,6 @@ class AddPartitionsToTxnTopicResult(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         results_by_partition: list[AddPartitionsToTxnPartitionResult] = UNSET,
     ) -> None:
@@ -136,7 +131,6 @@ class AddPartitionsToTxnResult(Struct):
 
     def __init__(
         self,
-        *,
         transactional_id: str = "",
         topic_results: list[AddPartitionsToTxnTopicResult] = UNSET,
     ) -> None:
@@ -167,7 +161,6 @@ class AddPartitionsToTxnResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         results_by_transaction: list[AddPartitionsToTxnResult] = UNSET,

@@ -17,7 +17,6 @@ class Listener(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         host: str = "",
         port: int = 0,
@@ -52,7 +51,6 @@ class AddRaftVoterRequest(Request["AddRaftVoterResponse"]):
 
     def __init__(
         self,
-        *,
         cluster_id: str | None = "",
         timeout_ms: int = 0,
         voter_id: int = 0,
@@ -83,7 +81,6 @@ class AddRaftVoterResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = "",

@@ -21,7 +21,6 @@ class AllocateProducerIdsRequest(Request["AllocateProducerIdsResponse"]):
 
     def __init__(
         self,
-        *,
         broker_id: int = 0,
         broker_epoch: int = -1,
     ) -> None:
@@ -45,7 +44,6 @@ class AllocateProducerIdsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         producer_id_start: int = 0,

@@ -16,7 +16,6 @@ class AlterClientQuotasRequestEntityData(Struct):
 
     def __init__(
         self,
-        *,
         entity_type: str = "",
         entity_name: str | None = "",
     ) -> None:
@@ -34,7 +33,6 @@ class OpData(Struct):
 
     def __init__(
         self,
-        *,
         key: str = "",
         value: float = 0.0,
         remove: bool = False,
@@ -53,7 +51,6 @@ class AlterClientQuotasRequestEntryData(Struct):
 
     def __init__(
         self,
-        *,
         entity: list[AlterClientQuotasRequestEntityData] = UNSET,
         ops: list[OpData] = UNSET,
     ) -> None:
@@ -75,7 +72,6 @@ class AlterClientQuotasRequest(Request["AlterClientQuotasResponse"]):
 
     def __init__(
         self,
-        *,
         entries: list[AlterClientQuotasRequestEntryData] = UNSET,
         validate_only: bool = False,
     ) -> None:
@@ -92,7 +88,6 @@ class AlterClientQuotasResponseEntityData(Struct):
 
     def __init__(
         self,
-        *,
         entity_type: str = "",
         entity_name: str | None = "",
     ) -> None:
@@ -110,7 +105,6 @@ class AlterClientQuotasResponseEntryData(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         error_message: str | None = "",
         entity: list[AlterClientQuotasResponseEntityData] = UNSET,
@@ -134,7 +128,6 @@ class AlterClientQuotasResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         entries: list[AlterClientQuotasResponseEntryData] = UNSET,
     ) -> None:

@@ -16,7 +16,6 @@ class AlterableConfig(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         value: str | None = "",
     ) -> None:
@@ -34,7 +33,6 @@ class AlterConfigsResource(Struct):
 
     def __init__(
         self,
-        *,
         resource_type: int = 0,
         resource_name: str = "",
         configs: list[AlterableConfig] = UNSET,
@@ -58,7 +56,6 @@ class AlterConfigsRequest(Request["AlterConfigsResponse"]):
 
     def __init__(
         self,
-        *,
         resources: list[AlterConfigsResource] = UNSET,
         validate_only: bool = False,
     ) -> None:
@@ -77,7 +74,6 @@ class AlterConfigsResourceResponse(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         error_message: str | None = "",
         resource_type: int = 0,
@@ -103,7 +99,6 @@ class AlterConfigsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         responses: list[AlterConfigsResourceResponse] = UNSET,
     ) -> None:

@@ -16,7 +16,6 @@ class BrokerState(Struct):
 
     def __init__(
         self,
-        *,
         broker_id: int = 0,
         broker_epoch: int = -1,
     ) -> None:
@@ -44,7 +43,6 @@ class AlterPartitionRequestPartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         leader_epoch: int = 0,
         new_isr: list[int] = UNSET,
@@ -71,7 +69,6 @@ class AlterPartitionRequestTopicData(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[AlterPartitionRequestPartitionData] = UNSET,
     ) -> None:
@@ -96,7 +93,6 @@ class AlterPartitionRequest(Request["AlterPartitionResponse"]):
 
     def __init__(
         self,
-        *,
         broker_id: int = 0,
         broker_epoch: int = -1,
         topics: list[AlterPartitionRequestTopicData] = UNSET,
@@ -128,7 +124,6 @@ class AlterPartitionResponsePartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
         leader_id: int = 0,
@@ -155,7 +150,6 @@ class AlterPartitionResponseTopicData(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[AlterPartitionResponsePartitionData] = UNSET,
     ) -> None:
@@ -180,7 +174,6 @@ class AlterPartitionResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         topics: list[AlterPartitionResponseTopicData] = UNSET,

@@ -16,7 +16,6 @@ class ReassignablePartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         replicas: list[int] | None = None,
     ) -> None:
@@ -33,7 +32,6 @@ class ReassignableTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[ReassignablePartition] = UNSET,
     ) -> None:
@@ -56,7 +54,6 @@ class AlterPartitionReassignmentsRequest(Request["AlterPartitionReassignmentsRes
 
     def __init__(
         self,
-        *,
         timeout_ms: int = 60000,
         allow_replication_factor_change: bool = True,
         topics: list[ReassignableTopic] = UNSET,
@@ -76,7 +73,6 @@ class ReassignablePartitionResponse(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
         error_message: str | None = "",
@@ -95,7 +91,6 @@ class ReassignableTopicResponse(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[ReassignablePartitionResponse] = UNSET,
     ) -> None:
@@ -128,7 +123,6 @@ class AlterPartitionReassignmentsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         allow_replication_factor_change: bool = True,
         error_code: int = 0,

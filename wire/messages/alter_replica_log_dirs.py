@@ -16,7 +16,6 @@ class AlterReplicaLogDirTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[int] = UNSET,
     ) -> None:
@@ -33,7 +32,6 @@ class AlterReplicaLogDir(Struct):
 
     def __init__(
         self,
-        *,
         path: str = "",
         topics: list[AlterReplicaLogDirTopic] = UNSET,
     ) -> None:
@@ -54,7 +52,6 @@ class AlterReplicaLogDirsRequest(Request["AlterReplicaLogDirsResponse"]):
 
     def __init__(
         self,
-        *,
         dirs: list[AlterReplicaLogDir] = UNSET,
     ) -> None:
         self.dirs: list[AlterReplicaLogDir] = [] if dirs is UNSET else dirs
@@ -69,7 +66,6 @@ class AlterReplicaLogDirPartitionResult(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
     ) -> None:
@@ -86,7 +82,6 @@ class AlterReplicaLogDirTopicResult(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         partitions: list[AlterReplicaLogDirPartitionResult] = UNSET,
     ) -> None:
@@ -110,7 +105,6 @@ class AlterReplicaLogDirsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         results: list[AlterReplicaLogDirTopicResult] = UNSET,
     ) -> None:

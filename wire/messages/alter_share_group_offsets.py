@@ -16,7 +16,6 @@ class AlterShareGroupOffsetsRequestPartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         start_offset: int = 0,
     ) -> None:
@@ -33,7 +32,6 @@ class AlterShareGroupOffsetsRequestTopic(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         partitions: list[AlterShareGroupOffsetsRequestPartition] = UNSET,
     ) -> None:
@@ -57,7 +55,6 @@ class AlterShareGroupOffsetsRequest(Request["AlterShareGroupOffsetsResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         topics: list[AlterShareGroupOffsetsRequestTopic] = UNSET,
     ) -> None:
@@ -75,7 +72,6 @@ class AlterShareGroupOffsetsResponsePartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
         error_message: str | None = None,
@@ -95,7 +91,6 @@ class AlterShareGroupOffsetsResponseTopic(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         topic_id: bytes = ZERO_UUID,
         partitions: list[AlterShareGroupOffsetsResponsePartition] = UNSET,
@@ -123,7 +118,6 @@ class AlterShareGroupOffsetsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = None,

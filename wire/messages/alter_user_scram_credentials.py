@@ -16,7 +16,6 @@ class ScramCredentialDeletion(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         mechanism: int = 0,
     ) -> None:
@@ -36,7 +35,6 @@ class ScramCredentialUpsertion(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         mechanism: int = 0,
         iterations: int = 0,
@@ -64,7 +62,6 @@ class AlterUserScramCredentialsRequest(Request["AlterUserScramCredentialsRespons
 
     def __init__(
         self,
-        *,
         deletions: list[ScramCredentialDeletion] = UNSET,
         upsertions: list[ScramCredentialUpsertion] = UNSET,
     ) -> None:
@@ -82,7 +79,6 @@ class AlterUserScramCredentialsResult(Struct):
 
     def __init__(
         self,
-        *,
         user: str = "",
         error_code: int = 0,
         error_message: str | None = "",
@@ -106,7 +102,6 @@ class AlterUserScramCredentialsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         results: list[AlterUserScramCredentialsResult] = UNSET,
     ) -> None:

@@ -23,7 +23,6 @@ class ApiVersionsRequest(Request["ApiVersionsResponse"]):
 
     def __init__(
         self,
-        *,
         client_software_name: str = "",
         client_software_version: str = "",
         cluster_id: str | None = None,
@@ -45,7 +44,6 @@ class ApiVersion(Struct):
 
     def __init__(
         self,
-        *,
         api_key: int = 0,
         min_version: int = 0,
         max_version: int = 0,
@@ -65,7 +63,6 @@ class SupportedFeatureKey(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         min_version: int = 0,
         max_version: int = 0,
@@ -85,7 +82,6 @@ class FinalizedFeatureKey(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         max_version_level: int = 0,
         min_version_level: int = 0,
@@ -122,7 +118,6 @@ class ApiVersionsResponse(Message):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         api_keys: list[ApiVersion] = UNSET,
         throttle_time_ms: int = 0,

@@ -15,7 +15,6 @@ class AssignReplicasToDirsRequestPartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
     ) -> None:
         self.partition_index = partition_index
@@ -30,7 +29,6 @@ class AssignReplicasToDirsRequestTopicData(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[AssignReplicasToDirsRequestPartitionData] = UNSET,
     ) -> None:
@@ -49,7 +47,6 @@ class AssignReplicasToDirsRequestDirectoryData(Struct):
 
     def __init__(
         self,
-        *,
         id: bytes = ZERO_UUID,
         topics: list[AssignReplicasToDirsRequestTopicData] = UNSET,
     ) -> None:
@@ -72,7 +69,6 @@ class AssignReplicasToDirsRequest(Request["AssignReplicasToDirsResponse"]):
 
     def __init__(
         self,
-        *,
         broker_id: int = 0,
         broker_epoch: int = -1,
         directories: list[AssignReplicasToDirsRequestDirectoryData] = UNSET,
@@ -93,7 +89,6 @@ class AssignReplicasToDirsResponsePartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
     ) -> None:
@@ -110,7 +105,6 @@ class AssignReplicasToDirsResponseTopicData(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[AssignReplicasToDirsResponsePartitionData] = UNSET,
     ) -> None:
@@ -129,7 +123,6 @@ class AssignReplicasToDirsResponseDirectoryData(Struct):
 
     def __init__(
         self,
-        *,
         id: bytes = ZERO_UUID,
         topics: list[AssignReplicasToDirsResponseTopicData] = UNSET,
     ) -> None:
@@ -152,7 +145,6 @@ class AssignReplicasToDirsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         directories: list[AssignReplicasToDirsResponseDirectoryData] = UNSET,

@@ -18,7 +18,6 @@ class BeginQuorumEpochRequestPartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         voter_directory_id: bytes = ZERO_UUID,
         leader_id: int = 0,
@@ -39,7 +38,6 @@ class BeginQuorumEpochRequestTopicData(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         partitions: list[BeginQuorumEpochRequestPartitionData] = UNSET,
     ) -> None:
@@ -59,7 +57,6 @@ class LeaderEndpoint(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         host: str = "",
         port: int = 0,
@@ -85,7 +82,6 @@ class BeginQuorumEpochRequest(Request["BeginQuorumEpochResponse"]):
 
     def __init__(
         self,
-        *,
         cluster_id: str | None = None,
         voter_id: int = -1,
         topics: list[BeginQuorumEpochRequestTopicData] = UNSET,
@@ -110,7 +106,6 @@ class BeginQuorumEpochResponsePartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
         leader_id: int = 0,
@@ -131,7 +126,6 @@ class BeginQuorumEpochResponseTopicData(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         partitions: list[BeginQuorumEpochResponsePartitionData] = UNSET,
     ) -> None:
@@ -151,7 +145,6 @@ class NodeEndpoint(Struct):
 
     def __init__(
         self,
-        *,
         node_id: int = 0,
         host: str = "",
         port: int = 0,
@@ -176,7 +169,6 @@ class BeginQuorumEpochResponse(Message):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         topics: list[BeginQuorumEpochResponseTopicData] = UNSET,
         node_endpoints: list[NodeEndpoint] = UNSET,

@@ -21,7 +21,6 @@ class ConsumerGroupDescribeRequest(Request["ConsumerGroupDescribeResponse"]):
 
     def __init__(
         self,
-        *,
         group_ids: list[str] = UNSET,
         include_authorized_operations: bool = False,
     ) -> None:
@@ -39,7 +38,6 @@ class TopicPartitions(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         topic_name: str = "",
         partitions: list[int] = UNSET,
@@ -57,7 +55,6 @@ class Assignment(Struct):
 
     def __init__(
         self,
-        *,
         topic_partitions: list[TopicPartitions] = UNSET,
     ) -> None:
         self.topic_partitions: list[TopicPartitions] = (
@@ -95,7 +92,6 @@ class Member(Struct):
 
     def __init__(
         self,
-        *,
         member_id: str = "",
         instance_id: str | None = None,
         rack_id: str | None = None,
@@ -151,7 +147,6 @@ class DescribedGroup(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         error_message: str | None = None,
         group_id: str = "",
@@ -187,7 +182,6 @@ class ConsumerGroupDescribeResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         groups: list[DescribedGroup] = UNSET,
     ) -> None:

@@ -16,7 +16,6 @@ class ConsumerGroupHeartbeatRequestTopicPartitions(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[int] = UNSET,
     ) -> None:
@@ -57,7 +56,6 @@ class ConsumerGroupHeartbeatRequest(Request["ConsumerGroupHeartbeatResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         member_id: str = "",
         member_epoch: int = 0,
@@ -90,7 +88,6 @@ class ConsumerGroupHeartbeatResponseTopicPartitions(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[int] = UNSET,
     ) -> None:
@@ -106,7 +103,6 @@ class Assignment(Struct):
 
     def __init__(
         self,
-        *,
         topic_partitions: list[ConsumerGroupHeartbeatResponseTopicPartitions] = UNSET,
     ) -> None:
         self.topic_partitions: list[ConsumerGroupHeartbeatResponseTopicPartitions] = (
@@ -141,7 +137,6 @@ class ConsumerGroupHeartbeatResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = None,

@@ -29,7 +29,6 @@ class AclCreation(Struct):
 
     def __init__(
         self,
-        *,
         resource_type: int = 0,
         resource_name: str = "",
         resource_pattern_type: int = 3,
@@ -60,7 +59,6 @@ class CreateAclsRequest(Request["CreateAclsResponse"]):
 
     def __init__(
         self,
-        *,
         creations: list[AclCreation] = UNSET,
     ) -> None:
         self.creations: list[AclCreation] = [] if creations is UNSET else creations
@@ -75,7 +73,6 @@ class AclCreationResult(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         error_message: str | None = "",
     ) -> None:
@@ -97,7 +94,6 @@ class CreateAclsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         results: list[AclCreationResult] = UNSET,
     ) -> None:

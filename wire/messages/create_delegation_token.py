@@ -16,7 +16,6 @@ class CreatableRenewers(Struct):
 
     def __init__(
         self,
-        *,
         principal_type: str = "",
         principal_name: str = "",
     ) -> None:
@@ -40,7 +39,6 @@ class CreateDelegationTokenRequest(Request["CreateDelegationTokenResponse"]):
 
     def __init__(
         self,
-        *,
         owner_principal_type: str | None = "",
         owner_principal_name: str | None = "",
         renewers: list[CreatableRenewers] = UNSET,
@@ -87,7 +85,6 @@ class CreateDelegationTokenResponse(Message):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         principal_type: str = "",
         principal_name: str = "",

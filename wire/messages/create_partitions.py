@@ -15,7 +15,6 @@ class CreatePartitionsAssignment(Struct):
 
     def __init__(
         self,
-        *,
         broker_ids: list[int] = UNSET,
     ) -> None:
         self.broker_ids: list[int] = [] if broker_ids is UNSET else broker_ids
@@ -31,7 +30,6 @@ class CreatePartitionsTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         count: int = 0,
         assignments: list[CreatePartitionsAssignment] | None = UNSET,
@@ -58,7 +56,6 @@ class CreatePartitionsRequest(Request["CreatePartitionsResponse"]):
 
     def __init__(
         self,
-        *,
         topics: list[CreatePartitionsTopic] = UNSET,
         timeout_ms: int = 0,
         validate_only: bool = False,
@@ -78,7 +75,6 @@ class CreatePartitionsTopicResult(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         error_code: int = 0,
         error_message: str | None = None,
@@ -102,7 +98,6 @@ class CreatePartitionsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         results: list[CreatePartitionsTopicResult] = UNSET,
     ) -> None:

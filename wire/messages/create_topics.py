@@ -16,7 +16,6 @@ class CreatableReplicaAssignment(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         broker_ids: list[int] = UNSET,
     ) -> None:
@@ -33,7 +32,6 @@ class CreatableTopicConfig(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         value: str | None = "",
     ) -> None:
@@ -53,7 +51,6 @@ class CreatableTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         num_partitions: int = 0,
         replication_factor: int = 0,
@@ -84,7 +81,6 @@ class CreateTopicsRequest(Request["CreateTopicsResponse"]):
 
     def __init__(
         self,
-        *,
         topics: list[CreatableTopic] = UNSET,
         timeout_ms: int = 60000,
         validate_only: bool = False,
@@ -106,7 +102,6 @@ class CreatableTopicConfigs(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         value: str | None = "",
         read_only: bool = False,
@@ -144,7 +139,6 @@ class CreatableTopicResult(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         topic_id: bytes = ZERO_UUID,
         error_code: int = 0,
@@ -178,7 +172,6 @@ class CreateTopicsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         topics: list[CreatableTopicResult] = UNSET,
     ) -> None:

@@ -29,7 +29,6 @@ class DeleteAclsFilter(Struct):
 
     def __init__(
         self,
-        *,
         resource_type_filter: int = 0,
         resource_name_filter: str | None = "",
         pattern_type_filter: int = 3,
@@ -60,7 +59,6 @@ class DeleteAclsRequest(Request["DeleteAclsResponse"]):
 
     def __init__(
         self,
-        *,
         filters: list[DeleteAclsFilter] = UNSET,
     ) -> None:
         self.filters: list[DeleteAclsFilter] = [] if filters is UNSET else filters
@@ -92,7 +90,6 @@ class DeleteAclsMatchingAcl(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         error_message: str | None = "",
         resource_type: int = 0,
@@ -124,7 +121,6 @@ class DeleteAclsFilterResult(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         error_message: str | None = "",
         matching_acls: list[DeleteAclsMatchingAcl] = UNSET,
@@ -150,7 +146,6 @@ class DeleteAclsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         filter_results: list[DeleteAclsFilterResult] = UNSET,
     ) -> None:

@@ -20,7 +20,6 @@ class DeleteGroupsRequest(Request["DeleteGroupsResponse"]):
 
     def __init__(
         self,
-        *,
         groups_names: list[str] = UNSET,
     ) -> None:
         self.groups_names: list[str] = [] if groups_names is UNSET else groups_names
@@ -36,7 +35,6 @@ class DeletableGroupResult(Struct):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         error_code: int = 0,
         error_message: str | None = None,
@@ -60,7 +58,6 @@ class DeleteGroupsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         results: list[DeletableGroupResult] = UNSET,
     ) -> None:

@@ -16,7 +16,6 @@ class DeleteRecordsPartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         offset: int = 0,
     ) -> None:
@@ -33,7 +32,6 @@ class DeleteRecordsTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[DeleteRecordsPartition] = UNSET,
     ) -> None:
@@ -55,7 +53,6 @@ class DeleteRecordsRequest(Request["DeleteRecordsResponse"]):
 
     def __init__(
         self,
-        *,
         topics: list[DeleteRecordsTopic] = UNSET,
         timeout_ms: int = 0,
     ) -> None:
@@ -73,7 +70,6 @@ class DeleteRecordsPartitionResult(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         low_watermark: int = 0,
         error_code: int = 0,
@@ -92,7 +88,6 @@ class DeleteRecordsTopicResult(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[DeleteRecordsPartitionResult] = UNSET,
     ) -> None:
@@ -116,7 +111,6 @@ class DeleteRecordsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         topics: list[DeleteRecordsTopicResult] = UNSET,
     ) -> None:

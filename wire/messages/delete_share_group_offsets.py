@@ -15,7 +15,6 @@ class DeleteShareGroupOffsetsRequestTopic(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
     ) -> None:
         self.topic_name = topic_name
@@ -35,7 +34,6 @@ class DeleteShareGroupOffsetsRequest(Request["DeleteShareGroupOffsetsResponse"])
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         topics: list[DeleteShareGroupOffsetsRequestTopic] = UNSET,
     ) -> None:
@@ -54,7 +52,6 @@ class DeleteShareGroupOffsetsResponseTopic(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         topic_id: bytes = ZERO_UUID,
         error_code: int = 0,
@@ -82,7 +79,6 @@ class DeleteShareGroupOffsetsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = None,

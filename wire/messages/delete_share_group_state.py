@@ -15,7 +15,6 @@ class PartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition: int = 0,
     ) -> None:
         self.partition = partition
@@ -30,7 +29,6 @@ class DeleteStateData(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[PartitionData] = UNSET,
     ) -> None:
@@ -52,7 +50,6 @@ class DeleteShareGroupStateRequest(Request["DeleteShareGroupStateResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         topics: list[DeleteStateData] = UNSET,
     ) -> None:
@@ -70,7 +67,6 @@ class PartitionResult(Struct):
 
     def __init__(
         self,
-        *,
         partition: int = 0,
         error_code: int = 0,
         error_message: str | None = None,
@@ -89,7 +85,6 @@ class DeleteStateResult(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[PartitionResult] = UNSET,
     ) -> None:
@@ -110,7 +105,6 @@ class DeleteShareGroupStateResponse(Message):
 
     def __init__(
         self,
-        *,
         results: list[DeleteStateResult] = UNSET,
     ) -> None:
         self.results: list[DeleteStateResult] = [] if results is UNSET else results

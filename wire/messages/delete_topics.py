@@ -16,7 +16,6 @@ class DeleteTopicState(Struct):
 
     def __init__(
         self,
-        *,
         name: str | None = None,
         topic_id: bytes = ZERO_UUID,
     ) -> None:
@@ -39,7 +38,6 @@ class DeleteTopicsRequest(Request["DeleteTopicsResponse"]):
 
     def __init__(
         self,
-        *,
         topics: list[DeleteTopicState] = UNSET,
         topic_names: list[str] = UNSET,
         timeout_ms: int = 0,
@@ -60,7 +58,6 @@ class DeletableTopicResult(Struct):
 
     def __init__(
         self,
-        *,
         name: str | None = "",
         topic_id: bytes = ZERO_UUID,
         error_code: int = 0,
@@ -86,7 +83,6 @@ class DeleteTopicsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         responses: list[DeletableTopicResult] = UNSET,
     ) -> None:

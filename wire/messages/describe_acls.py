@@ -34,7 +34,6 @@ class DescribeAclsRequest(Request["DescribeAclsResponse"]):
 
     def __init__(
         self,
-        *,
         resource_type_filter: int = 0,
         resource_name_filter: str | None = "",
         pattern_type_filter: int = 3,
@@ -63,7 +62,6 @@ class AclDescription(Struct):
 
     def __init__(
         self,
-        *,
         principal: str = "",
         host: str = "",
         operation: int = 0,
@@ -86,7 +84,6 @@ class DescribeAclsResource(Struct):
 
     def __init__(
         self,
-        *,
         resource_type: int = 0,
         resource_name: str = "",
         pattern_type: int = 3,
@@ -114,7 +111,6 @@ class DescribeAclsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = "",

@@ -17,7 +17,6 @@ class ComponentData(Struct):
 
     def __init__(
         self,
-        *,
         entity_type: str = "",
         match_type: int = 0,
         match: str | None = "",
@@ -41,7 +40,6 @@ class DescribeClientQuotasRequest(Request["DescribeClientQuotasResponse"]):
 
     def __init__(
         self,
-        *,
         components: list[ComponentData] = UNSET,
         strict: bool = False,
     ) -> None:
@@ -58,7 +56,6 @@ class EntityData(Struct):
 
     def __init__(
         self,
-        *,
         entity_type: str = "",
         entity_name: str | None = "",
     ) -> None:
@@ -75,7 +72,6 @@ class ValueData(Struct):
 
     def __init__(
         self,
-        *,
         key: str = "",
         value: float = 0.0,
     ) -> None:
@@ -92,7 +88,6 @@ class EntryData(Struct):
 
     def __init__(
         self,
-        *,
         entity: list[EntityData] = UNSET,
         values: list[ValueData] = UNSET,
     ) -> None:
@@ -116,7 +111,6 @@ class DescribeClientQuotasResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = "",

@@ -22,7 +22,6 @@ class DescribeClusterRequest(Request["DescribeClusterResponse"]):
 
     def __init__(
         self,
-        *,
         include_cluster_authorized_operations: bool = False,
         endpoint_type: int = 1,
         include_fenced_brokers: bool = False,
@@ -44,7 +43,6 @@ class DescribeClusterBroker(Struct):
 
     def __init__(
         self,
-        *,
         broker_id: int = 0,
         host: str = "",
         port: int = 0,
@@ -87,7 +85,6 @@ class DescribeClusterResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = None,

@@ -17,7 +17,6 @@ class DescribeConfigsResource(Struct):
 
     def __init__(
         self,
-        *,
         resource_type: int = 0,
         resource_name: str = "",
         configuration_keys: list[str] | None = UNSET,
@@ -44,7 +43,6 @@ class DescribeConfigsRequest(Request["DescribeConfigsResponse"]):
 
     def __init__(
         self,
-        *,
         resources: list[DescribeConfigsResource] = UNSET,
         include_synonyms: bool = False,
         include_documentation: bool = False,
@@ -64,7 +62,6 @@ class DescribeConfigsSynonym(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         value: str | None = "",
         source: int = 0,
@@ -98,7 +95,6 @@ class DescribeConfigsResourceResult(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         value: str | None = "",
         read_only: bool = False,
@@ -130,7 +126,6 @@ class DescribeConfigsResult(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         error_message: str | None = "",
         resource_type: int = 0,
@@ -158,7 +153,6 @@ class DescribeConfigsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         results: list[DescribeConfigsResult] = UNSET,
     ) -> None:

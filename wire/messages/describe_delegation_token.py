@@ -16,7 +16,6 @@ class DescribeDelegationTokenOwner(Struct):
 
     def __init__(
         self,
-        *,
         principal_type: str = "",
         principal_name: str = "",
     ) -> None:
@@ -37,7 +36,6 @@ class DescribeDelegationTokenRequest(Request["DescribeDelegationTokenResponse"])
 
     def __init__(
         self,
-        *,
         owners: list[DescribeDelegationTokenOwner] | None = UNSET,
     ) -> None:
         self.owners: list[DescribeDelegationTokenOwner] | None = [] if owners is UNSET else owners
@@ -52,7 +50,6 @@ class DescribedDelegationTokenRenewer(Struct):
 
     def __init__(
         self,
-        *,
         principal_type: str = "",
         principal_name: str = "",
     ) -> None:
@@ -88,7 +85,6 @@ class DescribedDelegationToken(Struct):
 
     def __init__(
         self,
-        *,
         principal_type: str = "",
         principal_name: str = "",
         token_requester_principal_type: str = "",
@@ -127,7 +123,6 @@ class DescribeDelegationTokenResponse(Message):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         tokens: list[DescribedDelegationToken] = UNSET,
         throttle_time_ms: int = 0,

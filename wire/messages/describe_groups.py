@@ -21,7 +21,6 @@ class DescribeGroupsRequest(Request["DescribeGroupsResponse"]):
 
     def __init__(
         self,
-        *,
         groups: list[str] = UNSET,
         include_authorized_operations: bool = False,
     ) -> None:
@@ -49,7 +48,6 @@ class DescribedGroupMember(Struct):
 
     def __init__(
         self,
-        *,
         member_id: str = "",
         group_instance_id: str | None = None,
         client_id: str = "",
@@ -89,7 +87,6 @@ class DescribedGroup(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         error_message: str | None = None,
         group_id: str = "",
@@ -123,7 +120,6 @@ class DescribeGroupsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         groups: list[DescribedGroup] = UNSET,
     ) -> None:

@@ -16,7 +16,6 @@ class DescribableLogDirTopic(Struct):
 
     def __init__(
         self,
-        *,
         topic: str = "",
         partitions: list[int] = UNSET,
     ) -> None:
@@ -37,7 +36,6 @@ class DescribeLogDirsRequest(Request["DescribeLogDirsResponse"]):
 
     def __init__(
         self,
-        *,
         topics: list[DescribableLogDirTopic] | None = UNSET,
     ) -> None:
         self.topics: list[DescribableLogDirTopic] | None = [] if topics is UNSET else topics
@@ -54,7 +52,6 @@ class DescribeLogDirsPartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         partition_size: int = 0,
         offset_lag: int = 0,
@@ -75,7 +72,6 @@ class DescribeLogDirsTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[DescribeLogDirsPartition] = UNSET,
     ) -> None:
@@ -96,7 +92,6 @@ class DescribeLogDirsResult(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         log_dir: str = "",
         topics: list[DescribeLogDirsTopic] = UNSET,
@@ -127,7 +122,6 @@ class DescribeLogDirsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         results: list[DescribeLogDirsResult] = UNSET,

@@ -16,7 +16,6 @@ class TopicRequest(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partition_indexes: list[int] = UNSET,
     ) -> None:
@@ -37,7 +36,6 @@ class DescribeProducersRequest(Request["DescribeProducersResponse"]):
 
     def __init__(
         self,
-        *,
         topics: list[TopicRequest] = UNSET,
     ) -> None:
         self.topics: list[TopicRequest] = [] if topics is UNSET else topics
@@ -63,7 +61,6 @@ class ProducerState(Struct):
 
     def __init__(
         self,
-        *,
         producer_id: int = 0,
         producer_epoch: int = 0,
         last_sequence: int = -1,
@@ -90,7 +87,6 @@ class PartitionResponse(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
         error_message: str | None = None,
@@ -113,7 +109,6 @@ class TopicResponse(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[PartitionResponse] = UNSET,
     ) -> None:
@@ -135,7 +130,6 @@ class DescribeProducersResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         topics: list[TopicResponse] = UNSET,
     ) -> None:

@@ -15,7 +15,6 @@ class DescribeQuorumRequestPartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
     ) -> None:
         self.partition_index = partition_index
@@ -30,7 +29,6 @@ class DescribeQuorumRequestTopicData(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         partitions: list[DescribeQuorumRequestPartitionData] = UNSET,
     ) -> None:
@@ -53,7 +51,6 @@ class DescribeQuorumRequest(Request["DescribeQuorumResponse"]):
 
     def __init__(
         self,
-        *,
         topics: list[DescribeQuorumRequestTopicData] = UNSET,
     ) -> None:
         self.topics: list[DescribeQuorumRequestTopicData] = [] if topics is UNSET else topics
@@ -77,7 +74,6 @@ class ReplicaState(Struct):
 
     def __init__(
         self,
-        *,
         replica_id: int = 0,
         replica_directory_id: bytes = ZERO_UUID,
         log_end_offset: int = 0,
@@ -115,7 +111,6 @@ class DescribeQuorumResponsePartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
         error_message: str | None = "",
@@ -144,7 +139,6 @@ class DescribeQuorumResponseTopicData(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         partitions: list[DescribeQuorumResponsePartitionData] = UNSET,
     ) -> None:
@@ -164,7 +158,6 @@ class Listener(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         host: str = "",
         port: int = 0,
@@ -183,7 +176,6 @@ class Node(Struct):
 
     def __init__(
         self,
-        *,
         node_id: int = 0,
         listeners: list[Listener] = UNSET,
     ) -> None:
@@ -207,7 +199,6 @@ class DescribeQuorumResponse(Message):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         error_message: str | None = "",
         topics: list[DescribeQuorumResponseTopicData] = UNSET,

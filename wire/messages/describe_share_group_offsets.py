@@ -16,7 +16,6 @@ class DescribeShareGroupOffsetsRequestTopic(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         partitions: list[int] = UNSET,
     ) -> None:
@@ -33,7 +32,6 @@ class DescribeShareGroupOffsetsRequestGroup(Struct):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         topics: list[DescribeShareGroupOffsetsRequestTopic] | None = UNSET,
     ) -> None:
@@ -56,7 +54,6 @@ class DescribeShareGroupOffsetsRequest(Request["DescribeShareGroupOffsetsRespons
 
     def __init__(
         self,
-        *,
         groups: list[DescribeShareGroupOffsetsRequestGroup] = UNSET,
     ) -> None:
         self.groups: list[DescribeShareGroupOffsetsRequestGroup] = [] if groups is UNSET else groups
@@ -82,7 +79,6 @@ class DescribeShareGroupOffsetsResponsePartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         start_offset: int = 0,
         leader_epoch: int = 0,
@@ -108,7 +104,6 @@ class DescribeShareGroupOffsetsResponseTopic(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         topic_id: bytes = ZERO_UUID,
         partitions: list[DescribeShareGroupOffsetsResponsePartition] = UNSET,
@@ -131,7 +126,6 @@ class DescribeShareGroupOffsetsResponseGroup(Struct):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         topics: list[DescribeShareGroupOffsetsResponseTopic] = UNSET,
         error_code: int = 0,
@@ -159,7 +153,6 @@ class DescribeShareGroupOffsetsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         groups: list[DescribeShareGroupOffsetsResponseGroup] = UNSET,
     ) -> None:

@@ -15,7 +15,6 @@ class TopicRequest(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
     ) -> None:
         self.name = name
@@ -30,7 +29,6 @@ class DescribeTopicPartitionsRequestCursor(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         partition_index: int = 0,
     ) -> None:
@@ -53,7 +51,6 @@ class DescribeTopicPartitionsRequest(Request["DescribeTopicPartitionsResponse"])
 
     def __init__(
         self,
-        *,
         topics: list[TopicRequest] = UNSET,
         response_partition_limit: int = 2000,
         cursor: DescribeTopicPartitionsRequestCursor | None = None,
@@ -89,7 +86,6 @@ class DescribeTopicPartitionsResponsePartition(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         partition_index: int = 0,
         leader_id: int = 0,
@@ -131,7 +127,6 @@ class DescribeTopicPartitionsResponseTopic(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         name: str | None = "",
         topic_id: bytes = ZERO_UUID,
@@ -158,7 +153,6 @@ class DescribeTopicPartitionsResponseCursor(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         partition_index: int = 0,
     ) -> None:
@@ -181,7 +175,6 @@ class DescribeTopicPartitionsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         topics: list[DescribeTopicPartitionsResponseTopic] = UNSET,
         next_cursor: DescribeTopicPartitionsResponseCursor | None = None,

@@ -20,7 +20,6 @@ class DescribeTransactionsRequest(Request["DescribeTransactionsResponse"]):
 
     def __init__(
         self,
-        *,
         transactional_ids: list[str] = UNSET,
     ) -> None:
         self.transactional_ids: list[str] = [] if transactional_ids is UNSET else transactional_ids
@@ -35,7 +34,6 @@ class TopicData(Struct):
 
     def __init__(
         self,
-        *,
         topic: str = "",
         partitions: list[int] = UNSET,
     ) -> None:
@@ -67,7 +65,6 @@ class TransactionState(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         transactional_id: str = "",
         transaction_state: str = "",
@@ -101,7 +98,6 @@ class DescribeTransactionsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         transaction_states: list[TransactionState] = UNSET,
     ) -> None:

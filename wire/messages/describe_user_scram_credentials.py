@@ -15,7 +15,6 @@ class UserName(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
     ) -> None:
         self.name = name
@@ -34,7 +33,6 @@ class DescribeUserScramCredentialsRequest(Request["DescribeUserScramCredentialsR
 
     def __init__(
         self,
-        *,
         users: list[UserName] | None = UNSET,
     ) -> None:
         self.users: list[UserName] | None = [] if users is UNSET else users
@@ -49,7 +47,6 @@ class CredentialInfo(Struct):
 
     def __init__(
         self,
-        *,
         mechanism: int = 0,
         iterations: int = 0,
     ) -> None:
@@ -68,7 +65,6 @@ class DescribeUserScramCredentialsResult(Struct):
 
     def __init__(
         self,
-        *,
         user: str = "",
         error_code: int = 0,
         error_message: str | None = "",
@@ -98,7 +94,6 @@ class DescribeUserScramCredentialsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = "",

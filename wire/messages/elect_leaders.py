@@ -16,7 +16,6 @@ class TopicPartitions(Struct):
 
     def __init__(
         self,
-        *,
         topic: str = "",
         partitions: list[int] = UNSET,
     ) -> None:
@@ -39,7 +38,6 @@ class ElectLeadersRequest(Request["ElectLeadersResponse"]):
 
     def __init__(
         self,
-        *,
         election_type: int = 0,
         topic_partitions: list[TopicPartitions] | None = UNSET,
         timeout_ms: int = 60000,
@@ -61,7 +59,6 @@ class PartitionResult(Struct):
 
     def __init__(
         self,
-        *,
         partition_id: int = 0,
         error_code: int = 0,
         error_message: str | None = "",
@@ -80,7 +77,6 @@ class ReplicaElectionResult(Struct):
 
     def __init__(
         self,
-        *,
         topic: str = "",
         partition_result: list[PartitionResult] = UNSET,
     ) -> None:
@@ -105,7 +101,6 @@ class ElectLeadersResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         replica_election_results: list[ReplicaElectionResult] = UNSET,

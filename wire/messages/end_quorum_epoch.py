@@ -16,7 +16,6 @@ class ReplicaInfo(Struct):
 
     def __init__(
         self,
-        *,
         candidate_id: int = 0,
         candidate_directory_id: bytes = ZERO_UUID,
     ) -> None:
@@ -42,7 +41,6 @@ class EndQuorumEpochRequestPartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         leader_id: int = 0,
         leader_epoch: int = 0,
@@ -69,7 +67,6 @@ class EndQuorumEpochRequestTopicData(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         partitions: list[EndQuorumEpochRequestPartitionData] = UNSET,
     ) -> None:
@@ -89,7 +86,6 @@ class LeaderEndpoint(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         host: str = "",
         port: int = 0,
@@ -114,7 +110,6 @@ class EndQuorumEpochRequest(Request["EndQuorumEpochResponse"]):
 
     def __init__(
         self,
-        *,
         cluster_id: str | None = None,
         topics: list[EndQuorumEpochRequestTopicData] = UNSET,
         leader_endpoints: list[LeaderEndpoint] = UNSET,
@@ -137,7 +132,6 @@ class EndQuorumEpochResponsePartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
         leader_id: int = 0,
@@ -158,7 +152,6 @@ class EndQuorumEpochResponseTopicData(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         partitions: list[EndQuorumEpochResponsePartitionData] = UNSET,
     ) -> None:
@@ -178,7 +171,6 @@ class NodeEndpoint(Struct):
 
     def __init__(
         self,
-        *,
         node_id: int = 0,
         host: str = "",
         port: int = 0,
@@ -203,7 +195,6 @@ class EndQuorumEpochResponse(Message):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         topics: list[EndQuorumEpochResponseTopicData] = UNSET,
         node_endpoints: list[NodeEndpoint] = UNSET,

@@ -23,7 +23,6 @@ class EndTxnRequest(Request["EndTxnResponse"]):
 
     def __init__(
         self,
-        *,
         transactional_id: str = "",
         producer_id: int = 0,
         producer_epoch: int = 0,
@@ -51,7 +50,6 @@ class EndTxnResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         producer_id: int = -1,

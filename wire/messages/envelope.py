@@ -22,7 +22,6 @@ class EnvelopeRequest(Request["EnvelopeResponse"]):
 
     def __init__(
         self,
-        *,
         request_data: bytes = b'',
         request_principal: bytes | None = b'',
         client_host_address: bytes = b'',
@@ -46,7 +45,6 @@ class EnvelopeResponse(Message):
 
     def __init__(
         self,
-        *,
         response_data: bytes | None = None,
         error_code: int = 0,
     ) -> None:

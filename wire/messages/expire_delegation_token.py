@@ -21,7 +21,6 @@ class ExpireDelegationTokenRequest(Request["ExpireDelegationTokenResponse"]):
 
     def __init__(
         self,
-        *,
         hmac: bytes = b'',
         expiry_time_period_ms: int = 0,
     ) -> None:
@@ -44,7 +43,6 @@ class ExpireDelegationTokenResponse(Message):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         expiry_timestamp_ms: int = 0,
         throttle_time_ms: int = 0,

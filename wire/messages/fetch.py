@@ -19,7 +19,6 @@ class ReplicaState(Struct):
 
     def __init__(
         self,
-        *,
         replica_id: int = -1,
         replica_epoch: int = -1,
     ) -> None:
@@ -51,7 +50,6 @@ class FetchPartition(Struct):
 
     def __init__(
         self,
-        *,
         partition: int = 0,
         current_leader_epoch: int = -1,
         fetch_offset: int = 0,
@@ -81,7 +79,6 @@ class FetchTopic(Struct):
 
     def __init__(
         self,
-        *,
         topic: str = "",
         topic_id: bytes = ZERO_UUID,
         partitions: list[FetchPartition] = UNSET,
@@ -101,7 +98,6 @@ class ForgottenTopic(Struct):
 
     def __init__(
         self,
-        *,
         topic: str = "",
         topic_id: bytes = ZERO_UUID,
         partitions: list[int] = UNSET,
@@ -148,7 +144,6 @@ class FetchRequest(Request["FetchResponse"]):
 
     def __init__(
         self,
-        *,
         cluster_id: str | None = None,
         replica_id: int = -1,
         replica_state: ReplicaState = UNSET,
@@ -189,7 +184,6 @@ class EpochEndOffset(Struct):
 
     def __init__(
         self,
-        *,
         epoch: int = -1,
         end_offset: int = -1,
     ) -> None:
@@ -206,7 +200,6 @@ class LeaderIdAndEpoch(Struct):
 
     def __init__(
         self,
-        *,
         leader_id: int = -1,
         leader_epoch: int = -1,
     ) -> None:
@@ -223,7 +216,6 @@ class SnapshotId(Struct):
 
     def __init__(
         self,
-        *,
         end_offset: int = -1,
         epoch: int = -1,
     ) -> None:
@@ -240,7 +232,6 @@ class AbortedTransaction(Struct):
 
     def __init__(
         self,
-        *,
         producer_id: int = 0,
         first_offset: int = 0,
     ) -> None:
@@ -278,7 +269,6 @@ class PartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
         high_watermark: int = 0,
@@ -320,7 +310,6 @@ class FetchableTopicResponse(Struct):
 
     def __init__(
         self,
-        *,
         topic: str = "",
         topic_id: bytes = ZERO_UUID,
         partitions: list[PartitionData] = UNSET,
@@ -341,7 +330,6 @@ class NodeEndpoint(Struct):
 
     def __init__(
         self,
-        *,
         node_id: int = 0,
         host: str = "",
         port: int = 0,
@@ -370,7 +358,6 @@ class FetchResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         session_id: int = 0,

@@ -19,7 +19,6 @@ class FetchSnapshotRequestSnapshotId(Struct):
 
     def __init__(
         self,
-        *,
         end_offset: int = 0,
         epoch: int = 0,
     ) -> None:
@@ -45,7 +44,6 @@ class FetchSnapshotRequestPartitionSnapshot(Struct):
 
     def __init__(
         self,
-        *,
         partition: int = 0,
         current_leader_epoch: int = 0,
         snapshot_id: FetchSnapshotRequestSnapshotId = UNSET,
@@ -70,7 +68,6 @@ class FetchSnapshotRequestTopicSnapshot(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[FetchSnapshotRequestPartitionSnapshot] = UNSET,
     ) -> None:
@@ -96,7 +93,6 @@ class FetchSnapshotRequest(Request["FetchSnapshotResponse"]):
 
     def __init__(
         self,
-        *,
         cluster_id: str | None = None,
         replica_id: int = -1,
         max_bytes: int = 2147483647,
@@ -117,7 +113,6 @@ class FetchSnapshotResponseSnapshotId(Struct):
 
     def __init__(
         self,
-        *,
         end_offset: int = 0,
         epoch: int = 0,
     ) -> None:
@@ -134,7 +129,6 @@ class LeaderIdAndEpoch(Struct):
 
     def __init__(
         self,
-        *,
         leader_id: int = 0,
         leader_epoch: int = 0,
     ) -> None:
@@ -164,7 +158,6 @@ class FetchSnapshotResponsePartitionSnapshot(Struct):
 
     def __init__(
         self,
-        *,
         index: int = 0,
         error_code: int = 0,
         snapshot_id: FetchSnapshotResponseSnapshotId = UNSET,
@@ -195,7 +188,6 @@ class FetchSnapshotResponseTopicSnapshot(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[FetchSnapshotResponsePartitionSnapshot] = UNSET,
     ) -> None:
@@ -215,7 +207,6 @@ class NodeEndpoint(Struct):
 
     def __init__(
         self,
-        *,
         node_id: int = 0,
         host: str = "",
         port: int = 0,
@@ -241,7 +232,6 @@ class FetchSnapshotResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         topics: list[FetchSnapshotResponseTopicSnapshot] = UNSET,

@@ -22,7 +22,6 @@ class FindCoordinatorRequest(Request["FindCoordinatorResponse"]):
 
     def __init__(
         self,
-        *,
         key: str = "",
         key_type: int = 0,
         coordinator_keys: list[str] = UNSET,
@@ -45,7 +44,6 @@ class Coordinator(Struct):
 
     def __init__(
         self,
-        *,
         key: str = "",
         node_id: int = 0,
         host: str = "",
@@ -88,7 +86,6 @@ class FindCoordinatorResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = "",

@@ -20,7 +20,6 @@ class GetTelemetrySubscriptionsRequest(Request["GetTelemetrySubscriptionsRespons
 
     def __init__(
         self,
-        *,
         client_instance_id: bytes = ZERO_UUID,
     ) -> None:
         self.client_instance_id = client_instance_id
@@ -57,7 +56,6 @@ class GetTelemetrySubscriptionsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         client_instance_id: bytes = ZERO_UUID,

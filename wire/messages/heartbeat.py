@@ -23,7 +23,6 @@ class HeartbeatRequest(Request["HeartbeatResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         generation_id: int = 0,
         member_id: str = "",
@@ -49,7 +48,6 @@ class HeartbeatResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
     ) -> None:

@@ -17,7 +17,6 @@ class AlterableConfig(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         config_operation: int = 0,
         value: str | None = "",
@@ -37,7 +36,6 @@ class AlterConfigsResource(Struct):
 
     def __init__(
         self,
-        *,
         resource_type: int = 0,
         resource_name: str = "",
         configs: list[AlterableConfig] = UNSET,
@@ -61,7 +59,6 @@ class IncrementalAlterConfigsRequest(Request["IncrementalAlterConfigsResponse"])
 
     def __init__(
         self,
-        *,
         resources: list[AlterConfigsResource] = UNSET,
         validate_only: bool = False,
     ) -> None:
@@ -80,7 +77,6 @@ class AlterConfigsResourceResponse(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         error_message: str | None = "",
         resource_type: int = 0,
@@ -106,7 +102,6 @@ class IncrementalAlterConfigsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         responses: list[AlterConfigsResourceResponse] = UNSET,
     ) -> None:

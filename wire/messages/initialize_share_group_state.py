@@ -17,7 +17,6 @@ class PartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition: int = 0,
         state_epoch: int = 0,
         start_offset: int = 0,
@@ -36,7 +35,6 @@ class InitializeStateData(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[PartitionData] = UNSET,
     ) -> None:
@@ -58,7 +56,6 @@ class InitializeShareGroupStateRequest(Request["InitializeShareGroupStateRespons
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         topics: list[InitializeStateData] = UNSET,
     ) -> None:
@@ -76,7 +73,6 @@ class PartitionResult(Struct):
 
     def __init__(
         self,
-        *,
         partition: int = 0,
         error_code: int = 0,
         error_message: str | None = None,
@@ -95,7 +91,6 @@ class InitializeStateResult(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[PartitionResult] = UNSET,
     ) -> None:
@@ -116,7 +111,6 @@ class InitializeShareGroupStateResponse(Message):
 
     def __init__(
         self,
-        *,
         results: list[InitializeStateResult] = UNSET,
     ) -> None:
         self.results: list[InitializeStateResult] = [] if results is UNSET else results

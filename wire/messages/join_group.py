@@ -16,7 +16,6 @@ class JoinGroupRequestProtocol(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         metadata: bytes = b'',
     ) -> None:
@@ -53,7 +52,6 @@ class JoinGroupRequest(Request["JoinGroupResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         session_timeout_ms: int = 0,
         rebalance_timeout_ms: int = -1,
@@ -83,7 +81,6 @@ class JoinGroupResponseMember(Struct):
 
     def __init__(
         self,
-        *,
         member_id: str = "",
         group_instance_id: str | None = None,
         metadata: bytes = b'',
@@ -124,7 +121,6 @@ class JoinGroupResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         generation_id: int = -1,

@@ -17,7 +17,6 @@ class MemberIdentity(Struct):
 
     def __init__(
         self,
-        *,
         member_id: str = "",
         group_instance_id: str | None = None,
         reason: str | None = None,
@@ -42,7 +41,6 @@ class LeaveGroupRequest(Request["LeaveGroupResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         member_id: str = "",
         members: list[MemberIdentity] = UNSET,
@@ -62,7 +60,6 @@ class MemberResponse(Struct):
 
     def __init__(
         self,
-        *,
         member_id: str = "",
         group_instance_id: str | None = "",
         error_code: int = 0,
@@ -87,7 +84,6 @@ class LeaveGroupResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         members: list[MemberResponse] = UNSET,

@@ -20,7 +20,6 @@ class ListConfigResourcesRequest(Request["ListConfigResourcesResponse"]):
 
     def __init__(
         self,
-        *,
         resource_types: list[int] = UNSET,
     ) -> None:
         self.resource_types: list[int] = [] if resource_types is UNSET else resource_types
@@ -35,7 +34,6 @@ class ConfigResource(Struct):
 
     def __init__(
         self,
-        *,
         resource_name: str = "",
         resource_type: int = 16,
     ) -> None:
@@ -58,7 +56,6 @@ class ListConfigResourcesResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         config_resources: list[ConfigResource] = UNSET,

@@ -21,7 +21,6 @@ class ListGroupsRequest(Request["ListGroupsResponse"]):
 
     def __init__(
         self,
-        *,
         states_filter: list[str] = UNSET,
         types_filter: list[str] = UNSET,
     ) -> None:
@@ -40,7 +39,6 @@ class ListedGroup(Struct):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         protocol_type: str = "",
         group_state: str = "",
@@ -67,7 +65,6 @@ class ListGroupsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         groups: list[ListedGroup] = UNSET,

@@ -17,7 +17,6 @@ class ListOffsetsPartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         current_leader_epoch: int = -1,
         timestamp: int = 0,
@@ -36,7 +35,6 @@ class ListOffsetsTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[ListOffsetsPartition] = UNSET,
     ) -> None:
@@ -60,7 +58,6 @@ class ListOffsetsRequest(Request["ListOffsetsResponse"]):
 
     def __init__(
         self,
-        *,
         replica_id: int = 0,
         isolation_level: int = 0,
         topics: list[ListOffsetsTopic] = UNSET,
@@ -84,7 +81,6 @@ class ListOffsetsPartitionResponse(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
         timestamp: int = -1,
@@ -107,7 +103,6 @@ class ListOffsetsTopicResponse(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[ListOffsetsPartitionResponse] = UNSET,
     ) -> None:
@@ -131,7 +126,6 @@ class ListOffsetsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         topics: list[ListOffsetsTopicResponse] = UNSET,
     ) -> None:

@@ -16,7 +16,6 @@ class ListPartitionReassignmentsTopics(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partition_indexes: list[int] = UNSET,
     ) -> None:
@@ -38,7 +37,6 @@ class ListPartitionReassignmentsRequest(Request["ListPartitionReassignmentsRespo
 
     def __init__(
         self,
-        *,
         timeout_ms: int = 60000,
         topics: list[ListPartitionReassignmentsTopics] | None = None,
     ) -> None:
@@ -57,7 +55,6 @@ class OngoingPartitionReassignment(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         replicas: list[int] = UNSET,
         adding_replicas: list[int] = UNSET,
@@ -78,7 +75,6 @@ class OngoingTopicReassignment(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[OngoingPartitionReassignment] = UNSET,
     ) -> None:
@@ -104,7 +100,6 @@ class ListPartitionReassignmentsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = "",

@@ -28,7 +28,6 @@ class ListTransactionsRequest(Request["ListTransactionsResponse"]):
 
     def __init__(
         self,
-        *,
         state_filters: list[str] = UNSET,
         producer_id_filters: list[int] = UNSET,
         duration_filter: int = -1,
@@ -52,7 +51,6 @@ class TransactionState(Struct):
 
     def __init__(
         self,
-        *,
         transactional_id: str = "",
         producer_id: int = 0,
         transaction_state: str = "",
@@ -78,7 +76,6 @@ class ListTransactionsResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         unknown_state_filters: list[str] = UNSET,

@@ -16,7 +16,6 @@ class MetadataRequestTopic(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         name: str | None = "",
     ) -> None:
@@ -45,7 +44,6 @@ class MetadataRequest(Request["MetadataResponse"]):
 
     def __init__(
         self,
-        *,
         topics: list[MetadataRequestTopic] | None = UNSET,
         allow_auto_topic_creation: bool = True,
         include_cluster_authorized_operations: bool = False,
@@ -68,7 +66,6 @@ class MetadataResponseBroker(Struct):
 
     def __init__(
         self,
-        *,
         node_id: int = 0,
         host: str = "",
         port: int = 0,
@@ -102,7 +99,6 @@ class MetadataResponsePartition(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         partition_index: int = 0,
         leader_id: int = 0,
@@ -140,7 +136,6 @@ class MetadataResponseTopic(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         name: str | None = "",
         topic_id: bytes = ZERO_UUID,
@@ -183,7 +178,6 @@ class MetadataResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         brokers: list[MetadataResponseBroker] = UNSET,
         cluster_id: str | None = None,

@@ -23,7 +23,6 @@ class OffsetCommitRequestPartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         committed_offset: int = 0,
         committed_leader_epoch: int = -1,
@@ -45,7 +44,6 @@ class OffsetCommitRequestTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         topic_id: bytes = ZERO_UUID,
         partitions: list[OffsetCommitRequestPartition] = UNSET,
@@ -82,7 +80,6 @@ class OffsetCommitRequest(Request["OffsetCommitResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         generation_id_or_member_epoch: int = -1,
         member_id: str = "",
@@ -107,7 +104,6 @@ class OffsetCommitResponsePartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
     ) -> None:
@@ -125,7 +121,6 @@ class OffsetCommitResponseTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         topic_id: bytes = ZERO_UUID,
         partitions: list[OffsetCommitResponsePartition] = UNSET,
@@ -151,7 +146,6 @@ class OffsetCommitResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         topics: list[OffsetCommitResponseTopic] = UNSET,
     ) -> None:

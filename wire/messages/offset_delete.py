@@ -15,7 +15,6 @@ class OffsetDeleteRequestPartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
     ) -> None:
         self.partition_index = partition_index
@@ -30,7 +29,6 @@ class OffsetDeleteRequestTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[OffsetDeleteRequestPartition] = UNSET,
     ) -> None:
@@ -53,7 +51,6 @@ class OffsetDeleteRequest(Request["OffsetDeleteResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         topics: list[OffsetDeleteRequestTopic] = UNSET,
     ) -> None:
@@ -70,7 +67,6 @@ class OffsetDeleteResponsePartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
     ) -> None:
@@ -87,7 +83,6 @@ class OffsetDeleteResponseTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[OffsetDeleteResponsePartition] = UNSET,
     ) -> None:
@@ -111,7 +106,6 @@ class OffsetDeleteResponse(Message):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         throttle_time_ms: int = 0,
         topics: list[OffsetDeleteResponseTopic] = UNSET,

@@ -16,7 +16,6 @@ class OffsetFetchRequestTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partition_indexes: list[int] = UNSET,
     ) -> None:
@@ -34,7 +33,6 @@ class OffsetFetchRequestTopics(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         topic_id: bytes = ZERO_UUID,
         partition_indexes: list[int] = UNSET,
@@ -55,7 +53,6 @@ class OffsetFetchRequestGroup(Struct):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         member_id: str | None = None,
         member_epoch: int = -1,
@@ -83,7 +80,6 @@ class OffsetFetchRequest(Request["OffsetFetchResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         topics: list[OffsetFetchRequestTopic] | None = UNSET,
         groups: list[OffsetFetchRequestGroup] = UNSET,
@@ -113,7 +109,6 @@ class OffsetFetchResponsePartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         committed_offset: int = 0,
         committed_leader_epoch: int = -1,
@@ -136,7 +131,6 @@ class OffsetFetchResponseTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[OffsetFetchResponsePartition] = UNSET,
     ) -> None:
@@ -164,7 +158,6 @@ class OffsetFetchResponsePartitions(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         committed_offset: int = 0,
         committed_leader_epoch: int = -1,
@@ -188,7 +181,6 @@ class OffsetFetchResponseTopics(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         topic_id: bytes = ZERO_UUID,
         partitions: list[OffsetFetchResponsePartitions] = UNSET,
@@ -210,7 +202,6 @@ class OffsetFetchResponseGroup(Struct):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         topics: list[OffsetFetchResponseTopics] = UNSET,
         error_code: int = 0,
@@ -236,7 +227,6 @@ class OffsetFetchResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         topics: list[OffsetFetchResponseTopic] = UNSET,
         error_code: int = 0,

@@ -17,7 +17,6 @@ class OffsetForLeaderPartition(Struct):
 
     def __init__(
         self,
-        *,
         partition: int = 0,
         current_leader_epoch: int = -1,
         leader_epoch: int = 0,
@@ -36,7 +35,6 @@ class OffsetForLeaderTopic(Struct):
 
     def __init__(
         self,
-        *,
         topic: str = "",
         partitions: list[OffsetForLeaderPartition] = UNSET,
     ) -> None:
@@ -58,7 +56,6 @@ class OffsetForLeaderEpochRequest(Request["OffsetForLeaderEpochResponse"]):
 
     def __init__(
         self,
-        *,
         replica_id: int = -2,
         topics: list[OffsetForLeaderTopic] = UNSET,
     ) -> None:
@@ -77,7 +74,6 @@ class EpochEndOffset(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         partition: int = 0,
         leader_epoch: int = -1,
@@ -98,7 +94,6 @@ class OffsetForLeaderTopicResult(Struct):
 
     def __init__(
         self,
-        *,
         topic: str = "",
         partitions: list[EpochEndOffset] = UNSET,
     ) -> None:
@@ -120,7 +115,6 @@ class OffsetForLeaderEpochResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         topics: list[OffsetForLeaderTopicResult] = UNSET,
     ) -> None:

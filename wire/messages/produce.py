@@ -19,7 +19,6 @@ class PartitionProduceData(Struct):
 
     def __init__(
         self,
-        *,
         index: int = 0,
         records: Blob | None = None,
     ) -> None:
@@ -37,7 +36,6 @@ class TopicProduceData(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         topic_id: bytes = ZERO_UUID,
         partition_data: list[PartitionProduceData] = UNSET,
@@ -65,7 +63,6 @@ class ProduceRequest(Request["ProduceResponse"]):
 
     def __init__(
         self,
-        *,
         transactional_id: str | None = None,
         acks: int = 0,
         timeout_ms: int = 0,
@@ -86,7 +83,6 @@ class BatchIndexAndErrorMessage(Struct):
 
     def __init__(
         self,
-        *,
         batch_index: int = 0,
         batch_index_error_message: str | None = None,
     ) -> None:
@@ -103,7 +99,6 @@ class LeaderIdAndEpoch(Struct):
 
     def __init__(
         self,
-        *,
         leader_id: int = -1,
         leader_epoch: int = -1,
     ) -> None:
@@ -135,7 +130,6 @@ class PartitionProduceResponse(Struct):
 
     def __init__(
         self,
-        *,
         index: int = 0,
         error_code: int = 0,
         base_offset: int = 0,
@@ -169,7 +163,6 @@ class TopicProduceResponse(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         topic_id: bytes = ZERO_UUID,
         partition_responses: list[PartitionProduceResponse] = UNSET,
@@ -192,7 +185,6 @@ class NodeEndpoint(Struct):
 
     def __init__(
         self,
-        *,
         node_id: int = 0,
         host: str = "",
         port: int = 0,
@@ -219,7 +211,6 @@ class ProduceResponse(Message):
 
     def __init__(
         self,
-        *,
         responses: list[TopicProduceResponse] = UNSET,
         throttle_time_ms: int = 0,
         node_endpoints: list[NodeEndpoint] = UNSET,

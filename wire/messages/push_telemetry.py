@@ -30,7 +30,6 @@ class PushTelemetryRequest(Request["PushTelemetryResponse"]):
 
     def __init__(
         self,
-        *,
         client_instance_id: bytes = ZERO_UUID,
         subscription_id: int = 0,
         terminating: bool = False,
@@ -58,7 +57,6 @@ class PushTelemetryResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
     ) -> None:

@@ -16,7 +16,6 @@ class PartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition: int = 0,
         leader_epoch: int = 0,
     ) -> None:
@@ -33,7 +32,6 @@ class ReadStateData(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[PartitionData] = UNSET,
     ) -> None:
@@ -55,7 +53,6 @@ class ReadShareGroupStateRequest(Request["ReadShareGroupStateResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         topics: list[ReadStateData] = UNSET,
     ) -> None:
@@ -74,7 +71,6 @@ class StateBatch(Struct):
 
     def __init__(
         self,
-        *,
         first_offset: int = 0,
         last_offset: int = 0,
         delivery_state: int = 0,
@@ -106,7 +102,6 @@ class PartitionResult(Struct):
 
     def __init__(
         self,
-        *,
         partition: int = 0,
         error_code: int = 0,
         error_message: str | None = None,
@@ -131,7 +126,6 @@ class ReadStateResult(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[PartitionResult] = UNSET,
     ) -> None:
@@ -152,7 +146,6 @@ class ReadShareGroupStateResponse(Message):
 
     def __init__(
         self,
-        *,
         results: list[ReadStateResult] = UNSET,
     ) -> None:
         self.results: list[ReadStateResult] = [] if results is UNSET else results

@@ -16,7 +16,6 @@ class PartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition: int = 0,
         leader_epoch: int = 0,
     ) -> None:
@@ -33,7 +32,6 @@ class ReadStateSummaryData(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[PartitionData] = UNSET,
     ) -> None:
@@ -55,7 +53,6 @@ class ReadShareGroupStateSummaryRequest(Request["ReadShareGroupStateSummaryRespo
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         topics: list[ReadStateSummaryData] = UNSET,
     ) -> None:
@@ -85,7 +82,6 @@ class PartitionResult(Struct):
 
     def __init__(
         self,
-        *,
         partition: int = 0,
         error_code: int = 0,
         error_message: str | None = None,
@@ -112,7 +108,6 @@ class ReadStateSummaryResult(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[PartitionResult] = UNSET,
     ) -> None:
@@ -133,7 +128,6 @@ class ReadShareGroupStateSummaryResponse(Message):
 
     def __init__(
         self,
-        *,
         results: list[ReadStateSummaryResult] = UNSET,
     ) -> None:
         self.results: list[ReadStateSummaryResult] = [] if results is UNSET else results

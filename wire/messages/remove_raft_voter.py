@@ -22,7 +22,6 @@ class RemoveRaftVoterRequest(Request["RemoveRaftVoterResponse"]):
 
     def __init__(
         self,
-        *,
         cluster_id: str | None = "",
         voter_id: int = 0,
         voter_directory_id: bytes = ZERO_UUID,
@@ -47,7 +46,6 @@ class RemoveRaftVoterResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = "",

@@ -20,7 +20,6 @@ class SaslAuthenticateRequest(Request["SaslAuthenticateResponse"]):
 
     def __init__(
         self,
-        *,
         auth_bytes: bytes = b'',
     ) -> None:
         self.auth_bytes = auth_bytes
@@ -42,7 +41,6 @@ class SaslAuthenticateResponse(Message):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         error_message: str | None = "",
         auth_bytes: bytes = b'',

@@ -19,7 +19,6 @@ class SaslHandshakeRequest(Request["SaslHandshakeResponse"]):
 
     def __init__(
         self,
-        *,
         mechanism: str = "",
     ) -> None:
         self.mechanism = mechanism
@@ -38,7 +37,6 @@ class SaslHandshakeResponse(Message):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         mechanisms: list[str] = UNSET,
     ) -> None:

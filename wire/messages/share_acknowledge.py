@@ -17,7 +17,6 @@ class AcknowledgementBatch(Struct):
 
     def __init__(
         self,
-        *,
         first_offset: int = 0,
         last_offset: int = 0,
         acknowledge_types: list[int] = UNSET,
@@ -36,7 +35,6 @@ class AcknowledgePartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         acknowledgement_batches: list[AcknowledgementBatch] = UNSET,
     ) -> None:
@@ -55,7 +53,6 @@ class AcknowledgeTopic(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[AcknowledgePartition] = UNSET,
     ) -> None:
@@ -80,7 +77,6 @@ class ShareAcknowledgeRequest(Request["ShareAcknowledgeResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str | None = None,
         member_id: str | None = "",
         share_session_epoch: int = 0,
@@ -103,7 +99,6 @@ class LeaderIdAndEpoch(Struct):
 
     def __init__(
         self,
-        *,
         leader_id: int = 0,
         leader_epoch: int = 0,
     ) -> None:
@@ -122,7 +117,6 @@ class PartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
         error_message: str | None = None,
@@ -145,7 +139,6 @@ class ShareAcknowledgeTopicResponse(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[PartitionData] = UNSET,
     ) -> None:
@@ -164,7 +157,6 @@ class NodeEndpoint(Struct):
 
     def __init__(
         self,
-        *,
         node_id: int = 0,
         host: str = "",
         port: int = 0,
@@ -201,7 +193,6 @@ class ShareAcknowledgeResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = None,

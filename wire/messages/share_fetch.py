@@ -20,7 +20,6 @@ class AcknowledgementBatch(Struct):
 
     def __init__(
         self,
-        *,
         first_offset: int = 0,
         last_offset: int = 0,
         acknowledge_types: list[int] = UNSET,
@@ -40,7 +39,6 @@ class FetchPartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         partition_max_bytes: int = 0,
         acknowledgement_batches: list[AcknowledgementBatch] = UNSET,
@@ -61,7 +59,6 @@ class FetchTopic(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[FetchPartition] = UNSET,
     ) -> None:
@@ -78,7 +75,6 @@ class ForgottenTopic(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[int] = UNSET,
     ) -> None:
@@ -123,7 +119,6 @@ class ShareFetchRequest(Request["ShareFetchResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str | None = None,
         member_id: str | None = "",
         share_session_epoch: int = 0,
@@ -162,7 +157,6 @@ class LeaderIdAndEpoch(Struct):
 
     def __init__(
         self,
-        *,
         leader_id: int = 0,
         leader_epoch: int = 0,
     ) -> None:
@@ -180,7 +174,6 @@ class AcquiredRecords(Struct):
 
     def __init__(
         self,
-        *,
         first_offset: int = 0,
         last_offset: int = 0,
         delivery_count: int = 0,
@@ -214,7 +207,6 @@ class PartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
         error_message: str | None = None,
@@ -247,7 +239,6 @@ class ShareFetchableTopicResponse(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[PartitionData] = UNSET,
     ) -> None:
@@ -266,7 +257,6 @@ class NodeEndpoint(Struct):
 
     def __init__(
         self,
-        *,
         node_id: int = 0,
         host: str = "",
         port: int = 0,
@@ -303,7 +293,6 @@ class ShareFetchResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = None,

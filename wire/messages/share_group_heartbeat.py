@@ -24,7 +24,6 @@ class ShareGroupHeartbeatRequest(Request["ShareGroupHeartbeatResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         member_id: str = "",
         member_epoch: int = 0,
@@ -47,7 +46,6 @@ class TopicPartitions(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[int] = UNSET,
     ) -> None:
@@ -63,7 +61,6 @@ class Assignment(Struct):
 
     def __init__(
         self,
-        *,
         topic_partitions: list[TopicPartitions] = UNSET,
     ) -> None:
         self.topic_partitions: list[TopicPartitions] = (
@@ -98,7 +95,6 @@ class ShareGroupHeartbeatResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = None,

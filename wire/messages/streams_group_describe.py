@@ -22,7 +22,6 @@ class StreamsGroupDescribeRequest(Request["StreamsGroupDescribeResponse"]):
 
     def __init__(
         self,
-        *,
         group_ids: list[str] = UNSET,
         include_authorized_operations: bool = False,
         include_topology_description: bool = False,
@@ -41,7 +40,6 @@ class Endpoint(Struct):
 
     def __init__(
         self,
-        *,
         host: str = "",
         port: int = 0,
     ) -> None:
@@ -59,7 +57,6 @@ class TaskOffset(Struct):
 
     def __init__(
         self,
-        *,
         subtopology_id: str = "",
         partition: int = 0,
         offset: int = 0,
@@ -78,7 +75,6 @@ class TaskIds(Struct):
 
     def __init__(
         self,
-        *,
         subtopology_id: str = "",
         partitions: list[int] = UNSET,
     ) -> None:
@@ -96,7 +92,6 @@ class Assignment(Struct):
 
     def __init__(
         self,
-        *,
         active_tasks: list[TaskIds] = UNSET,
         standby_tasks: list[TaskIds] = UNSET,
         warmup_tasks: list[TaskIds] = UNSET,
@@ -115,7 +110,6 @@ class KeyValue(Struct):
 
     def __init__(
         self,
-        *,
         key: str = "",
         value: str = "",
     ) -> None:
@@ -134,7 +128,6 @@ class TopicInfo(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: int = 0,
         replication_factor: int = 0,
@@ -159,7 +152,6 @@ class TopologyDescriptionNode(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         node_type: int = 0,
         source_topics: list[str] = UNSET,
@@ -184,7 +176,6 @@ class TopologyDescriptionSubtopology(Struct):
 
     def __init__(
         self,
-        *,
         subtopology_id: str = "",
         nodes: list[TopologyDescriptionNode] = UNSET,
     ) -> None:
@@ -201,7 +192,6 @@ class TopologyDescriptionGlobalStore(Struct):
 
     def __init__(
         self,
-        *,
         source: TopologyDescriptionNode = UNSET,
         processor: TopologyDescriptionNode = UNSET,
     ) -> None:
@@ -222,7 +212,6 @@ class TopologyDescription(Struct):
 
     def __init__(
         self,
-        *,
         subtopologies: list[TopologyDescriptionSubtopology] = UNSET,
         global_stores: list[TopologyDescriptionGlobalStore] = UNSET,
     ) -> None:
@@ -252,7 +241,6 @@ class Subtopology(Struct):
 
     def __init__(
         self,
-        *,
         subtopology_id: str = "",
         source_topics: list[str] = UNSET,
         repartition_sink_topics: list[str] = UNSET,
@@ -281,7 +269,6 @@ class Topology(Struct):
 
     def __init__(
         self,
-        *,
         epoch: int = 0,
         subtopologies: list[Subtopology] | None = None,
     ) -> None:
@@ -327,7 +314,6 @@ class Member(Struct):
 
     def __init__(
         self,
-        *,
         member_id: str = "",
         member_epoch: int = 0,
         instance_id: str | None = None,
@@ -397,7 +383,6 @@ class DescribedGroup(Struct):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         error_message: str | None = None,
         group_id: str = "",
@@ -439,7 +424,6 @@ class StreamsGroupDescribeResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         groups: list[DescribedGroup] = UNSET,
     ) -> None:

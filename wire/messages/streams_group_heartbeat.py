@@ -16,7 +16,6 @@ class KeyValue(Struct):
 
     def __init__(
         self,
-        *,
         key: str = "",
         value: str = "",
     ) -> None:
@@ -35,7 +34,6 @@ class TopicInfo(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: int = 0,
         replication_factor: int = 0,
@@ -56,7 +54,6 @@ class StreamsGroupHeartbeatRequestEndpoint(Struct):
 
     def __init__(
         self,
-        *,
         host: str = "",
         port: int = 0,
     ) -> None:
@@ -74,7 +71,6 @@ class TaskOffset(Struct):
 
     def __init__(
         self,
-        *,
         subtopology_id: str = "",
         partition: int = 0,
         offset: int = 0,
@@ -93,7 +89,6 @@ class StreamsGroupHeartbeatRequestTaskIds(Struct):
 
     def __init__(
         self,
-        *,
         subtopology_id: str = "",
         partitions: list[int] = UNSET,
     ) -> None:
@@ -111,7 +106,6 @@ class CopartitionGroup(Struct):
 
     def __init__(
         self,
-        *,
         source_topics: list[int] = UNSET,
         source_topic_regex: list[int] = UNSET,
         repartition_source_topics: list[int] = UNSET,
@@ -147,7 +141,6 @@ class Subtopology(Struct):
 
     def __init__(
         self,
-        *,
         subtopology_id: str = "",
         source_topics: list[str] = UNSET,
         source_topic_regex: list[str] = UNSET,
@@ -184,7 +177,6 @@ class Topology(Struct):
 
     def __init__(
         self,
-        *,
         epoch: int = 0,
         subtopologies: list[Subtopology] = UNSET,
     ) -> None:
@@ -239,7 +231,6 @@ class StreamsGroupHeartbeatRequest(Request["StreamsGroupHeartbeatResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         member_id: str = "",
         member_epoch: int = 0,
@@ -286,7 +277,6 @@ class Status(Struct):
 
     def __init__(
         self,
-        *,
         status_code: int = 0,
         status_detail: str = "",
     ) -> None:
@@ -303,7 +293,6 @@ class TopicPartition(Struct):
 
     def __init__(
         self,
-        *,
         topic: str = "",
         partitions: list[int] = UNSET,
     ) -> None:
@@ -320,7 +309,6 @@ class StreamsGroupHeartbeatResponseTaskIds(Struct):
 
     def __init__(
         self,
-        *,
         subtopology_id: str = "",
         partitions: list[int] = UNSET,
     ) -> None:
@@ -337,7 +325,6 @@ class StreamsGroupHeartbeatResponseEndpoint(Struct):
 
     def __init__(
         self,
-        *,
         host: str = "",
         port: int = 0,
     ) -> None:
@@ -355,7 +342,6 @@ class EndpointToPartitions(Struct):
 
     def __init__(
         self,
-        *,
         user_endpoint: StreamsGroupHeartbeatResponseEndpoint = UNSET,
         active_partitions: list[TopicPartition] = UNSET,
         standby_partitions: list[TopicPartition] = UNSET,
@@ -416,7 +402,6 @@ class StreamsGroupHeartbeatResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = None,

@@ -20,7 +20,6 @@ class TopologyDescriptionNode(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         node_type: int = 0,
         source_topics: list[str] = UNSET,
@@ -45,7 +44,6 @@ class TopologyDescriptionSubtopology(Struct):
 
     def __init__(
         self,
-        *,
         subtopology_id: str = "",
         nodes: list[TopologyDescriptionNode] = UNSET,
     ) -> None:
@@ -62,7 +60,6 @@ class TopologyDescriptionGlobalStore(Struct):
 
     def __init__(
         self,
-        *,
         source: TopologyDescriptionNode = UNSET,
         processor: TopologyDescriptionNode = UNSET,
     ) -> None:
@@ -83,7 +80,6 @@ class TopologyDescription(Struct):
 
     def __init__(
         self,
-        *,
         subtopologies: list[TopologyDescriptionSubtopology] = UNSET,
         global_stores: list[TopologyDescriptionGlobalStore] = UNSET,
     ) -> None:
@@ -111,7 +107,6 @@ class StreamsGroupTopologyDescriptionUpdateRequest(Request["StreamsGroupTopology
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         member_id: str = "",
         topology_epoch: int = 0,
@@ -140,7 +135,6 @@ class StreamsGroupTopologyDescriptionUpdateResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = None,

@@ -16,7 +16,6 @@ class SyncGroupRequestAssignment(Struct):
 
     def __init__(
         self,
-        *,
         member_id: str = "",
         assignment: bytes = b'',
     ) -> None:
@@ -51,7 +50,6 @@ class SyncGroupRequest(Request["SyncGroupResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         generation_id: int = 0,
         member_id: str = "",
@@ -88,7 +86,6 @@ class SyncGroupResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         protocol_type: str | None = None,

@@ -23,7 +23,6 @@ class TxnOffsetCommitRequestPartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         committed_offset: int = 0,
         committed_leader_epoch: int = -1,
@@ -45,7 +44,6 @@ class TxnOffsetCommitRequestTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         topic_id: bytes = ZERO_UUID,
         partitions: list[TxnOffsetCommitRequestPartition] = UNSET,
@@ -86,7 +84,6 @@ class TxnOffsetCommitRequest(Request["TxnOffsetCommitResponse"]):
 
     def __init__(
         self,
-        *,
         transactional_id: str = "",
         group_id: str = "",
         producer_id: int = 0,
@@ -115,7 +112,6 @@ class TxnOffsetCommitResponsePartition(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
     ) -> None:
@@ -133,7 +129,6 @@ class TxnOffsetCommitResponseTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         topic_id: bytes = ZERO_UUID,
         partitions: list[TxnOffsetCommitResponsePartition] = UNSET,
@@ -159,7 +154,6 @@ class TxnOffsetCommitResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         topics: list[TxnOffsetCommitResponseTopic] = UNSET,
     ) -> None:

@@ -20,7 +20,6 @@ class UnregisterControllerRequest(Request["UnregisterControllerResponse"]):
 
     def __init__(
         self,
-        *,
         controller_id: int = 0,
     ) -> None:
         self.controller_id = controller_id
@@ -41,7 +40,6 @@ class UnregisterControllerResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = "",

@@ -18,7 +18,6 @@ class FeatureUpdateKey(Struct):
 
     def __init__(
         self,
-        *,
         feature: str = "",
         max_version_level: int = 0,
         allow_downgrade: bool = False,
@@ -45,7 +44,6 @@ class UpdateFeaturesRequest(Request["UpdateFeaturesResponse"]):
 
     def __init__(
         self,
-        *,
         timeout_ms: int = 60000,
         feature_updates: list[FeatureUpdateKey] = UNSET,
         validate_only: bool = False,
@@ -67,7 +65,6 @@ class UpdatableFeatureResult(Struct):
 
     def __init__(
         self,
-        *,
         feature: str = "",
         error_code: int = 0,
         error_message: str | None = "",
@@ -93,7 +90,6 @@ class UpdateFeaturesResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         error_message: str | None = "",

@@ -17,7 +17,6 @@ class Listener(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         host: str = "",
         port: int = 0,
@@ -36,7 +35,6 @@ class KRaftVersionFeature(Struct):
 
     def __init__(
         self,
-        *,
         min_supported_version: int = 0,
         max_supported_version: int = 0,
     ) -> None:
@@ -69,7 +67,6 @@ class UpdateRaftVoterRequest(Request["UpdateRaftVoterResponse"]):
 
     def __init__(
         self,
-        *,
         cluster_id: str | None = "",
         current_leader_epoch: int = 0,
         voter_id: int = 0,
@@ -98,7 +95,6 @@ class CurrentLeader(Struct):
 
     def __init__(
         self,
-        *,
         leader_id: int = -1,
         leader_epoch: int = -1,
         host: str = "",
@@ -125,7 +121,6 @@ class UpdateRaftVoterResponse(Message):
 
     def __init__(
         self,
-        *,
         throttle_time_ms: int = 0,
         error_code: int = 0,
         current_leader: CurrentLeader = UNSET,

@@ -31,7 +31,6 @@ class VoteRequestPartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         replica_epoch: int = 0,
         replica_id: int = 0,
@@ -60,7 +59,6 @@ class VoteRequestTopicData(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         partitions: list[VoteRequestPartitionData] = UNSET,
     ) -> None:
@@ -83,7 +81,6 @@ class VoteRequest(Request["VoteResponse"]):
 
     def __init__(
         self,
-        *,
         cluster_id: str | None = None,
         voter_id: int = -1,
         topics: list[VoteRequestTopicData] = UNSET,
@@ -105,7 +102,6 @@ class VoteResponsePartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
         leader_id: int = 0,
@@ -128,7 +124,6 @@ class VoteResponseTopicData(Struct):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
         partitions: list[VoteResponsePartitionData] = UNSET,
     ) -> None:
@@ -146,7 +141,6 @@ class NodeEndpoint(Struct):
 
     def __init__(
         self,
-        *,
         node_id: int = 0,
         host: str = "",
         port: int = 0,
@@ -171,7 +165,6 @@ class VoteResponse(Message):
 
     def __init__(
         self,
-        *,
         error_code: int = 0,
         topics: list[VoteResponseTopicData] = UNSET,
         node_endpoints: list[NodeEndpoint] = UNSET,

@@ -18,7 +18,6 @@ class StateBatch(Struct):
 
     def __init__(
         self,
-        *,
         first_offset: int = 0,
         last_offset: int = 0,
         delivery_state: int = 0,
@@ -50,7 +49,6 @@ class PartitionData(Struct):
 
     def __init__(
         self,
-        *,
         partition: int = 0,
         state_epoch: int = 0,
         leader_epoch: int = 0,
@@ -75,7 +73,6 @@ class WriteStateData(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[PartitionData] = UNSET,
     ) -> None:
@@ -97,7 +94,6 @@ class WriteShareGroupStateRequest(Request["WriteShareGroupStateResponse"]):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         topics: list[WriteStateData] = UNSET,
     ) -> None:
@@ -115,7 +111,6 @@ class PartitionResult(Struct):
 
     def __init__(
         self,
-        *,
         partition: int = 0,
         error_code: int = 0,
         error_message: str | None = None,
@@ -134,7 +129,6 @@ class WriteStateResult(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[PartitionResult] = UNSET,
     ) -> None:
@@ -155,7 +149,6 @@ class WriteShareGroupStateResponse(Message):
 
     def __init__(
         self,
-        *,
         results: list[WriteStateResult] = UNSET,
     ) -> None:
         self.results: list[WriteStateResult] = [] if results is UNSET else results

@@ -16,7 +16,6 @@ class WritableTxnMarkerTopic(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partition_indexes: list[int] = UNSET,
     ) -> None:
@@ -44,7 +43,6 @@ class WritableTxnMarker(Struct):
 
     def __init__(
         self,
-        *,
         producer_id: int = 0,
         producer_epoch: int = 0,
         transaction_result: bool = False,
@@ -73,7 +71,6 @@ class WriteTxnMarkersRequest(Request["WriteTxnMarkersResponse"]):
 
     def __init__(
         self,
-        *,
         markers: list[WritableTxnMarker] = UNSET,
     ) -> None:
         self.markers: list[WritableTxnMarker] = [] if markers is UNSET else markers
@@ -88,7 +85,6 @@ class WritableTxnMarkerPartitionResult(Struct):
 
     def __init__(
         self,
-        *,
         partition_index: int = 0,
         error_code: int = 0,
     ) -> None:
@@ -105,7 +101,6 @@ class WritableTxnMarkerTopicResult(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: list[WritableTxnMarkerPartitionResult] = UNSET,
     ) -> None:
@@ -124,7 +119,6 @@ class WritableTxnMarkerResult(Struct):
 
     def __init__(
         self,
-        *,
         producer_id: int = 0,
         topics: list[WritableTxnMarkerTopicResult] = UNSET,
     ) -> None:
@@ -145,7 +139,6 @@ class WriteTxnMarkersResponse(Message):
 
     def __init__(
         self,
-        *,
         markers: list[WritableTxnMarkerResult] = UNSET,
     ) -> None:
         self.markers: list[WritableTxnMarkerResult] = [] if markers is UNSET else markers

@@ -20,7 +20,6 @@ class AbortTransactionRecord(Message):
 
     def __init__(
         self,
-        *,
         reason: str | None = None,
     ) -> None:
         self.reason = reason

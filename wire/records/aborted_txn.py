@@ -21,7 +21,6 @@ class AbortedTxn(Message):
 
     def __init__(
         self,
-        *,
         producer_id: int = 0,
         first_offset: int = 0,
         last_offset: int = 0,

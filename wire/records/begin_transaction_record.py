@@ -20,7 +20,6 @@ class BeginTransactionRecord(Message):
 
     def __init__(
         self,
-        *,
         name: str | None = None,
     ) -> None:
         self.name = name

@@ -32,7 +32,6 @@ class BrokerRegistrationChangeRecord(Message):
 
     def __init__(
         self,
-        *,
         broker_id: int = 0,
         broker_epoch: int = 0,
         fenced: int = 0,

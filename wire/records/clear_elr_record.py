@@ -20,7 +20,6 @@ class ClearElrRecord(Message):
 
     def __init__(
         self,
-        *,
         topic_name: str = "",
     ) -> None:
         self.topic_name = topic_name

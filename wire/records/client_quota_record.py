@@ -16,7 +16,6 @@ class EntityData(Struct):
 
     def __init__(
         self,
-        *,
         entity_type: str = "",
         entity_name: str | None = "",
     ) -> None:
@@ -40,7 +39,6 @@ class ClientQuotaRecord(Message):
 
     def __init__(
         self,
-        *,
         entity: list[EntityData] = UNSET,
         key: str = "",
         value: float = 0.0,

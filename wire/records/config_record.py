@@ -23,7 +23,6 @@ class ConfigRecord(Message):
 
     def __init__(
         self,
-        *,
         resource_type: int = 0,
         resource_name: str = "",
         name: str = "",

@@ -17,7 +17,6 @@ class TopicPartitions(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[int] = UNSET,
         assignment_epochs: list[int] | None = UNSET,
@@ -52,7 +51,6 @@ class ConsumerGroupCurrentMemberAssignmentValue(Message):
 
     def __init__(
         self,
-        *,
         member_epoch: int = 0,
         previous_member_epoch: int = 0,
         state: int = 0,

@@ -16,7 +16,6 @@ class ClassicProtocol(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         metadata: bytes = b'',
     ) -> None:
@@ -33,7 +32,6 @@ class ClassicMemberMetadata(Struct):
 
     def __init__(
         self,
-        *,
         session_timeout_ms: int = 0,
         supported_protocols: list[ClassicProtocol] = UNSET,
     ) -> None:
@@ -74,7 +72,6 @@ class ConsumerGroupMemberMetadataValue(Message):
 
     def __init__(
         self,
-        *,
         instance_id: str | None = "",
         rack_id: str | None = "",
         client_id: str = "",

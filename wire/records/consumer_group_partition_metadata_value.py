@@ -16,7 +16,6 @@ class PartitionMetadata(Struct):
 
     def __init__(
         self,
-        *,
         partition: int = 0,
         racks: list[str] = UNSET,
     ) -> None:
@@ -35,7 +34,6 @@ class TopicMetadata(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         topic_name: str = "",
         num_partitions: int = 0,
@@ -62,7 +60,6 @@ class ConsumerGroupPartitionMetadataValue(Message):
 
     def __init__(
         self,
-        *,
         topics: list[TopicMetadata] = UNSET,
     ) -> None:
         self.topics: list[TopicMetadata] = [] if topics is UNSET else topics

@@ -20,7 +20,6 @@ class ConsumerGroupRegularExpressionKey(Message):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         regular_expression: str = "",
     ) -> None:

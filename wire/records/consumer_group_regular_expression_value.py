@@ -22,7 +22,6 @@ class ConsumerGroupRegularExpressionValue(Message):
 
     def __init__(
         self,
-        *,
         topics: list[str] = UNSET,
         version: int = 0,
         timestamp: int = 0,

@@ -16,7 +16,6 @@ class TopicPartition(Struct):
 
     def __init__(
         self,
-        *,
         topic: str = "",
         partitions: list[int] = UNSET,
     ) -> None:
@@ -36,7 +35,6 @@ class ConsumerProtocolAssignment(Message):
 
     def __init__(
         self,
-        *,
         assigned_partitions: list[TopicPartition] = UNSET,
         user_data: bytes | None = None,
     ) -> None:

@@ -16,7 +16,6 @@ class TopicPartition(Struct):
 
     def __init__(
         self,
-        *,
         topic: str = "",
         partitions: list[int] = UNSET,
     ) -> None:
@@ -39,7 +38,6 @@ class ConsumerProtocolSubscription(Message):
 
     def __init__(
         self,
-        *,
         topics: list[str] = UNSET,
         user_data: bytes | None = None,
         owned_partitions: list[TopicPartition] = UNSET,

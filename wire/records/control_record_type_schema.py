@@ -18,7 +18,6 @@ class ControlRecordTypeSchema(Message):
 
     def __init__(
         self,
-        *,
         type: int = 0,
     ) -> None:
         self.type = type

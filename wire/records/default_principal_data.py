@@ -21,7 +21,6 @@ class DefaultPrincipalData(Message):
 
     def __init__(
         self,
-        *,
         type: str = "",
         name: str = "",
         token_authenticated: bool = False,

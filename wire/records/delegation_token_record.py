@@ -34,7 +34,6 @@ class DelegationTokenRecord(Message):
 
     def __init__(
         self,
-        *,
         owner: str = "",
         requester: str = "",
         renewers: list[str] = UNSET,

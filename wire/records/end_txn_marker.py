@@ -18,7 +18,6 @@ class EndTxnMarker(Message):
 
     def __init__(
         self,
-        *,
         coordinator_epoch: int = 0,
     ) -> None:
         self.coordinator_epoch = coordinator_epoch

@@ -21,7 +21,6 @@ class FeatureLevelRecord(Message):
 
     def __init__(
         self,
-        *,
         name: str = "",
         feature_level: int = 0,
     ) -> None:

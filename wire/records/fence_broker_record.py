@@ -21,7 +21,6 @@ class FenceBrokerRecord(Message):
 
     def __init__(
         self,
-        *,
         id: int = 0,
         epoch: int = 0,
     ) -> None:

@@ -19,7 +19,6 @@ class GroupMetadataKey(Message):
 
     def __init__(
         self,
-        *,
         group: str = "",
     ) -> None:
         self.group = group

@@ -31,7 +31,6 @@ class MemberMetadata(Struct):
 
     def __init__(
         self,
-        *,
         member_id: str = "",
         group_instance_id: str | None = None,
         client_id: str = "",
@@ -76,7 +75,6 @@ class GroupMetadataValue(Message):
 
     def __init__(
         self,
-        *,
         protocol_type: str = "",
         generation: int = 0,
         protocol: str | None = "",

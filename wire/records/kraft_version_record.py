@@ -20,7 +20,6 @@ class KRaftVersionRecord(Message):
 
     def __init__(
         self,
-        *,
         version: int = 0,
         kraft_version: int = 0,
     ) -> None:

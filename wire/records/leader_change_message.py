@@ -16,7 +16,6 @@ class Voter(Struct):
 
     def __init__(
         self,
-        *,
         voter_id: int = 0,
         voter_directory_id: bytes = ZERO_UUID,
     ) -> None:
@@ -39,7 +38,6 @@ class LeaderChangeMessage(Message):
 
     def __init__(
         self,
-        *,
         version: int = 0,
         leader_id: int = 0,
         voters: list[Voter] = UNSET,

@@ -21,7 +21,6 @@ class LegacyOffsetCommitKey(Message):
 
     def __init__(
         self,
-        *,
         group: str = "",
         topic: str = "",
         partition: int = 0,

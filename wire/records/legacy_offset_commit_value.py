@@ -21,7 +21,6 @@ class LegacyOffsetCommitValue(Message):
 
     def __init__(
         self,
-        *,
         offset: int = 0,
         metadata: str = "",
         commit_timestamp: int = 0,

@@ -21,7 +21,6 @@ class OffsetCommitKey(Message):
 
     def __init__(
         self,
-        *,
         group: str = "",
         topic: str = "",
         partition: int = 0,

@@ -32,7 +32,6 @@ class OffsetCommitValue(Message):
 
     def __init__(
         self,
-        *,
         offset: int = 0,
         leader_epoch: int = -1,
         metadata: str = "",

@@ -46,7 +46,6 @@ class PartitionRecord(Message):
 
     def __init__(
         self,
-        *,
         partition_id: int = -1,
         topic_id: bytes = ZERO_UUID,
         replicas: list[int] = UNSET,

@@ -15,7 +15,6 @@ class Voter(Struct):
 
     def __init__(
         self,
-        *,
         voter_id: int = 0,
     ) -> None:
         self.voter_id = voter_id
@@ -47,7 +46,6 @@ class QuorumStateData(Message):
 
     def __init__(
         self,
-        *,
         cluster_id: str = "",
         leader_id: int = -1,
         leader_epoch: int = -1,

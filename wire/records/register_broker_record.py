@@ -18,7 +18,6 @@ class BrokerEndpoint(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         host: str = "",
         port: int = 0,
@@ -40,7 +39,6 @@ class BrokerFeature(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         min_supported_version: int = 0,
         max_supported_version: int = 0,
@@ -85,7 +83,6 @@ class RegisterBrokerRecord(Message):
 
     def __init__(
         self,
-        *,
         broker_id: int = 0,
         is_migrating_zk_broker: bool = False,
         incarnation_id: bytes = ZERO_UUID,

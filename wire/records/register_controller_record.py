@@ -18,7 +18,6 @@ class ControllerEndpoint(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         host: str = "",
         port: int = 0,
@@ -40,7 +39,6 @@ class ControllerFeature(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         min_supported_version: int = 0,
         max_supported_version: int = 0,
@@ -67,7 +65,6 @@ class RegisterControllerRecord(Message):
 
     def __init__(
         self,
-        *,
         controller_id: int = 0,
         incarnation_id: bytes = ZERO_UUID,
         zk_migration_ready: bool = False,

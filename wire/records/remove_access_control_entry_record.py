@@ -20,7 +20,6 @@ class RemoveAccessControlEntryRecord(Message):
 
     def __init__(
         self,
-        *,
         id: bytes = ZERO_UUID,
     ) -> None:
         self.id = id

@@ -20,7 +20,6 @@ class RemoveDelegationTokenRecord(Message):
 
     def __init__(
         self,
-        *,
         token_id: str = "",
     ) -> None:
         self.token_id = token_id

@@ -20,7 +20,6 @@ class RemoveTopicRecord(Message):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
     ) -> None:
         self.topic_id = topic_id

@@ -21,7 +21,6 @@ class RemoveUserScramCredentialRecord(Message):
 
     def __init__(
         self,
-        *,
         name: str = "",
         mechanism: int = 0,
     ) -> None:

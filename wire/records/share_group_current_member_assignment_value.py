@@ -16,7 +16,6 @@ class TopicPartitions(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[int] = UNSET,
     ) -> None:
@@ -40,7 +39,6 @@ class ShareGroupCurrentMemberAssignmentValue(Message):
 
     def __init__(
         self,
-        *,
         member_epoch: int = 0,
         previous_member_epoch: int = 0,
         state: int = 0,

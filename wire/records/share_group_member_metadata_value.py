@@ -23,7 +23,6 @@ class ShareGroupMemberMetadataValue(Message):
 
     def __init__(
         self,
-        *,
         rack_id: str | None = "",
         client_id: str = "",
         client_host: str = "",

@@ -21,7 +21,6 @@ class ShareGroupMetadataValue(Message):
 
     def __init__(
         self,
-        *,
         epoch: int = 0,
         metadata_hash: int = 0,
     ) -> None:

@@ -19,7 +19,6 @@ class ShareGroupStatePartitionMetadataKey(Message):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
     ) -> None:
         self.group_id = group_id

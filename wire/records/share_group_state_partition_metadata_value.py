@@ -17,7 +17,6 @@ class TopicPartitionsInfo(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         topic_name: str = "",
         partitions: list[int] = UNSET,
@@ -36,7 +35,6 @@ class TopicInfo(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         topic_name: str = "",
     ) -> None:
@@ -59,7 +57,6 @@ class ShareGroupStatePartitionMetadataValue(Message):
 
     def __init__(
         self,
-        *,
         initializing_topics: list[TopicPartitionsInfo] = UNSET,
         initialized_topics: list[TopicPartitionsInfo] = UNSET,
         deleting_topics: list[TopicInfo] = UNSET,

@@ -16,7 +16,6 @@ class TopicPartition(Struct):
 
     def __init__(
         self,
-        *,
         topic_id: bytes = ZERO_UUID,
         partitions: list[int] = UNSET,
     ) -> None:
@@ -37,7 +36,6 @@ class ShareGroupTargetAssignmentMemberValue(Message):
 
     def __init__(
         self,
-        *,
         topic_partitions: list[TopicPartition] = UNSET,
     ) -> None:
         self.topic_partitions: list[TopicPartition] = (

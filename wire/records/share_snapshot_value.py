@@ -18,7 +18,6 @@ class StateBatch(Struct):
 
     def __init__(
         self,
-        *,
         first_offset: int = 0,
         last_offset: int = 0,
         delivery_state: int = 0,
@@ -59,7 +58,6 @@ class ShareSnapshotValue(Message):
 
     def __init__(
         self,
-        *,
         snapshot_epoch: int = 0,
         state_epoch: int = 0,
         leader_epoch: int = 0,

@@ -21,7 +21,6 @@ class ShareUpdateKey(Message):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         topic_id: bytes = ZERO_UUID,
         partition: int = 0,

@@ -18,7 +18,6 @@ class StateBatch(Struct):
 
     def __init__(
         self,
-        *,
         first_offset: int = 0,
         last_offset: int = 0,
         delivery_state: int = 0,
@@ -53,7 +52,6 @@ class ShareUpdateValue(Message):
 
     def __init__(
         self,
-        *,
         snapshot_epoch: int = 0,
         leader_epoch: int = 0,
         start_offset: int = 0,

@@ -19,7 +19,6 @@ class SnapshotFooterRecord(Message):
 
     def __init__(
         self,
-        *,
         version: int = 0,
     ) -> None:
         self.version = version

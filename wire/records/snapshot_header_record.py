@@ -20,7 +20,6 @@ class SnapshotHeaderRecord(Message):
 
     def __init__(
         self,
-        *,
         version: int = 0,
         last_contained_log_timestamp: int = 0,
     ) -> None:

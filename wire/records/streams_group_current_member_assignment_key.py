@@ -20,7 +20,6 @@ class StreamsGroupCurrentMemberAssignmentKey(Message):
 
     def __init__(
         self,
-        *,
         group_id: str = "",
         member_id: str = "",
     ) -> None:

@@ -17,7 +17,6 @@ class TaskIds(Struct):
 
     def __init__(
         self,
-        *,
         subtopology_id: str = "",
         partitions: list[int] = UNSET,
         assignment_epochs: list[int] | None = UNSET,
@@ -60,7 +59,6 @@ class StreamsGroupCurrentMemberAssignmentValue(Message):
 
     def __init__(
         self,
-        *,
         member_epoch: int = 0,
         previous_member_epoch: int = 0,
         state: int = 0,

@@ -16,7 +16,6 @@ class Endpoint(Struct):
 
     def __init__(
         self,
-        *,
         host: str = "",
         port: int = 0,
     ) -> None:
@@ -33,7 +32,6 @@ class KeyValue(Struct):
 
     def __init__(
         self,
-        *,
         key: str = "",
         value: str = "",
     ) -> None:
@@ -72,7 +70,6 @@ class StreamsGroupMemberMetadataValue(Message):
 
     def __init__(
         self,
-        *,
         instance_id: str | None = "",
         rack_id: str | None = "",
         client_id: str = "",

@@ -16,7 +16,6 @@ class LastAssignmentConfig(Struct):
 
     def __init__(
         self,
-        *,
         key: str = "",
         value: str = "",
     ) -> None:
@@ -49,7 +48,6 @@ class StreamsGroupMetadataValue(Message):
 
     def __init__(
         self,
-        *,
         epoch: int = 0,
         metadata_hash: int = 0,
         validated_topology_epoch: int = -1,

@@ -16,7 +16,6 @@ class TaskIds(Struct):
 
     def __init__(
         self,
-        *,
         subtopology_id: str = "",
         partitions: list[int] = UNSET,
     ) -> None:
@@ -39,7 +38,6 @@ class StreamsGroupTargetAssignmentMemberValue(Message):
 
     def __init__(
         self,
-        *,
         active_tasks: list[TaskIds] = UNSET,
         standby_tasks: list[TaskIds] = UNSET,
         warmup_tasks: list[TaskIds] = UNSET,

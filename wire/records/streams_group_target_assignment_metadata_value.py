@@ -21,7 +21,6 @@ class StreamsGroupTargetAssignmentMetadataValue(Message):
 
     def __init__(
         self,
-        *,
         assignment_epoch: int = 0,
         assignment_timestamp: int = 0,
     ) -> None:

@@ -16,7 +16,6 @@ class TopicConfig(Struct):
 
     def __init__(
         self,
-        *,
         key: str = "",
         value: str = "",
     ) -> None:
@@ -35,7 +34,6 @@ class TopicInfo(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         partitions: int = 0,
         replication_factor: int = 0,
@@ -57,7 +55,6 @@ class CopartitionGroup(Struct):
 
     def __init__(
         self,
-        *,
         source_topics: list[int] = UNSET,
         source_topic_regex: list[int] = UNSET,
         repartition_source_topics: list[int] = UNSET,
@@ -93,7 +90,6 @@ class Subtopology(Struct):
 
     def __init__(
         self,
-        *,
         subtopology_id: str = "",
         source_topics: list[str] = UNSET,
         source_topic_regex: list[str] = UNSET,
@@ -135,7 +131,6 @@ class StreamsGroupTopologyValue(Message):
 
     def __init__(
         self,
-        *,
         epoch: int = 0,
         subtopologies: list[Subtopology] = UNSET,
     ) -> None:

@@ -21,7 +21,6 @@ class TopicRecord(Message):
 
     def __init__(
         self,
-        *,
         name: str = "",
         topic_id: bytes = ZERO_UUID,
     ) -> None:

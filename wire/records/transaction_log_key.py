@@ -19,7 +19,6 @@ class TransactionLogKey(Message):
 
     def __init__(
         self,
-        *,
         transactional_id: str = "",
     ) -> None:
         self.transactional_id = transactional_id

@@ -16,7 +16,6 @@ class PartitionsSchema(Struct):
 
     def __init__(
         self,
-        *,
         topic: str = "",
         partition_ids: list[int] = UNSET,
     ) -> None:
@@ -59,7 +58,6 @@ class TransactionLogValue(Message):
 
     def __init__(
         self,
-        *,
         producer_id: int = 0,
         previous_producer_id: int = -1,
         next_producer_id: int = -1,

@@ -21,7 +21,6 @@ class UnfenceBrokerRecord(Message):
 
     def __init__(
         self,
-        *,
         id: int = 0,
         epoch: int = 0,
     ) -> None:

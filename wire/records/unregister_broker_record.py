@@ -21,7 +21,6 @@ class UnregisterBrokerRecord(Message):
 
     def __init__(
         self,
-        *,
         broker_id: int = 0,
         broker_epoch: int = 0,
     ) -> None:

@@ -20,7 +20,6 @@ class UnregisterControllerRecord(Message):
 
     def __init__(
         self,
-        *,
         controller_id: int = 0,
     ) -> None:
         self.controller_id = controller_id

@@ -25,7 +25,6 @@ class UserScramCredentialRecord(Message):
 
     def __init__(
         self,
-        *,
         name: str = "",
         mechanism: int = 0,
         salt: bytes = b'',

@@ -17,7 +17,6 @@ class Endpoint(Struct):
 
     def __init__(
         self,
-        *,
         name: str = "",
         host: str = "",
         port: int = 0,
@@ -36,7 +35,6 @@ class KRaftVersionFeature(Struct):
 
     def __init__(
         self,
-        *,
         min_supported_version: int = 0,
         max_supported_version: int = 0,
     ) -> None:
@@ -55,7 +53,6 @@ class Voter(Struct):
 
     def __init__(
         self,
-        *,
         voter_id: int = 0,
         voter_directory_id: bytes = ZERO_UUID,
         endpoints: list[Endpoint] = UNSET,
@@ -82,7 +79,6 @@ class VotersRecord(Message):
 
     def __init__(
         self,
-        *,
         version: int = 0,
         voters: list[Voter] = UNSET,
     ) -> None:

@@ -20,7 +20,6 @@ class ZkMigrationStateRecord(Message):
 
     def __init__(
         self,
-        *,
         zk_migration_state: int = 0,
     ) -> None:
         self.zk_migration_state = zk_migration_state
