@@ -90,9 +90,8 @@ def _int_line(path: str, line: str) -> int:
         raise CorruptFile(path, f"malformed line in a checkpoint: {line!r}") from None
 
 
-def _write_entries(disk: Disk, path: str, lines: list[str], *, sync: bool = True) -> None:
-    text = "".join(f"{line}\n" for line in (str(_CHECKPOINT_VERSION), str(len(lines)), *lines))
-    disk.write_file_atomic(path, text.encode(), sync=sync)
+def _encode_entries(lines: list[str]) -> bytes:
+    return "".join(f"{line}\n" for line in (_CHECKPOINT_VERSION, len(lines), *lines)).encode()
 
 
 def _parse_offset(line: str) -> tuple[Partition, int]:
@@ -110,7 +109,7 @@ def write_offsets(
 ) -> None:
     """Replace an offset checkpoint. Without `sync`, a power loss may destroy it."""
     lines = [f"{topic} {partition} {offset}" for (topic, partition), offset in offsets.items()]
-    _write_entries(disk, path, lines, sync=sync)
+    disk.write_file_atomic(path, _encode_entries(lines), sync=sync)
 
 
 def _parse_epoch(line: str) -> tuple[int, int]:
@@ -129,7 +128,12 @@ def write_leader_epochs(
     disk: Disk, path: str, epochs: Iterable[tuple[int, int]], *, sync: bool = True
 ) -> None:
     """Replace a leader epoch checkpoint."""
-    _write_entries(disk, path, [f"{epoch} {start}" for epoch, start in epochs], sync=sync)
+    disk.write_file_atomic(path, encode_leader_epochs(epochs), sync=sync)
+
+
+def encode_leader_epochs(epochs: Iterable[tuple[int, int]]) -> bytes:
+    """Return the content of a leader epoch checkpoint."""
+    return _encode_entries([f"{epoch} {start}" for epoch, start in epochs])
 
 
 # partition.metadata.

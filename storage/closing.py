@@ -14,6 +14,8 @@ from .errors import DiskError
 from .flush import begin_flush, finish_flush
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
     from .log import Log
 
 
@@ -27,23 +29,64 @@ def close(log: Log, *, sync_log_dir: bool = True) -> None:
         return
     with log.offline_after_error():
         active = log.segments.active
-        paths = []
-        if active.is_written:
-            active.deactivate()
-            paths = active.index_paths()
-        if log.loaded_producers is not None:
-            snapshot = log.loaded_producers.take_snapshot(sync=False)
-            if snapshot is not None:
-                log.directory.note_unsynced(snapshot)
+        _finish_writing(log)
         plan = begin_flush(log)
-        plan.paths += paths
+        if active.is_written:
+            plan.paths += active.index_paths()
         if not sync_log_dir:
             log_dir = log.directory.log_dir
             plan.directories = [path for path in plan.directories if path != log_dir]
         plan.run()
         finish_flush(log, plan)
-        log.durability.closed(log.log_end_offset)
-        active.is_written = False
+    _note_closed(log)
+
+
+def has_unsynced_writes(log: Log) -> bool:
+    """Return True if `close` can be expected to wait for the disk."""
+    return not log.is_offline and (
+        log.segments.active.is_written or log.durability.has_unsynced_names
+    )
+
+
+def close_together(logs: Sequence[Log], sync: Callable[[], None]) -> None:
+    """Close logs like `close`, with at most two calls of `sync`, which syncs their file system.
+
+    Raises DiskError at the first failure. `close` can then still save the other logs' records.
+    """
+    staged = []
+    for log in logs:
+        with log.offline_after_error():
+            _finish_writing(log)
+            # The next log may need the descriptors of these mappings.
+            log.segments.active.release_indexes()
+            if log.epochs.stage(log.log_end_offset):
+                staged.append(log)
+    sync()
+    # Recovery trusts an epoch checkpoint, so its content must be durable before its name.
+    for log in staged:
+        with log.offline_after_error():
+            log.epochs.install_staged()
+    if staged:
+        sync()
+    for log in logs:
+        _note_closed(log)
+
+
+def _finish_writing(log: Log) -> None:
+    """Trim the active segment and write a producer snapshot, without syncing either."""
+    if log.segments.active.is_written:
+        log.segments.active.deactivate()
+    if log.loaded_producers is not None:
+        snapshot = log.loaded_producers.take_snapshot(sync=False)
+        if snapshot is not None:
+            log.directory.note_unsynced(snapshot)
+
+
+def _note_closed(log: Log) -> None:
+    """Record that the whole log is durable, and release its files."""
+    log.durability.closed(log.log_end_offset)
+    log.checkpoint_queue[log] = None
+    log.segments.active.is_written = False
     for segment in log.segments:
         segment.release()
 

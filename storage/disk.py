@@ -88,6 +88,14 @@ class DirectoryLock(Protocol):
         """Release the lock. Idempotent."""
         ...
 
+    def sync_file_system(self) -> None:
+        """Make all files and names of the directory's file system durable. May run in a thread.
+
+        Requires `Disk.can_sync_file_system`. Raises DiskError if any write to the file system has
+        failed since the lock was taken.
+        """
+        ...
+
 
 class Disk(Protocol):
     """A file system.
@@ -162,6 +170,14 @@ class Disk(Protocol):
 
     def fsync_dir(self, path: str) -> None:
         """Make creations, renames and removals in `path` durable. May run in a thread."""
+        ...
+
+    def can_sync_file_system(self, path: str) -> bool:
+        """Return True if one sync of the file system is as safe as an fsync of every file."""
+        ...
+
+    def device(self, path: str) -> int:
+        """Return a number that identifies the file system of `path`, following links."""
         ...
 
     def lock(self, path: str) -> DirectoryLock:

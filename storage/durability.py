@@ -134,6 +134,8 @@ class Durability:
     def closed(self, end_offset: int) -> None:
         """Record that everything is synced, including the active segment's indexes."""
         self._indexed_to = self.recovery_point = end_offset
+        self._paths.clear()
+        self._directories.clear()
 
     def checkpoint_offset(self, segments: Segments, log_end_offset: int) -> int:
         """Return the recovery point to checkpoint, which the caller must now write.

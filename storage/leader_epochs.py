@@ -18,7 +18,8 @@ from bisect import bisect_right
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from .checkpoints import LEADER_EPOCH_CHECKPOINT, read_leader_epochs, write_leader_epochs
+from .checkpoints import LEADER_EPOCH_CHECKPOINT, encode_leader_epochs, read_leader_epochs, write_leader_epochs
+from .disk import TEMPORARY_SUFFIX
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -160,9 +161,29 @@ class LeaderEpochCache:
         It may run in a thread. It raises DiskError, or FileNotFoundError if the partition's
         directory is gone.
         """
-        if self._below(end_offset, self.entries) == self._below(end_offset, self._stored):
-            return None
-        return self.begin_write()
+        return self.begin_write() if self._is_stale(end_offset) else None
+
+    def stage(self, end_offset: int) -> bool:
+        """Write what `flush` would to a temporary file. Return False if there is no need.
+
+        The caller syncs that file, calls `install_staged` and syncs the directory. The cache must
+        not be used meanwhile. Raises DiskError on failure.
+        """
+        if not self._is_stale(end_offset):
+            return False
+        file = self._disk.open(self._path + TEMPORARY_SUFFIX, create=True)
+        if file.size:
+            file.truncate(0)
+        file.append(encode_leader_epochs(self.entries))
+        return True
+
+    def install_staged(self) -> None:
+        """Replace the checkpoint with the file of `stage`. Raises DiskError on failure."""
+        self._disk.rename(self._path + TEMPORARY_SUFFIX, self._path)
+        self._stored = self.entries
+
+    def _is_stale(self, end_offset: int) -> bool:
+        return self._below(end_offset, self.entries) != self._below(end_offset, self._stored)
 
     @staticmethod
     def _below(end_offset: int, entries: list[tuple[int, int]]) -> list[tuple[int, int]]:

@@ -43,6 +43,9 @@ logger = logging.getLogger(__name__)
 # Written to see whether the directory still works.
 PROBE_FILE: Final = ".probe"
 PROBE: Final = b"kbroker\n"
+# A sync of the file system also waits for other programs' writes, so it takes this many unsynced
+# logs to be worth it.
+CLOSE_TOGETHER_LOGS_MIN: Final = 500
 
 
 class CaseCollision(StorageError):
@@ -77,6 +80,7 @@ class LogDir:
         self._disk = disk
         self._lock = lock
         self._rng = rng
+        self._close_failure: DiskError | None = None
 
     def format(self, meta: MetaProperties) -> None:
         """Write meta.properties to a fresh directory."""
@@ -429,13 +433,33 @@ class LogDir:
 
     # Shutdown.
 
+    def close_logs_together(self) -> list[Log]:
+        """Close many logs by syncing the file system, if that pays. Return those left to close.
+
+        Blocks, and may run in a thread. After a failure all logs are left, and `close` raises it.
+        """
+        disk, logs = self._disk, self.all_logs()
+        unsynced = [log for log in logs if closing.has_unsynced_writes(log)]
+        if len(unsynced) < CLOSE_TOGETHER_LOGS_MIN or not disk.can_sync_file_system(self.path):
+            return logs
+        try:
+            # A partition's directory may be a link to another file system.
+            device = disk.device(self.path)
+            here = [log for log in unsynced if disk.device(log.directory.path) == device]
+            closing.close_together(here, self._lock.sync_file_system)
+        except DiskError as error:
+            self._close_failure = error
+            return logs
+        closed = set(here)
+        return [log for log in logs if log not in closed]
+
     def close(self, *, broker_epoch: int = -1) -> None:
         """Close every log, write the checkpoints and the marker, and release the lock.
 
         Blocks on fsyncs, and may run in a thread. If a log fails, no marker is written, and the
         first DiskError is raised after all logs were tried.
         """
-        failure: DiskError | None = None
+        failure = self._close_failure
         try:
             logs = self.all_logs()
             for log in logs:

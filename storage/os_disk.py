@@ -162,9 +162,10 @@ class OsFile:
 class OsDirectoryLock:
     """An open file description lock, or flock where there is none."""
 
-    __slots__ = ("_fd",)
+    __slots__ = ("_fd", "_path")
 
-    def __init__(self, fd: int) -> None:
+    def __init__(self, path: str, fd: int) -> None:
+        self._path = path
         self._fd = fd
 
     def __del__(self) -> None:
@@ -174,6 +175,15 @@ class OsDirectoryLock:
         fd, self._fd = self._fd, -1
         if fd >= 0:
             os.close(fd)
+
+    def sync_file_system(self) -> None:
+        from . import syncfs
+
+        try:
+            # This descriptor is older than all writes to the logs, so it sees all their errors.
+            syncfs.sync(self._fd)
+        except OSError as error:
+            raise disk_error(self._path, error) from error
 
 
 class OsDisk:
@@ -295,6 +305,14 @@ class OsDisk:
         except OSError as error:
             raise disk_error(path, error) from error
 
+    def can_sync_file_system(self, path: str) -> bool:
+        from . import syncfs  # only a large stop needs it
+
+        return syncfs.is_reliable(path)
+
+    def device(self, path: str) -> int:
+        return self._stat(path).st_dev
+
     def lock(self, path: str) -> OsDirectoryLock:
         lock_path = f"{path}/{LOCK_FILE_NAME}"
         try:
@@ -309,7 +327,7 @@ class OsDisk:
         if not is_ours:
             os.close(fd)
             raise LogDirLocked(path)
-        return OsDirectoryLock(fd)
+        return OsDirectoryLock(path, fd)
 
     def space(self, path: str) -> tuple[int, int]:
         try:

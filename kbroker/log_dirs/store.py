@@ -406,16 +406,20 @@ class LogStore:
         tried.
         """
         failures: list[DiskError] = []
-        logs = [log for directory in self._all() for log in directory.all_logs()]
-        if len(logs) > LOGS_A_THREAD:
+        if sum(len(directory.all_logs()) for directory in self._all()) > LOGS_A_THREAD:
             limiter = trio.CapacityLimiter(CLOSE_THREADS_MAX)
 
             async def close(some: list[Log]) -> None:
                 failures.extend(await trio.to_thread.run_sync(_close, some, limiter=limiter))
 
+            async def close_logs_of(directory: LogDir) -> None:
+                left = await trio.to_thread.run_sync(directory.close_logs_together, limiter=limiter)
+                for start in range(0, len(left), LOGS_A_THREAD):
+                    nursery.start_soon(close, left[start : start + LOGS_A_THREAD])
+
             async with trio.open_nursery() as nursery:
-                for start in range(0, len(logs), LOGS_A_THREAD):
-                    nursery.start_soon(close, logs[start : start + LOGS_A_THREAD])
+                for directory in self._all():
+                    nursery.start_soon(close_logs_of, directory)
         self.note_high_watermarks(len(self.unsaved_high_watermarks))
         for directory in self._all():
             closing = partial(directory.close, broker_epoch=broker_epoch)

@@ -54,6 +54,17 @@ class _Inode:
         self.gate: threading.Event | None = None  # for reads
         self.sync_gate: threading.Event | None = None
 
+    def sync(self) -> None:
+        if self.forgotten is None:
+            self.durable = bytes(self.seen)
+            return
+        # The kernel took the failed pages for clean: only what was written since is synced.
+        kept = bytearray(self.durable.ljust(len(self.seen), b"\0")[: len(self.seen)])
+        for at in range(len(self.seen)):
+            if at >= len(self.forgotten) or self.seen[at] != self.forgotten[at]:
+                kept[at] = self.seen[at]
+        self.durable = bytes(kept)
+
 
 def _pass(gate: threading.Event | None) -> None:
     if gate is not None:
@@ -138,15 +149,7 @@ class SimFile:
         except Exception:
             inode.forgotten = bytes(inode.seen)
             raise
-        if inode.forgotten is None:
-            inode.durable = bytes(inode.seen)
-            return
-        # The kernel took the failed pages for clean: only what was written since is synced.
-        kept = bytearray(inode.durable.ljust(len(inode.seen), b"\0")[: len(inode.seen)])
-        for at in range(len(inode.seen)):
-            if at >= len(inode.forgotten) or inode.seen[at] != inode.forgotten[at]:
-                kept[at] = inode.seen[at]
-        inode.durable = bytes(kept)
+        inode.sync()
 
     def is_resident(self, position: int, size: int) -> bool:
         warmed = self._inode.warmed
@@ -196,6 +199,11 @@ class SimLock:
     def release(self) -> None:
         self._disk.locked.discard(self._path)
 
+    def sync_file_system(self) -> None:
+        assert self._disk.has_syncfs
+        self._disk.call("syncfs", self._path)
+        self._disk.sync_device(self._disk.device(self._path))
+
 
 class SimDisk:
     """The disk. `rng` decides what a crash in the middle of a call has done of it."""
@@ -203,6 +211,7 @@ class SimDisk:
     def __init__(self, rng: Random, *, capacity: int | None = None) -> None:
         self.rng = rng
         self.capacity = capacity
+        self.has_syncfs = True
         self.now_ms = 0
         self.lives = 0  # power losses so far
         self.calls = 0  # that change something
@@ -463,6 +472,22 @@ class SimDisk:
         directory = self._directory(path)
         self.call("fsync_dir", path)
         directory.sync()
+
+    def can_sync_file_system(self, path: str) -> bool:
+        return self.has_syncfs
+
+    def device(self, path: str) -> int:
+        """Count each path that was given to `limit` as a file system of its own."""
+        roots = enumerate(sorted(self._volumes), 1)
+        return max((n for n, root in roots if f"{path}/".startswith(f"{root}/")), default=0)
+
+    def sync_device(self, device: int, path: str = "") -> None:
+        node = self._find(path)
+        if node is not None and self.device(path) == device:
+            node.sync()
+        if isinstance(node, _Directory):
+            for name in list(node.seen):
+                self.sync_device(device, f"{path}/{name}")
 
     def lock(self, path: str) -> SimLock:
         if path in self.locked:

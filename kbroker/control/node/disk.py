@@ -34,6 +34,9 @@ class ControlledDisk(OsDisk):
         if not self.is_temporary:
             super().fsync_dir(path)
 
+    def can_sync_file_system(self, path: str) -> bool:
+        return not self.is_temporary and super().can_sync_file_system(path)
+
     def space(self, path: str) -> tuple[int, int]:
         total, usable = super().space(path)
         return total, 0 if self.is_full else usable
