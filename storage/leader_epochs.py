@@ -18,7 +18,12 @@ from bisect import bisect_right
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from .checkpoints import LEADER_EPOCH_CHECKPOINT, encode_leader_epochs, read_leader_epochs, write_leader_epochs
+from .checkpoints import (
+    LEADER_EPOCH_CHECKPOINT,
+    encode_leader_epochs,
+    read_leader_epochs,
+    write_leader_epochs,
+)
 from .disk import TEMPORARY_SUFFIX
 
 if TYPE_CHECKING:

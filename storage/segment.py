@@ -336,10 +336,8 @@ class LogSegment:
 
     def deactivate(self) -> None:
         """Finish writing: index the largest timestamp for retention, and trim the files."""
-        if self.max_timestamp_and_offset()[0] >= 0:
-            self.time_index.maybe_append(*self.max_timestamp_and_offset())
+        self.time_index.finish(*self.max_timestamp_and_offset())
         self.offset_index.trim()
-        self.time_index.trim()
         if self._config.preallocate and self._disk.size(self.path(names.LOG)) > self.size:
             self.file.truncate(self.size)  # only if needed: retention may use the mtime
 

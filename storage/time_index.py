@@ -43,6 +43,18 @@ class TimeIndex(MappedIndex):
         self._entries += 1
         self._last = (timestamp, offset)
 
+    def finish(self, timestamp: int, offset: int) -> None:
+        """Add a last entry like `maybe_append`, and trim the file. Raises DiskError on failure."""
+        if timestamp > self.last_entry()[0] and self._file_size == self._entries * self.ENTRY_SIZE:
+            # One write costs much less than growing, mapping and trimming the file.
+            assert offset >= self._last[1], f"{self.path}: {offset} after {self._last}"
+            self.release()
+            entry = _ENTRY.pack(timestamp, offset - self.base_offset)
+            self._disk.open(self.path, create=True).append(entry)
+        else:
+            self.maybe_append(timestamp, offset)
+            self.trim()
+
     def lookup(self, timestamp: int) -> tuple[int, int]:
         """Return the last (timestamp, offset) up to `timestamp`, or (-1, base offset)."""
         self.load()
