@@ -65,6 +65,10 @@ class File(Protocol):
         """Read like `read_at`, but return None instead of waiting for the disk."""
         ...
 
+    def prefetch(self, position: int, size: int) -> None:
+        """Start reading the range into the page cache, if the system can, without waiting."""
+        ...
+
     def warm(self, position: int, size: int) -> None:
         """Read the range into the page cache. Blocks, so use a thread.
 

@@ -14,6 +14,7 @@ from .index import MappedIndex
 
 _ENTRY = struct.Struct(">ii")
 _RELATIVE_OFFSET = struct.Struct(">i")
+_THREE_POSITIONS = struct.Struct(">4xi4xi4xi")
 MAX_RELATIVE_OFFSET = (1 << 31) - 1
 
 
@@ -44,6 +45,21 @@ class OffsetIndex(MappedIndex):
             return last
         slot = self._floor(_RELATIVE_OFFSET, 0, offset - self.base_offset)
         return (self.base_offset, 0) if slot < 0 else self._entry(slot)
+
+    def positions_around(self, offset: int, end: int) -> tuple[int, int, int]:
+        """Return the positions of `lookup` and the next two entries, with `end` for none."""
+        if not self._loaded:
+            self._load()
+        if offset >= self._last[0]:
+            return self._last[1], end, end
+        slot = self._floor(_RELATIVE_OFFSET, 0, offset - self.base_offset)
+        if 0 <= slot < self._entries - 2:
+            return _THREE_POSITIONS.unpack_from(self._view, slot * 8)
+        floor, second, third = (
+            0 if each < 0 else self._entry(each)[1] if each < self._entries else end
+            for each in range(slot, slot + 3)
+        )
+        return floor, second, third
 
     def upper_bound(self, position: int) -> int | None:
         """Return the offset of the first entry at or after `position`, or None.

@@ -124,6 +124,13 @@ class OsFile:
             return None  # it would wait, or cannot tell
         return chunk if got == size else None
 
+    def prefetch(self, position: int, size: int) -> None:
+        if size > 0 and hasattr(os, "posix_fadvise"):  # size 0 would mean the whole file
+            try:
+                os.posix_fadvise(self._fd, position, size, os.POSIX_FADV_WILLNEED)
+            except OSError as error:
+                raise disk_error(self.path, error) from error
+
     def warm(self, position: int, size: int) -> None:
         end = position + size
         try:

@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 _SEARCHED = struct.Struct(">qi4xb6xi")
 _SEARCHED_BYTES = LAST_OFFSET_DELTA_AT + 4
 _MIN_LENGTH = HEADER - LOG_OVERHEAD
+_LARGE_BATCH_BYTES = 8192  # twice the default index.interval.bytes
+_PREFETCH_BYTES_MAX = 128 * 1024  # a search may wait for this read
 
 
 class LogSegment:
@@ -274,13 +276,22 @@ class LogSegment:
         They may be empty, or extend past the batch.
         """
         file = self._file or self.file
+        end = self._size
+        chunk = b""
         if offset > self._before_tail:
             position = self._tail_position
         else:
-            position = self.offset_index.lookup(offset)[1]
-        end = self._size
+            position, ahead, ahead_end = self.offset_index.positions_around(offset, end)
+            if position + _LARGE_BATCH_BYTES <= ahead <= end - _SEARCHED_BYTES:
+                # Each large batch has an entry, so the next entry is probably the wanted batch.
+                # If it is not cached, this takes one disk read instead of three: the header
+                # before it, its own header and its records.
+                file.prefetch(ahead, min(ahead_end - ahead, _PREFETCH_BYTES_MAX))
+                read = file.read_at(ahead, walk.SCAN_BYTES)
+                if int.from_bytes(read[:8]) <= offset:
+                    position, chunk = ahead, read
         while position + _SEARCHED_BYTES <= end:
-            chunk = file.read_at(position, walk.SCAN_BYTES)
+            chunk = chunk or file.read_at(position, walk.SCAN_BYTES)
             at = 0
             limit = min(len(chunk), end - position) - _SEARCHED_BYTES
             while at <= limit:
@@ -302,6 +313,7 @@ class LogSegment:
                     "whole batch"
                 )
             position += at
+            chunk = b""
         if position + SIZE_MIN == end:
             # The smallest format 0 batch is one byte shorter than the loop above needs.
             for at, header in self.headers(position):

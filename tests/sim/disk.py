@@ -160,6 +160,9 @@ class SimFile:
     def read_resident(self, position: int, size: int) -> bytes | None:
         return self.read_at(position, size) if self.is_resident(position, size) else None
 
+    def prefetch(self, position: int, size: int) -> None:
+        """Ignore the hint, as macOS does."""
+
     def warm(self, position: int, size: int) -> None:
         self._call("read_at")
         if self._inode.warmed is not None:
