@@ -82,9 +82,15 @@ def _given_schema(call: Call) -> Schema:
             each = each._replace(version=versions[-1].number)
         references.append(each)
     schema = schema._replace(references=tuple(references))
-    text = parse(schema, call.state.resolve).text
-    check_size(text)
-    return schema._replace(text=text)
+    parsed = parse(schema, call.state.resolve)
+    check_size(parsed.text)
+    schema = schema._replace(text=parsed.text)
+    normalizes = call.flag("normalize") or call.state.setting(CONFIG, call.subject).get("normalize")
+    # A version that was registered without `normalize` must still be found.
+    versions = call.state.versions(call.subject, deleted=call.flag("deleted"))
+    if normalizes and not _matching(schema, versions):
+        return schema._replace(text=parsed.normalized())
+    return schema
 
 
 def _given_number(call: Call, name: str) -> int | None:

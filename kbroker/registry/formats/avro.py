@@ -44,6 +44,9 @@ class AvroSchema:
             raise ValueError(str(error)) from error
         self.text = self.serialized = compact_json(document)
 
+    def normalized(self) -> str:
+        return self.text  # `Schema.fingerprint` already ignores the spelling
+
     def compare(self, writer: Self) -> Iterator[str]:
         checker = _BoundedChecker()  # type: ignore[no-untyped-call]
         try:

@@ -39,6 +39,9 @@ class JsonSchema:
         except (TypeError, AttributeError) as error:  # such as a $schema that is no string
             raise ValueError(f"it is not a JSON Schema: {error}") from error
 
+    def normalized(self) -> str:
+        return self.text  # `Schema.fingerprint` already ignores the spelling
+
     def compare(self, writer: Self) -> Iterator[str]:
         try:
             reason = Comparison().check(self._document, writer._document, "#")

@@ -17,6 +17,9 @@ class Parsed(Protocol):
     text: str  # as it is stored
     serialized: str  # as `format=serialized` returns it
 
+    def normalized(self) -> str:
+        """Return the text to store with `normalize`."""
+
     def compare(self, writer: Self) -> Iterator[str]:
         """Yield the reasons why this schema may fail to read the writer's data."""
 

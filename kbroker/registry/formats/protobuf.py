@@ -16,6 +16,7 @@ from google.protobuf.message import DecodeError
 from google.protobuf.message_factory import GetMessageClass
 
 from .protobuf_compatibility import compare_files
+from .protobuf_order import sorted_file
 from .protobuf_text import Printer, import_lines
 from .protoc import FILE_NAME, compile_files
 
@@ -40,6 +41,9 @@ class ProtobufSchema:
         except (DecodeError, TypeError, LookupError) as error:  # pools raise TypeError
             raise ValueError(f"it is neither .proto text nor a descriptor: {error}") from error
         self.serialized = base64.b64encode(self._files[-1].SerializeToString()).decode()
+
+    def normalized(self) -> str:
+        return Printer(sorted_file(self._files[-1]), self._pool).text()
 
     def compare(self, writer: Self) -> Iterator[str]:
         return compare_files(self._files, writer._files)

@@ -78,7 +78,7 @@ class Printer:
         for field in message.field:
             if (entry := entries.get(tuple(field.type_name.split(".")[-2:]))) is not None:
                 # Records name a nested message by its position, and a map takes one of those.
-                while nested and (earlier := nested.popleft()).name != entry.name:
+                while nested and not (earlier := nested.popleft()).options.map_entry:
                     yield from self._messages([earlier])
                 yield self._field(field, entry)
             elif (index := oneof_index(field)) is None:

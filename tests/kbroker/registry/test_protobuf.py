@@ -94,3 +94,25 @@ def test_an_invalid_schema_is_refused(api):
     for text in ("nonsense", "message M {" * 5000 + "}" * 5000, "message {"):
         assert api.register("s", text, "PROTOBUF") == 42201
     assert "line 1:9" in api.message
+
+
+def test_normalize_ignores_the_order_of_imports_fields_and_enum_values(api):
+    imports = ['import "google/protobuf/any.proto";', 'import public "google/type/money.proto";']
+    fields = ["map<int32, int32> a = 1;", "message N {}", "map<int32, N> b = 2;"]
+    others = ["int32 c = 3;", 'reserved 8; reserved "x";', 'reserved 9; reserved "y";']
+    template = 'syntax = "proto3"; {} message M {{ {} {} enum E {{ Z = 0; {} }} }}'
+    forward, backward = (
+        template.format(
+            *(" ".join(each[::step]) for each in (imports, fields, others, ["A = -1;", "B = 2;"]))
+        )
+        for step in (1, -1)
+    )
+    body = {"schema": backward, "schemaType": "PROTOBUF"}
+    assert api.register("s", forward, "PROTOBUF") == 1, api.message
+    assert api("POST /subjects/s", **body) == 40403
+    assert api("POST /subjects/s?normalize=true", **body)["id"] == 1
+    assert api("POST /subjects/t/versions?normalize=true", **body)["id"] == 1
+    assert api.register("before", backward, "PROTOBUF") == 2
+    api("PUT /config", normalize=True)
+    assert api.register("after", backward, "PROTOBUF") == 1
+    assert api.register("before", backward, "PROTOBUF") == 2
