@@ -36,9 +36,30 @@ def offset_for_timestamp(
     log.verify_tail()
     for segment in log.segments:
         if segment.largest_timestamp() >= timestamp:
-            found = _find_in_segment(segment, timestamp, log)
+            found = _find_in_segment(segment, timestamp, log, log.log_start_offset)
             return _below(log, found, end_offset)
     return None
+
+
+def offset_for_aged_timestamp(log: Log, timestamp: int, end_offset: int) -> int:
+    """Find the first record at or after `timestamp`, with records as old as `Log.ageing` says.
+
+    Returns its offset, or `end_offset` if there is no such record below that.
+    """
+    log.verify_tail()
+    start = log.log_start_offset
+    steps = sorted(step for step in log.ageing if start < step[0] < end_offset)
+    timestamp += log.aged_ms(start)
+    for end, by_ms in (*steps, (end_offset, 0)):
+        for segment in log.segments:
+            if segment.base_offset >= end:
+                break
+            if segment.largest_timestamp() >= timestamp and log.end_of(segment) > start:
+                found = _find_in_segment(segment, timestamp, log, start)
+                if found is not None and found.offset < end:
+                    return found.offset
+        start, timestamp = end, timestamp - by_ms
+    return end_offset
 
 
 def offset_of_max_timestamp(log: Log, end_offset: int | None = None) -> TimestampOffset | None:
@@ -57,8 +78,9 @@ def _below(
     return found if found is not None and found.offset < limit else None
 
 
-def _find_in_segment(segment: LogSegment, timestamp: int, log: Log) -> TimestampOffset | None:
-    from_offset = log.log_start_offset
+def _find_in_segment(
+    segment: LogSegment, timestamp: int, log: Log, from_offset: int
+) -> TimestampOffset | None:
     # No record up to the entry's offset has a larger timestamp than the entry.
     known_offset = segment.time_index.lookup(timestamp)[1]
     position = segment.offset_index.lookup(max(known_offset, from_offset))[1]

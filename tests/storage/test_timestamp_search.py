@@ -9,6 +9,7 @@ from kbroker.storage.compression import Codec
 from kbroker.storage.errors import InvalidRecord
 from kbroker.storage.timestamp_search import (
     TimestampOffset,
+    offset_for_aged_timestamp,
     offset_for_timestamp,
     offset_of_max_timestamp,
 )
@@ -90,3 +91,15 @@ def test_what_is_behind_the_largest_timestamp_is_not_looked_at() -> None:
     log.append(memoryview(build_batch(new, codec=Codec.GZIP)), leader_epoch=0, now_ms=NOW_MS)
     log.update_config(replace(SMALL, max_decompressed_message_bytes=100))
     assert offset_of_max_timestamp(log) == TimestampOffset(1, 300, 0)
+
+
+def test_a_search_can_allow_for_the_steps_of_a_test_clock():
+    log = open_at(new_disk(), replace(SMALL, segment_bytes=600))
+    stamps = [100, 130, 101, 120, 110, 140, 105, 135]
+    for stamp in stamps:
+        batch = memoryview(build_batch([NewRecord(stamp, None, b"v" * 100)]))
+        log.append(batch, leader_epoch=0, now_ms=NOW_MS)
+    log.ageing = [(2, 15), (6, 20)]
+    for wanted in range(60, 145):
+        newer = (i for i, stamp in enumerate(stamps[:7]) if stamp - log.aged_ms(i) >= wanted)
+        assert offset_for_aged_timestamp(log, wanted, 7) == next(newer, 7)

@@ -16,7 +16,7 @@ import trio
 from kbroker.config.validators import duration_ms
 from kbroker.errors import refusal
 from kbroker.storage.batch import INT32_MAX
-from kbroker.storage.timestamp_search import offset_for_timestamp
+from kbroker.storage.timestamp_search import offset_for_aged_timestamp
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import read_share_group_state as read
 from kbroker.wire.messages import write_share_group_state as write
@@ -267,8 +267,7 @@ class SharePartition:
             return replica.log_start_offset
         if strategy == "by_duration":
             since_ms = max(self._delivery.host.clock.wall_ms() - (duration_ms(duration) or 0), 0)
-            if found := offset_for_timestamp(replica.log, since_ms, replica.high_watermark):
-                return found.offset
+            return offset_for_aged_timestamp(replica.log, since_ms, replica.high_watermark)
         return replica.high_watermark
 
     async def _write(self) -> None:

@@ -104,3 +104,15 @@ def test_the_groups_command(served, capsys):
     assert json.loads(groups("describe", "g", "--json"))[0]["partitions"] == []
     groups("delete", "g")
     assert not served.groups()
+
+
+def test_by_duration_skips_the_records_that_the_clock_made_too_old(served):
+    async def story(session):
+        await Rig(session.caller, None).configure({"share.auto.offset.reset": "by_duration:PT1H"})
+        assert await session.fetch(**PATIENT) == [(1, 2, 1)]
+
+    for key in "ab":
+        produce(served, key)
+        served.clock.advance(timedelta(minutes=40))
+    produce(served, "c")
+    play(served, story)
