@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import ssl
 import threading
 from base64 import b64encode
+from contextlib import contextmanager, nullcontext
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import jwt
@@ -15,7 +17,7 @@ from kbroker.authentication.sasl.unsecured_tokens import unsecured_token
 from kbroker.client.errors import AuthenticationFailed
 from kbroker.node.errors import StartupError
 
-from .rig import claims, jaas, jwks, login, running, signed
+from .rig import CA, claims, jaas, jwks, login, running, signed
 
 
 def validating(url):
@@ -134,15 +136,25 @@ class Provider(BaseHTTPRequestHandler):
         self.do_GET()
 
 
-@pytest.fixture
-def provider():
+@contextmanager
+def providing(tls=None):
     with HTTPServer(("127.0.0.1", 0), Provider) as server:
+        if tls is not None:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
         server.requests = []
         thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
+            thread.join()
+
+
+@pytest.fixture
+def provider():
+    with providing() as server:
         yield server
-        server.shutdown()
-        thread.join()
 
 
 async def test_keys_and_tokens_come_over_http_without_redirects(provider):
@@ -174,3 +186,26 @@ async def test_the_claim_of_the_name_and_the_clock_skew_can_be_set(tmp_path):
         now_s = rig.clock.wall_ms() // 1000
         content = claims(now_s, sub="7", login="alice", aud="web", nbf=now_s + 1000)
         assert await is_accepted(rig, tmp_path, signed(content))
+
+
+@pytest.mark.parametrize(
+    ("host", "is_trusted", "problem"),
+    [("127.0.0.1", True, None), ("127.0.0.1", False, "verify failed"), ("other", True, "mismatch")],
+)
+async def test_keys_come_over_https_only_from_a_verified_host(tmp_path, host, is_trusted, problem):
+    (tmp_path / "provider.pem").write_text(CA.issue("CN=provider", [host]))
+    (tmp_path / "ca.pem").write_text(CA.certificate)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tmp_path / "provider.pem")
+    options = {"ssl.truststore.location": str(tmp_path / "ca.pem")} if is_trusted else {}
+    outcome = pytest.raises(StartupError, match=problem) if problem else nullcontext()
+    with providing(context) as provider:
+        provider.responses = [(200, jwks())]
+        settings = validating(f"https://127.0.0.1:{provider.server_port}/keys") | {
+            "listener.name.in.oauthbearer.sasl.jaas.config": jaas("OAUTHBEARER", **options),
+            "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms": "0",
+        }
+        with outcome:
+            async with running("SASL_PLAINTEXT", settings) as rig:
+                assert await is_accepted(rig, tmp_path, signed(claims(rig.clock.wall_ms() // 1000)))
+    assert len(provider.requests) == (0 if problem else 1)
