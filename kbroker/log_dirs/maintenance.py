@@ -67,11 +67,7 @@ class Maintenance:
             nursery.start_soon(
                 self._every, lambda: config.log_flush_scheduler_interval_ms, self._flush_overdue
             )
-            nursery.start_soon(
-                self._every,
-                lambda: config.log_flush_offset_checkpoint_interval_ms,
-                self._checkpoint_offsets,
-            )
+            nursery.start_soon(self._every, self._offsets_interval_ms, self._checkpoint_offsets)
             nursery.start_soon(
                 self._every,
                 lambda: config.replica_high_watermark_checkpoint_interval_ms,
@@ -144,6 +140,12 @@ class Maintenance:
             await turn.next()
             partition.log.remove_expired_producers(now_ms)
         await trio.lowlevel.checkpoint()
+
+    def _offsets_interval_ms(self) -> int:
+        """Return the interval for recovery points and start offsets, which are written together."""
+        recovery_ms = self._config.log_flush_offset_checkpoint_interval_ms
+        start_ms = self._config.log_flush_start_offset_checkpoint_interval_ms
+        return min(recovery_ms, start_ms or recovery_ms)  # 0 would keep the CPU busy
 
     async def _checkpoint_offsets(self) -> None:
         await self._checkpoint(self._store.note_offsets, self._store.offset_checkpoints)

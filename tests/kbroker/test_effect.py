@@ -359,6 +359,11 @@ async def recovery_point(scene: Scene) -> object:
     return await checkpointed(scene, "recovery-point-offset-checkpoint") > 0
 
 
+async def start_offsets(scene: Scene) -> object:
+    await pass_time(20)
+    return scene.machine.disk.exists(f"{DATA}/log-start-offset-checkpoint")
+
+
 async def high_watermark(scene: Scene) -> object:
     return await checkpointed(scene, "replication-offset-checkpoint") > 0
 
@@ -411,6 +416,7 @@ CASES = (
         *("log.flush.offset.checkpoint.interval.ms", "1000", recovery_point, False, True),
         {"log.segment.bytes": "1048576"},
     ),
+    Case("log.flush.start.offset.checkpoint.interval.ms", "1000", start_offsets, False, True),
     Case("log.cleaner.enable", "false", records_left, 3, 8, COMPACTED),
     Case("log.initial.task.delay.ms", NEVER, retained_from, 4, 0, RETAINING),
     Case("log.retention.check.interval.ms", NEVER, retained_from, 4, 0, RETAINING),

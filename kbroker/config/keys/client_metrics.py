@@ -9,6 +9,18 @@ from kbroker.config.validators import list_of
 class ClientMetricsKeys(Keyed):
     """The keys of a client metrics subscription."""
 
-    interval_ms = Key("interval.ms", INT, 300_000)
-    match = Key[Strings]("match", LIST, (), list_of(empty=True))
-    metrics = Key[Strings]("metrics", LIST, (), list_of(empty=True))
+    interval_ms = Key("interval.ms", INT, 300_000, doc="How often clients push their metrics.")
+    match = Key[Strings](
+        "match",
+        LIST,
+        (),
+        list_of(empty=True),
+        doc="The patterns that a client must match, such as client_id=billing.",
+    )
+    metrics = Key[Strings](
+        "metrics",
+        LIST,
+        (),
+        list_of(empty=True),
+        doc="The name prefixes of the metrics that clients are asked for.",
+    )

@@ -200,6 +200,7 @@ class LogKeys(Keyed):
         INT,
         60_000,
         at_least(0),
+        doc="The longest time between two checkpoints of the log start offsets.",
     )
     log_index_interval_bytes = Key(
         "log.index.interval.bytes",
