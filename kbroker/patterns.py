@@ -31,12 +31,16 @@ class PatternError(ValueError):
 class Pattern:
     """A compiled expression in RE2's syntax, which Apache Kafka's RE2/J shares."""
 
-    __slots__ = ("_compiled",)
+    __slots__ = ("_compiled", "_unless")
 
-    def __init__(self, expression: str) -> None:
-        """Compile the expression. Raises PatternError if it is invalid or too large."""
+    def __init__(self, expression: str, unless: Pattern | None = None) -> None:
+        """Compile the expression, which is not to match any text that `unless` matches.
+
+        Raises PatternError if it is invalid or too large.
+        """
         import re2  # most brokers never see a pattern
 
+        self._unless = unless
         options = re2.Options()
         options.log_errors = False
         options.never_capture = True
@@ -49,4 +53,6 @@ class Pattern:
 
     def matches(self, text: str) -> bool:
         """Return True if the whole text matches."""
+        if self._unless is not None and self._unless.matches(text):
+            return False
         return self._compiled.fullmatch(text) is not None

@@ -27,12 +27,10 @@ _MATCH_PARAMETERS = (
     "client_source_address",
     "client_source_port",
 )
-_POSIX_CLASSES = (
-    *("Alnum", "Alpha", "ASCII", "Blank", "Cntrl", "Digit", "Graph"),
-    *("Lower", "Print", "Punct", "Space", "Upper", "XDigit"),
+_JAVA_ONLY = (
+    " (RE2 has no atomic groups or backreferences. Of lookaround, only (?!...) at the start and"
+    " (?<!...) at the end of the whole expression are supported.)"
 )
-# A quotation, a named class, an escape, the opening of a character class, or one character.
-_JAVA_TOKEN = r"(?s)\\Q.*?(?:\\E|\Z)|\\[pP]\{\w+\}|\\u[0-9a-fA-F]{4}|\\.|\[\^?\]?|."
 
 
 class ClientMetricsConfig(ClientMetricsKeys):
@@ -54,6 +52,8 @@ def match_patterns(config: ClientMetricsConfig) -> dict[str, Pattern]:
 
     Raises ConfigError unless every entry is PARAMETER=EXPRESSION and RE2 supports the expression.
     """
+    from .java_patterns import compile_java  # most brokers have no subscription
+
     found: dict[str, Pattern] = {}
     for pattern in config.match:
         parameter, _, expression = pattern.partition("=")
@@ -61,33 +61,9 @@ def match_patterns(config: ClientMetricsConfig) -> dict[str, Pattern]:
         if not is_known or not expression or "=" in expression or "(?P<" in expression:
             raise ConfigError(f"Illegal client matching pattern: {pattern}")
         try:
-            found[parameter.strip()] = Pattern(_as_re2(expression.strip()))
+            found[parameter.strip()] = compile_java(expression.strip())
         except PatternError as error:
             is_java_only = re.search(r"\(\?(<?!|>)|\\[1-9k]", expression)
-            why = (
-                " (RE2 has no lookaround, atomic groups or backreferences)" if is_java_only else ""
-            )
+            why = _JAVA_ONLY if is_java_only else ""
             raise ConfigError(f"Illegal client matching pattern: {pattern}{why}") from error
     return found
-
-
-def _as_re2(expression: str) -> str:
-    """Translate from java.util.regex, which Apache Kafka uses here, to RE2's syntax.
-
-    Possessive quantifiers become greedy ones, because RE2 has no backtracking to prevent.
-    """
-    translated = []
-    is_in_class = follows_quantifier = False
-    for token in re.findall(_JAVA_TOKEN, expression):
-        if token.startswith(("\\p{", "\\P{")) and token[3:-1] in _POSIX_CLASSES:
-            posix = f"[:{'^' if token[1] == 'P' else ''}{token[3:-1].lower()}:]"
-            translated.append(posix if is_in_class else f"[{posix}]")
-        elif token.startswith(("\\p{Is", "\\P{Is")):
-            translated.append(token.replace("Is", "", 1))
-        elif token.startswith("\\u"):
-            translated.append(f"\\x{{{token[2:]}}}")
-        elif not (token == "+" and follows_quantifier):
-            translated.append(token)
-        is_in_class = token != "]" if is_in_class else token.startswith("[")
-        follows_quantifier = not is_in_class and token in ("*", "+", "?", "}")
-    return "".join(translated)

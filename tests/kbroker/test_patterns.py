@@ -1,5 +1,8 @@
 """Patterns from requests cannot freeze the broker."""
 
+import re
+from itertools import product
+
 import pytest
 
 from kbroker.config.client_metrics import ClientMetricsConfig, match_patterns
@@ -18,3 +21,20 @@ def test_an_invalid_expression_is_explained_as_text():
     with pytest.raises(PatternError, match=r"^missing \): \(é$") as raised:
         Pattern("(é")
     assert raised.value.reason == "missing closing )"
+
+
+@pytest.mark.parametrize(
+    "expression",
+    [
+        "(?!a).*",
+        "^(?!ab|b$)(?!.*-)(a|b)+$",
+        "(?![)(|]|(a)b).+",
+        r".*(?<!-a)\Z",
+        "(?!b).*(?<!^a)(?<!b|-)$",
+        "(?i)(?!A).*(?<!B)",
+    ],
+)
+def test_negative_lookaround_at_either_end_matches_as_in_release_0_1(expression):
+    pattern = match_patterns(ClientMetricsConfig({"match": f"client_id={expression}"}))["client_id"]
+    for text in map("".join, product(("", "a", "b", "-", ")"), repeat=3)):
+        assert pattern.matches(text) == bool(re.fullmatch(expression, text)), text

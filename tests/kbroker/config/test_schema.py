@@ -256,10 +256,12 @@ def test_a_pattern_of_java_is_taken(pattern: str) -> None:
     assert ConfigSchema(BrokerConfig()).check(METRICS, "m", values) is None
 
 
-@pytest.mark.parametrize("pattern", ["(?<!c)b", "(?!c).", r"(a)\1"])
+@pytest.mark.parametrize(
+    "pattern", ["(?<!c)b", "a(?!c).", "(?!c).|b", "(?!c)?.", "a(?i).(?<!c)", r"(a)\1"]
+)
 def test_a_pattern_that_needs_backtracking_is_refused_with_the_reason(pattern: str) -> None:
     problem = ConfigSchema(BrokerConfig()).check(METRICS, "m", {"match": f"client_id={pattern}"})
-    assert "RE2 has no lookaround" in problem.message
+    assert "RE2 has no atomic groups" in problem.message
 
 
 FROM_4_4 = [
