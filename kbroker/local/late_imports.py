@@ -1,7 +1,8 @@
-"""Lets a broker import modules after its process has run out of file descriptors.
+"""Imports after a broker's start: doing them ahead, or without a free file descriptor.
 
-Handlers, decisions and records are imported on first use. An import opens one directory or file at
-a time, so one spare descriptor is enough. It is released only for a read that failed without it.
+Handlers, coordinators, decisions and records are imported on first use. An import opens one
+directory or file at a time, so one spare descriptor is enough. It is released only for a read that
+failed without it.
 """
 
 from __future__ import annotations
@@ -11,8 +12,11 @@ import os
 import sys
 from contextlib import contextmanager, suppress
 from functools import partial
+from importlib import import_module
 from importlib.machinery import PathFinder, SourceFileLoader
 from typing import TYPE_CHECKING, TypeVar
+
+from kbroker.apis import load_handlers
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -20,6 +24,18 @@ if TYPE_CHECKING:
     from types import ModuleType
 
     T = TypeVar("T")
+
+LATE_MODULES = (
+    "kbroker.coordinators.group.coordinator",
+    "kbroker.coordinators.transaction.coordinator",
+)
+
+
+def import_ahead() -> None:
+    """Import the handlers and `LATE_MODULES` now, instead of at their first use."""
+    load_handlers()
+    for name in LATE_MODULES:
+        import_module(name)
 
 
 @contextmanager

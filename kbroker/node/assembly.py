@@ -5,9 +5,8 @@ Nothing runs yet: `Broker` starts the parts in their order.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import trio
 
@@ -16,10 +15,9 @@ from kbroker.config import DynamicConfigs
 from kbroker.config.listeners import inter_broker_listener
 from kbroker.controller.features import levels_of
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
-from kbroker.coordinators.group.coordinator import GroupCoordinator
 from kbroker.coordinators.runtime.internal_topics import internal_topic
+from kbroker.coordinators.runtime.lazy import LazyCoordinator
 from kbroker.coordinators.share.host import ShareHost
-from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
 from kbroker.coordinators.transaction.gate import TransactionGate
 from kbroker.coordinators.transaction.marker_writer import MarkerWriter
 from kbroker.handlers import api_versions
@@ -58,6 +56,8 @@ if TYPE_CHECKING:
     from kbroker.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.controller.controller import Controller
+    from kbroker.coordinators.group.coordinator import GroupCoordinator
+    from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
     from kbroker.log_dirs.store import LogStore
     from kbroker.network.transport import Network
     from kbroker.server.binding import BoundListeners
@@ -69,16 +69,15 @@ if TYPE_CHECKING:
 GRACE_S = 0.75  # for requests in flight when the broker stops
 
 
-@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
-class Parts:
+class Parts(NamedTuple):
     """The parts of a broker that `Broker` runs or uses."""
 
     controller: Controller
     store: LogStore
     table: PartitionTable
     flusher: Flusher
-    groups: GroupCoordinator
-    transactions: TransactionCoordinator
+    groups: LazyCoordinator[GroupCoordinator]
+    transactions: LazyCoordinator[TransactionCoordinator]
     transaction_gate: TransactionGate
     peers: BrokerChannel
     registration: Registration
@@ -127,14 +126,19 @@ def assemble(
     async def ensure_topic(name: str) -> None:
         await create_topic(channel, internal_topic(name, config))
 
-    groups = GroupCoordinator(
-        node_id=config.node_id,
-        config=config,
-        clock=clock,
-        rng=rng,
-        image=image,
-        ensure_topic=ensure_topic,
-    )
+    def create_groups() -> GroupCoordinator:
+        from kbroker.coordinators.group.coordinator import GroupCoordinator
+
+        return GroupCoordinator(
+            node_id=config.node_id,
+            config=config,
+            clock=clock,
+            rng=rng,
+            image=image,
+            ensure_topic=ensure_topic,
+        )
+
+    groups = LazyCoordinator(create_groups)
     registration = Registration(
         channel,
         config.node_id,
@@ -150,16 +154,22 @@ def assemble(
     peers = BrokerChannel(config, to_brokers(network.open_stream), address_of)
     producer_ids = ProducerIdPool(channel, config.node_id, lambda: registration.broker_epoch)
     marker_writer = MarkerWriter(table, groups, clock, config)
-    transactions = TransactionCoordinator(
-        node_id=config.node_id,
-        config=config,
-        clock=clock,
-        image=image,
-        ensure_topic=ensure_topic,
-        producer_ids=producer_ids,
-        writer=marker_writer,
-        peers=peers,
-    )
+
+    def create_transactions() -> TransactionCoordinator:
+        from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
+
+        return TransactionCoordinator(
+            node_id=config.node_id,
+            config=config,
+            clock=clock,
+            image=image,
+            ensure_topic=ensure_topic,
+            producer_ids=producer_ids,
+            writer=marker_writer,
+            peers=peers,
+        )
+
+    transactions = LazyCoordinator(create_transactions)
     transaction_gate = TransactionGate(config.node_id, config, transactions, peers)
     shares = ShareHost(
         config=config,
@@ -223,8 +233,8 @@ def assemble(
         partitions=table,
         log_store=store,
         moves=moves,
-        groups=groups,
-        transactions=transactions,
+        lazy_groups=groups,
+        lazy_transactions=transactions,
         transaction_gate=transaction_gate,
         marker_writer=marker_writer,
         shares=shares,

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from kbroker.controller.channel import ForwardingChannel
     from kbroker.controller.image import MetadataImage
     from kbroker.coordinators.group.coordinator import GroupCoordinator
+    from kbroker.coordinators.runtime.lazy import LazyCoordinator
     from kbroker.coordinators.share.host import ShareHost
     from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
     from kbroker.coordinators.transaction.gate import TransactionGate
@@ -85,8 +86,8 @@ class Services(NodeServices):
     partitions: PartitionTable
     log_store: LogStore
     moves: Moves
-    groups: GroupCoordinator
-    transactions: TransactionCoordinator
+    lazy_groups: LazyCoordinator[GroupCoordinator]
+    lazy_transactions: LazyCoordinator[TransactionCoordinator]
     transaction_gate: TransactionGate
     marker_writer: MarkerWriter
     shares: ShareHost
@@ -97,6 +98,14 @@ class Services(NodeServices):
     leader_throttle: Throttle
     telemetry: Telemetry
     stopping: trio.Event  # set when the broker begins to stop: long polls answer at once
+
+    @property
+    def groups(self) -> GroupCoordinator:
+        return self.lazy_groups.get()
+
+    @property
+    def transactions(self) -> TransactionCoordinator:
+        return self.lazy_transactions.get()
 
     def endpoint(
         self, node_id: int, connection: ConnectionInfo

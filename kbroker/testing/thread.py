@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.apis import load_handlers
 from kbroker.control.hosting import HubPort
 from kbroker.local.inputs import UserError
+from kbroker.local.late_imports import import_ahead
 from kbroker.wire.uuids import random_uuid, uuid_text
 
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed, Started, cannot_start, has_failed
@@ -41,7 +41,7 @@ class BrokerThread:
             self._settings = settings_of(topics, settings, place)
         except UserError as error:
             raise BrokerFailed(cannot_start(error)) from error
-        load_handlers()  # the test may later use up descriptors or replace the file system
+        import_ahead()  # the test may later use up descriptors or replace the file system
         self._place = place
         self._seed = seed
         self._is_up = threading.Event()

@@ -6,7 +6,8 @@ from contextlib import suppress
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from kbroker.apis import apis_of, load_handlers
+from kbroker.apis import apis_of
+from kbroker.local.late_imports import import_ahead
 from kbroker.releases.release import DEFAULT
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codec import chunk_encoder, decoder
@@ -68,7 +69,7 @@ ASKED = frozenset(
 
 def for_a_start() -> None:
     """Warm up what startup needs. Takes at most 0.1 s, since the first broker waits for it."""
-    load_handlers()
+    import_ahead()
     import_module("kbroker.controller.snapshot")
     import_module("kbroker.controller.state.cluster_stop")
     "localhost".encode("idna")  # loads the codec that the resolver needs

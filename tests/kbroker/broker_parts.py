@@ -12,6 +12,7 @@ import trio
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.controller.image import MetadataImage
 from kbroker.coordinators.group.coordinator import GroupCoordinator
+from kbroker.coordinators.runtime.lazy import LazyCoordinator
 from kbroker.coordinators.share.host import ShareHost
 from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
 from kbroker.coordinators.transaction.gate import TransactionGate
@@ -145,7 +146,8 @@ def new_services(
     table = PartitionTable(image)
     groups = new_groups(config, image, clock)
     producer_ids = ProducerIdPool(controller, NODE_ID, lambda: 1)
-    writer = MarkerWriter(table, groups, clock, config)
+    lazy_groups = LazyCoordinator(lambda: groups)
+    writer = MarkerWriter(table, lazy_groups, clock, config)
     transactions = TransactionCoordinator(
         node_id=NODE_ID,
         config=config,
@@ -156,6 +158,7 @@ def new_services(
         writer=writer,
         peers=NoPeers(),
     )
+    lazy_transactions = LazyCoordinator(lambda: transactions)
     return Services(
         node_id=NODE_ID,
         cluster_id=CLUSTER_ID,
@@ -166,9 +169,9 @@ def new_services(
         partitions=table,
         log_store=store,
         moves=Moves(store, assignments, config, configs, clock),
-        groups=groups,
-        transactions=transactions,
-        transaction_gate=TransactionGate(NODE_ID, config, transactions, NoPeers()),
+        lazy_groups=lazy_groups,
+        lazy_transactions=lazy_transactions,
+        transaction_gate=TransactionGate(NODE_ID, config, lazy_transactions, NoPeers()),
         marker_writer=writer,
         shares=ShareHost(
             config=config,
@@ -176,7 +179,7 @@ def new_services(
             image=image,
             clock=clock,
             table=table,
-            groups=groups,
+            groups=lazy_groups,
             peers=NoPeers(),
             create_topic=lambda topic: _create_no_topic(topic.name),
         ),

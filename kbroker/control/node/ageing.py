@@ -32,7 +32,7 @@ SETTLE_S: Final = 30.0
 
 def set_clock(parts: Parts, clock: Fields) -> None:
     """Apply the hub's clock to the coordinators, the cleaner and all logs."""
-    for part in (parts.groups.runtime, parts.transactions.runtime, parts.cleaner):
+    for part in (parts.groups.get().runtime, parts.transactions.get().runtime, parts.cleaner):
         part.advanced_ms = clock["advanced_ms"]
     for partition in parts.table:
         partition.log.ageing = clock["ageing"].get((partition.topic_id, partition.index), ())
@@ -45,7 +45,7 @@ async def expire_sessions(parts: Parts, members: Members, by_ms: int) -> None:
         for partition in locked:
             partition.shorten_locks(by_ms)
         await _until(lambda: all(each.is_settled for each in locked), HEARTBEAT_WAIT_S)
-    runtime = parts.groups.runtime
+    runtime = parts.groups.get().runtime
     await parts.groups.wait_loaded()
 
     def is_alive(event: object) -> bool | None:
@@ -62,7 +62,7 @@ async def expire_state(parts: Parts) -> None:
 
     Raises ControlError if that cannot be written and replicated in time.
     """
-    groups, transactions = parts.groups.runtime, parts.transactions.runtime
+    groups, transactions = parts.groups.get().runtime, parts.transactions.get().runtime
     await parts.transactions.wait_loaded()
     now = transactions.now()
     overdue = [

@@ -289,7 +289,8 @@ class Agent:
         return entries
 
     async def do_coordinator_partition(self, key: str, is_group: bool) -> int:
-        return (self._serving.groups if is_group else self._serving.transactions).partition_for(key)
+        services = self._serving.services
+        return (services.groups if is_group else services.transactions).partition_for(key)
 
     async def do_expire_sessions(self, by_ms: int) -> None:
         await ageing.expire_sessions(self._serving, self._tap.members, by_ms)

@@ -63,9 +63,15 @@ class Coordinator(Generic[ShardT]):
         """The partitions and timers, for a test's clock."""
         return self._runtime
 
+    def start(self, nursery: trio.Nursery) -> None:
+        """Start the tasks that load partitions and fire timers."""
+        self._runtime.start(nursery)
+
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Load partitions and fire timers until cancelled."""
-        await self._runtime.run(task_status=task_status)
+        """Run the coordinator's tasks until cancelled."""
+        async with trio.open_nursery() as nursery:
+            self.start(nursery)
+            task_status.started()
 
     # --- partitions of the topic
 

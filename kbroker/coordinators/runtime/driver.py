@@ -110,7 +110,7 @@ class CoordinatorRuntime(Generic[ShardT]):
     # --- elections
 
     def on_elected(self, index: int, replica: LeaderReplica, leader_epoch: int) -> None:
-        """Start coordinating a partition. An empty log is ready at once; `run` loads others."""
+        """Start coordinating a partition. An empty log is ready at once; a task loads others."""
         current = self._partitions.get(index)
         if current is not None:
             if current.leader_epoch >= leader_epoch:
@@ -372,14 +372,12 @@ class CoordinatorRuntime(Generic[ShardT]):
 
     # --- background
 
-    async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Load elected partitions and fire timers until cancelled."""
-        async with trio.open_nursery() as nursery:
-            self._nursery = nursery
-            nursery.start_soon(self._loader.run_small, self._serve)
-            nursery.start_soon(self._loader.run_large, self._serve)
-            nursery.start_soon(self._run_deadlines)
-            task_status.started()
+    def start(self, nursery: trio.Nursery) -> None:
+        """Start the tasks that load elected partitions and fire timers."""
+        self._nursery = nursery
+        nursery.start_soon(self._loader.run_small, self._serve)
+        nursery.start_soon(self._loader.run_large, self._serve)
+        nursery.start_soon(self._run_deadlines)
 
 
 def _answer(result: Result[Any, Any, Any]) -> None:

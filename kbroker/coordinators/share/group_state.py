@@ -143,7 +143,7 @@ class GroupState:
                         StateTopicsEditor(shard.modern.rules(SHARE), change).forget(topic_ids)
                     yield change.records
 
-        self._host.groups.runtime.decide_in_all(
+        self._host.groups.get().runtime.decide_in_all(
             lambda shard, now: Result(now, rest=records(shard, now))
         )
 
@@ -170,7 +170,7 @@ class GroupState:
                 change.response = _Outcome(edit(StateTopicsEditor(rules, change)))
             return change
 
-        pending = self._host.groups.decide_modern(SHARE, group_id, decide, _Outcome)
+        pending = self._host.groups.get().decide_modern(SHARE, group_id, decide, _Outcome)
         outcome = pending if isinstance(pending, _Outcome) else await pending
         if outcome.error_code:
             raise RequestError(outcome.error_code, outcome.error_message)

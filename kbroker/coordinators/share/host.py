@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from kbroker.config import BrokerConfig, DynamicConfigs
     from kbroker.controller.image import MetadataImage
     from kbroker.coordinators.group.coordinator import GroupCoordinator
+    from kbroker.coordinators.runtime.lazy import LazyCoordinator
     from kbroker.coordinators.runtime.peers import Peers
     from kbroker.partitions.partition import Partition
     from kbroker.partitions.table import PartitionTable
@@ -31,7 +32,7 @@ class ShareHost:
     image: MetadataImage
     clock: Clock
     table: PartitionTable
-    groups: GroupCoordinator
+    groups: LazyCoordinator[GroupCoordinator]
     peers: Peers
     create_topic: Callable[[CreatableTopic], Awaitable[None]]
     started: ShareService | None = field(default=None, init=False)

@@ -10,8 +10,6 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeVar
 
-import trio
-
 from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.coordinators.runtime.coordinator import Coordinator
 from kbroker.coordinators.runtime.result import Parked
@@ -34,6 +32,8 @@ from .state import NO_PRODUCER_ID, STATES_BY_TEXT, State, by_topic
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Iterable, Sequence
+
+    import trio
 
     from kbroker.clock import Clock
     from kbroker.config import BrokerConfig
@@ -89,13 +89,11 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         self._markers = MarkerSender(node_id, image, writer, peers, self._complete, log)
         self._nursery: trio.Nursery | None = None
 
-    async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Load partitions, enforce timeouts and send markers until cancelled."""
-        async with trio.open_nursery() as nursery:
-            self._nursery = nursery
-            await nursery.start(self._markers.run)
-            await nursery.start(self._runtime.run)
-            task_status.started()
+    def start(self, nursery: trio.Nursery) -> None:
+        """Start the tasks that load partitions, enforce timeouts and send markers."""
+        self._nursery = nursery
+        self._markers.start(nursery)
+        super().start(nursery)
 
     def leader_for(self, transactional_id: str) -> int:
         """Return the broker that coordinates a transactional id, or -1 if none does."""

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Coroutine, Mapping, Sequence
 
     from kbroker.config import BrokerConfig
+    from kbroker.coordinators.runtime.lazy import LazyCoordinator
     from kbroker.coordinators.runtime.peers import Peers
 
     from .coordinator import TransactionCoordinator
@@ -65,7 +66,7 @@ class TransactionGate:
         self,
         node_id: int,
         config: BrokerConfig,
-        transactions: TransactionCoordinator,
+        transactions: LazyCoordinator[TransactionCoordinator],
         peers: Peers,
     ) -> None:
         self._node_id = node_id
@@ -105,20 +106,21 @@ class TransactionGate:
             codes = self._ask(entry)
 
     def _ask(self, entry: Entry) -> Codes | Coroutine[Any, Any, Codes]:
-        leader = self._transactions.leader_for(entry.transactional_id)
+        transactions = self._transactions.get()
+        leader = transactions.leader_for(entry.transactional_id)
         if leader == NO_LEADER:
             return _all(entry, ErrorCode.COORDINATOR_NOT_AVAILABLE)
         if leader != self._node_id:
             return self._ask_other(leader, entry)
         if not entry.adds:
             try:
-                codes = self._transactions.verify(
+                codes = transactions.verify(
                     entry.transactional_id, entry.producer, entry.partitions
                 )
             except RequestError as error:
                 return _all(entry, error.code)
             return _told(codes) if isinstance(codes, dict) else _told_later(codes)
-        code = self._transactions.join(
+        code = transactions.join(
             entry.transactional_id, entry.producer, entry.partitions, BUMPS_EPOCH_SINCE
         )
         return _all(entry, code) if isinstance(code, ErrorCode) else _later(entry, code)

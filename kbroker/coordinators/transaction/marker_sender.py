@@ -113,20 +113,21 @@ class MarkerSender:
         self._again: dict[Ending, list[TopicPartition]] = {}
         self._is_again = trio.Event()
 
-    async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Run the sending tasks and retry failed markers, until cancelled."""
-        async with trio.open_nursery() as nursery:
-            self._nursery = nursery
-            task_status.started()
-            while True:
-                await self._is_again.wait()
-                await trio.sleep(RETRY_S)
-                self._is_again = trio.Event()
-                again, self._again = self._again, {}
-                turn = TimedTurn(TURN_S)
-                for ending, partitions in again.items():
-                    await turn.next()
-                    self.send(ending, partitions)
+    def start(self, nursery: trio.Nursery) -> None:
+        """Send markers, and retry those that fail, in tasks of `nursery`."""
+        self._nursery = nursery
+        nursery.start_soon(self._retry_failed)
+
+    async def _retry_failed(self) -> None:
+        while True:
+            await self._is_again.wait()
+            await trio.sleep(RETRY_S)
+            self._is_again = trio.Event()
+            again, self._again = self._again, {}
+            turn = TimedTurn(TURN_S)
+            for ending, partitions in again.items():
+                await turn.next()
+                self.send(ending, partitions)
 
     def send(self, ending: Ending, partitions: Iterable[TopicPartition]) -> None:
         """Write or send the transaction's marker to these partitions."""

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from kbroker.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.coordinators.group.coordinator import GroupCoordinator
+    from kbroker.coordinators.runtime.lazy import LazyCoordinator
     from kbroker.coordinators.runtime.marker import Marker
     from kbroker.partitions.commit_queue import Wait
     from kbroker.partitions.partition import Partition
@@ -57,7 +58,7 @@ class MarkerWriter:
     def __init__(
         self,
         partitions: PartitionTable,
-        groups: GroupCoordinator,
+        groups: LazyCoordinator[GroupCoordinator],
         clock: Clock,
         config: BrokerConfig,
     ) -> None:
@@ -101,7 +102,7 @@ class MarkerWriter:
         if partition.topic != CONSUMER_OFFSETS:
             return marker.append_to(partition, self._clock.wall_ms())
         try:
-            return self._groups.end_transaction(partition.index, marker)
+            return self._groups.get().end_transaction(partition.index, marker)
         except RequestError as error:
             if error.code in _ELSEWHERE:
                 raise RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER) from error

@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.apis import load_handlers
 from kbroker.config.environment import CLUSTER_ID, read_environment
 from kbroker.local.forks import ProcessLog, describe_ending, leave_terminal
 from kbroker.local.inputs import UserError
+from kbroker.local.late_imports import import_ahead
 from kbroker.local.pid_file import owner_of
 
 from .identity import end_with, show_command
@@ -111,7 +111,7 @@ def launch(nodes: Sequence[NodeFiles], cluster_id: str) -> list[NodeProcess] | N
     The parent gets the processes, and each child gets the node that it must `become`. Call this
     before starting a thread or an event loop, which a fork would not copy.
     """
-    load_handlers()  # once for all nodes
+    import_ahead()  # once for all nodes
     gc.freeze()  # a collection in a child would touch, and so copy, every object
     signal.pthread_sigmask(signal.SIG_BLOCK, HELD_BACK)
     launcher = os.getpid()

@@ -8,6 +8,7 @@ import inspect
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from kbroker.coordinators.runtime.lazy import LazyCoordinator
 from kbroker.requests.services import RequestContext
 from kbroker.wire import codec
 from kbroker.wire.api_keys import API_TABLE, ApiKey
@@ -37,7 +38,7 @@ class GroupRig(ClusterRig):
             {name.replace("_", "."): str(value) for name, value in {**defaults, **settings}.items()}
         )
         self.groups = CoordinatorRig(self.config, self.image)
-        self.services.groups = self.groups.coordinator
+        self.services.lazy_groups = LazyCoordinator(lambda: self.groups.coordinator)
         self.add_topic("t", 3)
 
     async def start(self, nursery: trio.Nursery) -> None:

@@ -170,7 +170,7 @@ async def test_what_is_decided_is_written_and_loaded_by_the_next_coordinator(
     second = new_runtime()
     second.on_elected(0, replica, 2)
     assert add(second, "a", 1) is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-    await nursery.start(second.run)
+    second.start(nursery)
     await second.wait_loaded(None)
     assert shard_of(second).of == {"a": 3, "b": 5}
     assert [
@@ -199,7 +199,7 @@ async def test_a_write_that_is_not_committed_in_time_is_told_to_the_shard(
     replica = MemoryPartition()
     replica.auto_commit = False
     runtime = new_runtime()
-    await nursery.start(runtime.run)
+    runtime.start(nursery)
     runtime.on_elected(0, replica, 1)
     assert add(runtime, "a", 1) == 1
     (partition,) = runtime.loaded_partitions()
@@ -216,7 +216,7 @@ async def test_deadlines_are_those_of_the_shard_that_set_them(
 ) -> None:
     replica = MemoryPartition()
     runtime = new_runtime()
-    await nursery.start(runtime.run)
+    runtime.start(nursery)
     runtime.on_elected(0, replica, 1)
     (partition,) = runtime.loaded_partitions()
     runtime.apply(partition, partition.shard.decide_decay("a", runtime.now()))
@@ -245,7 +245,7 @@ async def test_a_coordinator_that_leads_on_in_the_next_epoch_forgets_nothing(
 ) -> None:
     replica = MemoryPartition()
     runtime = new_runtime()
-    await nursery.start(runtime.run)
+    runtime.start(nursery)
     runtime.on_elected(0, replica, 1)
     (partition,) = runtime.loaded_partitions()
     parked: Parked[int] = Parked()
@@ -285,7 +285,7 @@ async def test_nobody_is_served_by_a_load_that_ends_as_the_broker_resigns(
 
     runtime = new_runtime(Served, Resigning)
     runtime.on_elected(0, replica, 2)
-    await nursery.start(runtime.run)
+    runtime.start(nursery)
     await trio.testing.wait_all_tasks_blocked()
     assert add(runtime, "a", 1) is ErrorCode.NOT_COORDINATOR
     assert served == []
@@ -324,7 +324,7 @@ async def test_a_decision_for_all_waits_for_those_that_load(
     runtime.on_elected(0, MemoryPartition(), 1)
     gate = full.disk.hold_reads(LOG_PATH)
     runtime.on_elected(1, full, 2)
-    await nursery.start(runtime.run)
+    runtime.start(nursery)
     runtime.decide_in_all(lambda shard, now: shard.decide_add("a", -shard.of["a"], now))
     assert len(full.stored) == 1
     gate.set()
