@@ -211,9 +211,11 @@ class Kbroker(BrokerProcess):
         *,
         release: Release | None = None,
         options: list[str] | None = None,
+        python: str = sys.executable,
     ) -> None:
         super().__init__(folder, settings)
         self._release = release or apache.chosen()
+        self._python = python
         self._options = options or []
         self.variables: dict[str, str] = {}  # what it prints before it is ready
 
@@ -221,7 +223,7 @@ class Kbroker(BrokerProcess):
         """Make the data directory. The options are those of `kbroker format`, which are also those
         of `kafka-storage format`.
         """
-        command = [sys.executable, "-m", "kbroker", "format", "--as", self._release.name]
+        command = [self._python, "-m", "kbroker", "format", "--as", self._release.name]
         command += ["--data", str(self.data), *options]
         subprocess.run(command, cwd=REPOSITORY, check=True, stdout=subprocess.DEVNULL)
 
@@ -230,7 +232,7 @@ class Kbroker(BrokerProcess):
             (self.port,) = free_ports(1)
 
     def _spawn(self, log: int) -> subprocess.Popen[bytes]:
-        command = [sys.executable, "-m", "kbroker", "serve", *self._options]
+        command = [self._python, "-m", "kbroker", "serve", *self._options]
         command += ["--as", self._release.name]
         if "listeners" not in self.settings:
             command += ["--listen", f"{self.host}:{self.port}"]

@@ -6,26 +6,30 @@ import argparse
 import dataclasses
 import json
 import os
-import shutil
 import sys
 import tempfile
-from collections.abc import Callable
+import time
+import traceback
+from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from compat import apache
 from compat.bench import __doc__ as package_doc
-from compat.bench.rows import GROUPS, OURS, PEER, ROWS, Samples, medians, table
+from compat.bench import columns
+from compat.bench.report import Report, machine
+from compat.bench.rows import GROUPS, table
 from compat.bench.scenarios import SCENARIOS, Scenario
 from compat.bench.sizes import PRESETS, Sizes
-from compat.brokers import ApacheKafka, BrokerProcess, CommandBroker, Kbroker
 
 if TYPE_CHECKING:
-    from compat.bench.findings import Findings, Point
+    from collections.abc import Iterator
+
+    from compat.bench.columns import Column
+    from compat.bench.findings import Findings
+    from compat.brokers import BrokerProcess
 
 KEPT_BYTES_MAX = 1 << 20
-
-NewBroker = Callable[[Path], BrokerProcess]
 
 
 def main() -> int:
@@ -40,64 +44,69 @@ def main() -> int:
     if not groups <= set(GROUPS):
         print(f"--rows takes any of {','.join(GROUPS)}", file=sys.stderr)
         return 1
-    kinds = _kinds(arguments.command)
-    if arguments.only:
-        kinds = {name: kind for name, kind in kinds.items() if name in arguments.only}
-    if not kinds:
-        print(f"--only {arguments.only}: no such broker", file=sys.stderr)
-        return 1
+    return _measure(arguments, _columns(arguments), groups)
+
+
+def _measure(arguments: argparse.Namespace, brokers: list[Column], groups: frozenset[str]) -> int:
+    """Run the scenarios and print the table. Return 1 if any of them failed."""
+    sizes = dataclasses.replace(PRESETS[arguments.preset].sizes, **_changed_sizes(arguments.size))
+    report = Report.load(arguments.json)
+    failures: list[str] = []
+    report.runs.append(
+        {
+            "began": datetime.now(UTC).isoformat(timespec="seconds"),
+            "rows": sorted(groups),
+            "sizes": dataclasses.asdict(sizes),
+            "machine": machine(),
+            "versions": {column.name: column.prepare() for column in brokers},
+            "failures": failures,
+        }
+    )
+    with tempfile.TemporaryDirectory(prefix="bench-", dir=arguments.folder) as folder:
+        for turn, (number, scenario, column) in enumerate(_turns(arguments, brokers)):
+            wanted = groups & scenario.groups & column.groups
+            if not wanted:
+                continue
+            if number == 1:
+                report.forget(column.name, wanted)
+            label, began = f"round {number}, {column.name}", time.monotonic()
+            try:
+                found = _run(scenario, column.new(Path(folder, str(turn))), sizes, wanted)
+            except Exception as error:  # the other scenarios still count
+                traceback.print_exc()
+                failures.append(f"{label}, {','.join(sorted(wanted))}: {error!r}")
+            else:
+                report.add(column.name, found)
+                shown = ", ".join(f"{row} {value:.3f}" for row, value in found.values.items())
+                print(f"{label} ({time.monotonic() - began:.0f} s): {shown}", file=sys.stderr)
+            if arguments.json:
+                report.save(arguments.json)
+    print(table(report.samples))
+    for failure in failures:
+        print(f"failed: {failure}", file=sys.stderr)
+    return 1 if failures else 0
+
+
+def _turns(
+    arguments: argparse.Namespace, brokers: list[Column]
+) -> Iterator[tuple[int, Scenario, Column]]:
+    """Yield (round from 1, scenario, broker). Each round reverses the order of the brokers."""
     preset = PRESETS[arguments.preset]
-    sizes = dataclasses.replace(preset.sizes, **_changed_sizes(arguments.size))
     rounds = arguments.rounds or preset.rounds
     long_rounds = arguments.rounds or preset.long_rounds
-
-    report = Report({name: {} for name in kinds}, {name: {} for name in kinds})
-    folder = Path(tempfile.mkdtemp(prefix="bench-", dir=arguments.folder))
-    try:
-        for number in range(max(rounds, long_rounds)):
-            # Who goes first changes from round to round.
-            names = list(kinds) if number % 2 == 0 else list(reversed(kinds))
-            for scenario in SCENARIOS:
-                if number >= (long_rounds if scenario.is_long else rounds):
-                    continue
-                if not scenario.groups & groups:
-                    continue
-                for name in names:
-                    place = folder / f"{len(list(folder.iterdir()))}-{name}"
-                    found = _run(scenario, kinds[name](place), sizes, groups)
-                    _note(report, number, name, found)
-                if arguments.json:  # each time: half a run that was cut short is something too
-                    arguments.json.write_text(_json(report, sizes, rounds))
-    finally:
-        shutil.rmtree(folder, ignore_errors=True)
-    print(table(report.samples))
-    return 0
-
-
-class Report(NamedTuple):
-    """Of each broker: a value a round for each row, and the last round's series."""
-
-    samples: Samples
-    series: dict[str, dict[str, list[Point]]]
-
-
-def _json(report: Report, sizes: Sizes, rounds: int) -> str:
-    results = {
-        "sizes": dataclasses.asdict(sizes),
-        "rounds": rounds,
-        "units": {row.name: row.unit for row in ROWS},
-        "samples": report.samples,
-        "medians": medians(report.samples),
-        "series": report.series,
-    }
-    return json.dumps(results, indent=1) + "\n"
+    for number in range(1, max(rounds, long_rounds) + 1):
+        for scenario in SCENARIOS:
+            if number <= (long_rounds if scenario.is_long else rounds):
+                for column in brokers if number % 2 else reversed(brokers):
+                    yield number, scenario, column
 
 
 def _run(
     scenario: Scenario, broker: BrokerProcess, sizes: Sizes, groups: frozenset[str]
 ) -> Findings:
     try:
-        broker.start()
+        if not scenario.starts_broker:
+            broker.start()
         return scenario.run(broker, sizes, groups)
     finally:
         broker.kill()
@@ -113,14 +122,6 @@ def _empty(folder: Path) -> None:
     for path in folder.rglob("*"):
         if path.is_file() and path.stat().st_size > KEPT_BYTES_MAX:
             os.truncate(path, 0)
-
-
-def _note(report: Report, number: int, name: str, found: Findings) -> None:
-    for row, value in found.values.items():
-        report.samples[name].setdefault(row, []).append(value)
-    report.series[name] |= found.series
-    shown = ", ".join(f"{row} {value:.3f}" for row, value in found.values.items())
-    print(f"round {number + 1}, {name}: {shown}", file=sys.stderr, flush=True)
 
 
 def _fields() -> list[str]:
@@ -139,16 +140,19 @@ def _changed_sizes(changes: list[str]) -> dict[str, int]:
     return sizes
 
 
-def _kinds(commands: list[str]) -> dict[str, NewBroker]:
-    kinds: dict[str, NewBroker] = {PEER: ApacheKafka, OURS: Kbroker}
-    for command in commands:
-        name, _, line = command.partition("=")
-
-        def new(folder: Path, name: str = name, line: str = line) -> BrokerProcess:
-            return CommandBroker(folder, name, line)
-
-        kinds[name] = new
-    return kinds
+def _columns(arguments: argparse.Namespace) -> list[Column]:
+    """Return the brokers to measure. Raises SystemExit if --only names another one."""
+    found = [columns.apache_kafka(), columns.kbroker()]
+    if arguments.python:
+        found.append(columns.kbroker(arguments.python))
+    if arguments.kfake:
+        found.append(columns.kfake())
+    found += map(columns.command, arguments.command)
+    names = [column.name for column in found]
+    chosen = arguments.only or names
+    if not set(chosen) <= set(names):
+        raise SystemExit(f"--only takes any of {', '.join(names)}")
+    return [column for column in found if column.name in chosen]
 
 
 def _arguments() -> argparse.Namespace:
@@ -176,9 +180,17 @@ def _arguments() -> argparse.Namespace:
         metavar="NAME=COMMAND",
         help="one more broker, with {host}, {port} and {data} filled in",
     )
+    parser.add_argument("--kfake", action="store_true", help="also measure kfake; needs Go")
+    parser.add_argument(
+        "--python",
+        type=columns.python_path,
+        help="also measure kbroker under this Python, which needs kbroker's dependencies",
+    )
     apache.add_option(parser)
     parser.add_argument("--folder", type=Path, help="where the brokers' data lie meanwhile")
-    parser.add_argument("--json", type=Path, help="write what was measured to this file")
+    parser.add_argument(
+        "--json", type=Path, help="add the results to this file; rows measured again are replaced"
+    )
     parser.add_argument("--plots", type=Path, metavar="FOLDER", help="measure nothing, but draw")
     parser.add_argument("results", type=Path, nargs="?", help="what --json wrote, for --plots")
     arguments = parser.parse_args()

@@ -8,8 +8,9 @@ from __future__ import annotations
 from statistics import median
 from typing import TYPE_CHECKING
 
-from compat.bench.exchanges import WORKLOADS, Client
+from compat.bench.exchanges import Client
 from compat.bench.findings import Findings
+from compat.bench.workloads import FEATURE_WORKLOADS
 from compat.raw import RawClient
 from kbroker.client.acls import creation_request
 from kbroker.config.authorizer import ALLOW_WITHOUT_ACL, STANDARD_AUTHORIZER
@@ -28,7 +29,6 @@ if TYPE_CHECKING:
     from compat.brokers import BrokerProcess
 
 ACLS = 10_000
-MEASURED = {"acls.produce": "produce-1-10", "acls.fetch": "fetch-10"}
 WARM_UP_ROUNDS, ROUNDS = 3, 7
 # The client is no super user. The cluster has no ACL, so that it may create ACLs and topics.
 AUTHORIZING = {"authorizer.class.name": STANDARD_AUTHORIZER, ALLOW_WITHOUT_ACL: "true"}
@@ -40,8 +40,8 @@ def request_cost(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -
     guarded.start()
     try:
         _create_acls(guarded)
-        for row, name in MEASURED.items():
-            (workload,) = [each for each in WORKLOADS if each.name == name]
+        for workload in FEATURE_WORKLOADS:
+            name = workload.name
             topic, seconds = f"bench-{name}", sizes.exchanges_ms / 1000
             with (
                 Client(broker, workload, topic) as plain,
@@ -52,7 +52,7 @@ def request_cost(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -
                     / checked.round(seconds).exchanges_per_cpu_s
                     for _ in range(WARM_UP_ROUNDS + ROUNDS)
                 ]
-            found.values[row] = median(ratios[WARM_UP_ROUNDS:])
+            found.values[f"acls.{name}"] = median(ratios[WARM_UP_ROUNDS:])
     finally:
         guarded.kill()
     return found

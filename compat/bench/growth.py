@@ -12,7 +12,9 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 from compat.bench import admin, load
+from compat.bench.cold import evict
 from compat.bench.findings import Findings, at, percentile
+from compat.bench.page_cache import resident_percent
 from compat.bench.probe import Probe
 from compat.brokers import API_VERSIONS_V0
 from compat.raw import RawClient
@@ -28,7 +30,12 @@ DECILES = 10
 
 
 def log(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """One log, filled decile by decile."""
+    """Fill one log decile by decile.
+
+    The page cache may lose part of a large log. Further rows tell that from the broker's own cost:
+    the same fetches repeated at once, the cached share of the log, and fetches with nothing cached.
+    """
+    cached_ms = []
     found = _Growth("growth-log", sizes.probes)
     time.sleep(SETTLE_S)
     load.create_topic(broker, TOPIC)
@@ -37,7 +44,15 @@ def log(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Finding
             size_bytes = sizes.log_bytes * decile // DECILES
             probe.fill(size_bytes)
             found.measure(probe, size_bytes / 1e9)
-    return found.findings()
+            if decile in (1, DECILES):
+                cached_ms.append(percentile(probe.fetches(sizes.probes), 50))
+        findings = found.findings()
+        findings.values["growth-log.cached"] = cached_ms[-1] / cached_ms[0]
+        if segments := list(broker.data.glob(f"{TOPIC}-0/*.log")):
+            findings.values["growth-log.resident"] = resident_percent(segments)
+            evict(broker, TOPIC)
+            findings.values["growth-log.uncached"] = percentile(probe.fetches(sizes.probes), 50)
+    return findings
 
 
 def partitions(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:

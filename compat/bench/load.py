@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from compat import apache
 from compat.bench.process_stats import cpu_s
-from compat.brokers import REPOSITORY
+from compat.brokers import POLL_INTERVAL_S, REPOSITORY
 from compat.raw import RawClient
 
 if TYPE_CHECKING:
@@ -124,7 +124,7 @@ def create_topic(broker: BrokerProcess, topic: str) -> None:
                     return
             if time.monotonic() > deadline:
                 raise TimeoutError(f"{topic} has no leader after {_LEADER_TIMEOUT_S} s")
-            time.sleep(0.02)
+            time.sleep(POLL_INTERVAL_S)
 
 
 def _python(module: str, *arguments: object) -> dict[str, Any]:

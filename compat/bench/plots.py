@@ -12,7 +12,7 @@ import matplotlib as mpl
 from matplotlib.figure import Figure
 from matplotlib.ticker import FuncFormatter, NullFormatter
 
-from compat.bench.rows import OURS, PEER
+from compat.bench.rows import KFAKE, OURS, PEER
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 Results = dict[str, Any]  # what --json wrote
 
 _INK = "#7d8590"
-_COLOURS = {PEER: "#db6d28", OURS: "#2f81f7"}
-_LABELS = {PEER: "Apache Kafka", OURS: "kbroker"}
-_BAR = 0.38
+_COLOURS = {PEER: "#db6d28", OURS: "#2f81f7", KFAKE: "#3fb950"}
+_FURTHER_COLOURS = ("#a371f7", "#db61a2", "#9e6a03")
+_BARS_HEIGHT = 0.8  # of one row's bars together
 _STYLE: dict[Any, Any] = {
     "svg.hashsalt": "kbroker",
     "svg.fonttype": "none",
@@ -54,11 +54,6 @@ _RATES = {
     "small.again.rate": "produce 100 B, once more",
     "consume.rate": "consume 1 KB",
 }
-_STARTS = {
-    "start": "empty",
-    "start-10k.clean": "10,000 partitions,\nafter a clean stop",
-    "start-10k.killed": "10,000 partitions,\nafter kill -9",
-}
 _GROWTHS = {
     "growth-log": "GB in the log",
     "growth-partitions": "partitions",
@@ -75,27 +70,43 @@ def draw(results: Results, folder: Path) -> None:
             "latency": _latency(results),
             "memory": _memory(results),
             "growth": _growth(results),
-            "start": _bars(results, _STARTS, "seconds to start (less is better)"),
         }.items():
             if figure is not None:
                 figure.savefig(folder / f"{name}.svg", bbox_inches="tight", metadata={"Date": None})
 
 
 def _brokers(results: Results) -> list[str]:
-    return [name for name in (PEER, OURS) if name in results["medians"]]
+    return sorted(results["medians"])
+
+
+def _colour(results: Results, broker: str) -> str:
+    further = [name for name in _brokers(results) if name not in _COLOURS]
+    return _COLOURS.get(broker) or _FURTHER_COLOURS[further.index(broker) % len(_FURTHER_COLOURS)]
+
+
+def _label(broker: str) -> str:
+    return (
+        "Apache Kafka" if broker == PEER else broker.replace(f"{OURS}-3.", f"{OURS} on Python 3.")
+    )
 
 
 def _bars(results: Results, titles: dict[str, str], unit: str) -> Figure | None:
     """Each row's medians side by side."""
-    rows = [row for row in titles if all(row in each for each in results["medians"].values())]
+    medians = results["medians"]
+    rows = [row for row in titles if any(row in each for each in medians.values())]
     if not rows:
         return None
-    figure = Figure(figsize=(7, 0.6 + 0.6 * len(rows)))
+    brokers = [name for name in _brokers(results) if medians[name].keys() & rows]
+    height = _BARS_HEIGHT / len(brokers)
+    figure = Figure(figsize=(7, 0.6 + 0.25 * len(brokers) * len(rows)))
     axes = figure.subplots()
-    for slot, broker in enumerate(_brokers(results)):
-        values = [results["medians"][broker].get(row, 0) for row in rows]
-        places = [index + (slot - 0.5) * _BAR for index in range(len(rows))]
-        bars = axes.barh(places, values, height=_BAR, color=_COLOURS[broker], label=_LABELS[broker])
+    for slot, broker in enumerate(brokers):
+        measured = [row for row in rows if row in medians[broker]]
+        values = [medians[broker][row] for row in measured]
+        places = [rows.index(row) + (slot + 0.5) * height - _BARS_HEIGHT / 2 for row in measured]
+        bars = axes.barh(
+            places, values, height=height, color=_colour(results, broker), label=_label(broker)
+        )
         axes.bar_label(bars, [_short(value) for value in values], padding=3, color=_INK)
     axes.set_yticks(range(len(rows)), [titles[row] for row in rows])
     axes.invert_yaxis()
@@ -117,8 +128,8 @@ def _latency(results: Results) -> Figure | None:
         axes.plot(
             [1 / (1 - percent / 100) for percent, _ in points],
             [ms for _, ms in points],
-            color=_COLOURS[broker],
-            label=_LABELS[broker],
+            color=_colour(results, broker),
+            label=_label(broker),
             marker=".",
         )
     axes.set_xscale("log")
@@ -142,8 +153,10 @@ def _memory(results: Results) -> Figure | None:
     figure = Figure(figsize=(7, 2.6))
     axes = figure.subplots()
     for broker, points in found.items():
-        axes.plot(*zip(*points, strict=True), color=_COLOURS[broker], label=_LABELS[broker])
-    axes.set_ylim(bottom=0)
+        axes.plot(*zip(*points, strict=True), color=_colour(results, broker), label=_label(broker))
+    axes.set_yscale("log")  # kfake holds all records in memory
+    axes.set_ylim(bottom=10)
+    _plain(axes)
     axes.set_xlim(left=0)
     axes.set_xlabel("seconds, while 4 GB are written and 1 GB is read")
     axes.set_ylabel("MB resident")
@@ -162,18 +175,22 @@ def _growth(results: Results) -> Figure | None:
     for axes, group in zip(all_axes, groups, strict=True):
         for what, line in (("append", "-"), ("fetch", ":")):
             for broker, points in _series(results, f"{group}.{what}").items():
-                label = f"{_LABELS[broker]}, {what}"
+                label = f"{_label(broker)}, {what}"
                 x, y = zip(*points, strict=True)
-                axes.plot(x, y, line, color=_COLOURS[broker], label=label, marker=".")
+                axes.plot(x, y, line, color=_colour(results, broker), label=label, marker=".")
         if group != "growth-log":
             axes.set_xscale("log")
             axes.xaxis.set_major_formatter(FuncFormatter(lambda x, _: f"{x:,.0f}"))
-        axes.set_ylim(bottom=0)
         axes.set_xlabel(_GROWTHS[group])
         axes.grid(axis="y")
     all_axes[0].set_ylabel("ms a batch of 64 KB")
-    handles, labels = all_axes[0].get_legend_handles_labels()
-    figure.legend(handles, labels, loc="lower center", ncols=4, bbox_to_anchor=(0.5, 0.9))
+    all_axes[0].set_ylim(bottom=0)
+    lines = {str(line.get_label()): line for axes in all_axes for line in axes.get_lines()}
+    labels = sorted(lines)
+    handles = [lines[label] for label in labels]
+    figure.legend(
+        handles, labels, loc="lower center", ncols=len(labels) // 2, bbox_to_anchor=(0.5, 0.9)
+    )
     return figure
 
 

@@ -15,6 +15,7 @@ from compat.bench.frames import (
     fetched_at,
     produce_frame,
 )
+from compat.brokers import POLL_INTERVAL_S
 from compat.raw import RawClient
 
 if TYPE_CHECKING:
@@ -24,7 +25,6 @@ if TYPE_CHECKING:
     from compat.brokers import Broker
 
 _LEADER_TIMEOUT_S = 30.0
-_LEADER_POLL_S = 0.05
 IN_FLIGHT = 8  # requests of `send_all` that are under way
 
 
@@ -39,6 +39,18 @@ def send_all(client: RawClient, topic: str, frames: Iterable[bytes]) -> None:
         under_way += 1
     for _ in range(under_way):
         check_produced(topic, client.read_frame())
+
+
+def produce_first(client: RawClient, topic: str, frame: bytes) -> None:
+    """Retry a Produce request until it succeeds: a broker may say that it leads before it does."""
+    deadline = time.monotonic() + _LEADER_TIMEOUT_S
+    while True:
+        try:
+            return check_produced(topic, client.exchange(frame))
+        except AnswerError:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(POLL_INTERVAL_S)
 
 
 class Probe:
@@ -57,7 +69,8 @@ class Probe:
         self._client = RawClient(broker.host, broker.port, timeout_s=120)
 
     def __enter__(self) -> Self:
-        self._await_leader()
+        produce_first(self._client, self._topic, self._frame)
+        self.batches += 1
         gc.disable()
         return self
 
@@ -69,19 +82,6 @@ class Probe:
     ) -> None:
         gc.enable()
         self._client.close()
-
-    def _await_leader(self) -> None:
-        """Append the first batch. A broker may say that it leads before it does."""
-        deadline = time.monotonic() + _LEADER_TIMEOUT_S
-        while True:
-            try:
-                self.appends(1)
-            except AnswerError:
-                if time.monotonic() > deadline:
-                    raise
-                time.sleep(_LEADER_POLL_S)
-            else:
-                return
 
     def fill(self, size_bytes: int) -> None:
         """Append until the log has that many bytes, as fast as it goes."""

@@ -24,6 +24,19 @@ def cpu_s(pid: int) -> float:
     return sum(_own_cpu_s(member) for member in _family(pid))
 
 
+def jit_cpu_s(pid: int) -> float:
+    """Return the CPU seconds of a JVM's compiler threads, or 0 for another program."""
+    ticks = 0
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        try:
+            name, _, fields = (thread / "stat").read_text().rpartition(")")
+        except (FileNotFoundError, ProcessLookupError):
+            continue  # the thread has ended
+        if "CompilerThre" in name:
+            ticks += sum(int(fields.split()[i]) for i in (_UTIME, _STIME))
+    return ticks / _TICKS_PER_S
+
+
 def rss_bytes(pid: int) -> int:
     """Resident memory of the process and its living children."""
     return sum(_own_rss_bytes(member) for member in _family(pid))

@@ -12,6 +12,7 @@ if TYPE_CHECKING:
 
 PEER = "apache"
 OURS = "kbroker"
+KFAKE = "kfake"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -106,12 +107,17 @@ def _p99(group: str, what: str, meanwhile: str) -> tuple[Row, Row]:
 
 
 def _requests(
-    name: str, title: str, *, rate: float | None = None, ratio: float | None = None
+    name: str,
+    title: str,
+    group: str = "requests",
+    *,
+    rate: float | None = None,
+    ratio: float | None = None,
 ) -> tuple[Row, Row]:
     return (
         Row(
             name=f"requests.{name}.rate",
-            group="requests",
+            group=group,
             title=title,
             unit="requests/s",
             digits=0,
@@ -120,7 +126,7 @@ def _requests(
         ),
         Row(
             name=f"requests.{name}.cpu",
-            group="requests",
+            group=group,
             title=title,
             unit="requests/CPU-s",
             digits=0,
@@ -171,7 +177,7 @@ def _seconds(name: str, group: str, title: str, limit: float | None) -> Row:
     return Row(name=name, group=group, title=title, unit="s", limit=limit)
 
 
-# "Figures" of the issue that set the targets, in its order. MB and GB are powers of ten.
+# MB and GB are powers of ten.
 ROWS = (
     Row(
         name="start",
@@ -179,10 +185,17 @@ ROWS = (
         title="start to ready",
         unit="s",
         limit=0.35,
-        ratio=1 / 8,
+        ratio=1 / 15,
         digits=3,
     ),
-    Row(name="rss.idle", group="start", title="resident, idle", unit="MB", digits=1, limit=50),
+    Row(
+        name="first-record",
+        group="first-record",
+        title="start until a record is acknowledged",
+        unit="s",
+        digits=3,
+    ),
+    Row(name="rss.idle", group="start", title="resident, idle", unit="MB", digits=1, limit=45),
     Row(name="rss.used", group="rss", title="resident, after 2 GB", unit="MB", digits=1, limit=90),
     *_rate_and_cpu("produce", "produce.fresh", "produce 1 KB, first GB", rate=1.5, cpu=1 / 3),
     *_rate_and_cpu("produce", "produce.warm", "produce 1 KB, fourth GB", rate=1.0, cpu=0.6),
@@ -223,11 +236,25 @@ ROWS = (
         ratio=1.0,
     ),
     *_growth("growth-log", "10 GB of log"),
+    *(
+        Row(name=f"growth-log.{name}", group="growth-log", title=title, unit=unit, limit=limit)
+        for name, title, unit, limit in (
+            ("cached", "fetch a cached batch, 10 GB of log: growth", "x", FLAT),
+            ("uncached", "fetch an uncached batch, 10 GB of log", "ms", None),
+            ("resident", "10 GB of log: share in the page cache", "%", None),
+        )
+    ),
     *_growth("growth-partitions", "10,000 partitions"),
     *_growth("growth-connections", "5,000 connections"),
     _seconds("start-10k.clean", "start-10k", "start, 10,000 partitions: clean stop", 3),
     _seconds("start-10k.killed", "start-10k", "start, 10,000 partitions: kill -9", 10),
-    _seconds("start-10k.stop", "start-10k", "stop, 10,000 partitions", None),
+    Row(
+        name="start-10k.stop",
+        group="start-10k",
+        title="stop, 10,000 partitions",
+        unit="s",
+        ratio=1 / 3,
+    ),
     Row(
         name="start-10k.rss",
         group="start-10k",
@@ -285,21 +312,19 @@ ROWS = (
         digits=0,
     ),
     *_requests("produce-1-1", "Produce, acks=1, 1 connection"),
-    *_requests("produce-1-10", "Produce, acks=1, 10 connections"),
-    *_requests("produce-1-50", "Produce, acks=1, 50 connections", rate=35_000, ratio=1),
+    *_requests(
+        "produce-1-50", "Produce, acks=1, 50 connections", "produce-50", rate=35_000, ratio=1.2
+    ),
     *_requests("produce-1-500", "Produce, acks=1, 500 connections"),
-    *_requests("produce-all-1", "Produce, acks=all, 1 connection"),
-    *_requests("produce-all-10", "Produce, acks=all, 10 connections"),
     *_requests("produce-all-50", "Produce, acks=all, 50 connections"),
-    *_requests("produce-all-500", "Produce, acks=all, 500 connections"),
     *_requests("fetch-1", "Fetch, 1 connection"),
-    *_requests("fetch-10", "Fetch, 10 connections"),
-    *_requests("fetch-50", "Fetch, 50 connections", rate=30_000, ratio=1),
+    *_requests("fetch-50", "Fetch, 50 connections", "fetch-50", rate=30_000, ratio=1),
+    *_requests("advancing-50", "Fetch at advancing offsets, 50 connections", "fetch-50", ratio=1),
     *_requests("fetch-500", "Fetch, 500 connections"),
     *_requests("woken-50", "Fetch that waits, and the Produce that wakes it, 25 pairs"),
     *_requests("idempotent-50", "Produce, idempotent, 50 connections"),
     *_requests("commit-50", "OffsetCommit, 50 connections"),
-    *_requests("metadata-50", "Metadata of a topic, 50 connections"),
+    *_requests("metadata-50", "Metadata of a topic, 50 connections", "metadata-50", ratio=1.5),
     *_transactions(),
     _seconds("start-ids", "start-ids", "start, 110,000 transactional ids, a tenth open", 3),
     Row(name="cleaning.time", group="cleaning", title="clean 1 GB", unit="s", ratio=1),

@@ -21,8 +21,13 @@ from compat.bench import (
 from compat.bench.consumer_group import consumer_groups
 from compat.bench.exchanges import small_requests
 from compat.bench.findings import Findings, at
+from compat.bench.frames import batch, produce_frame
+from compat.bench.probe import produce_first
 from compat.bench.process_stats import RssOverTime, rss_bytes
 from compat.bench.share_group import share_consumers
+from compat.bench.workloads import WORKLOADS
+from compat.brokers import API_VERSIONS_V0
+from compat.raw import RawClient
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -38,6 +43,19 @@ def idle(broker: BrokerProcess, _sizes: Sizes, _groups: frozenset[str]) -> Findi
     start_s = broker.start_s
     time.sleep(SETTLE_S)
     return Findings({"start": start_s, "rss.idle": rss_bytes(broker.pid) / 1e6})
+
+
+def first_record(broker: BrokerProcess, _sizes: Sizes, _groups: frozenset[str]) -> Findings:
+    """Time a start until a record in an automatically created topic is acknowledged."""
+    topic = "bench-first"
+    frame = produce_frame(topic, 0, batch(1, 100), acks=-1)
+    broker.start()
+    ready = time.monotonic()
+    with RawClient(broker.host, broker.port) as client:
+        client.exchange(API_VERSIONS_V0)
+        load.create_topic(broker, topic)
+        produce_first(client, topic, frame)
+    return Findings({"first-record": broker.start_s + time.monotonic() - ready})
 
 
 def produce_and_consume(broker: BrokerProcess, sizes: Sizes, groups: frozenset[str]) -> Findings:
@@ -116,10 +134,12 @@ class Scenario(NamedTuple):
     groups: frozenset[str]
     run: Callable[[BrokerProcess, Sizes, frozenset[str]], Findings]
     is_long: bool = False  # a minute or more
+    starts_broker: bool = False  # if not, `run` gets a running one
 
 
 SCENARIOS = (
     Scenario(frozenset({"start"}), idle),
+    Scenario(frozenset({"first-record"}), first_record, starts_broker=True),
     Scenario(frozenset({"rss", "produce", "consume"}), produce_and_consume),
     Scenario(frozenset({"small"}), small_records),
     Scenario(frozenset({"batches"}), batches),
@@ -133,7 +153,7 @@ SCENARIOS = (
     Scenario(frozenset({"consumer-group"}), consumer_groups, is_long=True),
     Scenario(frozenset({"share"}), share_consumers, is_long=True),
     Scenario(frozenset({"cold"}), cold.cold, is_long=True),
-    Scenario(frozenset({"requests"}), small_requests, is_long=True),
+    Scenario(frozenset(each.group for each in WORKLOADS), small_requests, is_long=True),
     Scenario(frozenset({"transactions"}), transactions.transactions, is_long=True),
     Scenario(frozenset({"start-ids"}), transactions.start, is_long=True),
     Scenario(frozenset({"cleaning"}), cleaning.clean, is_long=True),

@@ -42,7 +42,7 @@ class Preset:
 
 
 PRESETS = {
-    "full": Preset(Sizes(), 3, 1, "everything at full size, about 20 minutes"),
+    "full": Preset(Sizes(), 3, 1, "everything at full size"),
     "quick": Preset(
         Sizes(
             gb=50_000_000,

@@ -9,12 +9,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from compat.bench.exchanges import WORKLOADS, Client
+from compat.bench.exchanges import Client
 from compat.bench.findings import distribution, percentile
 from compat.bench.group import rebalance
 from compat.bench.rows import GROUPS, ROWS, table
 from compat.bench.scenarios import SCENARIOS
 from compat.bench.sizes import PRESETS
+from compat.bench.workloads import WORKLOADS
 from compat.brokers import REPOSITORY, Kbroker
 
 if TYPE_CHECKING:
@@ -29,13 +30,13 @@ def test_every_group_has_a_scenario() -> None:
 def test_what_is_met() -> None:
     samples = {
         "apache": {"start": [4.0], "rss.idle": [300.0], "cold.rate": [10.0]},
-        "kbroker": {"start": [0.3, 0.3, 9.0], "rss.idle": [60.0], "cold.rate": [12.0]},
+        "kbroker": {"start": [0.2, 0.2, 9.0], "rss.idle": [60.0], "cold.rate": [12.0]},
     }
     lines = [
         [cell.strip() for cell in line.split("|")[1:-1]] for line in table(samples).split("\n")
     ]
     assert [(line[0], line[4], line[-1]) for line in lines[2:]] == [
-        ("start to ready", "0.07", "yes"),
+        ("start to ready", "0.05", "yes"),
         ("resident, idle", "0.20", "**no**"),
         ("cold data read", "1.20", ""),
     ]
@@ -70,6 +71,22 @@ def test_small_requests_of_every_kind_are_answered(tmp_path: Path) -> None:
         broker.wipe()
 
 
+def test_runs_add_to_one_file_and_a_failure_loses_nothing_else(tmp_path: Path) -> None:
+    results = tmp_path / "results.json"
+    earlier = {"kbroker": {"first-record": [-1], "start": [7]}, "bad": {"first-record": [-1]}}
+    results.write_text(json.dumps({"samples": earlier, "series": {}, "runs": [{}]}))
+    options = "--rows first-record --rounds 2 --command bad=false --only bad --only kbroker"
+    run = [sys.executable, "-m", "compat.bench", *options.split(), "--json", str(results)]
+    assert subprocess.run(run, cwd=REPOSITORY, check=False, timeout=300).returncode == 1
+    stored = json.loads(results.read_text())
+    ours = stored["samples"]["kbroker"]
+    assert [value > 0 for value in ours["first-record"]] == [True, True]
+    assert ours["start"] == [7]
+    assert stored["samples"]["bad"] == {}
+    assert len(stored["runs"][1]["failures"]) == 2
+    assert "Python 3." in stored["runs"][1]["versions"]["kbroker"]
+
+
 @pytest.mark.full
 def test_a_quick_run_of_every_row_is_measured_and_drawn(tmp_path: Path) -> None:
     results = tmp_path / "results.json"
@@ -86,5 +103,5 @@ def test_a_quick_run_of_every_row_is_measured_and_drawn(tmp_path: Path) -> None:
         drawn.append({path.name: path.read_bytes() for path in plots.iterdir()})
     assert drawn[0] == drawn[1]
     assert set(drawn[0]) == {
-        f"{name}.svg" for name in ("throughput", "latency", "memory", "growth", "start")
+        f"{name}.svg" for name in ("throughput", "latency", "memory", "growth")
     }

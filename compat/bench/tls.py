@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 from compat.bench import load
 from compat.bench.findings import Findings, percentile
 from compat.bench.process_stats import RssOverTime
-from compat.brokers import API_VERSIONS_V0, HOST, CommandBroker, Kbroker, free_ports
+from compat.brokers import API_VERSIONS_V0, HOST, Kbroker, free_ports
 from compat.quorum.nodes import Node
 from compat.raw import RawClient
 from kbroker import testing
@@ -36,8 +36,6 @@ FIXTURES = 10
 
 def records(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
     """Produce a GB in records of 1 KB after one for warming up, and consume it."""
-    if isinstance(broker, CommandBroker):
-        return Findings()  # its settings cannot be changed
     count = sizes.gb // 1000
     with _with_tls(broker) as (node, tls_port, pem), RssOverTime(node.pid) as memory:
         load.create_topic(node, TOPIC)
@@ -55,8 +53,6 @@ def records(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Fin
 
 def handshakes(broker: BrokerProcess, _sizes: Sizes, _groups: frozenset[str]) -> Findings:
     """Time the requests of a connected client while many others shake hands at once."""
-    if isinstance(broker, CommandBroker):
-        return Findings()  # its settings cannot be changed
     with (
         _with_tls(broker) as (node, tls_port, pem),
         RawClient(HOST, node.port) as client,

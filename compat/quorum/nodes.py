@@ -57,6 +57,7 @@ class Node(BrokerProcess):
         self.id = node_id
         self.name = f"{'kbroker' if is_ours else 'apache'} {node_id}"
         self.is_ours = is_ours
+        self.python = sys.executable  # runs kbroker
         self.port, self.controller_port = ports if roles != CONTROLLER else (ports[1], ports[1])
         listeners = {
             BROKER: f"PLAINTEXT://{self.host}:{ports[0]}",
@@ -104,14 +105,14 @@ class Node(BrokerProcess):
         options = ["--cluster-id", CLUSTER_ID, "--config", str(self.properties)]
         options += self._format_options
         if self.is_ours:
-            command = [*_kbroker("format"), *options]
+            command = [*_kbroker(self.python, "format"), *options]
             subprocess.run(command, cwd=REPOSITORY, check=True, stdout=subprocess.DEVNULL)
         else:
             apache.run_tool("storage", "format", *options)
 
     def _spawn(self, log: int) -> subprocess.Popen[bytes]:
         if self.is_ours:
-            command = [*_kbroker("serve"), "--config", str(self.properties)]
+            command = [*_kbroker(self.python, "serve"), "--config", str(self.properties)]
         else:
             command = apache.tool_command("broker", str(self.properties))
         if self.on is not None:
@@ -122,8 +123,8 @@ class Node(BrokerProcess):
         self._await_answer(deadline)
 
 
-def _kbroker(subcommand: str) -> list[str]:
-    return [sys.executable, "-m", "kbroker", subcommand, "--as", apache.chosen().name]
+def _kbroker(python: str, subcommand: str) -> list[str]:
+    return [python, "-m", "kbroker", subcommand, "--as", apache.chosen().name]
 
 
 def nodes(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import time
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, TypeVar
@@ -48,12 +49,14 @@ def running(
     count: int = 3,
     settings: Mapping[str, str] | None = None,
     on: Sequence[Host] = (),
+    python: str = sys.executable,
 ) -> Iterator[list[Node]]:
     """A cluster whose topics have three replicas, of which two have to be in sync."""
     settings = SETTINGS | dict(settings or {})
     cluster = nodes(folder, ours=ours, count=count, settings=settings, on=on)
     try:
         for node in cluster:
+            node.python = python
             node.begin()
         for node in cluster:
             node.ready()

@@ -19,11 +19,12 @@ import shutil
 import sys
 import tempfile
 import time
+from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from compat import apache
-from compat.bench import load
+from compat.bench import columns, load
 from compat.bench.findings import at
 from compat.bench.process_stats import cpu_s
 from compat.replication import asking
@@ -126,14 +127,11 @@ def catch_up(cluster: list[Node], mb: int) -> None:
     )
 
 
-ROWS: Final[dict[str, tuple[Callable[[list[Node], int], None], ...]]] = {
-    "produce": tuple(
-        lambda cluster, mb, partitions=partitions: produce(cluster, mb, partitions)
-        for partitions in (3, 100, 1)
-    ),
-    "single": (single,),
-    "many": (many,),
-    "catch-up": (catch_up,),
+ROWS: Final[dict[str, Callable[..., None]]] = {
+    "produce": produce,
+    "single": single,
+    "many": many,
+    "catch-up": catch_up,
 }
 
 
@@ -143,19 +141,36 @@ def main() -> int:
     parser.add_argument("--of", choices=("kbroker", "apache"), help="default: both, in turn")
     parser.add_argument("--rows", nargs="+", choices=ROWS, default=list(ROWS), help="default: all")
     parser.add_argument("--mb", type=int, default=200, help="of each run; default: %(default)s")
+    parser.add_argument(
+        "--partitions",
+        type=int,
+        nargs="+",
+        default=[3, 100, 1],
+        help="of produce; default: %(default)s",
+    )
+    parser.add_argument(
+        "--python", type=columns.python_path, help="also run kbroker under this Python"
+    )
     apache.add_option(parser)
     arguments = parser.parse_args()
     apache.choose(arguments.kafka)
+    brokers = [] if arguments.of == "apache" else [(columns.kbroker(), sys.executable)]
+    if arguments.python:
+        brokers.append((columns.kbroker(arguments.python), arguments.python))
+    if arguments.of != "kbroker":
+        brokers.append((columns.apache_kafka(), sys.executable))
+    for column, _ in brokers:
+        print(f"{column.name}: {column.prepare()}")
     for row in arguments.rows:
-        for run in ROWS[row]:
-            for name in [arguments.of] if arguments.of else ["kbroker", "apache"]:
-                ours = frozenset(range(1, NODES + 1)) if name == "kbroker" else frozenset[int]()
-                print(name, flush=True)
-                with (
-                    tempfile.TemporaryDirectory(prefix="speed-") as folder,
-                    asking.running(Path(folder), ours=ours) as cluster,
-                ):
-                    run(cluster, arguments.mb)
+        variants = [[count] for count in arguments.partitions] if row == "produce" else [[]]
+        for variant, (column, python) in product(variants, brokers):
+            ours = frozenset(() if column.name == "apache" else range(1, NODES + 1))
+            print(column.name, flush=True)
+            with (
+                tempfile.TemporaryDirectory(prefix="speed-") as folder,
+                asking.running(Path(folder), ours=ours, python=python) as cluster,
+            ):
+                ROWS[row](cluster, arguments.mb, *variant)
     return 0
 
 

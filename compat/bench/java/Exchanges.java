@@ -4,7 +4,9 @@
 //
 // FILE has one entry a connection: the size of the request, the least size of an answer, the size and
 // the position of the counter, the start of the batch whose CRC covers it (-1: none), the position of
-// the error code in the answer (-1: none), all as ints, then the request. The counter is a number in
+// the error code in the answer (-1: none), the value at which a counter of 8 bytes returns to 0 (0: never),
+// the position at which the answer must repeat it (-1: none), all as ints, then the request.
+// The counter is a number in
 // the request; each request has it one higher, the first too (size 0: none). Sizes and positions
 // are those without the size field of a frame. All answers to a connection have the size of the first.
 //
@@ -63,6 +65,8 @@ public final class Exchanges {
         final int counterAt;
         final int batchAt;
         final int errorAt;
+        final long counterEnd;
+        final int echoAt;
         Connection partner; // an append's fetch, a fetch's append
         boolean isFetch;
         boolean isFirst = true;
@@ -77,6 +81,9 @@ public final class Exchanges {
             batchAt = batch < 0 ? -1 : batch + SIZE;
             int error = in.readInt();
             errorAt = error < 0 ? -1 : error + SIZE;
+            counterEnd = in.readInt();
+            int echo = in.readInt();
+            echoAt = echo < 0 ? -1 : echo + SIZE;
             request = ByteBuffer.allocateDirect(SIZE + requestBytes);
             request.putInt(requestBytes).put(in.readNBytes(requestBytes));
             channel = SocketChannel.open(address);
@@ -100,7 +107,8 @@ public final class Exchanges {
             if (counterBytes == Integer.BYTES) {
                 request.putInt(counterAt, request.getInt(counterAt) + 1);
             } else if (counterBytes == Long.BYTES) {
-                request.putLong(counterAt, request.getLong(counterAt) + 1);
+                long next = request.getLong(counterAt) + 1;
+                request.putLong(counterAt, next == counterEnd ? 0 : next);
             }
             if (batchAt >= 0) {
                 int end = batchAt + LOG_OVERHEAD + request.getInt(batchAt + BATCH_LENGTH_AT);
@@ -125,6 +133,9 @@ public final class Exchanges {
             int size = answer.getInt(0);
             if (isFirst ? size < answerBytes : size != answerBytes) {
                 throw new IOException("an answer of " + size + " bytes, not " + answerBytes);
+            }
+            if (echoAt >= 0 && answer.getLong(echoAt) != request.getLong(counterAt)) {
+                throw new IOException("offset " + answer.getLong(echoAt) + ", not " + request.getLong(counterAt));
             }
             isFirst = false;
             answerBytes = size;
