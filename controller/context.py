@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
     from random import Random
@@ -34,8 +34,7 @@ class DecisionContext:
     mutation_buckets: dict[tuple[str, str, str], tuple[float, int]] = field(default_factory=dict)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
-class QuorumContext:
+class QuorumContext(NamedTuple):
     """The quorum's state as seen by any one of its nodes."""
 
     node: RaftNode

@@ -13,10 +13,9 @@ would make a start slower.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from functools import cache
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.wire.messages.add_raft_voter import AddRaftVoterRequest
 from kbroker.wire.messages.allocate_producer_ids import AllocateProducerIdsRequest
@@ -64,8 +63,7 @@ if TYPE_CHECKING:
     from .voter_changes import VoterChange
 
 
-@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
-class Decision:
+class Decision(NamedTuple):
     """A request that the active controller decides. `function` has the form `module:name`."""
 
     function: str
@@ -85,8 +83,7 @@ class Decision:
         return found
 
 
-@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
-class Question:
+class Question(NamedTuple):
     """A read-only request about the quorum itself. `function` is as in `Decision`."""
 
     function: str
@@ -98,8 +95,7 @@ class Question:
         return found
 
 
-@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
-class Reconfiguration:
+class Reconfiguration(NamedTuple):
     """A request to the leader to change the voter set. `function` is as in `Decision`."""
 
     function: str

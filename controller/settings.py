@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from .model import EndpointImage
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
 class ControllerSettings:
     """Controller settings, with Kafka's defaults. `endpoints` are the advertised listeners."""
 

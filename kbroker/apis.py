@@ -147,10 +147,11 @@ APIS: tuple[Api, ...] = (
 
 
 @cache
+@cache
 def apis_of(release: Release) -> tuple[Api, ...]:
     """Return the APIs that `release` has, each capped at that release's latest version."""
     return tuple(
-        replace(api, max_version=min(api.max_version, versions[1]))
+        api if api.max_version <= versions[1] else replace(api, max_version=versions[1])
         for api in sorted(APIS, key=lambda row: row.key)  # the order of Kafka's ApiVersions
         if (versions := release.api_versions(api.key)) is not None
     )

@@ -275,7 +275,7 @@ def _unescape(text: str) -> str:
 
 
 def _escape(text: str) -> str:
-    return re.sub(r"[\\=:#! ]", r"\\\g<0>", text)
+    return "".join(f"\\{each}" if each in "\\=:#! " else each for each in text)
 
 
 # The clean shutdown marker.
@@ -294,11 +294,15 @@ def has_clean_shutdown(disk: Disk, log_dir: str) -> bool:
 
 def read_clean_shutdown_epoch(disk: Disk, log_dir: str) -> int | None:
     """Return the marker's broker epoch, or None if either is missing (KIP-966)."""
-    import json
+    try:
+        marker = disk.read_file(os.path.join(log_dir, CLEAN_SHUTDOWN))
+    except FileNotFoundError:
+        return None
+    import json  # a first start does without it
 
     try:
-        content = json.loads(disk.read_file(os.path.join(log_dir, CLEAN_SHUTDOWN)))
-    except (FileNotFoundError, ValueError):
+        content = json.loads(marker)
+    except ValueError:
         return None
     epoch = content.get("brokerEpoch") if isinstance(content, dict) else None
     return epoch if isinstance(epoch, int) else None

@@ -19,7 +19,7 @@ from . import names, walk
 from .batch import INT64_MAX, MAGIC, payload
 from .batch_cleaning import BatchCleaner, LastBatch
 from .cleaned_transactions import CleanedTransactions
-from .errors import CorruptBatch, InvalidRecord
+from .errors import CleaningAborted, CorruptBatch, InvalidRecord
 from .flush_plan import FlushPlan
 from .formats import first_offset, header_of, records, verify_crc
 from .offset_index import MAX_RELATIVE_OFFSET
@@ -39,10 +39,6 @@ KEY_BYTES: Final = 200
 SURVIVORS_AT_ONCE: Final = 10_000  # which takes a millisecond
 # Skipping fully removed batches is cheap, so up to this many such steps are merged.
 IDLE_STEPS_MAX: Final = 16
-
-
-class CleaningAborted(Exception):
-    """The log has changed in a way that makes the cleaning useless. It may be tried again."""
 
 
 class Source(NamedTuple):

@@ -198,3 +198,7 @@ class CorruptSnapshot(CorruptFile):
 
 class CorruptIndex(CorruptFile):
     """A damaged index, which is rebuilt from the log."""
+
+
+class CleaningAborted(Exception):
+    """The log has changed in a way that makes the cleaning useless. It may be tried again."""

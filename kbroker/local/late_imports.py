@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 LATE_MODULES = (
     "kbroker.coordinators.group.coordinator",
     "kbroker.coordinators.transaction.coordinator",
+    "kbroker.storage.cleaning",
 )
 
 

@@ -14,9 +14,8 @@ import trio
 
 from kbroker.errors import refusal
 from kbroker.partitions.turns import Turn
-from kbroker.storage.cleaning import CleaningAborted
 from kbroker.storage.dirty_part import dirty_part, whole_part
-from kbroker.storage.errors import DiskError, DiskFull, StorageError
+from kbroker.storage.errors import CleaningAborted, DiskError, DiskFull, StorageError
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -31,13 +31,13 @@ def read_static_voters(disk: Disk, directory: str) -> tuple[int, ...]:
 
 
 def _read(disk: Disk, directory: str) -> tuple[ElectionState | None, tuple[int, ...]]:
-    import json
-
     path = f"{directory}/{QUORUM_STATE_FILE}"
     try:
         content = disk.read_file(path)
     except FileNotFoundError:
         return None, ()
+    import json  # a first start does without it
+
     try:
         if not content:
             raise ValueError("the file is empty")

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -16,8 +15,7 @@ if TYPE_CHECKING:
     from kbroker.partitions.throttles import Throttle
 
 
-@dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
-class Surroundings:
+class Surroundings(NamedTuple):
     """A fetcher's dependencies. `address_of` returns a broker's host and port, or None."""
 
     config: BrokerConfig

@@ -16,6 +16,7 @@ what was logged since the one before.
 from __future__ import annotations
 
 import faulthandler
+import gc
 import logging
 import os
 import shutil
@@ -53,6 +54,7 @@ def serve(channel: Channel, request: Message, directory: str) -> None:
     if "is_to_keep" in request:
         keep(channel, directory)
         return
+    gc.disable()  # a start leaves little garbage, and a collection copies the template's pages
     output = os.open(f"{directory}/{OUTPUT}", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     for standard in (1, 2):
         os.dup2(output, standard)
@@ -107,6 +109,7 @@ class _Work:
             faulthandler.cancel_dump_traceback_later()
             self._is_up = True
             self.send({"address": (started.host, started.port), "hub": started.hub})
+            gc.enable()
             # Use a thread, so that a stop request arrives even if the event loop hangs. Its own
             # limiter keeps it from using up one of the broker's threads.
             await trio.to_thread.run_sync(

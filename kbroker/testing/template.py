@@ -135,12 +135,8 @@ class _Template:
             for _ in self._warming:
                 return
             self._warming = None
-            self._keep()
-
-    def _keep(self) -> None:
-        """Freeze the heap, or a collection in a fork would touch, and so copy, every object."""
-        gc.collect()
-        gc.freeze()
+            # Without this, a collection in a fork would touch, and so copy, every new object.
+            gc.freeze()
 
     def _start(self, asked: socket.socket) -> _Copy | None:
         """Fork a broker. Return its job in the fork, and None in the template."""

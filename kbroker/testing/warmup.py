@@ -7,6 +7,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 from kbroker.apis import apis_of
+from kbroker.controller.features import levels_of
 from kbroker.local.late_imports import import_ahead
 from kbroker.releases.release import DEFAULT
 from kbroker.wire.api_keys import ApiKey
@@ -24,6 +25,8 @@ from kbroker.wire.records.register_controller_record import RegisterControllerRe
 from kbroker.wire.records.snapshot_footer_record import SnapshotFooterRecord
 from kbroker.wire.records.snapshot_header_record import SnapshotHeaderRecord
 from kbroker.wire.records.topic_record import TopicRecord
+
+from .settings import settings_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -72,6 +75,12 @@ def for_a_start() -> None:
     import_ahead()
     import_module("kbroker.controller.snapshot")
     import_module("kbroker.controller.state.cluster_stop")
+    import_module("kbroker.controller.state.create_topics")
+    import_module("kbroker.controller.state.producer_ids")
+    import_module("resource")
+    apis_of(DEFAULT)
+    levels_of(DEFAULT)
+    settings_of((), {}, None)
     "localhost".encode("idna")  # loads the codec that the resolver needs
     for record in RECORDS:
         for version in range(record.MIN_VERSION, record.MAX_VERSION + 1):

@@ -20,11 +20,11 @@ import pytest
 from kbroker.storage import names
 from kbroker.storage.batch import BatchHeader, Record
 from kbroker.storage.builder import NewRecord, build_batch, build_marker
-from kbroker.storage.cleaning import Cleaning, CleaningAborted
+from kbroker.storage.cleaning import Cleaning
 from kbroker.storage.closing import close, delete
 from kbroker.storage.compression import Codec
 from kbroker.storage.dirty_part import dirty_part
-from kbroker.storage.errors import CorruptBatch, DiskFull
+from kbroker.storage.errors import CleaningAborted, CorruptBatch, DiskFull
 from kbroker.storage.flush import flush
 from kbroker.storage.formats import records
 from kbroker.storage.log_config import LogConfig

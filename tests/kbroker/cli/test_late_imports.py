@@ -7,6 +7,7 @@ from inspect import signature
 import pytest
 
 from kbroker.apis import APIS
+from kbroker.local.late_imports import LATE_MODULES
 
 # Runs `serve`, and a client thread that takes all free descriptors before each request.
 EXHAUSTED = """
@@ -42,6 +43,42 @@ finders = list(sys.meta_path)
 print(main(["serve", "--listen", "127.0.0.1:0"]), sys.meta_path == finders)
 """
 
+# Runs `serve`, and prints the modules that it has imported when it is ready.
+UNTIL_READY = """
+import os, sys
+before = set(sys.modules)
+from kbroker.cli import main
+from kbroker.commands import serve
+
+def report(*_):
+    print(*set(sys.modules) - before, flush=True)
+    os.kill(os.getpid(), 15)
+
+serve._say_ready = report
+main(["serve", "--listen", "127.0.0.1:0", "--topic", "t:1"])
+"""
+NOT_FOR_A_START = {
+    *("cramjam", "cryptography", "importlib.metadata", "json"),
+    *("kbroker.authentication", "kbroker.authorization", "kbroker.client", "kbroker.web"),
+    *("kbroker.coordinators.group", "kbroker.coordinators.runtime.driver"),
+    "kbroker.handlers.produce",
+}
+OWN_MODULES_MAX = 340  # each costs about 0.4 ms
+
+# Warms up as the template does, and prints the modules that a broker imports after that.
+AFTER_WARMUP = """
+import sys, trio
+from kbroker.testing import child, warmup
+
+async def start():
+    async with child.serving(child.settings_of(["t"], {}, None), None, None):
+        print([name for name in set(sys.modules) - before if name.startswith("kbroker")])
+
+warmup.for_a_start()
+before = set(sys.modules)
+trio.run(start)
+"""
+
 
 def output_of(script):
     command = [sys.executable, "-c", script]
@@ -62,7 +99,20 @@ def test_a_handler_is_imported_at_its_first_request_without_a_free_descriptor():
 def test_the_template_imports_all_handlers_and_messages():
     script = "import sys, kbroker.testing.warmup as w; w.for_a_start(); print(*sys.modules)"
     needed = {each.__module__ for api in APIS for each in (api.handle, api.refuse, api.request)}
-    assert needed <= set(output_of(script).split())
+    assert {*needed, *LATE_MODULES} <= set(output_of(script).split())
+
+
+@pytest.mark.slow
+def test_a_start_imports_only_what_it_needs():
+    imported = set(output_of(UNTIL_READY).split())
+    assert "kbroker.node.broker" in imported
+    assert imported & NOT_FOR_A_START == set()
+    assert sum(name.startswith("kbroker.") for name in imported) <= OWN_MODULES_MAX
+
+
+@pytest.mark.slow
+def test_a_fork_of_the_template_starts_without_an_import():
+    assert output_of(AFTER_WARMUP) == "[]\n"
 
 
 def test_the_collector_runs_again_after_a_command_is_imported():
