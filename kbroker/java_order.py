@@ -18,10 +18,11 @@ _INT_SIGN = 0x80000000
 
 def string_hash(text: str) -> int:
     """Compute String.hashCode: a signed 32-bit hash of the UTF-16 code units."""
-    units = text.encode("utf-16-le", "surrogatepass")
+    # "utf-16" has the machine's byte order, and begins with a byte order mark.
+    units = memoryview(text.encode("utf-16", "surrogatepass")).cast("H")[1:]
     value = 0
-    for low, high in zip(units[::2], units[1::2], strict=True):
-        value = (value * 31 + (high << 8 | low)) & _INT_MASK
+    for unit in units:
+        value = (value * 31 + unit) & _INT_MASK
     return value - (1 << 32) if value & _INT_SIGN else value
 
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from .batch import (
     ATTRIBUTES_AT,
     CONTROL_MASK,
+    CRC_AT,
     DELETE_HORIZON_MASK,
     HEADER,
     HEADER_STRUCT,
@@ -38,6 +39,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from .compression import Buffer
+
+_ONE_BYTE_VARINT_END = 64
 
 
 class NewRecord:
@@ -95,15 +98,21 @@ def append_record(
     headers: Sequence[tuple[str, bytes | None]] = (),
 ) -> None:
     """Add a record to the uncompressed payload of a batch."""
-    body = bytearray(1)  # attributes
-    append_varint(body, timestamp_delta)
-    append_varint(body, offset_delta)
+    if 0 <= timestamp_delta | offset_delta < _ONE_BYTE_VARINT_END:
+        body = bytearray((0, timestamp_delta << 1, offset_delta << 1))
+    else:
+        body = bytearray(1)  # attributes
+        append_varint(body, timestamp_delta)
+        append_varint(body, offset_delta)
     _append_sized(body, key)
     _append_sized(body, value)
-    append_varint(body, len(headers))
-    for header_key, header_value in headers:
-        _append_sized(body, header_key.encode("utf-8", "surrogateescape"))
-        _append_sized(body, header_value)
+    if headers:
+        append_varint(body, len(headers))
+        for header_key, header_value in headers:
+            _append_sized(body, header_key.encode("utf-8", "surrogateescape"))
+            _append_sized(body, header_value)
+    else:
+        body.append(0)
     append_varint(out, len(body))
     out += body
 
@@ -291,27 +300,22 @@ def encode_batch(
     body = compress(codec, payload, level) if codec else payload
     batch = bytearray(HEADER)
     batch += body
-    view = memoryview(batch)
-
-    def write_header(crc: int) -> None:
-        HEADER_STRUCT.pack_into(
-            batch,
-            0,
-            base_offset,
-            len(batch) - LOG_OVERHEAD,
-            leader_epoch,
-            MAGIC,
-            crc,
-            attributes | codec,
-            last_offset_delta,
-            base_timestamp,
-            max_timestamp,
-            producer_id,
-            producer_epoch,
-            base_sequence,
-            record_count,
-        )
-
-    write_header(0)
-    write_header(crc32c(view[ATTRIBUTES_AT:]))
+    HEADER_STRUCT.pack_into(
+        batch,
+        0,
+        base_offset,
+        len(batch) - LOG_OVERHEAD,
+        leader_epoch,
+        MAGIC,
+        0,  # the CRC, which covers the fields after it
+        attributes | codec,
+        last_offset_delta,
+        base_timestamp,
+        max_timestamp,
+        producer_id,
+        producer_epoch,
+        base_sequence,
+        record_count,
+    )
+    batch[CRC_AT:ATTRIBUTES_AT] = crc32c(memoryview(batch)[ATTRIBUTES_AT:]).to_bytes(4)
     return batch

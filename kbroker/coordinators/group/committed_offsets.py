@@ -121,9 +121,7 @@ class CommittedOffsets:
                         )
                 except Exception as failure:
                     error = refusal(failure, f"OffsetCommit of {topic.name}-{index}").code
-                partitions.append(
-                    OffsetCommitResponsePartition(partition_index=index, error_code=error)
-                )
+                partitions.append(OffsetCommitResponsePartition(index, error))
             topics.append(
                 OffsetCommitResponseTopic(
                     name=topic.name, topic_id=topic.topic_id, partitions=partitions

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from functools import cache
 from struct import Struct
-from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar, cast
 
 from kbroker.wire import codec
 from kbroker.wire.errors import ProtocolError
@@ -22,6 +22,8 @@ from kbroker.wire.records.offset_commit_value import OffsetCommitValue
 from .types import TYPE_OF_RECORD
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from kbroker.wire.message import Message
 
 ValueT = TypeVar("ValueT", bound="Message")
@@ -57,7 +59,10 @@ class UnknownRecord(Exception):
 
 
 class CommittedOffset(NamedTuple):
-    """A group's committed offset for one partition (Kafka's OffsetAndMetadata)."""
+    """A group's committed offset for one partition (Kafka's OffsetAndMetadata).
+
+    The fields are in the order of OffsetCommitValue.
+    """
 
     offset: int
     leader_epoch: int  # NO_LEADER_EPOCH if the client knew none
@@ -126,17 +131,16 @@ Record = OffsetStored | OffsetRemoved | GroupStored | GroupRemoved | ModernRecor
 
 def encode(record: Record) -> tuple[bytes, bytes | None]:
     """Encode a record as (key, value). The value of a tombstone is None."""
-    match record:
-        case OffsetStored(group_id, topic, partition, value):
-            return _offset_key(group_id, topic, partition), _offset_value(value)
-        case OffsetRemoved(group_id, topic, partition):
-            return _offset_key(group_id, topic, partition), None
-        case GroupStored(group_id, group):
-            return _group_key(group_id), _versioned(GROUP_VERSION, group)
-        case GroupRemoved(group_id):
-            return _group_key(group_id), None
-        case ModernRecord():
-            return _encode_modern(record)
+    if isinstance(record, ModernRecord):
+        return _encode_modern(record)
+    if isinstance(record, OffsetStored):
+        return _offset_key(record), _offset_value(record.value)
+    if isinstance(record, OffsetRemoved):
+        return _offset_key(record), None
+    key = _key_encoder(GroupMetadataKey)(GroupMetadataKey(record.group_id))
+    if isinstance(record, GroupRemoved):
+        return key, None
+    return key, _value_encoder(GroupMetadataValue, GROUP_VERSION)(record.value)
 
 
 def decode(key: bytes | memoryview, value: bytes | memoryview | None) -> Record:
@@ -178,12 +182,12 @@ def _kind_of(record_type: int) -> RecordKind[Any]:
 
 
 def _encode_modern(record: ModernRecord) -> tuple[bytes, bytes | None]:
-    kind = record.kind
-    key = kind.key_class(group_id=record.group_id)
-    if kind.name_field is not None:
-        setattr(key, kind.name_field, record.name)
-    value = None if record.value is None else _versioned(MODERN_VERSION, record.value)
-    return _INT16.pack(kind.record_type) + codec.encode(key, KEY_VERSION), value
+    kind, group_id, name, value = record
+    key_class: Any = kind.key_class
+    value_class: Any = kind.value_class
+    key = key_class(group_id, name) if kind.name_field else key_class(group_id)
+    encoded = None if value is None else _value_encoder(value_class, MODERN_VERSION)(value)
+    return _key_encoder(key_class)(key), encoded
 
 
 def _decode_modern(
@@ -216,32 +220,33 @@ def _decode_offset(body: memoryview, value: bytes | memoryview | None) -> Record
     return OffsetStored(key.group, key.topic, key.partition, committed)
 
 
-def _offset_key(group_id: str, topic: str, partition: int) -> bytes:
-    key = OffsetCommitKey(group=group_id, topic=topic, partition=partition)
-    return _INT16.pack(OFFSET_COMMIT) + codec.encode(key, KEY_VERSION)
-
-
-def _group_key(group_id: str) -> bytes:
-    return _INT16.pack(GROUP_METADATA) + codec.encode(GroupMetadataKey(group=group_id), KEY_VERSION)
+def _offset_key(record: OffsetStored | OffsetRemoved) -> bytes:
+    key = OffsetCommitKey(record.group_id, record.topic, record.partition)
+    return _key_encoder(OffsetCommitKey)(key)
 
 
 def _offset_value(value: CommittedOffset) -> bytes:
     has_expiry = value.expire_timestamp_ms != NO_TIMESTAMP
-    return _versioned(
-        OFFSET_VERSION_WITH_EXPIRY if has_expiry else OFFSET_VERSION,
-        OffsetCommitValue(
-            offset=value.offset,
-            leader_epoch=value.leader_epoch,
-            metadata=value.metadata,
-            commit_timestamp=value.commit_timestamp_ms,
-            expire_timestamp=value.expire_timestamp_ms,
-            topic_id=value.topic_id,
-        ),
-    )
+    version = OFFSET_VERSION_WITH_EXPIRY if has_expiry else OFFSET_VERSION
+    return _value_encoder(OffsetCommitValue, version)(OffsetCommitValue(*value))
 
 
-def _versioned(version: int, message: Message) -> bytes:
-    return _INT16.pack(version) + codec.encode(message, version)
+@cache
+def _key_encoder(cls: type[Message]) -> Callable[[Message], bytes]:
+    return _prefixed_encoder(_INT16.pack(cls.API_KEY), cls, KEY_VERSION)
+
+
+@cache
+def _value_encoder(cls: type[Message], version: int) -> Callable[[Message], bytes]:
+    return _prefixed_encoder(_INT16.pack(version), cls, version)
+
+
+def _prefixed_encoder(
+    prefix: bytes, cls: type[Message], version: int
+) -> Callable[[Message], bytes]:
+    # A message without a `records` field is a single chunk of bytes.
+    chunks_of = cast("Callable[[Message], list[bytes]]", codec.chunk_encoder(cls, version))
+    return lambda message: prefix + chunks_of(message)[0]
 
 
 def _split(data: bytes | memoryview) -> tuple[int, memoryview]:

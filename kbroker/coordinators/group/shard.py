@@ -405,22 +405,23 @@ class GroupShard:
 
     def replay(self, record: Record, record_offset: int, producer_id: int = NO_PRODUCER) -> None:
         """Apply a record that is in the log."""
-        match record:
-            case OffsetStored(group_id):
-                if group_id not in self.groups and group_id not in self.modern.groups:
-                    self._classic.add_empty(group_id, record.value.commit_timestamp_ms)
-                self.offsets.replay_stored(record, record_offset, producer_id)
-            case OffsetRemoved():
-                self.offsets.replay_removed(record)
-            case GroupStored():
-                self.modern.groups.pop(record.group_id, None)
-                self.groups[record.group_id] = self._classic.factory.from_record(record)
-            case GroupRemoved(group_id):
-                self._classic.forget(group_id)
+        group_id = record.group_id
+        if isinstance(record, OffsetStored):
+            if group_id not in self.groups and group_id not in self.modern.groups:
+                self._classic.add_empty(group_id, record.value.commit_timestamp_ms)
+            self.offsets.replay_stored(record, record_offset, producer_id)
+        elif isinstance(record, ModernRecord):
+            self.modern.replay(record)
+            if record.value is None:
                 self._keep_offsets(group_id)
-            case ModernRecord():
-                self.modern.replay(record)
-                self._keep_offsets(record.group_id)
+        elif isinstance(record, OffsetRemoved):
+            self.offsets.replay_removed(record)
+        elif isinstance(record, GroupStored):
+            self.modern.groups.pop(group_id, None)
+            self.groups[group_id] = self._classic.factory.from_record(record)
+        else:
+            self._classic.forget(group_id)
+            self._keep_offsets(group_id)
 
     def _keep_offsets(self, group_id: str) -> None:
         """Keep a holder for the offsets of a group that was deleted only to change its type."""

@@ -17,6 +17,7 @@ EventT = TypeVar("EventT")
 
 NEVER: Final = 1 << 62
 _STALE_MIN: Final = 256  # below this, stale entries are not worth a rebuild
+SKIPPED_AT_ONCE_MAX: Final = 1000  # which takes a millisecond or two
 
 
 class DeadlineOwner(Protocol):
@@ -77,6 +78,18 @@ class Deadlines(Generic[EventT]):
         """Return the earliest time at which a deadline may be due, or NEVER."""
         return self._heap[0][0] if self._heap else NEVER
 
+    def skip_outdated(self) -> None:
+        """Move `next_ms` past the entries of postponed and cancelled deadlines.
+
+        Otherwise each member's session would wake the timer task once per session timeout.
+        """
+        for _ in range(min(len(self._heap), SKIPPED_AT_ONCE_MAX)):
+            armed_ms, _, deadline = self._heap[0]
+            if deadline.due_ms == armed_ms:
+                return
+            if self._pop() is not None:
+                self.set(deadline, deadline.due_ms)
+
     def expired(self, now_ms: int) -> Iterator[Deadline[EventT]]:
         """Yield the deadlines that are due.
 
@@ -85,16 +98,23 @@ class Deadlines(Generic[EventT]):
         for _ in range(len(self._heap)):
             if not self._heap or self._heap[0][0] > now_ms:
                 return
-            armed_ms, _, deadline = heapq.heappop(self._heap)
-            if deadline.armed_ms != armed_ms:
-                self._stale -= 1
+            deadline = self._pop()
+            if deadline is None:
                 continue
-            deadline.armed_ms = NEVER
             if deadline.due_ms > now_ms:
                 self.set(deadline, deadline.due_ms)
             else:
                 deadline.due_ms = NEVER
                 yield deadline
+
+    def _pop(self) -> Deadline[EventT] | None:
+        """Remove the first entry. Return its deadline, or None if the entry was stale."""
+        armed_ms, _, deadline = heapq.heappop(self._heap)
+        if deadline.armed_ms != armed_ms:
+            self._stale -= 1
+            return None
+        deadline.armed_ms = NEVER
+        return deadline
 
     def _rebuild(self) -> None:
         # A cancelled deadline that was set again to the same time has two equal entries: keep one.

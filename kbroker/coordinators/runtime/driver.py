@@ -14,10 +14,10 @@ import trio
 
 from kbroker.complaints import Complaints
 from kbroker.errors import code_of
-from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.errors import DiskError, StorageError
 from kbroker.wire.errors import EncodeError, ErrorCode, RequestError
 
+from .batches import batch_of
 from .deadlines import NEVER, Deadlines
 from .loader import Loader, is_small
 from .partition import CoordinatedPartition
@@ -199,7 +199,8 @@ class CoordinatorRuntime(Generic[ShardT]):
         error = ErrorCode.NONE
         if result.records:
             error = self._write(partition, result)
-        _answer(result)
+        if result.answers:
+            _answer(result)
         on_commit = result.on_commit
         if on_commit is not None:
             if error is not ErrorCode.NONE:
@@ -289,23 +290,10 @@ class CoordinatorRuntime(Generic[ShardT]):
     ) -> ErrorCode:
         topic = self._topic
         wall_ms = self._clock.wall_ms()
-        writer = result.writer
+        verification = None if result.writer is None else result.writer.verification
         try:
-            encoded = [NewRecord(wall_ms, *topic.encode(record)) for record in result.records]
-            if writer is None:
-                batch = bytearray(build_batch(encoded, codec=topic.codec))
-                wait = partition.replica.append_local(batch, wall_ms)
-            else:
-                batch = bytearray(
-                    build_batch(
-                        encoded,
-                        codec=topic.codec,
-                        producer_id=writer.producer_id,
-                        producer_epoch=writer.producer_epoch,
-                        is_transactional=True,
-                    )
-                )
-                wait = partition.replica.append_local(batch, wall_ms, writer.verification)
+            batch = batch_of(result, topic, wall_ms)
+            wait = partition.replica.append_local(batch, wall_ms, verification)
         except (RequestError, StorageError, EncodeError) as error:
             # The partition has logged a DiskError already.
             if not isinstance(error, DiskError) and self._complaints.is_news(
@@ -347,6 +335,7 @@ class CoordinatorRuntime(Generic[ShardT]):
     async def _run_deadlines(self) -> None:
         while True:
             self._deadlines_changed = trio.Event()
+            self._deadlines.skip_outdated()
             self._sleeps_until_ms = self._deadlines.next_ms()
             with trio.move_on_at(
                 math.inf if self._sleeps_until_ms == NEVER else self._sleeps_until_ms / 1000

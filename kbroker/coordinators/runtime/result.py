@@ -18,7 +18,8 @@ AnswerT = TypeVar("AnswerT")
 REST_AT_ONCE_MAX: Final = 200  # which takes a millisecond or two
 
 
-class Now(NamedTuple):
+@dataclass(slots=True)  # not frozen, which would triple the cost of creating one
+class Now:
     """The time of a decision."""
 
     timer_ms: int  # of the monotonic clock that deadlines run on

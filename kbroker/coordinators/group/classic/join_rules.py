@@ -48,7 +48,7 @@ VERSION_WITH_SKIP_ASSIGNMENT: Final = 9
 PENDING_JOINS_MAX: Final = 10_000
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)  # not frozen, which would triple the cost of creating one
 class Client:
     """The client behind a JoinGroup request, and the request's version."""
 

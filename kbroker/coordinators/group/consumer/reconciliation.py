@@ -32,11 +32,7 @@ def reconcile(
         and subscribed.issuperset(wanted)
     ):
         # The common case in a large group: the rebalance changes only the member's epoch.
-        return Current(
-            member_epoch=group.assignment_epoch,
-            previous_member_epoch=epoch,
-            assigned_partitions=current.assigned_partitions,
-        )
+        return Current(group.assignment_epoch, epoch, group.STABLE, current.assigned_partitions)
     assigned = read_epochs(current.assigned_partitions, epoch)
     revoking = read_epochs(current.partitions_pending_revocation, epoch)
 

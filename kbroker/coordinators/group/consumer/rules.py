@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.offset_commit import OffsetCommitRequest
     from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup
 
-    from .group import Member, Partition
+    from .group import Current, Member, Partition
 
 log = logging.getLogger("kbroker.groups")
 
@@ -91,9 +91,8 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
             change = self.begin_join(request.group_id, now)
         else:
             change = Change(self.find(request.group_id, "Consumer group"), now)
-            if self._is_idle(change, request, client):
-                self.extend_session(change.group, request.member_id, now)
-                change.response = self._response(request, request.member_epoch)
+            if self._is_routine(change, request, client):
+                self._decide_routine(change, request)
                 return change
         with change:
             group, member_id, owned = change.group, request.member_id, owned_partitions(request)
@@ -102,11 +101,9 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
             member = updated_member(group.members.get(member_id, NEW_MEMBER), request, client)
             self.update_member(change, member_id, member)
             self.advance(change, member_id, owned)
-            self.extend_session(group, member_id, now)
             current = group.current(member_id)
-            change.response = self._response(request, current.member_epoch)
-            if is_full(request) or current.assigned_partitions != before.assigned_partitions:
-                change.response.assignment = response_assignment(current)
+            is_news = is_full(request) or current.assigned_partitions != before.assigned_partitions
+            self._accept(change, member_id, current, sends_assignment=is_news)
             # Kafka resolves expressions in the background, so only the next heartbeat sees this.
             if regex := member.subscribed_topic_regex:
                 interval_ms = self.config.group_consumer_regex_refresh_interval_ms
@@ -114,20 +111,33 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
                     self.bump_epoch(change)
         return change
 
-    def _is_idle(
+    def _is_routine(
         self, change: Change[ConsumerGroup], request: ConsumerGroupHeartbeatRequest, client: Client
     ) -> bool:
-        """Return True if a heartbeat only extends the session, as nearly all do."""
+        """Return True if a heartbeat can change only its member's assignment, like nearly all."""
         group = change.group
         member = group.members.get(request.member_id)
         return (
-            request.member_epoch == group.epoch == group.assignment_epoch
+            group.epoch == group.assignment_epoch
             and member is not None
             and not member.subscribed_topic_regex
             and has_no_news(request, client, member)
-            and group.is_reconciled(request.member_id)
+            and request.member_epoch == group.current(request.member_id).member_epoch
             and not self.have_topics_changed(change)
         )
+
+    def _decide_routine(
+        self, change: Change[ConsumerGroup], request: ConsumerGroupHeartbeatRequest
+    ) -> None:
+        group, member_id = change.group, request.member_id
+        current = before = group.current(member_id)
+        if not group.is_reconciled(member_id) and (
+            moved := self._next_assignment(group, member_id, owned_partitions(request))
+        ):
+            current = moved
+            change.write_unseen(CURRENT, member_id, current)
+        is_news = current.assigned_partitions != before.assigned_partitions
+        self._accept(change, member_id, current, sends_assignment=is_news)
 
     def _admit(
         self,
@@ -201,20 +211,37 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
                 assignor,
             )
         # Without records, the member's subscription has not changed.
-        if change.records or not group.is_reconciled(member_id):
-            subscribed = group.topic_ids_of(group.members[member_id], self.image)
-            current = reconcile(group, member_id, subscribed, owned)
-            if current != group.current(member_id):
-                change.write(CURRENT, member_id, current)
+        may_move = change.records or not group.is_reconciled(member_id)
+        if may_move and (moved := self._next_assignment(group, member_id, owned)):
+            change.write(CURRENT, member_id, moved)
 
-    def _response(
-        self, request: ConsumerGroupHeartbeatRequest, epoch: int
-    ) -> ConsumerGroupHeartbeatResponse:
-        return ConsumerGroupHeartbeatResponse(
-            member_id=request.member_id,
-            member_epoch=epoch,
-            heartbeat_interval_ms=self.setting(request.group_id, "heartbeat_interval_ms"),
+    def _next_assignment(
+        self, group: ConsumerGroup, member_id: str, owned: set[Partition] | None
+    ) -> Current | None:
+        """Return a member's next step towards its target, or None if it cannot take one."""
+        before = group.current(member_id)
+        subscribed = group.topic_ids_of(group.members[member_id], self.image)
+        after = reconcile(group, member_id, subscribed, owned)
+        # Comparing whole values is slow, and most steps change the epoch.
+        return after if after.member_epoch != before.member_epoch or after != before else None
+
+    def _accept(
+        self,
+        change: Change[ConsumerGroup],
+        member_id: str,
+        current: Current,
+        *,
+        sends_assignment: bool,
+    ) -> None:
+        """Extend a member's session, and set the response to its heartbeat."""
+        self.extend_session(change.group, member_id, change.now)
+        response = change.response = ConsumerGroupHeartbeatResponse()
+        response.member_id, response.member_epoch = member_id, current.member_epoch
+        response.heartbeat_interval_ms = self.setting(
+            change.group.group_id, "heartbeat_interval_ms"
         )
+        if sends_assignment:
+            response.assignment = response_assignment(current)
 
     def _leave(self, request: ConsumerGroupHeartbeatRequest, now: Now) -> Change[ConsumerGroup]:
         group, member_id = self.find(request.group_id), request.member_id

@@ -48,6 +48,10 @@ class Change(Result[Record, OnCommit, Any], Generic[GroupT]):
         self.records.append(ModernRecord(kind, self.group.group_id, name, value))
         self._undo.append((kind, name, self.group.put(kind, name, value)))
 
+    def write_unseen(self, kind: RecordKind[ValueT], name: str, value: ValueT) -> None:
+        """Add a record that the decision does not read back. This needs no `with` block."""
+        self.records.append(ModernRecord(kind, self.group.group_id, name, value))
+
     def after_write(self, effect: Callable[[], object]) -> None:
         """Call `effect` once all records are appended and replayed, for state outside the log."""
         self._effects.append(effect)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from kbroker.coordinators.group.records import WHOLE_GROUP
 from kbroker.coordinators.runtime.replaced import Replaced
@@ -39,14 +39,15 @@ class ModernGroups:
         self.classic = classic
         self.timers = timers
         self.groups: dict[str, AnyGroup] = {}
-        self._rules: dict[GroupType[Any], ModernRules[Any]] = {}
+        self._rules: dict[GroupType[Any], Any] = {}
         self._replaced: Replaced[tuple[str, RecordKind[Any], str], Message] = Replaced()
 
     def rules(self, group_type: GroupType[RulesT]) -> RulesT:
         """Return this shard's rules for a group type."""
-        if group_type not in self._rules:
-            self._rules[group_type] = group_type.rules_class(self)
-        return cast("RulesT", self._rules[group_type])
+        rules: RulesT | None = self._rules.get(group_type)
+        if rules is None:
+            rules = self._rules[group_type] = group_type.rules_class(self)
+        return rules
 
     def rules_of(self, group: AnyGroup) -> ModernRules[Any]:
         rules: ModernRules[Any] = self.rules(group.TYPE)
@@ -95,9 +96,11 @@ class ModernGroups:
             self.classic.forget(group_id)
             group = self.groups[group_id] = _new_group(kind, group_id)
         group.put(kind, name, value)
+        if value is not None:
+            return
         # Kafka deletes a topology after the epoch, and a load replays it just before its tombstone.
         is_last = kind in group.KINDS.others and not any(group.records())
-        if value is None and (kind is group.KINDS.epoch or is_last):
+        if kind is group.KINDS.epoch or is_last:
             del self.groups[group_id]
 
     def update_timers(self, record: ModernRecord, now: Now) -> None:

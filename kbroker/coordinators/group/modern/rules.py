@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import logging
 from abc import ABC, abstractmethod
+from functools import cache
 from hashlib import blake2b
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, Generic
 
 from kbroker.coordinators.group.records import WHOLE_GROUP, GroupRemoved
@@ -21,8 +23,9 @@ from .membership import remove_member
 from .timers import REBALANCE, SESSION
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping
+    from collections.abc import Callable, Collection, Iterable, Mapping
 
+    from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
     from kbroker.coordinators.group.classic.group import ClassicGroup
     from kbroker.coordinators.group.deadlines import TimerDue
@@ -72,13 +75,12 @@ class ModernRules(ABC, Generic[GroupT]):
 
         The group's value is clamped, because the broker's bounds may have changed since it was set.
         """
-        config, type_name = self.config, self.type_name
+        own_key, default_and_bounds = _setting_keys(self.type_name, name)
+        default, low, high = default_and_bounds(self.config)
         own = self.image.configs.get((ResourceType.GROUP, group_id))
-        text = own.get(f"{type_name}.{name.replace('_', '.')}") if own else None
+        text = own.get(own_key) if own else None
         if text is None:
-            return int(getattr(config, f"group_{type_name}_{name}"))
-        low: int = getattr(config, f"group_{type_name}_min_{name}")
-        high: int = getattr(config, f"group_{type_name}_max_{name}")
+            return default
         return min(max(int(text), low), high)
 
     # --- groups
@@ -227,6 +229,16 @@ class ModernRules(ABC, Generic[GroupT]):
         for member_id in group.members:
             self.extend_session(group, member_id, now)
             self.watch_revocation(group, member_id, now)
+
+
+@cache
+def _setting_keys(
+    type_name: str, name: str
+) -> tuple[str, Callable[[BrokerConfig], tuple[int, int, int]]]:
+    """Return a setting's key in a group's configs, and a getter of its default and its bounds."""
+    prefix = f"group_{type_name}"
+    getter = attrgetter(f"{prefix}_{name}", f"{prefix}_min_{name}", f"{prefix}_max_{name}")
+    return f"{type_name}.{name.replace('_', '.')}", getter
 
 
 def topics_hash(names: Iterable[str], image: MetadataImage) -> int:

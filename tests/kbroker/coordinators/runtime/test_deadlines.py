@@ -104,3 +104,15 @@ def test_deadlines_that_come_ever_nearer_do_not_pile_up() -> None:
     deadlines.cancel(other)
     assert len(deadlines) < 10
     assert list(deadlines.expired(1_000_000)) == [deadline]
+
+
+def test_postponed_and_cancelled_deadlines_cause_no_wake_up() -> None:
+    deadlines: Deadlines[int] = Deadlines()
+    cancelled, *postponed = sessions = [Deadline(OWNER, due_ms) for due_ms in (1, 2, 3)]
+    for each in sessions:
+        deadlines.set(each, each.event)
+        deadlines.set(each, 100 - each.event)
+    deadlines.cancel(cancelled)
+    deadlines.skip_outdated()
+    assert deadlines.next_ms() == 97
+    assert list(deadlines.expired(100)) == postponed[::-1]

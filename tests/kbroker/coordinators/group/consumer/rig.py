@@ -108,7 +108,11 @@ class Consumer:
         """Send a heartbeat, and take the epoch and the assignment of its response."""
         self.fields |= fields
         if response := self.send():
-            self.epoch = response.member_epoch
+            self.take(response)
+
+    def take(self, response):
+        self.epoch = response.member_epoch
+        if response.assignment is not None:
             topics = response.assignment.topic_partitions
             self.owned = {(each.topic_id, index) for each in topics for index in each.partitions}
 

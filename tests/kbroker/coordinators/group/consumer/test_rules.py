@@ -81,6 +81,33 @@ def test_a_bare_heartbeat_extends_the_session_and_notices_changes():
     assert rig.described().members[0].rack_id == "r"
 
 
+@pytest.mark.parametrize("seed", range(3))
+def test_heartbeats_have_the_same_effect_with_and_without_unchanged_fields(seed):
+    def history(**fields):
+        rng, rig = random.Random(seed), ConsumerRig()
+        members = [rig.consumer(f"m{index}") for index in range(3)]
+        for turn in range(120):
+            member = rng.choice(members)
+            rig.append_error = rng.choice([ErrorCode.NONE] * 6 + [ErrorCode.NOT_COORDINATOR])
+            rig.set_topic("t", 4 + turn // 20)
+            rig.advance(rng.randrange(REBALANCE_MS // 3))
+            try:
+                if member.epoch == 0:
+                    member.beat()
+                elif rng.random() < 0.1:
+                    member.send(**fields, member_epoch=member.epoch + 1)
+                elif response := member.send(**fields):
+                    member.take(response)
+                    yield response
+            except RequestError as error:
+                member.owned, member.epoch = set(), 0
+                yield error.code
+            yield rig.snapshot()
+
+    repeating = history(subscribed_topic_names=None)
+    assert list(history(subscribed_topic_names=None, rebalance_timeout_ms=-1)) == list(repeating)
+
+
 def test_a_refused_static_member_does_not_replace_its_predecessor():
     rig, _, two = pair(group_consumer_max_size=2)
     two.leave(-2)
