@@ -41,7 +41,8 @@ if TYPE_CHECKING:
 
 TOPIC = "bench-consumers"
 VERSION = 1
-WARM_UP_ROUNDS, ROUNDS = 10, 40
+# The system counts CPU time in ticks of 10 ms, so it is read after a series of cycles.
+SERIES, CYCLES = 5, 10
 HEARTBEAT_S = 5.0  # Kafka's default
 IDLE_FACTOR = 10  # times as many idle members as rebalancing ones
 TIMEOUT_S = 120
@@ -123,11 +124,15 @@ def _rebalances(broker: BrokerProcess, sizes: Sizes) -> dict[str, float]:
             _settle(members, sizes)
             return time.monotonic() - began_s
 
-        for number in range(WARM_UP_ROUNDS):
+        for number in range(CYCLES):  # to warm up
             join_and_leave_s(number)
-        before_s = cpu_s(broker.pid)
-        time_s = median(map(join_and_leave_s, range(ROUNDS)))
-        return {"time": 1000 * time_s, "cpu": 1000 * (cpu_s(broker.pid) - before_s) / ROUNDS}
+        times_s: list[float] = []
+        cpus_s = []
+        for first in range(0, SERIES * CYCLES, CYCLES):
+            before_s = cpu_s(broker.pid)
+            times_s += map(join_and_leave_s, range(first, first + CYCLES))
+            cpus_s.append((cpu_s(broker.pid) - before_s) / CYCLES)
+        return {"time": 1000 * median(times_s), "cpu": 1000 * median(cpus_s)}
 
 
 def _stable_group(
