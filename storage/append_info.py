@@ -21,9 +21,8 @@ class AppendInfo:
         last_offset: int,
         append_time_ms: int,
         log_start_offset: int,
-        *,
-        duplicate: bool = False,
         rolled: bool = False,
+        duplicate: bool = False,
     ) -> None:
         self.first_offset = first_offset
         self.last_offset = last_offset

@@ -96,7 +96,7 @@ def append_assigned(
         last_offset,
         NO_TIMESTAMP,
         log.log_start_offset,
-        rolled=segment is not before,
+        segment is not before,
     )
 
 

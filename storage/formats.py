@@ -75,14 +75,18 @@ def batches(
             batch = view[: header.size_bytes]
             if check_crc:
                 legacy.verify_crc(batch)
+            yield header, batch
+            view = view[len(batch) :]
+            continue
+        end = 0
+        for found in batch_format.batches(view, check_crc=check_crc, partial_tail=partial_tail):
+            yield found
+            end += len(found[1])
+            if len(view) - end >= SIZE_MIN and legacy.is_legacy(view, end):
+                break
         else:
-            walk = batch_format.batches(view, check_crc=check_crc, partial_tail=partial_tail)
-            found = next(walk, None)
-            if found is None:
-                return
-            header, batch = found
-        yield header, batch
-        view = view[len(batch) :]
+            return
+        view = view[end:]
 
 
 def records(

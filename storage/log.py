@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from . import names
 from .append_info import AppendInfo
-from .batch import NO_PRODUCER_ID, set_base_offset, set_leader_epoch
+from .batch import NO_PRODUCER_ID, pack_batch_start
 from .errors import (
     CorruptBatch,
     DiskError,
@@ -229,7 +229,7 @@ class Log:
             self.verify_tail()
         self.now_ms = now_ms
         first_offset = self.log_end_offset
-        prepared = prepare(records, self.config, now_ms, origin=origin)
+        prepared = prepare(records, self.config, now_ms, origin)
         batch = prepared.batch
         header = prepared.header
         size = len(batch)
@@ -263,8 +263,7 @@ class Log:
                     self.with_descriptors(
                         partial(self.index_aborted, [aborted], size, timestamp, last_offset, now_ms)
                     )
-        set_base_offset(batch, first_offset)
-        set_leader_epoch(batch, leader_epoch)
+        pack_batch_start(batch, 0, first_offset, header.length, leader_epoch)
         is_written = False
         try:
             producers = self.loaded_producers or self.producers
@@ -301,7 +300,7 @@ class Log:
             last_offset,
             prepared.append_time_ms,
             self.log_start_offset,
-            rolled=segment is not before,
+            segment is not before,
         )
 
     def index_aborted(

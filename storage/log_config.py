@@ -6,7 +6,7 @@ Defaults are those of Kafka's LogConfig and ServerConfigs.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from .compression import DECOMPRESSED_BYTES_MAX
 from .record import RECORD_BYTES_MAX
@@ -52,6 +52,19 @@ class LogConfig:
     segment_ms: int = 7 * 24 * _HOUR_MS
     strict_records: bool = False  # kbroker.records.strict
     unclean_leader_election_enable: bool = False
+    # True if no setting makes an append read or rewrite a batch with ordinary timestamps.
+    keeps_batches: bool = field(init=False, repr=False, compare=False)
+
+    def __post_init__(self) -> None:
+        keeps_batches = (
+            self.compression_type == "producer"
+            and self.message_timestamp_type == "CreateTime"
+            and self.message_timestamp_before_max_ms == _INT64_MAX
+            and self.max_decompressed_message_bytes >= RECORD_BYTES_MAX
+            and not self.strict_records
+            and not self.compacts
+        )
+        object.__setattr__(self, "keeps_batches", keeps_batches)
 
     @property
     def deletes(self) -> bool:

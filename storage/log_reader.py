@@ -5,7 +5,7 @@ Kafka's LocalLog.read. A fetch gets a slice of a file; other readers get batches
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from .disk import FileRange
 
@@ -17,15 +17,18 @@ if TYPE_CHECKING:
     from .txn_index import AbortedTransaction
 
 
-class FetchSlice(NamedTuple):
+class FetchSlice:
     """The result of a read. `records` is None if there is nothing to read yet.
 
     `segment_base_offset` and `position` locate the first batch, like Kafka's LogOffsetMetadata.
     """
 
-    records: FileRange | None
-    segment_base_offset: int
-    position: int
+    __slots__ = ("position", "records", "segment_base_offset")
+
+    def __init__(self, records: FileRange | None, segment_base_offset: int, position: int) -> None:
+        self.records = records
+        self.segment_base_offset = segment_base_offset
+        self.position = position
 
 
 def read_slice(

@@ -5,7 +5,8 @@ Kafka's ProducerStateEntry.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from .batch import NO_PRODUCER_EPOCH, NO_SEQUENCE, NO_TIMESTAMP, decrement_sequence
 from .producer_snapshot import SnapshotEntry
@@ -16,7 +17,8 @@ if TYPE_CHECKING:
 NO_COORDINATOR_EPOCH = -1
 
 
-class BatchMetadata(NamedTuple):
+@dataclass(slots=True)  # cheaper than a NamedTuple to create and to read
+class BatchMetadata:
     """One of the last batches of a producer. Sequences and offsets are inclusive."""
 
     last_sequence: int

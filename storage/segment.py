@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 # Base offset, length, magic, and the last offset delta, which only format 2 has.
 _SEARCHED = struct.Struct(">qi4xb6xi")
 _SEARCHED_BYTES = LAST_OFFSET_DELTA_AT + 4
+BOOKMARKS_MAX = 20
 _MIN_LENGTH = HEADER - LOG_OVERHEAD
 _LARGE_BATCH_BYTES = 8192  # twice the default index.interval.bytes
 _PREFETCH_BYTES_MAX = 128 * 1024  # a search may wait for this read
@@ -41,6 +42,7 @@ class LogSegment:
 
     __slots__ = (
         "_before_tail",
+        "_bookmarks",
         "_bytes_since_index_entry",
         "_config",
         "_disk",
@@ -86,6 +88,9 @@ class LogSegment:
         # at or after `_tail_position`.
         self._tail_position = 0
         self._before_tail = self._last_offset = INT64_MAX
+        # Offset -> position, where recent readers will probably go on. All batches before the
+        # position end below the offset.
+        self._bookmarks: dict[int, int] = {}
         self.base_offset = base_offset
         self.is_written = False  # since it was opened, so closing has work to do
         self.created_ms = created_ms
@@ -280,6 +285,8 @@ class LogSegment:
         chunk = b""
         if offset > self._before_tail:
             position = self._tail_position
+        elif offset in self._bookmarks:
+            position = self._bookmarks[offset]
         else:
             position, ahead, ahead_end = self.offset_index.positions_around(offset, end)
             if position + _LARGE_BATCH_BYTES <= ahead <= end - _SEARCHED_BYTES:
@@ -301,6 +308,8 @@ class LogSegment:
                 elif not 0 <= magic < MAGIC:
                     walk.check_whole(file, chunk, at, position, end, self.base_offset)
                 if last_offset >= offset:
+                    if last_offset < self._last_offset:
+                        self._add_bookmarks(last_offset, position + at, LOG_OVERHEAD + length)
                     return position + at, LOG_OVERHEAD + length, chunk[at:]
                 if length < _MIN_LENGTH and length < length_min(magic):
                     raise CorruptBatch(
@@ -320,6 +329,15 @@ class LogSegment:
                 if header.last_offset >= offset:
                     return at, header.size_bytes, b""
         return None
+
+    def _add_bookmarks(self, last_offset: int, position: int, size: int) -> None:
+        """Remember where a reader goes on after this batch, and after all that are written."""
+        bookmarks = self._bookmarks
+        if len(bookmarks) >= BOOKMARKS_MAX:
+            bookmarks.clear()
+        if HEADER <= size < _LARGE_BATCH_BYTES:  # the index finds large batches, and prefetches
+            bookmarks[last_offset + 1] = position + size
+        bookmarks[self._last_offset + 1] = self._size
 
     def batches(self, position: int, end: int | None = None) -> Iterator[tuple[int, memoryview]]:
         """Iterate over (position, batch) from `position` to `end`, or the current size.
@@ -478,6 +496,7 @@ class LogSegment:
         """Truncate the log file at `position`."""
         self.file.truncate(position)
         self._size = position
+        self._bookmarks.clear()
         self.is_written = True
 
 

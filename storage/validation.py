@@ -15,6 +15,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from .batch import (
+    ATTRIBUTES_AT,
     CODEC_MASK,
     CONTROL_MASK,
     HEADER,
@@ -37,6 +38,7 @@ from .batch import (
 )
 from .builder import BatchBuilder, encode_batch
 from .compression import Codec, codec_of
+from .crc import crc32c
 from .errors import (
     CorruptBatch,
     DecompressedBatchTooLarge,
@@ -87,7 +89,6 @@ def prepare(
     view: memoryview,
     config: LogConfig,
     now_ms: int,
-    *,
     origin: Origin = Origin.CLIENT,
 ) -> Prepared:
     """Validate the one batch in `view` for an append by CLIENT or COORDINATOR.
@@ -110,7 +111,8 @@ def prepare(
         raise InvalidRecord(f"the base offset of a batch must be 0, not {header.base_offset}")
     if size > config.max_message_bytes:
         raise _too_large(size, config)
-    verify_crc(view)
+    if crc32c(view[ATTRIBUTES_AT:]) != header.crc:
+        verify_crc(view)  # raises
     count = header.record_count
     if header.last_offset_delta != count - 1 or count <= 0:
         raise _wrong_count(header)
@@ -126,7 +128,23 @@ def prepare(
     if view.readonly:
         view = memoryview(bytearray(view))
 
-    codec_wanted = codec_id
+    max_timestamp = header.max_timestamp
+    if (
+        config.keeps_batches
+        and not attributes & TIMESTAMP_TYPE_MASK
+        and 0 <= header.base_timestamp <= max_timestamp
+        and max_timestamp - now_ms <= config.message_timestamp_after_max_ms
+    ):
+        return Prepared(view, header, NO_TIMESTAMP, False)
+    return _apply_config(view, header, config, now_ms, is_client)
+
+
+def _apply_config(
+    view: memoryview, header: BatchHeader, config: LogConfig, now_ms: int, is_client: bool
+) -> Prepared:
+    """Check the records of a valid batch, and rewrite it, as far as the topic demands."""
+    attributes = header.attributes
+    codec_wanted = codec_id = attributes & CODEC_MASK
     if config.compression_type != PRODUCER and not attributes & CONTROL_MASK:
         codec_wanted = _CODECS[config.compression_type]
     is_append_time = config.message_timestamp_type == LOG_APPEND_TIME

@@ -17,7 +17,7 @@ OF_THE_BROKER = {
 }
 
 
-@pytest.mark.parametrize("name", [field.name for field in fields(LogConfig)])
+@pytest.mark.parametrize("name", [field.name for field in fields(LogConfig) if field.init])
 def test_a_default_is_that_of_its_key(name: str) -> None:
     if name in OF_THE_BROKER:
         default = getattr(BrokerConfig({}), OF_THE_BROKER[name].replace(".", "_"))

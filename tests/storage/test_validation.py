@@ -496,3 +496,35 @@ def test_lies_inside_a_batch_are_not_looked_for() -> None:
         contents(stored)
     with pytest.raises(InvalidRecord):
         accept(lying, LogConfig(compression_type="gzip"))
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {},
+        {"cleanup_policy": frozenset({"compact"})},
+        {"compression_type": "lz4"},
+        {"message_timestamp_type": "LogAppendTime"},
+        {"message_timestamp_before_max_ms": 10},
+        {"message_timestamp_after_max_ms": 10},
+        {"max_decompressed_message_bytes": 3},
+        {"strict_records": True},
+    ],
+)
+def test_skipping_the_topic_rules_changes_no_outcome(changes):
+    def outcome(batch, config):
+        try:
+            return bytes(accept(batch, config).batch)
+        except (InvalidRecord, InvalidTimestamp) as error:
+            return repr(error)
+
+    config, unskipped = LogConfig(**changes), LogConfig(**changes)
+    object.__setattr__(unskipped, "keeps_batches", False)
+    for batch in [
+        *(build_batch([NewRecord(at, None, b"v")]) for at in (-2, -1, 0, NOW_MS + 10, NOW_MS + 11)),
+        build_batch(RECORDS, codec=Codec.GZIP),
+        patch(BASE, MAX_TIMESTAMP_AT, 5, 8),
+        patch(BASE, ATTRIBUTES_AT, 8, 2),
+        patch(SINGLE, len(SINGLE) - 1, 100, 1),
+    ]:
+        assert outcome(batch, config) == outcome(batch, unskipped)

@@ -7,14 +7,13 @@ from typing import TYPE_CHECKING
 
 from kbroker.storage.batch import MAGIC
 from kbroker.storage.disk import FileRange
-from kbroker.storage.log_reader import aborted_transactions
+from kbroker.storage.log_reader import FetchSlice, aborted_transactions
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.storage.batch import BatchHeader
     from kbroker.storage.log import Log
-    from kbroker.storage.log_reader import FetchSlice
 
 
 class LogScan:
@@ -64,7 +63,8 @@ class LogScan:
         headers = [each for each in self._headers if each.is_transactional and not each.is_control]
         if not headers:
             return
-        scanned = self._found._replace(records=self.records(self.offset, self._last_offsets[-1]))
+        records = self.records(self.offset, self._last_offsets[-1])
+        scanned = FetchSlice(records, self._found.segment_base_offset, self._found.position)
         log = self._log
         by_producer: dict[int, list[tuple[int, int]]] = {}
         for each in aborted_transactions(log.segments, self.offset, scanned, log.log_end_offset):
