@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from struct import Struct
 from types import CoroutineType
-from typing import TYPE_CHECKING, Protocol, cast
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 import trio
 
@@ -25,6 +25,8 @@ from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode, ProtocolError, RequestError
 from kbroker.wire.limits import NO_LIMITS
+
+from .metadata_cache import MetadataCache
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Iterable
@@ -41,7 +43,8 @@ if TYPE_CHECKING:
 # Up to this response size, copying records is cheaper than sending them from their file.
 READ_BYTES_MAX = 16 * 1024
 
-_SIZE = Struct(">i")
+_SIZE_BYTES = 4
+_METADATA = ApiKey.METADATA.value
 
 
 class Meter(Protocol):
@@ -92,7 +95,16 @@ class Pending:
 class _Route:
     """One API at one version, with its codecs at hand."""
 
-    __slots__ = ("api", "decode", "encode_chunks", "handle", "header", "meter")
+    __slots__ = (
+        "api",
+        "decode",
+        "encode_chunks",
+        "handle",
+        "header_bytes",
+        "meter",
+        "pack_head",
+        "response",
+    )
 
     def __init__(self, api: Api, version: int, limits: Limits) -> None:
         self.api = api
@@ -101,7 +113,11 @@ class _Route:
         # Kafka reads no further than the request's end, and librdkafka 2.x sends more (Metadata).
         self.decode = codec.decoder(api.request, version, exact=False, limits=limits)
         self.encode_chunks = codec.chunk_encoder(api.response, version)
-        self.header = frame.response_header_suffix(api.key, version)
+        self.response = api.response
+        # The frame's size, the correlation id, and an empty tagged section if the header has one.
+        head = Struct(f">ii{len(frame.response_header_suffix(api.key, version))}x")
+        self.pack_head = head.pack
+        self.header_bytes = head.size - _SIZE_BYTES
 
 
 def _is_for_clients(api: Api) -> bool:
@@ -130,6 +146,7 @@ class Dispatcher:
         self._routes: dict[int, _Route] = {}
         self._apis: dict[int, Api] = {api.key: api for api in apis}
         self._intercepts: dict[int, Intercept] = {}
+        self._metadata = MetadataCache(self._services)
         self.create_meter: Callable[[Api, int], Meter] | None = None  # set before any request
 
     @property
@@ -170,6 +187,16 @@ class Dispatcher:
             route = found
         has_quotas = self._enforces_quotas and self._services.image.kept.quotas
         started_s = trio.current_time() if has_quotas else 0.0
+        meter = route.meter
+        cache_key = None
+        # Quotas, metrics and fault rules must see every request.
+        if header.api_key == _METADATA and not (has_quotas or meter or self._intercepts):
+            body = view[header.body_position :]
+            cache_key = self._metadata.key(body, header.api_version, connection)
+            cached = self._metadata.get(cache_key)
+            if cached is not None:
+                size = route.header_bytes + len(cached)
+                return route.pack_head(size, header.correlation_id) + cached
         try:
             request = route.decode(view, header.body_position)
         except ProtocolError as error:
@@ -184,7 +211,6 @@ class Dispatcher:
             header.correlation_id,
             header.client_id,
         )
-        meter = route.meter
         if meter is not None:
             ctx.started_s = stopwatch_s() if meter.requests >= meter.next_timed else 0.0
         if has_quotas:
@@ -196,16 +222,20 @@ class Dispatcher:
                 result = route.handle(request, ctx)
             if ctx.usage is not None:
                 result = ctx.usage.finish(result)
-            if result is None:
-                return None if meter is None else _respond(route, request, ctx, None)
+            if type(result) is route.response:
+                # `_respond`, without the cost of another call.
+                if meter is not None and connection.principal is not CONTROL:
+                    meter.count(request, result, ctx.started_s)
+                answer = _frame(route, header.correlation_id, result)
+                if cache_key is not None:
+                    encoded = answer[_SIZE_BYTES + route.header_bytes :]
+                    self._metadata.put(cache_key, result, encoded)  # type: ignore[arg-type]
+                return answer
             if type(result) is CoroutineType:
                 return Deferred(self._finish(route, request, ctx, result))
             if isinstance(result, Later):
                 return Pending(result, route, request, ctx)
-            # `_respond`, without the cost of another call.
-            if meter is not None and connection.principal is not CONTROL:
-                meter.count(request, result, ctx.started_s)  # type: ignore[arg-type]
-            return _frame(route, header.correlation_id, result)  # type: ignore[arg-type]
+            return _respond(route, request, ctx, result)  # type: ignore[arg-type]
         except (CloseConnection, AssertionError):
             raise
         except Exception as error:
@@ -244,7 +274,7 @@ class Dispatcher:
                 raise
             answer = _failed(route, request, ctx, error)
         assert isinstance(answer, bytes), "no decision answers with records"
-        return answer[_SIZE.size :]
+        return answer[_SIZE_BYTES:]
 
     async def _finish(
         self,
@@ -299,27 +329,24 @@ def _respond(
 
 
 def _frame(route: _Route, correlation_id: int, response: Message) -> Answer:
-    chunks = route.encode_chunks(response)
-    head = _SIZE.pack(correlation_id) + route.header
-    first = chunks[0]
-    assert isinstance(first, bytes)
+    """Encode a response. A small one becomes one buffer, unless that would read from the disk."""
+    chunks: list[Any] = route.encode_chunks(response)
+    size = route.header_bytes
     if len(chunks) == 1:
-        return _SIZE.pack(len(head) + len(first)) + head + first
-    size = len(head) + sum(map(len, chunks))
-    chunks[0] = _SIZE.pack(size) + head + first
-    joined = _joined(chunks) if size <= READ_BYTES_MAX else None
-    return chunks if joined is None else joined
-
-
-def _joined(chunks: list[bytes | Blob]) -> bytes | None:
-    """Join a small response into one buffer. Return None if that would read from the disk."""
-    parts: list[bytes | bytearray | Blob] = []
+        only: bytes = chunks[0]
+        return route.pack_head(size + len(only), correlation_id) + only
     for chunk in chunks:
-        part = chunk.read_resident() if isinstance(chunk, FileRange) else chunk
+        size += chunk.size if type(chunk) is FileRange else len(chunk)
+    chunks[0] = route.pack_head(size, correlation_id) + chunks[0]
+    if size > READ_BYTES_MAX:
+        return chunks
+    parts = []
+    for chunk in chunks:
+        part = chunk.read_resident() if type(chunk) is FileRange else chunk
         if part is None:
-            return None
+            return chunks
         parts.append(part)
-    return b"".join(parts)  # type: ignore[arg-type]
+    return b"".join(parts)
 
 
 def _failed(

@@ -1,0 +1,163 @@
+"""Metadata responses are the same with and without the cache."""
+
+from dataclasses import replace
+from itertools import product
+from unittest.mock import Mock
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from kbroker.apis import APIS
+from kbroker.authorization.authorizer import Authorizer
+from kbroker.authorization.rules import guarded
+from kbroker.config.authorizer import AuthorizerSettings
+from kbroker.requests.api import Handler
+from kbroker.security.acl import AclOperation, AclResource, PatternType, Permission
+from kbroker.security.principal import Principal
+from kbroker.server import metadata_cache
+from kbroker.server.dispatch import Dispatcher
+from kbroker.wire.api_keys import ApiKey
+from kbroker.wire.codes import ResourceType
+from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
+from kbroker.wire.records.client_quota_record import ClientQuotaRecord, EntityData
+from kbroker.wire.records.partition_change_record import PartitionChangeRecord
+from kbroker.wire.records.remove_access_control_entry_record import RemoveAccessControlEntryRecord
+from tests.kbroker.broker_parts import connection, new_services
+from tests.kbroker.cluster_image import ClusterImage, topic_id
+
+from .harness import framed
+
+(METADATA,) = (api for api in APIS if api.key == ApiKey.METADATA)
+CLIENTS = [
+    connection(),
+    replace(connection(), listener="OTHER"),
+    replace(connection(), advertised=("elsewhere", 1)),
+    replace(connection(), principal=Principal.parse("User:alice")),
+]
+
+
+class Broker:
+    def __init__(self, cluster, has_authorizer=False):
+        services = new_services(image=cluster.image)
+        self.handle = Mock(wraps=METADATA.handle)
+        api = replace(METADATA, load=lambda: Handler(self.handle, METADATA.refuse))
+        if has_authorizer:
+            open_by_default = AuthorizerSettings(frozenset(), allows_without_acl=True)
+            services.authorizer = Authorizer(cluster.image, open_by_default, lambda: True)
+            api = guarded(api, services.authorizer)
+        self.dispatcher = Dispatcher([api], 1 << 20, services, enforces_quotas=True)
+
+    def ask(self, names, version=12, client=CLIENTS[0], correlation_id=1):
+        request = MetadataRequest(
+            topics=[MetadataRequestTopic(name=name) for name in names] or (None if version else []),
+            allow_auto_topic_creation=version < 4,
+            include_topic_authorized_operations=version >= 8,
+        )
+        frame = memoryview(framed(request, version, correlation_id))[4:]
+        return self.dispatcher.dispatch(frame, client)
+
+
+def three_brokers():
+    cluster = ClusterImage()
+    for node_id in (1, 2, 3):
+        cluster.add_broker(node_id)
+    cluster.add_topic("a", 2, replicas=(1, 2, 3))
+    return cluster
+
+
+def change(cluster, what, node_id):
+    if what == "leader":
+        cluster.replay(
+            PartitionChangeRecord(partition_id=0, topic_id=topic_id("a"), leader=node_id)
+        )
+    elif what == "fence":
+        cluster.add_broker(node_id, fenced=not cluster.image.brokers[node_id].fenced)
+    elif what == "topic":
+        (cluster.remove_topic if "b" in cluster.image.topics else cluster.add_topic)("b")
+    elif what == "config":
+        cluster.set_config(ResourceType.TOPIC, "a", "min.insync.replicas", str(node_id))
+    elif what == "acl" and list(cluster.image.kept.acls.values()):
+        cluster.replay(RemoveAccessControlEntryRecord(id=bytes(16)))
+    elif what == "acl":
+        only_alice = AccessControlEntryRecord(
+            id=bytes(16),
+            resource_type=AclResource.TOPIC,
+            resource_name="a",
+            pattern_type=PatternType.LITERAL,
+            principal="User:alice",
+            host="*",
+            operation=AclOperation.READ,
+            permission_type=Permission.ALLOW,
+        )
+        cluster.replay(only_alice)
+
+
+def proceed_always(request, ctx, proceed):
+    return proceed(request, ctx)
+
+
+def fail_always(request, ctx, proceed):
+    raise RequestError(ErrorCode.LEADER_NOT_AVAILABLE)
+
+
+@settings(max_examples=15, deadline=None)
+@given(
+    changes=st.permutations(["leader", "fence", "topic", "config", "acl", "acl", "fault"]),
+    node_id=st.integers(1, 3),
+    versions=st.sets(st.integers(0, 13), min_size=2, max_size=2),
+    has_authorizer=st.booleans(),
+)
+@pytest.mark.slow
+def test_the_bytes_are_the_same_across_changes(changes, node_id, versions, has_authorizer):
+    cluster = three_brokers()
+    cached, uncached = Broker(cluster, has_authorizer), Broker(cluster, has_authorizer)
+    for what in ["nothing", *changes]:
+        change(cluster, what, node_id)
+        fault = fail_always if what == "fault" else None
+        cached.dispatcher.intercept(ApiKey.METADATA, fault)
+        uncached.dispatcher.intercept(ApiKey.METADATA, fault or proceed_always)
+        for names, version, *more in product(["", "a", "ab"], versions, CLIENTS, [1, 2]):
+            if version >= 4 or "b" not in names:  # older versions would create it
+                assert cached.ask(names, version, *more) == uncached.ask(names, version, *more)
+    assert cached.handle.call_count < uncached.handle.call_count
+
+
+def test_each_version_names_the_same_random_controllers_as_the_handler():
+    cluster = three_brokers()
+    cached, uncached = Broker(cluster), Broker(cluster)
+    uncached.dispatcher.intercept(ApiKey.METADATA, proceed_always)
+    for version in range(14):
+        responses = [cached.ask("a", version) for _ in range(20)]
+        assert responses == [uncached.ask("a", version) for _ in range(20)]
+        assert len(set(responses)) == (3 if version else 1)
+    assert cached.handle.call_count == 14
+
+
+@pytest.mark.parametrize("reason", ["error", "metrics", "quota", "size", "no brokers"])
+async def test_some_requests_always_reach_the_handler(reason, monkeypatch):
+    cluster = ClusterImage() if reason == "no brokers" else three_brokers()
+    broker = Broker(cluster)
+    if reason == "metrics":
+        broker.dispatcher.create_meter = lambda *_: Mock(requests=0, next_timed=1)
+    elif reason == "quota":
+        anybody = EntityData(entity_type="client-id", entity_name=None)
+        cluster.replay(ClientQuotaRecord(entity=[anybody], key="request_percentage", value=100.0))
+    elif reason == "size":
+        monkeypatch.setattr(metadata_cache, "BYTES_MAX", 50)
+    for _ in range(2):
+        broker.ask("x" if reason == "error" else "")
+    assert broker.handle.call_count == 2
+
+
+@pytest.mark.parametrize(("limit", "value"), [("ENTRIES_MAX", 2), ("BYTES_MAX", 600)])
+def test_a_full_cache_starts_again(limit, value, monkeypatch):
+    monkeypatch.setattr(metadata_cache, limit, value)
+    broker = Broker(three_brokers())
+    handled = []
+    for version in (10, 11, 10, 12, 12, 10):
+        broker.ask("a", version)
+        handled.append(broker.handle.call_count)
+    assert handled == [1, 2, 2, 3, 3, 4]
