@@ -30,6 +30,12 @@ class BufferPool:
         """Whether connections should return their buffer before they wait."""
         return self.lent > LENT_BUFFERS_MAX
 
+    def peek(self) -> memoryview:
+        """Return the buffer that `take` returns next, for bytes that are handled at once."""
+        if not self._free:
+            self._free.append(bytearray(POOLED_BUFFER_BYTES))
+        return memoryview(self._free[-1])
+
     def take(self) -> bytearray:
         self.lent += 1
         return self._free.pop() if self._free else bytearray(POOLED_BUFFER_BYTES)

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import logging
 from dataclasses import dataclass
+from struct import Struct
 from typing import TYPE_CHECKING
 
 import trio
@@ -35,14 +36,14 @@ if TYPE_CHECKING:
 
     from .buffers import BufferPool, RequestMemory
     from .dispatch import Answer, Dispatcher
-    from .readiness import ReadinessSource
+    from .readiness import ReadinessSource, Send
     from .sasl_session import SaslSession
     from .workers import Worker, Workers
 
     _Last = Answer | Deferred | Pending | CloseConnection | InTurn
     # The result of a turn: responses to send now, a last result that may have to wait, and whether
     # all complete frames were handled.
-    _Taken = tuple[list[bytes], _Last | None, bool]
+    _Taken = tuple[bytes, _Last | None, bool]
     _Waiting = Coroutine[object, object, None]
 
 # Queued responses per connection. Java's producer keeps 5 requests in flight.
@@ -59,6 +60,8 @@ ANSWERED_BYTES_MAX = 64 * 1024
 _REQUEST_SHARE = ANSWERED_BYTES_MAX // REQUESTS_A_TURN_MAX
 _PRODUCE = ApiKey.PRODUCE.to_bytes(2, "big")  # the first bytes of a request
 _TLS_HANDSHAKE = 0x1603  # as a ClientHello begins
+_unpack_size = Struct(">i").unpack_from
+_NOTHING: _Taken = (b"", None, True)
 CLOSED = (trio.BrokenResourceError, trio.ClosedResourceError, OSError)
 
 log = logging.getLogger("kbroker.connection")
@@ -83,6 +86,7 @@ class Connection:
     __slots__ = (
         "_buffer",
         "_end",
+        "_held",
         "_is_busy",
         "_is_muted",
         "_lacks_memory",
@@ -112,7 +116,8 @@ class Connection:
         self._taken_bytes = 0  # `memory` reserved for a partial request
         self._lacks_memory = False
         self._throttling: trio.CancelScope | None = None  # of the wait that a quota imposes
-        self._is_busy = False  # a task handles a response; reading is paused
+        self._held = b""  # responses, between `read` and `_send_held`
+        self._is_busy = False  # a response is held, or a task handles it; reading is paused
         self._is_muted = False  # removed from `readiness`
         self._line: Line | None = None  # while responses are queued
         self._workers: list[Worker] = []  # working for this connection
@@ -150,16 +155,21 @@ class Connection:
 
     # Reading.
 
-    def read(self, now_s: float) -> None:
-        """Read the available bytes, and respond as far as possible without waiting."""
+    def read(self, now_s: float) -> Send | None:
+        """Handle the available bytes as far as possible without waiting. Implements Reader."""
         if self._is_busy:
             if self.info.on_close is not None and self._transport.is_at_end():
                 self.info.lost()  # the request continues: its sender may expect no response
             self._mute()
-            return
+            return None
         self.waits_since = now_s
         try:
-            waiting = self._turn() if self._receive() else None
+            ready, _, is_done = taken = self._receive()
+            if is_done and ready:
+                self._held = ready
+                self._is_busy = True
+                return self._send_held
+            waiting = self._turn(taken)
         except CLOSED:
             self.close()  # the peer may disconnect at any time
         except CloseConnection as error:
@@ -168,32 +178,62 @@ class Connection:
             if waiting is not None:
                 self._is_busy = True
                 self._begin(self._work(waiting))
+        return None
 
-    def _receive(self) -> bool:
-        """Read into the buffer. Return True if bytes arrived."""
-        buffer, end = self._buffer, self._end
-        if buffer is None:
-            buffer = self._buffer = self._shared.buffers.take()
-            end = 0
-        elif end == len(buffer):
-            buffer = self._buffer = self._larger(buffer)
+    def _send_held(self) -> None:
+        """Send the responses that `read` has held back."""
+        held, self._held = self._held, b""
+        if self.is_closed:
+            return
         try:
-            received = self._transport.receive_nowait(memoryview(buffer)[end:])
+            unsent = self._send_now(held, None)
+        except CLOSED:
+            self.close()
+            return
+        if unsent is not None:
+            self._begin(self._work(self._finish(unsent, None)))
+            return
+        self._is_busy = False
+        if self._is_muted:
+            self._settle()
+
+    def _receive(self) -> _Taken:
+        """Receive the available bytes, and handle the whole frames among them."""
+        shared, buffer = self._shared, self._buffer
+        if buffer is None:
+            view = shared.buffers.peek()
+        else:
+            if self._end == len(buffer):
+                buffer = self._buffer = self._larger(buffer)
+            view = memoryview(buffer)[self._end :]
+        try:
+            received = self._transport.receive_nowait(view)
         except BlockingIOError:
-            self._keep(buffer, end)
-            return False
+            if buffer is not None:
+                self._keep(buffer, self._end)
+            return _NOTHING
         if not received:
             self.close()  # the peer is gone, so drop its responses
-            return False
-        self._end = end + received
-        return True
+            return _NOTHING
+        if buffer is None:
+            if (
+                0 <= _unpack_size(view)[0] == received - 4 <= shared.dispatcher.request_bytes_max
+                and self._line is None
+                and not self.info.throttled_until_s
+            ):
+                # Exactly one request, with nothing before it, needs no buffer of its own.
+                answer = shared.dispatcher.dispatch(view[4:received], self.info)
+                return (answer, None, True) if type(answer) is bytes else (b"", answer, True)
+            self._buffer = shared.buffers.take()
+        self._end += received
+        return self._take_frames()
 
-    def _turn(self) -> _Waiting | None:
-        """Handle one turn of requests. Return a coroutine if it must wait or yield to others."""
+    def _turn(self, taken: _Taken) -> _Waiting | None:
+        """Finish a turn of requests. Return a coroutine if it must wait or yield to others."""
         while True:
-            ready, last, is_done = self._take_frames()
+            ready, last, is_done = taken
             if ready:
-                unsent = self._send_now(ready[0] if len(ready) == 1 else b"".join(ready), last)
+                unsent = self._send_now(ready, last)
                 if unsent is not None:
                     return self._finish(unsent, last)
             if last is None:
@@ -203,15 +243,16 @@ class Connection:
             waiting = self._see_to(last)
             if waiting is not None:
                 return waiting
+            taken = self._take_frames()
 
     def _take_frames(self) -> _Taken:
         """Handle the whole frames that have been received, as many as belong to one turn."""
         buffer, end = self._buffer, self._end
         if buffer is None:
-            return [], None, True
+            return _NOTHING
         view = memoryview(buffer)
         start = 0
-        ready: list[bytes] = []
+        ready = b""
         last: _Last | None = None
         is_done = False
         room = ANSWERED_BYTES_MAX
@@ -220,7 +261,7 @@ class Connection:
             if end - start < 4:
                 is_done = True
                 break
-            size = int.from_bytes(view[start : start + 4], "big", signed=True)
+            (size,) = _unpack_size(buffer, start)
             stop = start + 4 + size
             if not 0 <= size <= dispatcher.request_bytes_max:
                 last = CloseConnection(_bad_size(size, dispatcher.request_bytes_max))
@@ -242,7 +283,7 @@ class Connection:
             start = stop
             room -= _REQUEST_SHARE
             if type(answer) is bytes and self._line is None:
-                ready.append(answer)
+                ready += answer
                 room -= len(answer)
             elif answer is not None:
                 last = answer
@@ -342,7 +383,7 @@ class Connection:
         while waiting is not None:
             self.waits_since = trio.current_time()
             await waiting
-            waiting = None if self.is_ending else self._turn()
+            waiting = None if self.is_ending else self._turn(self._take_frames())
         self._is_busy = False
         self.waits_since = trio.current_time()  # for the next request
         self._settle()

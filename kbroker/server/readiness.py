@@ -4,6 +4,10 @@ All sockets are registered once, in one epoll set (Linux) or kqueue (macOS) for 
 waits. So an idle connection costs a descriptor and an object, and no request costs a call or a task
 to wait for the next. Without either, and for a transport without a descriptor, each connection has
 a task that waits.
+
+Connections that are readable together are handled in groups, and a group's responses are sent
+after its last request. Alternating between the interpreter and the kernel's TCP code for each
+request costs a quarter more CPU.
 """
 
 from __future__ import annotations
@@ -15,17 +19,26 @@ from typing import TYPE_CHECKING, Protocol
 import trio
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from kbroker.network.transport import Transport
+
+    Send = Callable[[], None]
 
 # How long connections are served in a row before other tasks have their turn.
 TURN_S = 0.002
+# How many connections may hold their responses back, within a turn.
+HELD_MAX = 16
 
 
 class Reader(Protocol):
     """A connection that is notified when its socket is readable."""
 
-    def read(self, now_s: float) -> None:
-        """Handle available data or end of stream. `now_s` is Trio's current time."""
+    def read(self, now_s: float) -> Send | None:
+        """Handle available data or end of stream. `now_s` is Trio's current time.
+
+        May return a function that sends the responses, to be called before the next await.
+        """
         ...
 
 
@@ -112,18 +125,23 @@ class Readiness:
     async def _watch_all(self, poller: _Poller) -> None:
         readers = self._readers
         number = poller.fileno()
-        now_s = trio.current_time
+        now_s = trio.lowlevel.current_clock().current_time
+        held: list[Send] = []
         while True:
             await trio.lowlevel.wait_readable(number)
             turn_end_s = now_s() + TURN_S
             for each, _ in poller.poll(0):
                 time_s = now_s()
                 if time_s > turn_end_s:
+                    _send_all(held)
                     await trio.lowlevel.checkpoint()
                     turn_end_s = now_s() + TURN_S
-                reader = readers.get(each)
-                if reader is not None:  # it has not been removed meanwhile
-                    reader.read(time_s)
+                reader = readers.get(each)  # None if it has been removed meanwhile
+                if reader is not None and (send := reader.read(time_s)) is not None:
+                    held.append(send)
+                    if len(held) == HELD_MAX:
+                        _send_all(held)
+            _send_all(held)
 
     async def _watch(self, transport: Transport, reader: Reader, scope: trio.CancelScope) -> None:
         with scope:
@@ -132,4 +150,17 @@ class Readiness:
                 await transport.wait_readable()
                 if scope.cancel_called:  # cancelled after it became readable
                     return
-                reader.read(trio.current_time())
+                read_and_send(reader)
+
+
+def read_and_send(reader: Reader) -> None:
+    """Serve one readable connection by itself."""
+    send = reader.read(trio.current_time())
+    if send is not None:
+        send()
+
+
+def _send_all(held: list[Send]) -> None:
+    for send in held:
+        send()
+    held.clear()

@@ -11,10 +11,12 @@ import trio
 from kbroker.authentication.errors import AuthenticationError
 from kbroker.network.tls import PIECE_BYTES, TlsTransport, describe_tls_error
 
+from .readiness import read_and_send
+
 if TYPE_CHECKING:
     from kbroker.network.transport import Transport
 
-    from .readiness import Reader, ReadinessSource
+    from .readiness import Reader, ReadinessSource, Send
 
 # Generous, because it includes the wait behind other handshakes on a busy machine.
 HANDSHAKE_TIMEOUT_S: Final = 120.0
@@ -81,10 +83,11 @@ class TlsReadiness:
         self._reader = None
         self._sockets.remove(transport)
 
-    def read(self, now_s: float) -> None:
+    def read(self, now_s: float) -> Send | None:
         assert self._reader is not None
-        self._reader.read(now_s)
+        send = self._reader.read(now_s)
         self._drain_soon()
+        return send
 
     def _drain_soon(self) -> None:
         if self._transport.has_buffered and self._reader is not None and not self._is_draining:
@@ -94,6 +97,6 @@ class TlsReadiness:
     async def _drain(self) -> None:
         await trio.lowlevel.checkpoint_if_cancelled()
         while self._reader is not None and self._transport.has_buffered:
-            self._reader.read(trio.current_time())
+            read_and_send(self._reader)
             await trio.lowlevel.checkpoint()
         self._is_draining = False

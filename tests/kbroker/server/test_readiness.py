@@ -13,7 +13,7 @@ import trio
 import trio.testing
 
 from kbroker.network.transport import SocketNetwork
-from kbroker.server.readiness import TURN_S, Readiness
+from kbroker.server.readiness import HELD_MAX, TURN_S, Readiness
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable
@@ -166,3 +166,31 @@ async def test_readers_that_take_long_let_others_run(
     between = events[events.index("read") :]
     assert between.count("other") >= 2
     nursery.cancel_scope.cancel()
+
+
+@pytest.mark.parametrize(
+    ("read_s", "groups"), [(0, [HELD_MAX, 2]), (0.4 * TURN_S, [3] * (HELD_MAX // 3 + 1))]
+)
+async def test_responses_are_sent_in_groups_and_before_a_turn_ends(
+    read_s, groups, nursery, mock_clock
+):
+    events = []
+
+    class Holding(Reader):
+        def read(self, now_s):
+            super().read(now_s)
+            events.append("r")
+            return lambda: events.append("s")
+
+    with closing(Links(nursery)) as links:
+        linked = [await links.link() for _ in range(sum(groups))]
+        for client, reader in linked:
+            client.send(b"x")
+            await reader.transport.wait_readable()
+        for _, reader in linked:
+            holding = Holding(reader.transport, links.readiness, lambda: mock_clock.jump(read_s))
+            links.readiness.add(reader.transport, holding)
+        while events.count("r") < len(linked):
+            await trio.lowlevel.checkpoint()
+        nursery.cancel_scope.cancel()
+    assert "".join(events) == "".join("r" * size + "s" * size for size in groups)

@@ -1,0 +1,28 @@
+"""What may happen to a connection between handling a request and sending its response."""
+
+import pytest
+import trio.testing
+
+from kbroker.server import readiness
+
+from .harness import Harness, produce
+
+
+@pytest.mark.parametrize(("event", "is_answered"), [("stop", True), ("close", False)])
+async def test_a_stop_lets_a_held_response_out_and_a_close_drops_it(
+    event, is_answered, nursery, monkeypatch
+):
+    def interrupted(connection):
+        send = connection.read(0.0)
+        getattr(connection, event)()
+        send()
+
+    monkeypatch.setattr(readiness, "read_and_send", interrupted)
+    harness = Harness()
+    nursery.start_soon(harness.run)
+    await harness.send(produce(), 9, 7)
+    await trio.testing.wait_all_tasks_blocked()
+    assert harness.connection.is_closed
+    if is_answered:
+        assert await harness.next_correlation_id() == 7
+    assert await harness.stream.receive_some(1) == b""
