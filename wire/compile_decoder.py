@@ -209,8 +209,9 @@ class _DecoderText:
         source = self.source
         values = source.fresh("l")
         source.line(f"{target} = {values} = []")
-        source.line(f"for _ in range({count}):")
+        source.line(f"while {count}:")  # most arrays are too short to pay for a range
         with source.block():
+            source.line(f"{count} -= 1")
             inner = source.fresh("o")
             if isinstance(field.element, str):
                 self.text_or_bytes(field, inner, flexible, False)

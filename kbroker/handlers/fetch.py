@@ -54,6 +54,7 @@ EMPTY = b""
 # The longest that a response to a follower waits for more appends. Another request costs the
 # follower more than the extra batches do.
 GATHER_S = 0.002
+_NO_ERROR = ErrorCode.NONE.value
 # Shared defaults for response fields that only some versions have. Never mutated.
 _NOT_DIVERGING = EpochEndOffset()
 _NO_LEADER = LeaderIdAndEpoch()
@@ -79,11 +80,11 @@ def handle(
         request.session_id,
         request.session_epoch,
         wanted,
-        _forgotten(request, by_id),
+        _forgotten(request, by_id) if request.forgotten_topics_data else (),
         uses_topic_ids=by_id,
         now_ms=ctx.services.clock.wall_ms(),
     )
-    if isinstance(context, ErrorCode):
+    if not isinstance(context, FetchContext):
         return FetchResponse(error_code=context)
     reader = _Reader(request, ctx, context)
     reader.read()
@@ -356,17 +357,19 @@ class _Reader:
         if self.replica_id >= 0 and diverging is None and not want.is_noted and not self.has_waited:
             self._note_follower(partition, want)
             want.is_noted = True
+        # Keyword arguments would triple the cost of building the response.
         answer = PartitionData(
-            partition_index=want.index,
-            high_watermark=partition.high_watermark,
-            last_stable_offset=partition.last_stable_offset,
-            log_start_offset=log.log_start_offset,
-            aborted_transactions=None,
-            records=EMPTY,
-            diverging_epoch=_NOT_DIVERGING,
-            current_leader=_NO_LEADER,
-            snapshot_id=_NO_SNAPSHOT,
+            want.index,
+            _NO_ERROR,
+            partition.high_watermark,
+            partition.last_stable_offset,
+            log.log_start_offset,
+            _NOT_DIVERGING,
+            _NO_LEADER,
+            _NO_SNAPSHOT,
+            None,  # aborted transactions
         )
+        answer.records = EMPTY
         if self.rack and partition.is_leader:
             nearest = nearest_replica(
                 partition, self.rack, want.fetch_offset, self.ctx.services, self.ctx.connection
@@ -381,8 +384,10 @@ class _Reader:
             if self.ctx.services.leader_throttle.holds_back(partition, self.replica_id):
                 return answer
             end_offset = log.log_end_offset
+        elif self.isolation_level == READ_COMMITTED:
+            end_offset = answer.last_stable_offset
         else:
-            end_offset = partition.readable_end(self.isolation_level)
+            end_offset = answer.high_watermark
         if self.isolation_level == READ_COMMITTED:
             answer.aborted_transactions = []
         if want.fetch_offset == end_offset or (
@@ -457,7 +462,8 @@ class _Reader:
     def respond(self) -> FetchResponse:
         """Build the response, and record it as sent in the fetch session."""
         session = self.context.session
-        response = FetchResponse(responses=_grouped(self.answers))
+        response = FetchResponse()
+        response.responses = _grouped(self.answers)
         if session is not None:
             if session.epoch != self.context.epoch:  # another request of this session overtook us
                 return FetchResponse(
@@ -558,9 +564,5 @@ def _grouped(answers: list[tuple[FetchPartition, PartitionData]]) -> list[Fetcha
         if topics and topics[-1].topic == want.topic and topics[-1].topic_id == want.topic_id:
             topics[-1].partitions.append(answer)
         else:
-            topics.append(
-                FetchableTopicResponse(
-                    topic=want.topic, topic_id=want.topic_id, partitions=[answer]
-                )
-            )
+            topics.append(FetchableTopicResponse(want.topic, want.topic_id, [answer]))
     return topics

@@ -27,7 +27,6 @@ from kbroker.requests.parts import NAME, TOPIC_ID, each_once
 from kbroker.requests.services import CloseConnection
 from kbroker.requests.transactional import Admitted, NotAdmitted, admit
 from kbroker.storage.batch import (
-    ATTRIBUTES_AT,
     CODEC_MASK,
     HEADER,
     LOG_OVERHEAD,
@@ -73,10 +72,12 @@ ZSTD_MIN_VERSION = 7
 TOPIC_IDS_VERSION = 13
 PARTITION_DATA = attrgetter("partition_data")
 
+_NO_ERROR = ErrorCode.NONE.value
 _ZSTD = Codec.ZSTD.value
 _BATCH_LENGTH = Struct(">8xi")
 _BATCH_HEAD = Struct(">8xi4xb")  # length, magic
-_ATTRIBUTES = Struct(">h")
+_unpack_head = Struct(">8xi4xb4xh").unpack_from  # length, magic, attributes
+_NO_HEAD = (0, -1, 0)
 
 Waiting = list[tuple["Partition", "Wait", PartitionProduceResponse]]
 
@@ -115,11 +116,7 @@ def _append(request: ProduceRequest, ctx: RequestContext, admitted: Admitted | N
         if not topic.partition_data:
             continue
         answers: list[PartitionProduceResponse] = []
-        response.responses.append(
-            TopicProduceResponse(
-                name=topic.name, topic_id=topic.topic_id, partition_responses=answers
-            )
-        )
+        response.responses.append(TopicProduceResponse(topic.name, topic.topic_id, answers))
         wanted_partitions: Iterable[PartitionProduceData] = topic.partition_data
         if len(topic.partition_data) > 1:
             # If a partition is listed twice, Kafka uses the last entry.
@@ -138,11 +135,9 @@ def _append(request: ProduceRequest, ctx: RequestContext, admitted: Admitted | N
                 records = _checked(wanted.records, partition, request, ctx, admitted)
                 verification = None if admitted is None else admitted.verifications.get(partition)
                 info, wait = partition.append(records, now_ms, Origin.CLIENT, verification, acks)
+                # Keyword arguments would triple the cost of building the response.
                 answer = PartitionProduceResponse(
-                    index=index,
-                    base_offset=info.first_offset,
-                    log_append_time_ms=info.append_time_ms,
-                    log_start_offset=info.log_start_offset,
+                    index, _NO_ERROR, info.first_offset, info.append_time_ms, info.log_start_offset
                 )
                 if wait is not None:
                     waiting.append((partition, wait, answer))
@@ -216,8 +211,30 @@ def _checked(
         raise RequestError(ErrorCode.INVALID_REQUIRED_ACKS)
     if partition.topic in INTERNAL_TOPICS and ctx.client_id != ADMIN_CLIENT_ID:
         raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION)
+    if type(records) is not memoryview:
+        raise RequestError(ErrorCode.INVALID_RECORD)
+    size = len(records)
+    length, magic, attributes = _unpack_head(records) if size >= HEADER else _NO_HEAD
+    if length + LOG_OVERHEAD != size or magic != MAGIC:
+        records = _first_batch(records)
+    if attributes & CODEC_MASK == _ZSTD and ctx.api_version < ZSTD_MIN_VERSION:
+        raise RequestError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
+    if attributes & TRANSACTIONAL_MASK:
+        if admitted is None:
+            raise RequestError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+        admitted.check(partition)
+    if request.acks == ACKS_ALL:
+        partition.check_min_isr()
+    return records
+
+
+def _first_batch(records: memoryview) -> memoryview:
+    """Return the batch of format 2 that `records` begins with.
+
+    Raises RequestError or CorruptBatch if there is none, or if a second one follows.
+    """
     # Kafka gives these errors no message, unless the bytes cannot be parsed.
-    if not isinstance(records, memoryview) or len(records) < FRAME:
+    if len(records) < FRAME:
         raise RequestError(ErrorCode.INVALID_RECORD)
     length, magic = _BATCH_HEAD.unpack_from(records)
     if length < LENGTH_MIN:
@@ -232,20 +249,9 @@ def _checked(
         raise RequestError(ErrorCode.INVALID_RECORD)
     if size < HEADER:
         raise CorruptBatch(f"a record batch of {size} bytes")
-    (attributes,) = _ATTRIBUTES.unpack_from(records, ATTRIBUTES_AT)
-    if size < len(records):
-        if _has_batch(records[size:]):
-            raise RequestError(ErrorCode.INVALID_RECORD)
-        records = records[:size]
-    if attributes & CODEC_MASK == _ZSTD and ctx.api_version < ZSTD_MIN_VERSION:
-        raise RequestError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
-    if attributes & TRANSACTIONAL_MASK:
-        if admitted is None:
-            raise RequestError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-        admitted.check(partition)
-    if request.acks == ACKS_ALL:
-        partition.check_min_isr()
-    return records
+    if _has_batch(records[size:]):
+        raise RequestError(ErrorCode.INVALID_RECORD)
+    return records[:size]
 
 
 def _has_batch(rest: memoryview) -> bool:

@@ -288,7 +288,7 @@ class FetchSessionCache:
     ) -> FetchContext | ErrorCode:
         """Return the request's context, or an error code if it does not match its session."""
         if epoch in (EPOCH_INITIAL, EPOCH_FINAL):
-            ended = self._shard_of(session_id).pop(session_id, None)
+            ended = self._shard_of(session_id).pop(session_id, None) if session_id else None
             if ended is not None:
                 ended.close()
             return FetchContext(wanted, None, epoch == EPOCH_INITIAL, epoch)

@@ -298,7 +298,9 @@ class Fetcher:
         topics: dict[bytes, FetchTopic] = {}
         for (topic_id, _), following in wanted.items():
             following.is_asked = True
-            topic = topics.setdefault(topic_id, FetchTopic(topic_id=topic_id))
+            topic = topics.get(topic_id)
+            if topic is None:
+                topic = topics[topic_id] = FetchTopic("", topic_id)
             topic.partitions.append(position(following.partition, config.replica_fetch_max_bytes))
         gone: dict[bytes, ForgottenTopic] = {}
         for topic_id, index in forgotten:
@@ -399,7 +401,7 @@ class Fetcher:
             await self._save_in_the_end()
             if self._following.get(key) is not following:
                 return False  # others may write to it now
-        if records and not partition.log_size:
+        if records and not partition.log.segments.active.size and not partition.log_size:
             begins_at = first_offset(records)
             if begins_at < partition.log_end_offset:
                 # The leader's log starts within this batch.
@@ -527,10 +529,10 @@ def position(partition: Partition, bytes_max: int) -> FetchPartition:
         log.epochs.epoch_for_offset(end_offset - 1) if end_offset > log.log_start_offset else None
     )
     return FetchPartition(
-        partition=partition.index,
-        current_leader_epoch=partition.leader_epoch,
-        fetch_offset=end_offset,
-        last_fetched_epoch=-1 if epoch is None else epoch,
-        log_start_offset=log.log_start_offset,
-        partition_max_bytes=bytes_max,
+        partition.index,
+        partition.leader_epoch,
+        end_offset,
+        -1 if epoch is None else epoch,
+        log.log_start_offset,
+        bytes_max,
     )
