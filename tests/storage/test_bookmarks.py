@@ -1,7 +1,6 @@
 """A segment remembers where its readers go on, and finds the same batches as a scan."""
 
 from dataclasses import replace
-from unittest.mock import Mock
 
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
@@ -42,7 +41,7 @@ def test_a_reader_that_goes_on_needs_no_index(monkeypatch):
     append(log, 100)
     segment = log.segments.active
     segment.locate(0)
-    monkeypatch.setattr(OffsetIndex, "positions_around", Mock(side_effect=AssertionError))
+    monkeypatch.delattr(OffsetIndex, "positions_around")
     for offset in range(2, 100, 2):
         assert segment.locate(offset) is not None
         assert len(segment._bookmarks) <= BOOKMARKS_MAX + 1

@@ -2,7 +2,6 @@
 
 from dataclasses import replace
 from itertools import product
-from unittest.mock import Mock
 
 import pytest
 from hypothesis import given, settings
@@ -12,6 +11,7 @@ from kbroker.apis import APIS
 from kbroker.authorization.authorizer import Authorizer
 from kbroker.authorization.rules import guarded
 from kbroker.config.authorizer import AuthorizerSettings
+from kbroker.metrics.requests import meter_for
 from kbroker.requests.api import Handler
 from kbroker.security.acl import AclOperation, AclResource, PatternType, Permission
 from kbroker.security.principal import Principal
@@ -42,13 +42,17 @@ CLIENTS = [
 class Broker:
     def __init__(self, cluster, has_authorizer=False):
         services = new_services(image=cluster.image)
-        self.handle = Mock(wraps=METADATA.handle)
+        self.handled = 0
         api = replace(METADATA, load=lambda: Handler(self.handle, METADATA.refuse))
         if has_authorizer:
             open_by_default = AuthorizerSettings(frozenset(), allows_without_acl=True)
             services.authorizer = Authorizer(cluster.image, open_by_default, lambda: True)
             api = guarded(api, services.authorizer)
         self.dispatcher = Dispatcher([api], 1 << 20, services, enforces_quotas=True)
+
+    def handle(self, request, ctx):
+        self.handled += 1
+        return METADATA.handle(request, ctx)
 
     def ask(self, names, version=12, client=CLIENTS[0], correlation_id=1):
         request = MetadataRequest(
@@ -122,7 +126,7 @@ def test_the_bytes_are_the_same_across_changes(changes, node_id, versions, has_a
         for names, version, *more in product(["", "a", "ab"], versions, CLIENTS, [1, 2]):
             if version >= 4 or "b" not in names:  # older versions would create it
                 assert cached.ask(names, version, *more) == uncached.ask(names, version, *more)
-    assert cached.handle.call_count < uncached.handle.call_count
+    assert cached.handled < uncached.handled
 
 
 def test_each_version_names_the_same_random_controllers_as_the_handler():
@@ -133,7 +137,7 @@ def test_each_version_names_the_same_random_controllers_as_the_handler():
         responses = [cached.ask("a", version) for _ in range(20)]
         assert responses == [uncached.ask("a", version) for _ in range(20)]
         assert len(set(responses)) == (3 if version else 1)
-    assert cached.handle.call_count == 14
+    assert cached.handled == 14
 
 
 @pytest.mark.parametrize("reason", ["error", "metrics", "quota", "size", "no brokers"])
@@ -141,7 +145,7 @@ async def test_some_requests_always_reach_the_handler(reason, monkeypatch):
     cluster = ClusterImage() if reason == "no brokers" else three_brokers()
     broker = Broker(cluster)
     if reason == "metrics":
-        broker.dispatcher.create_meter = lambda *_: Mock(requests=0, next_timed=1)
+        broker.dispatcher.create_meter = lambda api, _: meter_for(api, {})
     elif reason == "quota":
         anybody = EntityData(entity_type="client-id", entity_name=None)
         cluster.replay(ClientQuotaRecord(entity=[anybody], key="request_percentage", value=100.0))
@@ -149,7 +153,7 @@ async def test_some_requests_always_reach_the_handler(reason, monkeypatch):
         monkeypatch.setattr(metadata_cache, "BYTES_MAX", 50)
     for _ in range(2):
         broker.ask("x" if reason == "error" else "")
-    assert broker.handle.call_count == 2
+    assert broker.handled == 2
 
 
 @pytest.mark.parametrize(("limit", "value"), [("ENTRIES_MAX", 2), ("BYTES_MAX", 600)])
@@ -159,5 +163,5 @@ def test_a_full_cache_starts_again(limit, value, monkeypatch):
     handled = []
     for version in (10, 11, 10, 12, 12, 10):
         broker.ask("a", version)
-        handled.append(broker.handle.call_count)
+        handled.append(broker.handled)
     assert handled == [1, 2, 2, 3, 3, 4]
