@@ -146,6 +146,7 @@ class Member:
         self._group, self._scene, self._rng = group, group.scene, rng
         self._epoch = 0
         self._topic_id = bytes(16)
+        self._informed: Caller | None = None  # the connection of its last full heartbeat
         self._ends_s = trio.current_time() + rng.uniform(1, 10)
 
     async def run(self) -> None:
@@ -189,12 +190,16 @@ class Member:
             group_id=GROUP,
             member_id=self.name,
             member_epoch=self._epoch,
-            rebalance_timeout_ms=SESSION_MS,
-            subscribed_topic_names=[TOPIC],
             topic_partitions=[owned] if self.owned else [],
         )
+        # Like a stock client, it repeats unchanged fields only after an error.
+        if self._informed is not coordinator:
+            request.rebalance_timeout_ms, request.subscribed_topic_names = SESSION_MS, [TOPIC]
+            self._informed = coordinator
         response = await self._exchange(coordinator, request)
-        for topic in response.assignment.topic_partitions if response.assignment else ():
+        if response.assignment is None:
+            return list(self.owned)
+        for topic in response.assignment.topic_partitions:
             self._topic_id = topic.topic_id
             return list(topic.partitions)
         return []
