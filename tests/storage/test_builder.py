@@ -19,7 +19,13 @@ from kbroker.storage.batch import (
     records,
     verify_crc,
 )
-from kbroker.storage.builder import BatchBuilder, NewRecord, build_batch, encode_batch
+from kbroker.storage.builder import (
+    BatchBuilder,
+    NewRecord,
+    append_record,
+    build_batch,
+    encode_batch,
+)
 from kbroker.storage.compression import Codec
 from kbroker.storage.varint import append_varint, read_varint, varint_size
 
@@ -170,3 +176,11 @@ def test_a_delete_horizon_is_a_time(horizon_ms: int, is_time: bool) -> None:
     else:
         with pytest.raises(ValueError, match="delete horizon"):
             with_horizon()
+
+
+@pytest.mark.parametrize(("delta", "varint"), [(-1, b"\x01"), (63, b"\x7e"), (64, b"\x80\x01")])
+def test_deltas_at_the_bounds_of_one_byte(delta: int, varint: bytes) -> None:
+    by_time, by_offset = bytearray(), bytearray()
+    append_record(by_time, 0, delta, None, None)
+    append_record(by_offset, delta, 0, None, None)
+    assert (by_time[2:-3], by_offset[2:-3]) == (varint + b"\0", b"\0" + varint)
