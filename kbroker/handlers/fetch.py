@@ -384,10 +384,8 @@ class _Reader:
             if self.ctx.services.leader_throttle.holds_back(partition, self.replica_id):
                 return answer
             end_offset = log.log_end_offset
-        elif self.isolation_level == READ_COMMITTED:
-            end_offset = answer.last_stable_offset
         else:
-            end_offset = answer.high_watermark
+            end_offset = partition.readable_end(self.isolation_level)
         if self.isolation_level == READ_COMMITTED:
             answer.aborted_transactions = []
         if want.fetch_offset == end_offset or (
