@@ -13,7 +13,6 @@ import pytest
 import trio
 
 from kbroker.config.broker import BROKER_KEYS
-from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
 from kbroker.config.key import PER_BROKER, READ_ONLY
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 from kbroker.coordinators.group.types import GROUP_TYPES
@@ -378,6 +377,5 @@ def test_every_dynamic_key_with_an_effect_is_tried() -> None:
 
 
 def test_only_keys_of_served_group_types_are_said_to_have_an_effect() -> None:
-    keys = (*GROUP_KEYS.values(), *CLIENT_METRICS_KEYS.values())
-    prefixes = {key.name.partition(".")[0] for key in keys if key.has_effect}
+    prefixes = {key.name.partition(".")[0] for key in GROUP_KEYS.values() if key.has_effect}
     assert prefixes == {row.name for row in GROUP_TYPES} | {"errors"}  # the dead letter queue

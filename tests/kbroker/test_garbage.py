@@ -76,11 +76,13 @@ async def test_a_deleted_topic_leaves_nothing(autojump_clock: trio.testing.MockC
 async def test_a_connection_that_has_gone_leaves_nothing(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
+    # Earlier tests may have left connections. Holding them keeps their number constant.
+    earlier = [each for each in gc.get_objects() if type(each) is Connection]
     machine = Machine()
     async with machine.broker(TopicSpec("t", 1)) as client:
         await client.produce("t", bytes(batch_of(1)))
         before = alive()[Connection]
-        assert before == 1
+        assert before == len(earlier) + 1
         for _ in range(PARTITIONS):
             other = Client(await machine.network.connect(*client.stream.transport.peer_address))
             await other.produce("t", bytes(batch_of(1)))
