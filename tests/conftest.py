@@ -56,6 +56,8 @@ turns = Turns()
 
 def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "slow: runs in .ci/run, or if pytest is given a path")
+    # `gc.freeze` below hides the object that refers to Hypothesis's own generator on Python 3.14.
+    config.addinivalue_line("filterwarnings", "ignore:It looks like `register_random` was passed")
     # Tests start hundreds of processes, and each would compile the broker again.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     sys.dont_write_bytecode = False
