@@ -21,7 +21,6 @@ from .checkpoints import (
     write_clean_shutdown,
     write_meta_properties,
 )
-from .cleaning import Cleaning
 from .deletions import Deletions
 from .errors import CorruptFile, DiskError, DiskFull, StorageError
 from .log_opening import open_log
@@ -32,6 +31,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from .checkpoints import Partition
+    from .cleaning import Cleaning
     from .dirty_part import DirtyPart
     from .disk import DirectoryLock, Disk
     from .hosted_logs import HostedLogs
@@ -283,6 +283,8 @@ class LogDir:
         goes_on: Callable[[int], bool],
     ) -> Cleaning:
         """Create a Cleaning for the dirty `part`. The caller runs its steps."""
+        from .cleaning import Cleaning  # a start does without it
+
         return Cleaning(
             self._disk,
             log,

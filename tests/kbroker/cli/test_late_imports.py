@@ -62,6 +62,7 @@ NOT_FOR_A_START = {
     *("kbroker.authentication", "kbroker.authorization", "kbroker.client", "kbroker.web"),
     *("kbroker.coordinators.group", "kbroker.coordinators.runtime.driver"),
     "kbroker.handlers.produce",
+    *LATE_MODULES,
 }
 OWN_MODULES_MAX = 340  # each costs about 0.4 ms
 
