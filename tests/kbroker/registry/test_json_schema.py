@@ -19,6 +19,9 @@ def closed(**properties):
     ("narrow", "wide"),
     [
         (INTEGER, NUMBER),
+        (STRING, {}),
+        ({"items": INTEGER}, {"items": [INTEGER]}),
+        (opened() | {"propertyNames": {"pattern": "^a"}}, opened(a={})),
         (STRING, {"type": ["string", "null"]}),
         (STRING, {"oneOf": [STRING, INTEGER]}),
         ({"type": ["string", "integer"]}, {"anyOf": [STRING, NUMBER]}),

@@ -53,6 +53,7 @@ def test_compatibility(api):
     changes = [
         (f"optional {a}", "optional uint64 renamed = 1; optional string new = 2;", None),
         (f"optional {a}", "", None),
+        (f"optional {a}", "optional int32 a = 2;", None),
         (f"optional {a}", f"oneof o {{ {a} {b} }}", None),
         (f"oneof o {{ {a} {b} }}", f"oneof o {{ {a} }} optional {b}", None),
         ("optional string a = 1;", "repeated bytes a = 1;", None),
@@ -77,6 +78,12 @@ def test_compatibility(api):
     for number, (_, _, reason) in enumerate(changes):
         name = f": .M{number:02}"
         assert f"{reason}{name}" in api.message if reason else name not in api.message
+
+
+def test_the_package_may_not_change(api):
+    api.register("s", "package old; message M {}", "PROTOBUF")
+    assert api.register("s", "package new; message M {}", "PROTOBUF") == 409
+    assert "PACKAGE_CHANGED" in api.message
 
 
 def test_imports_come_only_from_the_registry(api, tmp_path):
