@@ -168,14 +168,18 @@ def _settle(members: list[Member], sizes: Sizes) -> None:
 
 def _assignors() -> dict[str, float]:
     """Return the worst figures of both assignors, with equal and with different subscriptions."""
-    times = [
-        (_assign_ms(assign, 200, subscribed), _assign_ms(assign, 2000, subscribed))
+    # Both sizes take turns, because a shared machine changes its speed within a second.
+    cases = [
+        [
+            (_assign_ms(assign, 200, subscribed), _assign_ms(assign, 2000, subscribed))
+            for _ in range(SERIES)
+        ]
         for assign in ASSIGNORS.values()
         for subscribed in (10, 5)
     ]
     return {
-        "assign": max(small for small, _ in times),
-        "assign-growth": max(large / small for small, large in times),
+        "assign": max(median(small for small, _ in pairs) for pairs in cases),
+        "assign-growth": max(median(large / small for small, large in pairs) for pairs in cases),
     }
 
 
