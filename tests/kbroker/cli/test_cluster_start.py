@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 import os
-import select
 import signal
 import socket
 import subprocess
 import sys
+import time
 from threading import Timer
 from typing import TYPE_CHECKING, Any
 
@@ -41,18 +41,20 @@ class Launcher:
     def pid(self, node: int) -> int:
         return int((self.folder / f"node{node}" / "pid").read_text())
 
-    def wait_told(self, sentence: str) -> str:
-        """The line of standard error that has it."""
+    def wait_told(self, *sentences: str) -> str:
+        """Wait for all sentences on standard error, in any order. Return the first one's line."""
         assert self.process.stderr is not None
+        lines = {}
         patience = Timer(TIMEOUT_S, self.process.terminate)
         patience.start()
         try:
             for line in self.process.stderr:
-                if sentence in line:
-                    return line
+                lines |= {each: line for each in sentences if each in line}
+                if len(lines) == len(sentences):
+                    return lines[sentences[0]]
         finally:
             patience.cancel()
-        raise AssertionError(f"it ended and did not say: {sentence}")
+        raise AssertionError(f"it ended and did not say: {set(sentences) - lines.keys()}")
 
     def ask(self, *words: str) -> Any:
         """What another command says of the cluster, as JSON."""
@@ -107,19 +109,21 @@ def test_a_cluster_goes_on_without_a_node_until_somebody_starts_it_again(folder:
     assert f"kbroker serve --config {config}" in running(folder)
     cluster.wait_told(f"The controller is now node {gone}.")
     os.kill(cluster.pid(gone), signal.SIGKILL)
-    said = cluster.wait_told(f"Node {gone} was ended by SIGKILL.")
+    # One task of the launcher watches the process, and another the metadata.
+    said = cluster.wait_told(
+        f"Node {gone} was ended by SIGKILL.",
+        "The controller is now node",
+        f"Partitions without a leader: {lost}.",
+    )
     assert "became the active controller" in said
-    cluster.wait_told("The controller is now node")
-    cluster.wait_told(f"Partitions without a leader: {lost}.")
     status = cluster.ask("cluster", "status")
     assert status["controller"] not in (gone, None)
     assert (status["under_replicated"], status["unavailable"]) == (6 + lost, lost)
     with subprocess.Popen(
         [*KBROKER, "serve", "--config", str(config)], stderr=-3, stdout=-3
     ) as own:
-        cluster.wait_told(f"Node {gone} is back.")
+        cluster.wait_told(f"Node {gone} is back.", "Every partition has a leader again.")
         assert cluster.pid(gone) == own.pid
-        cluster.wait_told("Every partition has a leader again.")
         assert cluster.end() == (0, "")
         assert own.wait(TIMEOUT_S) == 0
     assert running(folder) == []
@@ -172,12 +176,14 @@ def test_a_node_that_cannot_start_is_one_sentence_and_leaves_nothing_running(fol
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells of a parent's end")
 def test_no_node_outlives_a_launcher_that_was_killed(folder: Path) -> None:
     cluster = Launcher(folder, nodes=1)
-    # Its standard error is the launcher's alone, so the end of it says nothing of the node.
-    node = os.pidfd_open(cluster.pid(1))
+    assert len(running(folder)) == 2
     cluster.process.kill()
     cluster.process.communicate()
-    assert select.select([node], [], [], TIMEOUT_S)[0]
-    os.close(node)
+    # Its standard error is the launcher's alone, so the end of it says nothing of the node.
+    deadline = time.monotonic() + TIMEOUT_S
+    while running(folder):
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
 
 
 @pytest.mark.slow
