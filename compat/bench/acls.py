@@ -1,16 +1,10 @@
-"""The CPU cost of a small request with 10,000 ACLs, relative to a broker without an authorizer.
-
-Two brokers run side by side and are measured in alternating rounds, so that drift affects both.
-"""
+"""The CPU cost of a small request with 10,000 ACLs, relative to a broker without an authorizer."""
 
 from __future__ import annotations
 
-from statistics import median
 from typing import TYPE_CHECKING
 
-from compat.bench.exchanges import Client
-from compat.bench.findings import Findings
-from compat.bench.workloads import FEATURE_WORKLOADS
+from compat.bench.exchanges import cpu_ratios
 from compat.raw import RawClient
 from kbroker.client.acls import creation_request
 from kbroker.config.authorizer import ALLOW_WITHOUT_ACL, STANDARD_AUTHORIZER
@@ -25,37 +19,23 @@ from kbroker.security.acl import (
 from kbroker.wire.messages.create_acls import CreateAclsResponse
 
 if TYPE_CHECKING:
+    from compat.bench.findings import Findings
     from compat.bench.sizes import Sizes
     from compat.brokers import BrokerProcess
 
 ACLS = 10_000
-WARM_UP_ROUNDS, ROUNDS = 3, 7
 # The client is no super user. The cluster has no ACL, so that it may create ACLs and topics.
 AUTHORIZING = {"authorizer.class.name": STANDARD_AUTHORIZER, ALLOW_WITHOUT_ACL: "true"}
 
 
 def request_cost(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
     guarded = type(broker)(broker.folder / "acls", {**broker.settings, **AUTHORIZING})
-    found = Findings()
     guarded.start()
     try:
         _create_acls(guarded)
-        for workload in FEATURE_WORKLOADS:
-            name = workload.name
-            topic, seconds = f"bench-{name}", sizes.exchanges_ms / 1000
-            with (
-                Client(broker, workload, topic) as plain,
-                Client(guarded, workload, topic) as checked,
-            ):
-                ratios = [
-                    plain.round(seconds).exchanges_per_cpu_s
-                    / checked.round(seconds).exchanges_per_cpu_s
-                    for _ in range(WARM_UP_ROUNDS + ROUNDS)
-                ]
-            found.values[f"acls.{name}"] = median(ratios[WARM_UP_ROUNDS:])
+        return cpu_ratios(broker, guarded, sizes, "acls")
     finally:
         guarded.kill()
-    return found
 
 
 def _create_acls(broker: BrokerProcess) -> None:

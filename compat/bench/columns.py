@@ -26,9 +26,10 @@ SETTINGS = {"socket.listen.backlog.size": "4096"}
 _PACKAGES = ("kbroker", "controller", "storage", "wire")
 _KFAKE_MODULE = Path(__file__).parent / "kfake"
 _ALL = frozenset(GROUPS)
-_ONLY_KBROKER = {"metrics", "console", "registry", "control", "secure-fixture"}
-_START_ANOTHER_BROKER = {"acls", "tls", "handshakes"}
+_ONLY_KBROKER = {"acls", "metrics", "console", "registry", "control", "secure-fixture"}
+_START_ANOTHER_BROKER = {"tls", "handshakes"}
 _NEED_A_DISK = {"growth-log", "start-10k", "start-ids", "cold", "cleaning"}
+_KFAKE_FAILS = {"group-100"}  # its members do not get the same leader
 _ANY_BROKER = _ALL - _ONLY_KBROKER - _START_ANOTHER_BROKER
 
 
@@ -74,7 +75,7 @@ def kfake() -> Column:
         return f"{module}, {_output(go(), 'env', 'GOVERSION')}"
 
     new = partial(CommandBroker, name=KFAKE, command=f"{shlex.quote(program)} -port {{port}}")
-    return Column(KFAKE, new, _ANY_BROKER - _NEED_A_DISK, build)
+    return Column(KFAKE, new, _ANY_BROKER - _NEED_A_DISK - _KFAKE_FAILS, build)
 
 
 def command(option: str) -> Column:

@@ -41,7 +41,6 @@ if TYPE_CHECKING:
 
 TOPIC = "bench-consumers"
 VERSION = 1
-# The system counts CPU time in ticks of 10 ms, so it is read after a series of cycles.
 SERIES, CYCLES = 5, 10
 HEARTBEAT_S = 5.0  # Kafka's default
 IDLE_FACTOR = 10  # times as many idle members as rebalancing ones

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import atexit
 import functools
+import os
 import shutil
 import struct
 import subprocess
@@ -21,8 +22,8 @@ from typing import TYPE_CHECKING, Self
 
 from compat.bench import admin
 from compat.bench.findings import Findings
-from compat.bench.process_stats import cpu_s, jit_cpu_s
-from compat.bench.workloads import FIND_COORDINATOR, WORKLOADS, Entry, Workload
+from compat.bench.process_stats import cpu_s, jit_cpu_s, pin
+from compat.bench.workloads import FEATURE_WORKLOADS, FIND_COORDINATOR, WORKLOADS, Entry, Workload
 from compat.brokers import ApacheKafka
 from compat.raw import RawClient
 from kbroker.wire.messages.find_coordinator import (
@@ -45,6 +46,8 @@ ROUNDS_MAX = 30
 JVM_WARM_UP_ROUNDS = 24  # shared by all workloads, before any is measured
 JIT_SHARE_MAX = 0.02  # of a warm JVM's CPU time
 CLIENT_BUSY_MAX = 0.97
+# A shared machine changes its speed within a second, so two brokers take many short turns.
+PAIRS, PAIRED_ROUND_S = 75, 0.1
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,6 +100,12 @@ class Client:
         self._process.wait()
         self._process.stdout.close()
         self._file.unlink()
+
+    def pin(self) -> None:
+        """Give the broker one core and the client another."""
+        cores = sorted(os.sched_getaffinity(0))
+        pin(self._broker.pid, cores[0])
+        pin(self._process.pid, cores[-1])
 
     def round(self, seconds: float) -> Round:
         """Exchange for so long. ValueError if the client had no time left."""
@@ -159,6 +168,24 @@ def small_requests(broker: BrokerProcess, sizes: Sizes, groups: frozenset[str]) 
         name = f"requests.{workload.name}"
         found.values[f"{name}.rate"] = median(each.exchanges_per_s for each in rounds)
         found.values[f"{name}.cpu"] = median(each.exchanges_per_cpu_s for each in rounds)
+    return found
+
+
+def cpu_ratios(plain: BrokerProcess, other: BrokerProcess, sizes: Sizes, group: str) -> Findings:
+    """Measure the CPU of a small request on `other`, as a multiple of that on `plain`."""
+    found = Findings()
+    for workload in FEATURE_WORKLOADS:
+        topic = f"bench-{workload.name}"
+        with Client(plain, workload, topic) as first, Client(other, workload, topic) as second:
+            for client in (first, second):
+                client.round(sizes.exchanges_ms / 1000)  # to warm up
+                client.pin()  # or two equal brokers differ by up to a fifth
+            ratios = []
+            for number in range(PAIRS):
+                order = (first, second) if number % 2 else (second, first)
+                rates = {each: each.round(PAIRED_ROUND_S).exchanges_per_cpu_s for each in order}
+                ratios.append(rates[first] / rates[second])
+        found.values[f"{group}.{workload.name}"] = median(ratios)
     return found
 
 

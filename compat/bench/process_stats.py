@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import threading
 import time
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
@@ -35,6 +36,13 @@ def jit_cpu_s(pid: int) -> float:
         if "CompilerThre" in name:
             ticks += sum(int(fields.split()[i]) for i in (_UTIME, _STIME))
     return ticks / _TICKS_PER_S
+
+
+def pin(pid: int, core: int) -> None:
+    """Keep all threads of a process on one core."""
+    for thread in Path(f"/proc/{pid}/task").iterdir():
+        with suppress(ProcessLookupError):  # the thread has ended
+            os.sched_setaffinity(int(thread.name), {core})
 
 
 def rss_bytes(pid: int) -> int:
@@ -73,8 +81,9 @@ class RssOverTime:
 
 def _own_cpu_s(pid: int) -> float:
     fields = _stat(pid)
-    ticks = sum(int(fields[i]) for i in (_UTIME, _STIME, _CHILD_UTIME, _CHILD_STIME))
-    return ticks / _TICKS_PER_S
+    reaped_s = sum(int(fields[i]) for i in (_CHILD_UTIME, _CHILD_STIME)) / _TICKS_PER_S
+    # The clock of clock_getcpuclockid(3), which Python lacks. /proc counts in ticks of 10 ms.
+    return time.clock_gettime(~pid << 3 | 2) + reaped_s
 
 
 def _own_rss_bytes(pid: int) -> int:

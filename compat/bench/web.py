@@ -12,10 +12,9 @@ from typing import TYPE_CHECKING
 from confluent_kafka import Producer
 
 from compat.bench import admin
-from compat.bench.exchanges import Client
+from compat.bench.exchanges import cpu_ratios
 from compat.bench.findings import Findings
 from compat.bench.process_stats import rss_bytes
-from compat.bench.workloads import FEATURE_WORKLOADS
 from compat.brokers import Kbroker
 from kbroker.registry.schema import AVRO, Schema
 from kbroker.registry.state import Version
@@ -28,28 +27,16 @@ if TYPE_CHECKING:
     from compat.bench.sizes import Sizes
     from compat.brokers import BrokerProcess
 
-WARM_UP_ROUNDS, ROUNDS = 3, 21
+ROUNDS = 21
 RECORD = bytes(10_000)
 LOADS = 3
 
 
 def counting(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """Measure two brokers in alternating rounds, so that drift affects both."""
-    found = Findings()
     if not isinstance(broker, Kbroker):
-        return found
-    seconds = max(0.1, sizes.exchanges_ms / 5000)  # many short rounds even out more noise
+        return Findings()
     with _beside(broker, "--metrics=0") as metered:
-        for workload in FEATURE_WORKLOADS:
-            name = workload.name
-            with Client(broker, workload, name) as plain, Client(metered, workload, name) as other:
-                ratios = [
-                    plain.round(seconds).exchanges_per_cpu_s
-                    / other.round(seconds).exchanges_per_cpu_s
-                    for _ in range(WARM_UP_ROUNDS + ROUNDS)
-                ]
-            found.values[f"metrics.{name}"] = median(ratios[WARM_UP_ROUNDS:])
-    return found
+        return cpu_ratios(broker, metered, sizes, "metrics")
 
 
 def console(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:

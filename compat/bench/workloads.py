@@ -213,4 +213,4 @@ WORKLOADS = (
     Workload("metadata-50", metadata, 50, group="metadata-50"),
 )
 # For comparing a broker with and without a feature.
-FEATURE_WORKLOADS = (Workload("produce", appends(1), 10), Workload("fetch", fetches, 10))
+FEATURE_WORKLOADS = (Workload("produce", appends(1), 50), Workload("fetch", fetches, 50))
