@@ -262,7 +262,7 @@ def write_two_million(address):
 
 print()
 used_s = processor_seconds(write_two_million) - processor_seconds(lambda address: None)
-print(f"The broker's processor is busy with them for {used_s / 2:.2f} s a million.")
+print(f"The broker needs {used_s / 2:.2f} s of CPU for a million of them.")
 
 if len(sys.argv) > 1:
     import matplotlib.pyplot as plt
