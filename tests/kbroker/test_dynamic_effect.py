@@ -13,6 +13,7 @@ import pytest
 import trio
 
 from kbroker.config.broker import BROKER_KEYS
+from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
 from kbroker.config.key import PER_BROKER, READ_ONLY
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 from kbroker.coordinators.group.types import GROUP_TYPES
@@ -379,3 +380,8 @@ def test_every_dynamic_key_with_an_effect_is_tried() -> None:
 def test_only_keys_of_served_group_types_are_said_to_have_an_effect() -> None:
     prefixes = {key.name.partition(".")[0] for key in GROUP_KEYS.values() if key.has_effect}
     assert prefixes == {row.name for row in GROUP_TYPES} | {"errors"}  # the dead letter queue
+
+
+def test_the_keys_of_client_metrics_are_said_to_have_an_effect() -> None:
+    effective = {name for name, key in CLIENT_METRICS_KEYS.items() if key.has_effect}
+    assert effective == {"interval.ms", "match", "metrics"}  # test_telemetry.py tries each

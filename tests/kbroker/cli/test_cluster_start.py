@@ -8,13 +8,12 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from threading import Timer
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests.kbroker.testing.inner import processes
+from tests.kbroker.testing.inner import processes, wait_until_ended
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -176,14 +175,12 @@ def test_a_node_that_cannot_start_is_one_sentence_and_leaves_nothing_running(fol
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells of a parent's end")
 def test_no_node_outlives_a_launcher_that_was_killed(folder: Path) -> None:
     cluster = Launcher(folder, nodes=1)
+    node = cluster.pid(1)
     assert len(running(folder)) == 2
     cluster.process.kill()
     cluster.process.communicate()
     # Its standard error is the launcher's alone, so the end of it says nothing of the node.
-    deadline = time.monotonic() + TIMEOUT_S
-    while running(folder):
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
+    wait_until_ended([node])
 
 
 @pytest.mark.slow
