@@ -22,7 +22,7 @@ from kbroker.wire.uuids import parse_uuid, uuid_text
 
 if TYPE_CHECKING:
     from kbroker.coordinators.group.coordinator import GroupCoordinator
-    from kbroker.coordinators.share.state.coordinator import ShareCoordinator
+    from kbroker.coordinators.share.coordinator import ShareCoordinator
     from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
     from kbroker.requests.services import RequestContext
 

@@ -23,7 +23,7 @@ async def handle(request: Message, ctx: RequestContext) -> Message:
 
 
 def refuse(request: Any, version: int, code: ErrorCode, message: str | None) -> Message:
-    from kbroker.coordinators.share.state.apis import API_OF_REQUEST, parts_of
+    from kbroker.coordinators.share.apis import API_OF_REQUEST, parts_of
 
     api = API_OF_REQUEST[type(request)]
     results = {place: api.failure(place[1], code, message) for place in parts_of(request.topics)}

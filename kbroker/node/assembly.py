@@ -17,7 +17,6 @@ from kbroker.controller.features import levels_of
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from kbroker.coordinators.runtime.internal_topics import internal_topic
 from kbroker.coordinators.runtime.lazy import LazyCoordinator
-from kbroker.coordinators.share.host import ShareHost
 from kbroker.coordinators.transaction.gate import TransactionGate
 from kbroker.coordinators.transaction.marker_writer import MarkerWriter
 from kbroker.handlers import api_versions
@@ -39,6 +38,7 @@ from kbroker.requests.services import Services
 from kbroker.server.dispatch import Dispatcher
 from kbroker.server.limits import ConnectionLimits
 from kbroker.server.server import Server
+from kbroker.share_delivery.host import ShareHost
 from kbroker.telemetry import Telemetry
 
 from .addresses import broker_address

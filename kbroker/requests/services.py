@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from kbroker.controller.image import MetadataImage
     from kbroker.coordinators.group.coordinator import GroupCoordinator
     from kbroker.coordinators.runtime.lazy import LazyCoordinator
-    from kbroker.coordinators.share.host import ShareHost
     from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
     from kbroker.coordinators.transaction.gate import TransactionGate
     from kbroker.coordinators.transaction.marker_writer import MarkerWriter
@@ -36,6 +35,7 @@ if TYPE_CHECKING:
     from kbroker.partitions.table import PartitionTable
     from kbroker.partitions.throttles import Throttle
     from kbroker.server.quotas import Usage
+    from kbroker.share_delivery.host import ShareHost
     from kbroker.telemetry import Telemetry
     from kbroker.wire.message import Message
     from kbroker.wire.messages.api_versions import ApiVersion

@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
-from kbroker.coordinators.share.acknowledgements import check_form
-from kbroker.coordinators.share.fetch import RECORD_LIMIT_MODE, Fetch
-from kbroker.coordinators.share.sessions import CLOSE_EPOCH, OPEN_EPOCH, PARTITIONS_MAX
-from kbroker.coordinators.share.state.apis import nested
+from kbroker.coordinators.share.apis import nested
 from kbroker.errors import refusal
 from kbroker.security.acl import AclOperation, AclResource
+from kbroker.share_delivery.acknowledgements import check_form
+from kbroker.share_delivery.fetch import RECORD_LIMIT_MODE, Fetch
+from kbroker.share_delivery.sessions import CLOSE_EPOCH, OPEN_EPOCH, PARTITIONS_MAX
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import share_acknowledge, share_fetch
 
@@ -24,9 +24,9 @@ from .share_checks import check_enabled, check_member_id
 
 if TYPE_CHECKING:
     from kbroker.coordinators.group.share.group import PartitionId
-    from kbroker.coordinators.share.acknowledgements import Acknowledgement
-    from kbroker.coordinators.share.partition import Save
-    from kbroker.coordinators.share.sessions import Session
+    from kbroker.share_delivery.acknowledgements import Acknowledgement
+    from kbroker.share_delivery.partition import Save
+    from kbroker.share_delivery.sessions import Session
 
     from .services import RequestContext
 

@@ -13,7 +13,6 @@ from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.controller.image import MetadataImage
 from kbroker.coordinators.group.coordinator import GroupCoordinator
 from kbroker.coordinators.runtime.lazy import LazyCoordinator
-from kbroker.coordinators.share.host import ShareHost
 from kbroker.coordinators.transaction.coordinator import TransactionCoordinator
 from kbroker.coordinators.transaction.gate import TransactionGate
 from kbroker.coordinators.transaction.marker_writer import MarkerWriter
@@ -27,6 +26,7 @@ from kbroker.partitions.throttles import follower_throttle, leader_throttle
 from kbroker.replication.fetchers import Fetchers
 from kbroker.replication.surroundings import Surroundings
 from kbroker.requests.services import ConnectionInfo, Services
+from kbroker.share_delivery.host import ShareHost
 from kbroker.storage.checkpoints import MetaProperties
 from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.telemetry import Telemetry

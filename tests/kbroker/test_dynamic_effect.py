@@ -372,7 +372,7 @@ def test_every_dynamic_key_with_an_effect_is_tried() -> None:
     # See the tests of their handlers.
     of_groups = {"group.consumer.assignment.interval.ms", "group.streams.assignment.interval.ms"}
     dynamic -= {name for name in dynamic if name.startswith(("ssl.", "sasl."))}  # authentication/
-    # coordinators/share/test_keys.py makes the same check for these.
+    # share_delivery/test_keys.py makes the same check for these.
     dynamic -= {name for name in dynamic if name.startswith(("group.share.", "errors."))}
     assert tried == dynamic - of_groups - NOT_HERE - AT_A_TIME - REFUSED
 

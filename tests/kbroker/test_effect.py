@@ -586,7 +586,7 @@ def test_every_key_with_a_sentence_is_tried() -> None:
     # The tests in authentication/ cover these, which need a listener with TLS or SASL.
     secure = ("ssl.", "sasl.", "delegation.", "connections.max.reauth", "connection.failed.auth")
     documented = {name for name in documented if not name.startswith(secure)}
-    # test_keys.py in coordinators/group/ and coordinators/share/ makes the same check for these.
+    # test_keys.py in coordinators/group/ and share_delivery/ makes the same check for these.
     of_groups = ("group.consumer.", "group.streams.", "group.share.", "share.")
     documented -= {name for name in documented if name.startswith(of_groups)}
     assert tried | ELSEWHERE == documented - (dynamic - tried)

@@ -75,7 +75,7 @@ MUTANTS = [
     ),
     Mutant(
         "a new share partition skips the records that were locked at the last leader",
-        "kbroker/coordinators/share/window.py",
+        "kbroker/share_delivery/window.py",
         "self.extend(first - 1)",
         "self.advance(first)",
         nodes=3,
@@ -83,7 +83,7 @@ MUTANTS = [
     ),
     Mutant(
         "a share acknowledgement succeeds before it is stored",
-        "kbroker/coordinators/share/partition.py",
+        "kbroker/share_delivery/partition.py",
         "return self._next_save",
         "return None",
         nodes=3,
@@ -91,7 +91,7 @@ MUTANTS = [
     ),
     Mutant(
         "a share snapshot leaves out the update that caused it",
-        "kbroker/coordinators/share/state/shard.py",
+        "kbroker/coordinators/share/shard.py",
         "state.apply(update)",
         "pass",
         nodes=3,

@@ -11,8 +11,8 @@ from compat.differential.scenarios import scenario
 from compat.differential.scenarios.boundaries import SIGNED, fields, whole
 from compat.differential.scenarios.group_offsets import fetch
 from compat.differential.share_asking import Stage
-from kbroker.coordinators.share.state.apis import DELETE, INITIALIZE, READ, SUMMARY, WRITE
-from kbroker.coordinators.share.state.batches import StateBatch, to_wire
+from kbroker.coordinators.share.apis import DELETE, INITIALIZE, READ, SUMMARY, WRITE
+from kbroker.coordinators.share.batches import StateBatch, to_wire
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.messages import write_share_group_state
 from kbroker.wire.messages.create_partitions import (
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from compat.differential.peer import Peer
-    from kbroker.coordinators.share.state.apis import StateApi
+    from kbroker.coordinators.share.apis import StateApi
     from kbroker.wire.schema import Field
 
 

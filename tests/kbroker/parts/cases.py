@@ -239,7 +239,7 @@ WHOLE = {
             "ReadShareGroupStateSummary",
             *(f"{verb}ShareGroupState" for verb in ("Initialize", "Read", "Write", "Delete")),
         ),
-        "served by several tasks; coordinators/share/test_failures.py fails single partitions",
+        "served by several tasks; share_delivery/test_failures.py fails single partitions",
     ),
     "ConsumerGroupHeartbeat": "the subscription and the partitions of one member",
     "AlterClientQuotas": "its changes are written as one batch",

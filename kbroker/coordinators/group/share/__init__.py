@@ -1,1 +1,1 @@
-"""Membership and assignments of share groups (KIP-932). Delivery is in `coordinators/share/`."""
+"""Membership and assignments of share groups (KIP-932). Delivery is in `share_delivery/`."""

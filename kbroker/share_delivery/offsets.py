@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.coordinators.group.share.group import by_topic
+from kbroker.coordinators.share.apis import SUMMARY
+from kbroker.coordinators.share.shard import UNSET
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_share_group_offsets import (
     DescribeShareGroupOffsetsResponsePartition as PartitionResult,
@@ -18,9 +20,6 @@ from kbroker.wire.messages.list_offsets import (
     ListOffsetsTopic,
 )
 from kbroker.wire.messages.read_share_group_state_summary import PartitionData
-
-from .state.apis import SUMMARY
-from .state.shard import UNSET
 
 if TYPE_CHECKING:
     from kbroker.controller.image import TopicImage

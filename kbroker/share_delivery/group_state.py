@@ -17,13 +17,13 @@ from kbroker.coordinators.group.share.group import ShareGroup
 from kbroker.coordinators.group.share.state_topics import StateTopicsEditor
 from kbroker.coordinators.group.types import SHARE
 from kbroker.coordinators.runtime.result import Result
+from kbroker.coordinators.share.apis import DELETE, INITIALIZE
 from kbroker.errors import refusal
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import delete_share_group_state as delete
 from kbroker.wire.messages import initialize_share_group_state as initialize
 
 from .persister import client_error
-from .state.apis import DELETE, INITIALIZE
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Collection, Iterator

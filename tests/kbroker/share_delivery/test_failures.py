@@ -4,9 +4,9 @@ import pytest
 import trio
 
 from kbroker.coordinators.runtime.driver import CoordinatorRuntime
-from kbroker.coordinators.share.partition import SharePartition
-from kbroker.coordinators.share.state.apis import INITIALIZE
-from kbroker.coordinators.share.state.shard import StateShard
+from kbroker.coordinators.share.apis import INITIALIZE
+from kbroker.coordinators.share.shard import StateShard
+from kbroker.share_delivery.partition import SharePartition
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.initialize_share_group_state import PartitionData
 from tests.sim.share_session import ACCEPT

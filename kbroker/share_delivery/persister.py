@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
+from kbroker.coordinators.share.apis import DELETE, INITIALIZE, parts_of
+from kbroker.coordinators.share.records import ShareKey
 from kbroker.wire.errors import ErrorCode, RequestError
 
-from .state.apis import DELETE, INITIALIZE, parts_of
-from .state.records import ShareKey
-
 if TYPE_CHECKING:
+    from kbroker.coordinators.share.apis import Parts, StateApi
+    from kbroker.coordinators.share.coordinator import ShareCoordinator
+
     from .host import ShareHost
-    from .state.apis import Parts, StateApi
-    from .state.coordinator import ShareCoordinator
 
 BACKOFF_MIN_S: Final = 0.01
 BACKOFF_MAX_S: Final = 0.5

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.coordinators.share.batches import ACQUIRED, AVAILABLE
 from kbroker.wire.messages.share_fetch import AcquiredRecords
-
-from .state.batches import ACQUIRED, AVAILABLE
 
 if TYPE_CHECKING:
     from .log_scan import LogScan

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.coordinators.share.records import ShareKey
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .partition import SharePartition
 from .sessions import Sessions
 from .settings import SettingsCache
-from .state.records import ShareKey
 
 if TYPE_CHECKING:
     from kbroker.coordinators.group.share.group import PartitionId

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from kbroker.coordinators.runtime.partition import CoordinatedPartition
-    from kbroker.coordinators.share.host import ShareHost
+    from kbroker.share_delivery.host import ShareHost
 
     from .apis import Parts, StateApi
 

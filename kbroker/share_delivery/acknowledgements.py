@@ -5,9 +5,8 @@ from __future__ import annotations
 from itertools import groupby
 from typing import TYPE_CHECKING, Final, Protocol
 
+from kbroker.coordinators.share.batches import ACKNOWLEDGED, ACQUIRED, ARCHIVED
 from kbroker.wire.errors import ErrorCode, RequestError
-
-from .state.batches import ACKNOWLEDGED, ACQUIRED, ARCHIVED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

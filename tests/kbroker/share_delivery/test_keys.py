@@ -6,7 +6,7 @@ import trio
 from kbroker.config.broker import BROKER_KEYS
 from kbroker.config.topic import TOPIC_KEYS
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
-from kbroker.coordinators.share.state.apis import INITIALIZE
+from kbroker.coordinators.share.apis import INITIALIZE
 from kbroker.partitions.partition import Partition
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.coordinators.share.coordinator import ShareCoordinator
+
 from .delivery import Delivery
 from .group_state import GroupState
 from .offsets import ShareOffsets
 from .persister import Persister
-from .state.coordinator import ShareCoordinator
 
 if TYPE_CHECKING:
     from .host import ShareHost

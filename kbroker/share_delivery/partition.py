@@ -14,6 +14,9 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 import trio
 
 from kbroker.config.validators import duration_ms
+from kbroker.coordinators.share.apis import READ, WRITE
+from kbroker.coordinators.share.batches import ARCHIVING, from_wire, to_wire
+from kbroker.coordinators.share.shard import UNSET
 from kbroker.errors import refusal
 from kbroker.storage.batch import INT32_MAX
 from kbroker.storage.timestamp_search import offset_for_aged_timestamp
@@ -26,14 +29,13 @@ from .acquisition import acquire
 from .dead_letters import DeadLetters, send_dead_letters
 from .log_scan import LogScan
 from .persister import BACKOFF_MAX_S, UNAVAILABLE
-from .state.apis import READ, WRITE
-from .state.batches import ARCHIVING, from_wire, to_wire
-from .state.shard import UNSET
 from .window import Window
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
 
+    from kbroker.coordinators.share.apis import StateApi
+    from kbroker.coordinators.share.records import ShareKey
     from kbroker.partitions.partition import Partition
     from kbroker.storage.disk import FileRange
     from kbroker.wire.messages.share_fetch import AcquiredRecords
@@ -42,8 +44,6 @@ if TYPE_CHECKING:
     from .acquisition import Demand
     from .delivery import Delivery
     from .settings import Settings
-    from .state.apis import StateApi
-    from .state.records import ShareKey
 
 _CLIENT_ERRORS: Final = {
     **dict.fromkeys(UNAVAILABLE, ErrorCode.COORDINATOR_NOT_AVAILABLE),

@@ -12,7 +12,15 @@ from dataclasses import dataclass, replace
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
-from .state.batches import ACQUIRED, ARCHIVED, ARCHIVING, AVAILABLE, FINISHED, StateBatch, combined
+from kbroker.coordinators.share.batches import (
+    ACQUIRED,
+    ARCHIVED,
+    ARCHIVING,
+    AVAILABLE,
+    FINISHED,
+    StateBatch,
+    combined,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

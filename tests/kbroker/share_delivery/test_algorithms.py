@@ -5,7 +5,7 @@ from itertools import pairwise
 from random import Random
 
 from kbroker.coordinators.group.share.assignor import assign
-from kbroker.coordinators.share.state.batches import StateBatch, combined
+from kbroker.coordinators.share.batches import StateBatch, combined
 
 
 def test_assignments_are_complete_balanced_and_sticky():
