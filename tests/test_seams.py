@@ -35,10 +35,10 @@ BANNED_CALLS = {"os.urandom", "os.getpid", "os.getrandom", "id"}
 # The seams themselves, and what is replaced there.
 SEAMS = {
     # Nonces, salts and passwords must not be predictable. Nothing is decided by their values.
-    "kbroker/authentication/sasl/scram.py": {"secrets"},
-    "kbroker/authentication/scram_users.py": {"secrets"},
-    "kbroker/authentication/tls/contexts.py": {"secrets", "tempfile"},
-    "kbroker/authentication/tls/authority.py": {"datetime"},  # two fixed dates
+    "kbroker/security/authentication/sasl/scram.py": {"secrets"},
+    "kbroker/security/authentication/scram_users.py": {"secrets"},
+    "kbroker/security/authentication/tls/contexts.py": {"secrets", "tempfile"},
+    "kbroker/security/authentication/tls/authority.py": {"datetime"},  # two fixed dates
     "kbroker/clock.py": {"time"},
     "kbroker/config/listeners.py": {"socket"},  # this machine's name
     "kbroker/coordinators/runtime/deadlines.py": {"id"},  # what is kept by it has its own order

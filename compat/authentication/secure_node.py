@@ -13,7 +13,15 @@ from cryptography.hazmat.primitives.serialization import pkcs12
 from compat.brokers import HOST, free_ports
 from compat.quorum.nodes import Node
 from kbroker.config.properties import properties_text
-from tests.kbroker.authentication.rig import CA, MECHANISMS, PASSWORD, claims, jaas, jwks, signed
+from tests.kbroker.security.authentication.rig import (
+    CA,
+    MECHANISMS,
+    PASSWORD,
+    claims,
+    jaas,
+    jwks,
+    signed,
+)
 
 OAUTH = "org.apache.kafka.common.security.oauthbearer"
 VALIDATOR = f"{OAUTH}.OAuthBearerValidatorCallbackHandler"

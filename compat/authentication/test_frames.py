@@ -9,9 +9,9 @@ import pytest
 
 from compat.late import comes_to
 from compat.raw import ConnectionClosed, RawClient
-from kbroker.authentication.sasl.scram import ScramClient
-from kbroker.authentication.sasl.unsecured_tokens import unsecured_token
-from kbroker.security.credentials import SCRAM_BY_NAME
+from kbroker.security.authentication.sasl.scram import ScramClient
+from kbroker.security.authentication.sasl.unsecured_tokens import unsecured_token
+from kbroker.security.model.credentials import SCRAM_BY_NAME
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
@@ -28,7 +28,7 @@ from kbroker.wire.messages.metadata import MetadataRequest
 from kbroker.wire.messages.renew_delegation_token import RenewDelegationTokenRequest
 from kbroker.wire.messages.sasl_authenticate import SaslAuthenticateRequest
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest
-from tests.kbroker.authentication.rig import MECHANISMS, PASSWORD, SCRAM
+from tests.kbroker.security.authentication.rig import MECHANISMS, PASSWORD, SCRAM
 
 GENERAL = (
     "Authentication failed during authentication due to invalid credentials with SASL mechanism "

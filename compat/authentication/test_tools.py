@@ -12,11 +12,11 @@ import pytest
 
 from compat.clients.conftest import create_topic
 from compat.late import comes_to
-from kbroker.authentication.settings import SecuritySettings
-from kbroker.authentication.tls.stores import load_identities, load_trusted
 from kbroker.config import ConfigError
+from kbroker.security.authentication.settings import SecuritySettings
+from kbroker.security.authentication.tls.stores import load_identities, load_trusted
 from kbroker.testing import broker
-from tests.kbroker.authentication.rig import SCRAM, login
+from tests.kbroker.security.authentication.rig import SCRAM, login
 
 
 @pytest.fixture

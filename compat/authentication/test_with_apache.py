@@ -11,16 +11,16 @@ from compat.authentication.secure_node import ADD_SCRAM, SecureNode
 from compat.brokers import HOST, free_ports
 from compat.quorum.nodes import BOTH, BROKER, Node
 from compat.replication import asking
-from kbroker.authentication.scram_users import upsertion
 from kbroker.client import topics, users
 from kbroker.client.cluster import connect
 from kbroker.local.command_config import connect_with
-from kbroker.security.credentials import SCRAM_BY_NAME
+from kbroker.security.authentication.scram_users import upsertion
+from kbroker.security.model.credentials import SCRAM_BY_NAME
 from kbroker.wire.messages.create_delegation_token import (
     CreateDelegationTokenRequest,
     CreateDelegationTokenResponse,
 )
-from tests.kbroker.authentication.rig import PASSWORD, SCRAM, login
+from tests.kbroker.security.authentication.rig import PASSWORD, SCRAM, login
 
 pytestmark = pytest.mark.full
 

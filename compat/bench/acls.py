@@ -8,7 +8,7 @@ from compat.bench.exchanges import cpu_ratios
 from compat.raw import RawClient
 from kbroker.client.acls import creation_request
 from kbroker.config.authorizer import ALLOW_WITHOUT_ACL, STANDARD_AUTHORIZER
-from kbroker.security.acl import (
+from kbroker.security.model.acl import (
     WILDCARD,
     Acl,
     AclOperation,

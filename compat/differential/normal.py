@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import TYPE_CHECKING
 
-from kbroker.security.acl import Acl
+from kbroker.security.model.acl import Acl
 from kbroker.storage.batch import CODEC_MASK, TIMESTAMP_TYPE_MASK
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from compat.brokers import HOST, BrokerProcess, free_ports
 from kbroker.client.acls import creation_request
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
-from kbroker.security.acl import (
+from kbroker.security.model.acl import (
     Acl,
     AclOperation,
     AclResource,

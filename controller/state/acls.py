@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.controller.features import CIDR_HOSTS_SINCE
-from kbroker.security.acl import (
+from kbroker.security.model.acl import (
     CLUSTER_NAME,
     Acl,
     AclOperation,
@@ -14,7 +14,7 @@ from kbroker.security.acl import (
     Permission,
     is_selected,
 )
-from kbroker.security.hosts import parse_address, parse_range
+from kbroker.security.model.hosts import parse_address, parse_range
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_acls import (
     AclCreation,

@@ -13,7 +13,7 @@ from kbroker.controller.quota_entities import (
     IP,
     PRODUCER_BYTE_RATE,
 )
-from kbroker.security.hosts import parse_quota_address
+from kbroker.security.model.hosts import parse_quota_address
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_client_quotas import (
     AlterClientQuotasRequest,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.client.errors import check
-from kbroker.security.acl import (
+from kbroker.security.model.acl import (
     Acl,
 )
 from kbroker.wire.messages.create_acls import AclCreation, CreateAclsRequest, CreateAclsResponse

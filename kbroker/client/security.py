@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.authentication.errors import AuthenticationError
 from kbroker.network.tls import PIECE_BYTES, describe_tls_error
+from kbroker.security.authentication.errors import AuthenticationError
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.sasl_authenticate import (
     SaslAuthenticateRequest,
@@ -27,9 +27,9 @@ from .errors import AuthenticationFailed, error_code
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.authentication.sasl.clients import SaslClient
-    from kbroker.authentication.sides import ClientSecurity
     from kbroker.network.transport import Stream
+    from kbroker.security.authentication.sasl.clients import SaslClient
+    from kbroker.security.authentication.sides import ClientSecurity
 
     from .connection import Ask, Connect
 

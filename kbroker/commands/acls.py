@@ -18,7 +18,7 @@ from kbroker.commands.shared.output import (
 )
 from kbroker.commands.shared.remote import add_bootstrap, with_cluster
 from kbroker.local.inputs import UserError
-from kbroker.security.acl import (
+from kbroker.security.model.acl import (
     CLUSTER_NAME,
     WILDCARD,
     Acl,
@@ -27,8 +27,8 @@ from kbroker.security.acl import (
     PatternType,
     Permission,
 )
-from kbroker.security.hosts import parse_address, parse_range
-from kbroker.security.principal import USER
+from kbroker.security.model.hosts import parse_address, parse_range
+from kbroker.security.model.principal import USER
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 
 if TYPE_CHECKING:

@@ -11,7 +11,6 @@ import random
 import time
 from typing import TYPE_CHECKING
 
-from kbroker.authentication.scram_users import credential_of, parse_users
 from kbroker.commands.shared.configuration import add_configuration, configured_keys
 from kbroker.commands.shared.levels import named_level, parse_levels
 from kbroker.controller.features import KRAFT_VERSION, METADATA_VERSION, SCRAM_SINCE, levels_of
@@ -23,6 +22,7 @@ from kbroker.node.errors import StartupError
 from kbroker.node.formatting import format_node
 from kbroker.node.log_paths import log_paths
 from kbroker.node.quorum import initial_controllers, standalone
+from kbroker.security.authentication.scram_users import credential_of, parse_users
 from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
 from kbroker.wire.uuids import random_uuid

@@ -9,10 +9,10 @@ import getpass
 import sys
 from typing import TYPE_CHECKING
 
-from kbroker.authentication.scram_users import upsertion
 from kbroker.client.users import delete_credential, list_credentials, set_credential
 from kbroker.local.inputs import UserError
-from kbroker.security.credentials import (
+from kbroker.security.authentication.scram_users import upsertion
+from kbroker.security.model.credentials import (
     ITERATIONS_MAX,
     ITERATIONS_MIN,
     SCRAM_BY_CODE,

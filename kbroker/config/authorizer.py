@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.security.principal import Principal
+from kbroker.security.model.principal import Principal
 
 from .errors import ConfigError, invalid_value
 

@@ -40,10 +40,10 @@ from kbroker.wire.messages.fetch import (
 if TYPE_CHECKING:
     from collections.abc import Coroutine, Iterable
 
-    from kbroker.authorization.authorizer import Access
     from kbroker.partitions.fetch_sessions import Key
     from kbroker.partitions.partition import Partition
     from kbroker.requests.services import RequestContext
+    from kbroker.security.authorization.authorizer import Access
     from kbroker.storage.log import Log
 
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1

@@ -20,13 +20,13 @@ def connect_with(path: str | None) -> Connect:
     """
     if path is None:
         return open_stream
-    from kbroker.authentication.sides import client_security
     from kbroker.client.security import secured
     from kbroker.clock import SystemClock
     from kbroker.config import ConfigError
     from kbroker.config.image_secrets import java_option_settings
     from kbroker.config.properties import load_properties
     from kbroker.config.providers import resolve
+    from kbroker.security.authentication.sides import client_security
 
     try:
         properties = java_option_settings(os.environ) | resolve(load_properties(path), os.environ)

@@ -11,23 +11,23 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.authentication.sasl.clients import sasl_client
-from kbroker.authentication.sasl.modules import check_mechanism, server_sections
-from kbroker.authentication.sasl.servers import SaslServer
-from kbroker.authentication.settings import SecuritySettings
-from kbroker.authentication.sides import (
-    ClientSecurity,
-    ListenerSecurity,
-    client_tls,
-    server_tls,
-    uses_sasl,
-)
 from kbroker.client.security import secured
 from kbroker.complaints import Complaints
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.listeners import inter_broker_listener, listener_names, secure_listeners
 from kbroker.config.roles import BROKER, meets_others
 from kbroker.config.schema import STORE_KEYS
+from kbroker.security.authentication.sasl.clients import sasl_client
+from kbroker.security.authentication.sasl.modules import check_mechanism, server_sections
+from kbroker.security.authentication.sasl.servers import SaslServer
+from kbroker.security.authentication.settings import SecuritySettings
+from kbroker.security.authentication.sides import (
+    ClientSecurity,
+    ListenerSecurity,
+    client_tls,
+    server_tls,
+    uses_sasl,
+)
 from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType
 
 from .errors import StartupError
@@ -36,12 +36,12 @@ if TYPE_CHECKING:
     import ssl
     from collections.abc import Callable, Iterable, Mapping
 
-    from kbroker.authentication.tls.server import TlsServer
     from kbroker.client.connection import Connect
     from kbroker.client.errors import AuthenticationFailed
     from kbroker.clock import Clock
     from kbroker.controller.delta import ImageDelta
     from kbroker.controller.image import MetadataImage
+    from kbroker.security.authentication.tls.server import TlsServer
 
 _SECURITY_PREFIXES: Final = ("ssl.", "sasl.", "principal.", "connections.max.reauth.ms")
 

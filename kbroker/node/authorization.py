@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 from kbroker.config.authorizer import authorizer_settings
 
 if TYPE_CHECKING:
-    from kbroker.authorization.authorizer import Authorizer
     from kbroker.config import BrokerConfig
     from kbroker.controller.controller import Controller
     from kbroker.requests.api import Api
+    from kbroker.security.authorization.authorizer import Authorizer
 
 
 def with_authorizer(
@@ -20,8 +20,8 @@ def with_authorizer(
     settings = authorizer_settings(config)
     if settings is None:
         return apis, None
-    from kbroker.authorization.authorizer import Authorizer
-    from kbroker.authorization.rules import guarded
+    from kbroker.security.authorization.authorizer import Authorizer
+    from kbroker.security.authorization.rules import guarded
 
     authorizer = Authorizer(controller.image, settings, lambda: controller.has_loaded)
     return tuple(guarded(api, authorizer) for api in apis), authorizer

@@ -18,7 +18,7 @@ from kbroker.client.connection import Connection
 from kbroker.client.errors import ClientError, Disconnected
 from kbroker.controller.decisions import DECISIONS, Decision
 from kbroker.controller.topic_names import CLUSTER_METADATA
-from kbroker.security.serialization import encode_principal
+from kbroker.security.model.serialization import encode_principal
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode, RequestError

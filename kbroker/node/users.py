@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.authentication.scram_users import credential_of, parse_users
+from kbroker.security.authentication.scram_users import credential_of, parse_users
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Protocol
 
-from kbroker.security.principal import ANONYMOUS, Principal
+from kbroker.security.model.principal import ANONYMOUS, Principal
 
 if TYPE_CHECKING:
     import random
@@ -18,7 +18,6 @@ if TYPE_CHECKING:
 
     import trio
 
-    from kbroker.authorization.authorizer import Authorizer
     from kbroker.clock import Clock
     from kbroker.config import BrokerConfig, DynamicConfigs
     from kbroker.controller.channel import ForwardingChannel
@@ -34,6 +33,7 @@ if TYPE_CHECKING:
     from kbroker.partitions.producer_ids import ProducerIdPool
     from kbroker.partitions.table import PartitionTable
     from kbroker.partitions.throttles import Throttle
+    from kbroker.security.authorization.authorizer import Authorizer
     from kbroker.server.quotas import Usage
     from kbroker.share_delivery.host import ShareHost
     from kbroker.telemetry import Telemetry

@@ -12,7 +12,7 @@ import trio
 
 from kbroker.coordinators.share.apis import nested
 from kbroker.errors import refusal
-from kbroker.security.acl import AclOperation, AclResource
+from kbroker.security.model.acl import AclOperation, AclResource
 from kbroker.share_delivery.acknowledgements import check_form
 from kbroker.share_delivery.fetch import RECORD_LIMIT_MODE, Fetch
 from kbroker.share_delivery.sessions import CLOSE_EPOCH, OPEN_EPOCH, PARTITIONS_MAX

@@ -1,1 +1,5 @@
-"""Principals, and the rules that say what they may do."""
+"""Security in three parts, each a layer of its own.
+
+`model` has principals, credentials and ACLs, `authentication` has TLS and SASL, and
+`authorization` has the authorizer and the rule of each API.
+"""

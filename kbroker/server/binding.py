@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.authentication.sides import ListenerSecurity
     from kbroker.network.transport import Listener, Network
+    from kbroker.security.authentication.sides import ListenerSecurity
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,7 +19,7 @@ from kbroker.controller.decisions import DECISIONS
 from kbroker.errors import refusal
 from kbroker.requests.later import Later
 from kbroker.requests.services import CloseConnection, RequestContext
-from kbroker.security.principal import CONTROL
+from kbroker.security.model.principal import CONTROL
 from kbroker.storage.disk import FileRange
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE, ApiKey

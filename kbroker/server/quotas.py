@@ -25,7 +25,7 @@ from kbroker.controller.quota_entities import (
 )
 from kbroker.handlers.add_partitions_to_txn import BROKERS_VERSION
 from kbroker.requests.results import amended
-from kbroker.security.acl import AclOperation, AclResource
+from kbroker.security.model.acl import AclOperation, AclResource
 from kbroker.wire import codec
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.schema import untagged

@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
 
-from kbroker.authentication.errors import AuthenticationError, PublicAuthenticationError
-from kbroker.authentication.sasl.exchange import TOKEN_BYTES_MAX, Challenge
 from kbroker.network.transport import TransportStream
 from kbroker.requests.services import CloseConnection
+from kbroker.security.authentication.errors import AuthenticationError, PublicAuthenticationError
+from kbroker.security.authentication.sasl.exchange import TOKEN_BYTES_MAX, Challenge
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, ProtocolError
@@ -32,10 +32,10 @@ from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHands
 from .dispatch import Deferred
 
 if TYPE_CHECKING:
-    from kbroker.authentication.sasl.exchange import ServerStep, Success
-    from kbroker.authentication.sasl.servers import SaslServer
     from kbroker.network.transport import Transport
     from kbroker.requests.services import ConnectionInfo
+    from kbroker.security.authentication.sasl.exchange import ServerStep, Success
+    from kbroker.security.authentication.sasl.servers import SaslServer
     from kbroker.wire.frame import RequestHeader
     from kbroker.wire.limits import Limits
     from kbroker.wire.message import Message

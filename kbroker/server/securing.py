@@ -10,7 +10,7 @@ import logging
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from kbroker.authentication.errors import AuthenticationError
+from kbroker.security.authentication.errors import AuthenticationError
 
 from .connection import CLOSED
 from .sasl_session import SaslSession
@@ -19,9 +19,9 @@ from .tls import Handshakes, TlsReadiness
 if TYPE_CHECKING:
     import trio
 
-    from kbroker.authentication.sides import ListenerSecurity
     from kbroker.network.transport import Transport
     from kbroker.requests.services import ConnectionInfo
+    from kbroker.security.authentication.sides import ListenerSecurity
 
     from .connection import Shared
     from .dispatch import Dispatcher

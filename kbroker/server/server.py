@@ -20,8 +20,8 @@ from .workers import Workers
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from kbroker.authentication.sides import ListenerSecurity
     from kbroker.network.transport import Listener, Transport
+    from kbroker.security.authentication.sides import ListenerSecurity
 
     from .binding import BoundListeners, ListenerSettings
     from .dispatch import Dispatcher

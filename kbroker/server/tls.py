@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.authentication.errors import AuthenticationError
 from kbroker.network.tls import PIECE_BYTES, TlsTransport, describe_tls_error
+from kbroker.security.authentication.errors import AuthenticationError
 
 from .readiness import read_and_send
 

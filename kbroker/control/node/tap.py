@@ -16,7 +16,7 @@ from kbroker.control.journal import ITEMS_MAX, Journal, body_of, note_errors
 from kbroker.control.targets import targets_of
 from kbroker.requests.later import Later
 from kbroker.requests.services import CloseConnection
-from kbroker.security.principal import CONTROL
+from kbroker.security.model.principal import CONTROL
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import Message

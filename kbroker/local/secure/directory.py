@@ -66,7 +66,7 @@ def open_directory(directory: str, hosts: Sequence[str] = ()) -> Secrets:
 
 
 def _create(directory: str, hosts: Sequence[str]) -> None:
-    from kbroker.authentication.tls.authority import Authority
+    from kbroker.security.authentication.tls.authority import Authority
 
     present = [name for name in os.listdir(directory) if not name.startswith(".")]
     if present and not os.path.exists(f"{directory}/{SECRETS_FILE}"):

@@ -6,14 +6,14 @@ import os
 import re
 from typing import TYPE_CHECKING, Final
 
-from kbroker.authentication.sasl.jaas import LoginModule
-from kbroker.authentication.sasl.modules import LOGIN_MODULES, PLAIN
-from kbroker.authentication.settings import require_extra
 from kbroker.config import BrokerConfig
 from kbroker.config.listeners import inter_broker_listener, listener_names, reachable
 from kbroker.config.roles import meets_others
 from kbroker.local.inputs import UserError
-from kbroker.security.credentials import SCRAM_BY_NAME
+from kbroker.security.authentication.sasl.jaas import LoginModule
+from kbroker.security.authentication.sasl.modules import LOGIN_MODULES, PLAIN
+from kbroker.security.authentication.settings import require_extra
+from kbroker.security.model.credentials import SCRAM_BY_NAME
 
 from . import ADMIN, SECURE_DIR, USERS
 from .directory import open_directory

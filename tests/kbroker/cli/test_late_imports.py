@@ -59,7 +59,12 @@ main(["serve", "--listen", "127.0.0.1:0", "--topic", "t:1"])
 """
 NOT_FOR_A_START = {
     *("cramjam", "cryptography", "importlib.metadata", "json"),
-    *("kbroker.authentication", "kbroker.authorization", "kbroker.client", "kbroker.web"),
+    *(
+        "kbroker.security.authentication",
+        "kbroker.security.authorization",
+        "kbroker.client",
+        "kbroker.web",
+    ),
     *("kbroker.coordinators.group", "kbroker.coordinators.runtime.driver"),
     "kbroker.handlers.produce",
     *LATE_MODULES,

@@ -11,7 +11,7 @@ import trio
 from kbroker.controller.channel import Caller
 from kbroker.controller.raft.voters import Endpoint
 from kbroker.node.controller_channel import QuorumChannel
-from kbroker.security.principal import ANONYMOUS
+from kbroker.security.model.principal import ANONYMOUS
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode

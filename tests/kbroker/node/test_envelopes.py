@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.client.connection import Connection
-from kbroker.security.principal import ANONYMOUS
-from kbroker.security.serialization import encode_principal
+from kbroker.security.model.principal import ANONYMOUS
+from kbroker.security.model.serialization import encode_principal
 from kbroker.wire import codec, frame
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode

@@ -8,13 +8,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kbroker.apis import APIS
-from kbroker.authorization.authorizer import Authorizer
-from kbroker.authorization.rules import guarded
 from kbroker.config.authorizer import AuthorizerSettings
 from kbroker.metrics.requests import meter_for
 from kbroker.requests.api import Handler
-from kbroker.security.acl import AclOperation, AclResource, PatternType, Permission
-from kbroker.security.principal import Principal
+from kbroker.security.authorization.authorizer import Authorizer
+from kbroker.security.authorization.rules import guarded
+from kbroker.security.model.acl import AclOperation, AclResource, PatternType, Permission
+from kbroker.security.model.principal import Principal
 from kbroker.server import metadata_cache
 from kbroker.server.dispatch import Dispatcher
 from kbroker.wire.api_keys import ApiKey

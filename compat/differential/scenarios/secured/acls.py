@@ -10,7 +10,7 @@ from compat.differential.asking import make_topic
 from compat.differential.scenarios import scenario
 from compat.differential.secured import USERS, User, acl_filter, add_acls, await_metadata, build
 from kbroker.client.acls import creation_request
-from kbroker.security.acl import (
+from kbroker.security.model.acl import (
     Acl,
     AclOperation,
     AclResource,

@@ -27,7 +27,7 @@ from compat.differential.secured import (
     build,
 )
 from compat.differential.transaction_asking import await_transactions
-from kbroker.security.acl import (
+from kbroker.security.model.acl import (
     CLUSTER_NAME,
     Acl,
     AclOperation,

@@ -9,7 +9,7 @@ from compat.differential.asking import batch, fill, make_topic, produce_request
 from compat.differential.scenarios import scenario
 from compat.differential.secured import USERS, User, add_acls, await_metadata, build
 from kbroker.client.quotas import Entity, alteration_request
-from kbroker.security.acl import (
+from kbroker.security.model.acl import (
     AclOperation,
 )
 from kbroker.wire.messages.alter_client_quotas import (

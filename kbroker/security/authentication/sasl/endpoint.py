@@ -1,0 +1,98 @@
+"""Reads from an identity provider's URL, which must have been allowed at the start.
+
+Redirects are not followed, since they could lead to a URL that is not allowed. No error quotes what
+was read (CVE-2025-27817).
+"""
+
+from __future__ import annotations
+
+import http.client
+from typing import TYPE_CHECKING, Final
+from urllib.parse import unquote, urlsplit
+
+import trio
+
+from kbroker.config import BrokerConfig
+from kbroker.security.authentication.settings import (
+    FILE_BYTES_MAX,
+    SecuritySettings,
+    read_file,
+    require_extra,
+)
+
+if TYPE_CHECKING:
+    import ssl
+    from collections.abc import Mapping
+
+    from kbroker.config.key import Key
+
+TIMEOUT_S: Final = 10.0
+
+
+class EndpointError(Exception):
+    """The URL cannot be read, or its content cannot be used."""
+
+
+class Endpoint:
+    """An `http:`, `https:` or `file:` URL."""
+
+    def __init__(
+        self, settings: SecuritySettings, key: Key[str | None], jaas_options: Mapping[str, str]
+    ) -> None:
+        """As in Kafka, `ssl.*` options of the JAAS entry configure HTTPS.
+
+        Raises ConfigError if the URL in `key` is missing, malformed or not allowed.
+        """
+        url, allowed = settings[key] or "", BrokerConfig.kbroker_oauthbearer_allowed_urls
+        try:
+            self._url = urlsplit(url)
+        except ValueError:
+            raise settings.error(key, "it is not a URL") from None
+        if self._url.scheme not in ("http", "https", "file") or "@" in self._url.netloc:
+            raise settings.error(key, "it must be an http:, https: or file: URL without a user")
+        if url not in settings[allowed]:
+            raise settings.error(
+                key,
+                f"the URL is not allowed. Add it to {allowed.name}, or to "
+                "-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls in KAFKA_OPTS",
+            )
+        self.key_name = settings.name(key)
+        self.is_file = self._url.scheme == "file"
+        self._context: ssl.SSLContext | None = None
+        if self._url.scheme == "https":
+            require_extra("TLS", "cryptography")
+            from kbroker.security.authentication.tls.contexts import client_context
+
+            self._context = client_context(SecuritySettings(jaas_options))
+
+    async def read(self, body: str | None = None, headers: Mapping[str, str] = {}) -> bytes:
+        """Return the content, with a POST if there is a body. Raises EndpointError on failure."""
+        try:
+            with trio.move_on_after(TIMEOUT_S):
+                return await trio.to_thread.run_sync(
+                    self._read, body, headers, abandon_on_cancel=True
+                )
+        except OSError as error:
+            raise EndpointError(f"cannot read the URL: {error.strerror or error}") from None
+        except (http.client.HTTPException, ValueError) as error:
+            raise EndpointError(f"cannot read the URL: {type(error).__name__}") from None
+        raise EndpointError(f"the URL did not respond within {TIMEOUT_S:g} s")
+
+    def _read(self, body: str | None, headers: Mapping[str, str]) -> bytes:
+        url = self._url
+        if self.is_file:
+            return read_file(unquote(url.path))
+        connection = (
+            http.client.HTTPConnection(url.netloc, timeout=TIMEOUT_S)
+            if self._context is None
+            else http.client.HTTPSConnection(url.netloc, timeout=TIMEOUT_S, context=self._context)
+        )
+        try:
+            target = (url.path or "/") + (f"?{url.query}" if url.query else "")
+            connection.request("GET" if body is None else "POST", target, body, dict(headers))
+            with connection.getresponse() as response:
+                if response.status != http.client.OK:
+                    raise EndpointError(f"the URL responded with HTTP status {response.status}")
+                return response.read(FILE_BYTES_MAX)
+        finally:
+            connection.close()

@@ -1,0 +1,105 @@
+"""Builds the enabled mechanisms of a listener from the configuration."""
+
+from __future__ import annotations
+
+import logging
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from kbroker.config import BrokerConfig as Keys
+from kbroker.security.authentication.settings import require_extra
+from kbroker.security.model.credentials import SCRAM_BY_NAME
+
+from .modules import JAVA_PACKAGE, OAUTHBEARER, PLAIN, check_mechanism, find_jaas, server_sections
+from .oauthbearer import serve_oauthbearer
+from .plain import PlainServer
+from .scram import ScramServer
+from .unsecured_tokens import UnsecuredValidator
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.clock import Clock
+    from kbroker.controller.image import MetadataImage
+    from kbroker.security.authentication.settings import SecuritySettings
+
+    from .exchange import ServerStep, Success
+    from .modules import Jaas
+    from .signed_tokens import SignedValidator
+
+_HANDLER: Final = Keys.sasl_server_callback_handler_class
+_PLAIN_HANDLER: Final = f"{JAVA_PACKAGE}.plain.internals.PlainServerCallbackHandler"
+_SIGNED_HANDLER: Final = f"{JAVA_PACKAGE}.oauthbearer.OAuthBearerValidatorCallbackHandler"
+_UNSECURED_HANDLER: Final = (
+    f"{JAVA_PACKAGE}.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler"
+)
+
+log = logging.getLogger("kbroker.authentication")
+
+
+@dataclass(frozen=True, slots=True)
+class EnabledMechanism:
+    """The first step of a login, and `connections.max.reauth.ms` for its sessions."""
+
+    start: ServerStep
+    session_ms_max: int
+
+
+class SaslServer:
+    """The SASL settings of one listener."""
+
+    def __init__(
+        self,
+        listener: str,
+        settings: SecuritySettings,
+        image: Callable[[], MetadataImage],
+        clock: Clock,
+    ) -> None:
+        """`image` is called at each SCRAM login. Raises ConfigError for invalid settings."""
+        self.clock = clock
+        self.receive_bytes_max = settings[Keys.sasl_server_max_receive_size]
+        self.failure_delay_s = settings[Keys.connection_failed_authentication_delay_ms] / 1000
+        self.signed_validator: SignedValidator | None = None  # for the node to run
+        self.mechanisms: dict[str, EnabledMechanism] = {}
+        self._listener = listener
+        self._image = image
+        for name in settings[Keys.sasl_enabled_mechanisms]:
+            check_mechanism(settings, Keys.sasl_enabled_mechanisms, name)
+            own = settings.of_mechanism(name)
+            self.mechanisms[name] = EnabledMechanism(
+                self._first_step(name, own), own[Keys.connections_max_reauth_ms]
+            )
+        if not self.mechanisms:
+            raise settings.error(Keys.sasl_enabled_mechanisms, "no SASL mechanisms are enabled")
+
+    def _first_step(self, name: str, settings: SecuritySettings) -> ServerStep:
+        jaas = find_jaas(settings, server_sections(self._listener))
+        handler = settings.class_name(_HANDLER, _PLAIN_HANDLER, _SIGNED_HANDLER, _UNSECURED_HANDLER)
+        if name == PLAIN:
+            return PlainServer(jaas.options(PLAIN)).start
+        if name == OAUTHBEARER:
+            return partial(serve_oauthbearer, self._validator(settings, jaas, handler))
+        secret_key = settings[Keys.delegation_token_secret_key]
+        return ScramServer(SCRAM_BY_NAME[name], self._image, secret_key, self.clock).start
+
+    def _validator(
+        self, settings: SecuritySettings, jaas: Jaas, handler: str | None
+    ) -> Callable[[str], Success]:
+        settings.class_name(
+            Keys.sasl_oauthbearer_jwt_validator_class,
+            f"{JAVA_PACKAGE}.oauthbearer.BrokerJwtValidator",
+        )
+        # Kafka ignores a JWKS URL unless the handler is named too, and then lets anybody in.
+        has_keys = settings[Keys.sasl_oauthbearer_jwks_endpoint_url] is not None
+        if handler == _UNSECURED_HANDLER or (handler is None and not has_keys):
+            log.warning(
+                "listener %s accepts unsigned OAUTHBEARER tokens: anybody can log in as any user",
+                self._listener,
+            )
+            return UnsecuredValidator(jaas, self.clock).validate
+        require_extra("OAUTHBEARER with signed tokens", "jwt", "cryptography")
+        from .signed_tokens import SignedValidator
+
+        self.signed_validator = SignedValidator(settings, jaas.options(OAUTHBEARER), self.clock)
+        return self.signed_validator.validate

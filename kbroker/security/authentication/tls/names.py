@@ -1,0 +1,114 @@
+"""Derives a principal's name from a certificate, exactly as Java writes it: ACLs compare the text.
+
+Source: X500Principal.getName (RFC 2253) and Kafka's SslPrincipalMapper (KIP-371).
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from typing import Final
+
+from cryptography import x509
+from cryptography.x509.oid import NameOID
+
+from kbroker.security.authentication.errors import AuthenticationError
+
+from . import der
+
+_KEYWORDS: Final = {
+    NameOID.COMMON_NAME: "CN",
+    NameOID.COUNTRY_NAME: "C",
+    NameOID.DOMAIN_COMPONENT: "DC",
+    NameOID.LOCALITY_NAME: "L",
+    NameOID.ORGANIZATION_NAME: "O",
+    NameOID.ORGANIZATIONAL_UNIT_NAME: "OU",
+    NameOID.STATE_OR_PROVINCE_NAME: "ST",
+    NameOID.STREET_ADDRESS: "STREET",
+    NameOID.USER_ID: "UID",
+}
+_ESCAPED: Final = re.compile(r'[,=+<>#;"\\]|\A[ \r]+|[ \r]+\Z')
+_RULE: Final = re.compile(
+    r"(?:DEFAULT|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))?\s*(?:,\s*|\Z)"
+)
+_REFERENCE: Final = re.compile(r"\\(.)|\$([0-9]+)|\$\{(\w+)\}")
+
+
+def distinguished_name(name: x509.Name) -> str:
+    """Return a name in Java's form, such as `CN=alice,O=Example`."""
+    return ",".join("+".join(map(_attribute_text, part)) for part in reversed(name.rdns))
+
+
+def _attribute_text(attribute: x509.NameAttribute[str | bytes]) -> str:
+    keyword = _KEYWORDS.get(attribute.oid)
+    if keyword is None or isinstance(attribute.value, bytes):
+        (part,) = der.children(x509.Name([attribute]).public_bytes())
+        _, value = der.children(der.content(part))
+        return f"{keyword or attribute.oid.dotted_string}=#{value.hex()}"
+    escaped = _ESCAPED.sub(lambda match: "".join("\\" + each for each in match[0]), attribute.value)
+    return keyword + "=" + escaped.replace("\0", "\\00")
+
+
+class PrincipalRules:
+    """The rules of `ssl.principal.mapping.rules`."""
+
+    def __init__(self, text: str) -> None:
+        """Parse the mapping rules. Raises ValueError if a rule is malformed."""
+        self._rules: list[_Rule | None] = []  # None is DEFAULT
+        rest = text.strip()
+        while rest:
+            match = _RULE.match(rest)
+            if match is None:
+                raise ValueError(f"expected DEFAULT or RULE:pattern/replacement/[LU] at {rest!r}")
+            if match[1] is not None:
+                self._rules.append(_Rule(_compile(match[1], match[2]), match[2], match[3]))
+            elif rest.startswith("DEFAULT"):
+                self._rules.append(None)
+            rest = rest[match.end() :]
+
+    def apply(self, name: str) -> str:
+        """Map a distinguished name. Raises AuthenticationError if no rule matches all of it."""
+        for rule in self._rules:
+            if rule is None:
+                return name
+            if rule.pattern.fullmatch(name):
+                return rule.apply(name)
+        raise AuthenticationError(f"no rule of ssl.principal.mapping.rules matches {name!r}")
+
+
+@dataclass(frozen=True, slots=True)
+class _Rule:
+    pattern: re.Pattern[str]
+    replacement: str
+    case: str
+
+    def apply(self, name: str) -> str:
+        mapped = self.pattern.sub(
+            lambda match: _REFERENCE.sub(lambda each: _expand(each, match), self.replacement), name
+        )
+        return {"L": mapped.lower(), "U": mapped.upper()}.get(self.case, mapped)
+
+
+def _expand(reference: re.Match[str], match: re.Match[str]) -> str:
+    escaped, digits, group_name = reference.groups()
+    if digits is None:
+        return escaped or match[group_name] or ""
+    # Java takes as many digits as name a group. Kafka keeps a reference to no group as text.
+    for size in range(len(digits), 0, -1):
+        if int(digits[:size]) <= match.re.groups:
+            return (match[int(digits[:size])] or "") + digits[size:]
+    return reference[0]
+
+
+def _compile(java_pattern: str, replacement: str) -> re.Pattern[str]:
+    # Python would read these without an error, but with another meaning.
+    if re.search(r"\[[^\]]*(?:&&|\[)", re.sub(r"\\.", "", java_pattern)):
+        raise ValueError(f"nested character classes are not supported in {java_pattern!r}")
+    try:
+        pattern = re.compile(re.sub(r"\(\?<(?=[A-Za-z])", "(?P<", java_pattern), re.ASCII)
+    except re.error as error:
+        raise ValueError(f"{java_pattern!r} is not a supported pattern: {error}") from error
+    for *_, group_name in _REFERENCE.findall(replacement):
+        if group_name and group_name not in pattern.groupindex:
+            raise ValueError(f"{java_pattern!r} has no group named {group_name}")
+    return pattern

@@ -1,0 +1,104 @@
+"""The TLS settings of one listener, and the checks for replacing them (Kafka's SslFactory)."""
+
+from __future__ import annotations
+
+import ssl
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from cryptography import x509
+
+from kbroker.config import BrokerConfig as Keys
+from kbroker.network.tls import describe_tls_error
+from kbroker.security.authentication.errors import AuthenticationError
+from kbroker.security.model.principal import ANONYMOUS, Principal
+
+from .contexts import server_context
+from .names import PrincipalRules, distinguished_name
+from .stores import load_identities
+
+if TYPE_CHECKING:
+    from kbroker.security.authentication.settings import SecuritySettings
+
+_HANDSHAKE_ROUNDS: Final = 4  # enough for TLS 1.2 and 1.3
+
+
+class TlsServer:
+    """A listener's context and principal rules. New stores make a new TlsServer."""
+
+    def __init__(self, settings: SecuritySettings, protocol: str) -> None:
+        """Read the configuration.
+
+        Raises ConfigError for an invalid store, password or rule.
+        """
+        identities = load_identities(settings)
+        if not identities:
+            raise settings.error(
+                Keys.ssl_keystore_location, f"{protocol} listeners need it or ssl.keystore.key"
+            )
+        # Only a key with the listener's prefix asks SASL clients for certificates (KIP-684).
+        own = settings if protocol == "SSL" else settings.only_prefixed()
+        self.context = server_context(settings, identities, own[Keys.ssl_client_auth])
+        self._settings = settings
+        self._certificate = identities[0].chain[0]
+        try:
+            self._rules = PrincipalRules(settings[Keys.ssl_principal_mapping_rules])
+        except ValueError as error:
+            raise settings.error(Keys.ssl_principal_mapping_rules, error) from error
+
+    def principal(self, certificate: bytes | None) -> Principal:
+        """Return the principal of a client's verified certificate, which is in DER.
+
+        Raises AuthenticationError if its subject is malformed or matches no rule.
+        """
+        if certificate is None:
+            return ANONYMOUS
+        try:
+            name = distinguished_name(x509.load_der_x509_certificate(certificate).subject)
+        except (ValueError, TypeError, KeyError, x509.InvalidVersion) as error:
+            raise AuthenticationError("the client's certificate is malformed") from error
+        return Principal(self._rules.apply(name))
+
+    def check_replacement(self, new: TlsServer) -> None:
+        """Raise ConfigError if the new certificate has another subject or lacks a host name."""
+        before, after = self._certificate, new._certificate
+        for is_changed, what, waiver in (
+            (before.subject != after.subject, "has another subject", Keys.ssl_allow_dn_changes),
+            (
+                not _alternative_names(before) <= _alternative_names(after),
+                "lacks a subject alternative name",
+                Keys.ssl_allow_san_changes,
+            ),
+        ):
+            if is_changed and not self._settings[waiver]:
+                raise new._settings.error(
+                    Keys.ssl_keystore_location,
+                    f"the new certificate {what}, and {waiver.name} is false",
+                )
+
+    def check_client(self, client: ssl.SSLContext) -> None:
+        """Raise ConfigError unless a client with this context can complete a handshake."""
+        up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
+        # Only the chain can be verified here, since other brokers have other host names.
+        checks_hostname, client.check_hostname = client.check_hostname, False
+        ends = client.wrap_bio(down, up), self.context.wrap_bio(up, down, server_side=True)
+        client.check_hostname = checks_hostname
+        try:
+            for end in ends * _HANDSHAKE_ROUNDS:
+                with suppress(ssl.SSLWantReadError):
+                    end.do_handshake()
+        except ssl.SSLError as error:
+            raise self._settings.error(
+                Keys.ssl_truststore_location,
+                "brokers with these key and trust stores cannot connect to each other: "
+                + describe_tls_error(error),
+            ) from error
+
+
+def _alternative_names(certificate: x509.Certificate) -> set[x509.GeneralName]:
+    return {
+        name
+        for extension in certificate.extensions
+        if isinstance(extension.value, x509.SubjectAlternativeName)
+        for name in extension.value
+    }

@@ -1,0 +1,193 @@
+"""Loads key stores and trust stores in PEM, PKCS12 and JKS.
+
+A store is recognised by its content, because Kafka also reads PKCS12 under the default type JKS.
+Every failure is a ConfigError that names the key to fix and quotes nothing of the store.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final
+
+from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.serialization import pkcs12
+
+from kbroker.config import BrokerConfig as Keys
+from kbroker.config import ConfigError
+
+from . import jks
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
+
+    from kbroker.config.key import Key
+    from kbroker.security.authentication.settings import SecuritySettings
+
+    TextKey = Key[str | None]
+
+_TYPES: Final = ("JKS", "PKCS12", "PEM")
+_PEM_BLOCK: Final = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----([A-Za-z0-9+/=\s]*)-----END \1-----")
+_PEM_BEGIN: Final = b"-----BEGIN "
+_DER_SEQUENCE: Final = b"\x30"
+_WRONG_PASSWORD: Final = "the password is wrong or missing, or the store is damaged"
+
+
+@dataclass(frozen=True, slots=True)
+class Identity:
+    """A private key and its certificate chain, which begins with the key's own certificate."""
+
+    key: PrivateKeyTypes = field(repr=False)
+    chain: list[x509.Certificate]
+
+
+def load_identities(settings: SecuritySettings) -> list[Identity]:
+    """Return the keys of the key store, or none if no key store is configured."""
+    location = Keys.ssl_keystore_location
+    key, chain = Keys.ssl_keystore_key, Keys.ssl_keystore_certificate_chain
+    _check_source(settings, Keys.ssl_keystore_type, location, key)
+    if settings[key] or settings[chain]:
+        private = _pem_key(settings, key, (settings[key] or "").encode())
+        certificates = _pem_certificates(settings, chain, (settings[chain] or "").encode())
+        return [Identity(private, certificates)]
+    if not settings[location]:
+        return []
+    content = settings.read(location)
+    with _blaming(settings, location, "the store is damaged"):
+        if content.startswith(jks.MAGIC):
+            found = _jks_identities(settings, content)
+        elif _PEM_BEGIN in content:
+            private = _pem_key(settings, location, content)
+            found = [Identity(private, _pem_certificates(settings, location, content))]
+        else:
+            found, _ = _pkcs12(settings, location, Keys.ssl_keystore_password, content)
+    if not found:
+        raise settings.error(location, "the store has no private key with a certificate")
+    return found
+
+
+def load_trusted(settings: SecuritySettings) -> list[x509.Certificate]:
+    """Return the certificates of the trust store, or none if no trust store is configured.
+
+    As in Java, an entry with a private key contributes its own certificate but not its issuers.
+    """
+    location, inline = Keys.ssl_truststore_location, Keys.ssl_truststore_certificates
+    password = Keys.ssl_truststore_password
+    _check_source(settings, Keys.ssl_truststore_type, location, inline)
+    if text := settings[inline]:
+        return _pem_certificates(settings, inline, text.encode())
+    if not settings[location]:
+        return []
+    content = settings.read(location)
+    with _blaming(settings, location, "the store is damaged"):
+        if content.startswith(jks.MAGIC):
+            entries = _jks_entries(settings, password, content)
+            firsts = (first for each in entries for first in each.certificates[:1])
+            found = list(map(x509.load_der_x509_certificate, firsts))
+        elif _PEM_BEGIN in content:
+            found = _pem_certificates(settings, location, content)
+        else:
+            identities, others = _pkcs12(settings, location, password, content)
+            found = [each.chain[0] for each in identities] + others
+    if not found:
+        raise settings.error(location, "the store has no certificate")
+    return found
+
+
+def _check_source(
+    settings: SecuritySettings, kind: Key[str], location: TextKey, inline: TextKey
+) -> None:
+    if settings[kind].upper() not in _TYPES:
+        raise settings.error(kind, f"the supported types are {', '.join(_TYPES)}")
+    if settings[location] and settings[inline]:
+        raise settings.error(inline, f"it cannot be set together with {settings.name(location)}")
+
+
+def _jks_entries(settings: SecuritySettings, password: TextKey, content: bytes) -> list[jks.Entry]:
+    try:
+        return jks.read_entries(content, settings[password])
+    except jks.WrongPassword:
+        raise settings.error(password, _WRONG_PASSWORD) from None
+
+
+def _jks_identities(settings: SecuritySettings, content: bytes) -> list[Identity]:
+    password = settings[Keys.ssl_key_password] or settings[Keys.ssl_keystore_password]
+    if password is None:
+        raise settings.error(Keys.ssl_keystore_password, "a JKS key store needs a password")
+    found = []
+    for entry in _jks_entries(settings, Keys.ssl_keystore_password, content):
+        if entry.protected_key is None or not entry.certificates:
+            continue
+        try:
+            encoded = jks.recover_key(entry.protected_key, password)
+        except jks.WrongPassword:
+            raise settings.error(Keys.ssl_key_password, _WRONG_PASSWORD) from None
+        chain = list(map(x509.load_der_x509_certificate, entry.certificates))
+        found.append(Identity(serialization.load_der_private_key(encoded, None), chain))
+    return found
+
+
+def _pkcs12(
+    settings: SecuritySettings, location: TextKey, password: TextKey, content: bytes
+) -> tuple[list[Identity], list[x509.Certificate]]:
+    """Return the store's key, if it has one, and the certificates outside the key's chain."""
+    if not content.startswith(_DER_SEQUENCE):
+        raise settings.error(location, "the file is not a PEM, PKCS12 or JKS store")
+    with _blaming(settings, password, _WRONG_PASSWORD):
+        secret = (settings[password] or "").encode() or None
+        key, certificate, others = pkcs12.load_key_and_certificates(content, secret)
+    if key is None or certificate is None:
+        return [], others
+    chain = [certificate]
+    while chain[-1].issuer != chain[-1].subject:
+        issuer = next((each for each in others if each.subject == chain[-1].issuer), None)
+        if issuer is None:
+            break
+        others.remove(issuer)
+        chain.append(issuer)
+    return [Identity(key, chain)], others
+
+
+def _pem_key(settings: SecuritySettings, source: TextKey, content: bytes) -> PrivateKeyTypes:
+    blocks = _pem_blocks(content, b"PRIVATE KEY")
+    if len(blocks) != 1:
+        raise settings.error(source, f"expected one private key in PEM, found {len(blocks)}")
+    if blocks[0].startswith(_PEM_BEGIN + b"ENCRYPTED"):
+        with _blaming(settings, Keys.ssl_key_password, _WRONG_PASSWORD):
+            password = (settings[Keys.ssl_key_password] or "").encode()
+            return serialization.load_pem_private_key(blocks[0], password)
+    with _blaming(settings, source, "the private key is damaged"):
+        return serialization.load_pem_private_key(blocks[0], None)
+
+
+def _pem_certificates(
+    settings: SecuritySettings, source: TextKey, content: bytes
+) -> list[x509.Certificate]:
+    with _blaming(settings, source, "expected valid certificates in PEM"):
+        return x509.load_pem_x509_certificates(b"".join(_pem_blocks(content, b"CERTIFICATE")))
+
+
+def _pem_blocks(content: bytes, label_end: bytes) -> list[bytes]:
+    """Return the blocks of one kind in lines. In a properties file they come on a single line."""
+    blocks = []
+    for label, body in _PEM_BLOCK.findall(content):
+        if label.endswith(label_end):
+            lines = b"\n".join(re.findall(rb".{1,64}", b"".join(body.split())))
+            blocks.append(b"-----BEGIN %b-----\n%b\n-----END %b-----\n" % (label, lines, label))
+    return blocks
+
+
+@contextmanager
+def _blaming(settings: SecuritySettings, key: TextKey, reason: str) -> Iterator[None]:
+    """Turn a parser's error, which may quote the store, into a ConfigError for `key`."""
+    try:
+        yield
+    except ConfigError:
+        raise
+    except (ValueError, TypeError, UnsupportedAlgorithm, x509.InvalidVersion):
+        raise settings.error(key, reason) from None

@@ -1,0 +1,1 @@
+"""Principals, and the rules that say what they may do."""

@@ -1,0 +1,98 @@
+"""Simulated nodes that authenticate with each other."""
+
+from __future__ import annotations
+
+from base64 import b64encode
+
+import pytest
+import trio
+
+from kbroker.client import topics
+from kbroker.client.cluster import connect
+from kbroker.client.connection import Connection
+from kbroker.client.security import secured
+from kbroker.config import ConfigError
+from kbroker.security.authentication.settings import SecuritySettings
+from kbroker.security.authentication.sides import client_security, client_tls, server_tls
+from kbroker.security.authentication.tls.authority import Authority
+from kbroker.wire.messages.create_delegation_token import (
+    CreateDelegationTokenRequest,
+    CreateDelegationTokenResponse,
+)
+from tests.sim.cluster import simulate
+
+from .rig import PASSWORD, SCRAM, TRUST, broker_keys, identity, jaas, login, principal_name
+
+pytestmark = pytest.mark.slow
+
+
+def node_settings(node_id, controller_protocol, password=PASSWORD):
+    """Node 1 is broker and controller, and node 2 is a broker."""
+    host = f"node{node_id}"
+    own = {"username": "alice", "password": password}
+    return (
+        broker_keys("SASL_SSL")
+        | identity(f"CN={host}", [host])
+        | {
+            "process.roles": "broker,controller" if node_id == 1 else "broker",
+            "listeners": f"IN://{host}:9092" + (",CONTROLLER://node1:9093" if node_id == 1 else ""),
+            "controller.quorum.voters": "1@node1:9093",
+            "listener.security.protocol.map": f"IN:SASL_SSL,CONTROLLER:{controller_protocol}",
+            "sasl.enabled.mechanisms": f"PLAIN,{SCRAM}",
+            "sasl.mechanism.controller.protocol": "PLAIN",
+            "sasl.mechanism.inter.broker.protocol": SCRAM,
+            "listener.name.controller.plain.sasl.jaas.config": jaas(
+                "PLAIN", **own, user_alice=PASSWORD
+            ),
+            "listener.name.in.scram-sha-256.sasl.jaas.config": jaas(SCRAM, **own),
+            "ssl.client.auth": "required",
+            "connections.max.reauth.ms": "3000",
+            "replica.lag.time.max.ms": "3000",
+        }
+    )
+
+
+@pytest.mark.parametrize("controller_protocol", ["SSL", "SASL_PLAINTEXT"])
+def test_nodes_replicate_and_forward_over_renewed_sessions(controller_protocol, caplog):
+    async def story(cluster):
+        def connecting(credentials):
+            properties = {"security.protocol": "SASL_SSL", **TRUST, **credentials}
+            return secured(cluster.here.open_stream, client_security(properties, None))
+
+        await cluster.ready()
+        async with connect([("node2", 9092)], connecting(login("PLAIN", "bob"))) as client:
+            await topics.create_topic(client, "t", 2, 2, {})
+            await trio.sleep(7)
+            await client.refresh(["t"])
+            assert [len(each.isr) for each in client.topics["t"].partitions] == [2, 2]
+            token = await client.ask(
+                2, CreateDelegationTokenRequest(), CreateDelegationTokenResponse
+            )
+        holder = login(SCRAM, token.token_id, b64encode(token.hmac).decode(), tokenauth="true")
+        assert (
+            await principal_name(await Connection.open("node1", 9092, connecting(holder))) == "bob"
+        )
+
+    simulate(story, nodes=2, settings=lambda node_id: node_settings(node_id, controller_protocol))
+    assert "session has expired" not in caplog.text
+
+
+def test_a_node_with_a_wrong_password_stays_out_and_says_why_once(caplog):
+    async def story(cluster):
+        await cluster.ready(1)
+        await trio.sleep(2)
+        assert not cluster.node(2).is_ready
+
+    simulate(story, nodes=2, settings=lambda node_id: node_settings(node_id, "SASL_SSL", "wrong"))
+    (error,) = [each.message for each in caplog.records if each.levelname == "ERROR"]
+    assert "node1:9093: Authentication failed: Invalid username or password" in error
+
+
+def test_the_self_check_refuses_untrusted_stores_and_keeps_host_names_verified():
+    settings = SecuritySettings(identity("CN=a") | TRUST)
+    client = client_tls(settings, "SSL")
+    server_tls(settings, "SSL").check_client(client)
+    assert client.check_hostname
+    stranger = SecuritySettings(identity("CN=a", (), Authority()))
+    with pytest.raises(ConfigError, match="cannot connect to each other"):
+        server_tls(stranger, "SSL").check_client(client)

@@ -1,0 +1,90 @@
+"""The authorizer's decisions, its cache and its settings."""
+
+from dataclasses import replace
+
+import pytest
+
+from kbroker.config import BrokerConfig, ConfigError
+from kbroker.config.authorizer import STANDARD_AUTHORIZER, AuthorizerSettings
+from kbroker.controller.image import MetadataImage
+from kbroker.security.authorization import authorizer as module
+from kbroker.security.model.acl import (
+    AclOperation,
+    AclResource,
+    Permission,
+)
+from kbroker.security.model.hosts import matches_host
+from kbroker.security.model.principal import CONTROL, Principal
+from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
+from tests.kbroker.broker_parts import connection
+from tests.kbroker.security.authorization.rig import (
+    acl,
+)
+
+ALICE, ROOT = Principal("alice"), Principal("root")
+DENY = {"permission_type": Permission.DENY}
+
+
+def authorizer(*acls, allows_without_acl=False, has_loaded=lambda: True):
+    image = MetadataImage()
+    for number, each in enumerate(acls):
+        image.kept.acls.add(AccessControlEntryRecord(id=bytes([number]), **each._asdict()))
+    return module.Authorizer(
+        image, AuthorizerSettings(frozenset([str(ROOT)]), allows_without_acl), has_loaded
+    )
+
+
+def may(deciding, operation="READ", name="t", principal=ALICE, host="10.0.0.1"):
+    access = deciding.access(replace(connection(), principal=principal, peer_host=host))
+    return access.allows(AclOperation[operation], AclResource.TOPIC, name)
+
+
+def test_an_allowed_operation_implies_describe_and_a_denied_one_does_not_deny_it():
+    assert may(authorizer(acl("READ"), acl("WRITE", **DENY)), "DESCRIBE")
+    assert not may(authorizer(acl("READ")), "DESCRIBE_CONFIGS")
+
+
+def test_no_denial_holds_for_super_users():
+    deciding = authorizer(acl("ALL", "*", principal="User:*", **DENY), acl("READ"))
+    principals = (ROOT, CONTROL, ALICE, Principal("control"), Principal("root", "Group"))
+    assert [each for each in principals if may(deciding, principal=each)] == [ROOT, CONTROL]
+
+
+def test_a_resource_is_open_to_everyone_only_until_it_has_an_acl():
+    deciding = authorizer(acl("WRITE", principal="User:bob"), allows_without_acl=True)
+    assert [may(deciding, name=name) for name in "tu"] == [False, True]
+
+
+def test_only_super_users_pass_until_the_acls_are_loaded():
+    is_loaded = False
+    deciding = authorizer(allows_without_acl=True, has_loaded=lambda: is_loaded)
+    assert (may(deciding), may(deciding, principal=ROOT)) == (False, True)
+    is_loaded = True
+    assert may(deciding)
+
+
+def test_the_cache_is_bounded_and_tells_hosts_apart(monkeypatch):
+    monkeypatch.setattr(module, "CACHED_MAX", 10)
+    deciding = authorizer(acl("READ", host="10.0.0.0/30"))
+    assert [n for n in range(100) if may(deciding, host=f"10.0.0.{n}")] == [0, 1, 2, 3]
+    assert len(deciding._clients) <= 10
+
+
+@pytest.mark.parametrize(
+    ("pattern", "host", "expected"),
+    [
+        ("0:0:0:0:0:0:0:1", "::1", True),
+        ("10.9.9.9/8", "::ffff:10.0.0.1", True),
+        ("fe80::/10", "fe80::1%eth0", True),
+        ("::/0", "10.0.0.1", False),
+        ("localhost", "127.0.0.1", False),
+    ],
+)
+def test_hosts(pattern, host, expected):
+    assert matches_host(pattern, host) is expected
+
+
+@pytest.mark.parametrize("key", ["super.users", "allow.everyone.if.no.acl.found"])
+def test_an_invalid_setting_is_named(key):
+    with pytest.raises(ConfigError, match=key):
+        BrokerConfig({"authorizer.class.name": STANDARD_AUTHORIZER, key: "alice"})

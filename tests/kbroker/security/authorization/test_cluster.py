@@ -1,0 +1,107 @@
+"""A broker and a controller on different nodes."""
+
+from contextlib import suppress
+
+import pytest
+
+from kbroker.client.acls import creation_request
+from kbroker.controller_apis import controller_apis_of
+from kbroker.releases.release import NEWEST
+from kbroker.security.model.principal import ANONYMOUS
+from kbroker.security.model.serialization import encode_principal
+from kbroker.wire import codec, frame
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.envelope import EnvelopeRequest, EnvelopeResponse
+from kbroker.wire.schema import fields_of
+from tests.kbroker.node.several import brokers_of
+from tests.kbroker.security.authorization.rig import (
+    AUTHORIZING,
+    DENIED,
+    LOGIN_PORT,
+    acl,
+    add,
+    create,
+    log_in,
+    set_quota,
+)
+from tests.sim.broker import Client, ConnectionEnded
+from tests.sim.cluster import simulate
+
+
+def settings(node_id):
+    """Only the controller has an authorizer, so only a forwarded principal can be refused."""
+    keys = {**brokers_of(1)(node_id), **AUTHORIZING}
+    if node_id == 1:
+        listeners = f"CONTROLLER://node1:9093,IN://node1:{LOGIN_PORT}"
+        return {**keys, "listeners": listeners, "controller.listener.names": "CONTROLLER,IN"}
+    listeners = f"PLAINTEXT://node2:9092,IN://node2:{LOGIN_PORT}"
+    return {**keys, "listeners": listeners, "authorizer.class.name": ""}
+
+
+def test_the_controller_applies_the_rights_and_the_quota_of_the_client():
+    async def story(cluster):
+        await cluster.ready()
+        admin = Client(await cluster.here.open_stream("node2", 9092))
+        alice = await log_in(await cluster.here.open_stream("node2", LOGIN_PORT))
+        assert await create(alice, "t") == (DENIED, 0)
+        await add(admin, acl("CREATE", "*"))
+        await set_quota(admin, {"user": "alice", "client-id": "sim"}, controller_mutation_rate=0.01)
+        assert await create(alice, "t") == (0, 0)
+        assert (await create(alice, "u"))[0] == ErrorCode.THROTTLING_QUOTA_EXCEEDED
+
+    simulate(story, nodes=2, settings=settings)
+
+
+def test_only_a_broker_may_speak_for_another_principal():
+    async def story(cluster):
+        await cluster.ready()
+        alice = await log_in(await cluster.here.open_stream("node1", LOGIN_PORT))
+        inner = creation_request([acl("ALL")])
+        envelope = EnvelopeRequest(
+            request_data=frame.request_header(inner.API_KEY, 3, 0, "") + codec.encode(inner, 3),
+            request_principal=encode_principal(ANONYMOUS),
+            client_host_address=bytes(4),
+        )
+        refused = await alice.call(envelope, EnvelopeResponse, 0)
+        assert refused.error_code == ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+        broker = Client(await cluster.here.open_stream("node1", 9093))
+        for envelope.request_principal in (None, b"\0\1", b"\0\0\x7f"):
+            refused = await broker.call(envelope, EnvelopeResponse, 0)
+            assert refused.error_code == ErrorCode.PRINCIPAL_DESERIALIZATION_FAILURE
+        assert not cluster.node(1).image.kept.acls
+
+    simulate(story, nodes=2, settings=settings)
+
+
+def with_arrays(struct, version, depth):
+    """Build a message whose arrays have one element down to `depth`, and none below."""
+    made = struct()
+    for field in fields_of(struct):
+        if version not in field.versions:
+            continue
+        if depth and field.is_array and not isinstance(field.element, str):
+            setattr(made, field.name, [with_arrays(field.element, version, depth - 1)])
+        elif field.name in ("name", "topic", "topic_name"):
+            setattr(made, field.name, "__cluster_metadata")
+    return made
+
+
+@pytest.mark.slow
+def test_empty_arrays_never_stop_a_controller():
+    """CVE-2026-83525."""
+
+    async def story(cluster):
+        await cluster.ready()
+        for api in controller_apis_of(NEWEST):
+            for depth in range(3):
+                client = Client(await cluster.here.open_stream("node1", 9093))
+                with suppress(ConnectionEnded):
+                    await client.call(
+                        with_arrays(api.request, api.max_version, depth),
+                        api.response,
+                        api.max_version,
+                    )
+                assert cluster.node(1).is_running, api.name
+        assert await create(Client(await cluster.here.open_stream("node2", 9092)), "t") == (0, 0)
+
+    simulate(story, nodes=2, settings=settings)
