@@ -43,7 +43,7 @@ OURS = tuple(f"{ROOT}/{folder}/" for folder in ("kbroker", "wire", "storage", "c
 # Tasks that hold up nobody but themselves: a command's, and that in which a broker starts and ends.
 ALONE = tuple(
     f"{ROOT}/kbroker/{name}"
-    for name in ("client/", "commands/", "testing/", "control/node/agent.py")
+    for name in ("client/", "commands/", "testing/", "control/agent/agent.py")
 )
 # Events of sys.addaudithook.
 WAITING_EVENTS = frozenset(
@@ -76,7 +76,7 @@ MAY_WAIT = frozenset(
         # Trio looks up numbers at once, which waits for nothing, and names in a thread.
         "kbroker/network/transport.py:SocketNetwork.open_stream",
         # It binds the numeric address that it had before.
-        "kbroker/control/node/network.py:_Listener._bind",
+        "kbroker/control/agent/network.py:_Listener._bind",
     )
 )
 

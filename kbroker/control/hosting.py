@@ -16,11 +16,11 @@ from kbroker.local.cluster.layout import HOST
 from kbroker.local.inputs import TopicArgument, UserError, parse_topic
 from kbroker.node.errors import StartupError
 
+from .agent.agent import Agent
 from .errors import ControlError
 from .hub import Clock, Hub, Snapshot, ask_all
 from .link import CLOSED, Link, LinkClosed, plain_nursery, receive_exactly
 from .messages import HubAddress
-from .node.agent import Agent
 from .operations import perform
 from .operations.records import plant_seed
 from .seed import read_seed

@@ -24,9 +24,9 @@ if TYPE_CHECKING:
     from kbroker.client.connection import Connect
     from kbroker.network.transport import Stream
 
+    from .agent.files import Files
     from .link import Call
     from .messages import Fields
-    from .node.files import Files
 
 CALL_TIMEOUT_S: Final = 60.0
 SETTLE_S: Final = 30.0  # for a change to reach all nodes

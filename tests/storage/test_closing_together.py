@@ -9,7 +9,7 @@ from random import Random
 
 import pytest
 
-from kbroker.control.node.disk import ControlledDisk
+from kbroker.control.agent.disk import ControlledDisk
 from kbroker.log_dirs.store import LOGS_A_THREAD, LogStore
 from kbroker.storage import syncfs
 from kbroker.storage.checkpoints import has_clean_shutdown, read_leader_epochs

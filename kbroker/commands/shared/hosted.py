@@ -34,8 +34,8 @@ if TYPE_CHECKING:
 
     from starlette.types import ASGIApp
 
+    from kbroker.control.agent.agent import Agent
     from kbroker.control.hub import Hub
-    from kbroker.control.node.agent import Agent
     from kbroker.local.cluster.layout import Ports
     from kbroker.local.cluster.running import Task
     from kbroker.node.settings import BrokerSettings
