@@ -46,7 +46,7 @@ class Api:
     load: Callable[[], Handler]
     advertised_min_version: int
     is_advertised: bool  # listed in ApiVersions
-    rule: str  # who may send it: `module:function` in `kbroker.security.authorization`, OPEN or IN_HANDLER
+    rule: str  # who may send it: `module:function` in security/authorization, OPEN or IN_HANDLER
 
     @property
     def name(self) -> str:

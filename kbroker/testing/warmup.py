@@ -93,8 +93,9 @@ def for_security() -> None:
     with suppress(ImportError):  # the broker reports a missing extra
         for name in (
             *("local.secure.keys", "node.authentication", "node.users", "server.securing"),
-            *("authorization.authorizer", "authorization.rules", "controller.state.scram"),
-            *("authentication.tls.authority", "authentication.tls.server"),
+            *("security.authorization.authorizer", "security.authorization.rules"),
+            *("security.authentication.tls.authority", "security.authentication.tls.server"),
+            "controller.state.scram",
         ):
             import_module(f"kbroker.{name}")
 
