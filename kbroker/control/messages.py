@@ -1,7 +1,9 @@
-"""The messages between a hub and its agents or tests, on a loopback connection.
+"""The messages between tests, brokers and hubs: plain values in `marshal` format, after a length.
 
-The side that connects first sends the hub's secret, and nothing is decoded before that is checked.
-Then each message is a tuple of plain values in `marshal` format, after its length:
+A test and its broker's process exchange dicts on a socket pair (`kbroker/testing/child.py`).
+
+A hub is reached on a loopback port. The side that connects first sends the hub's secret, and
+nothing is decoded before that is checked. Then each message is a tuple:
 
     (CALL, id, name, arguments)    (RESULT, id, "", value)    (ERROR, id, class name, message)
 
@@ -12,9 +14,12 @@ from __future__ import annotations
 
 import marshal
 import struct
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
 from .errors import BY_NAME
+
+if TYPE_CHECKING:
+    import _socket
 
 CALL, RESULT, ERROR = range(3)
 LENGTH: Final = struct.Struct(">I")
@@ -32,7 +37,8 @@ class HubAddress(NamedTuple):
     secret: str
 
 
-def encode(message: Message) -> bytes:
+def encode(message: Message | Fields) -> bytes:
+    """Frame a message. Raises ValueError for other than built-in types, even their subclasses."""
     body = marshal.dumps(message)
     return LENGTH.pack(len(body)) + body
 
@@ -42,9 +48,27 @@ def decode(body: bytes | bytearray) -> Message:
     return message
 
 
+def receive(socket: _socket.socket) -> Any:
+    """Wait for the next message. Return None at EOF, even mid-message. Raises OSError."""
+    length = _receive_exactly(socket, LENGTH.size)
+    body = length and _receive_exactly(socket, *LENGTH.unpack(length))
+    return decode(body) if body else None
+
+
 def result_of(response: Message) -> Any:
     """Return the value of a response. Raises the ControlError that it carries, if any."""
     kind, _, name, value = response
     if kind == ERROR:
         raise BY_NAME[name](value)
     return value
+
+
+def _receive_exactly(socket: _socket.socket, count: int) -> bytes | None:
+    pieces = []
+    while count:
+        piece = socket.recv(count)
+        if not piece:
+            return None
+        pieces.append(piece)
+        count -= len(piece)
+    return b"".join(pieces)

@@ -29,6 +29,7 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
+from kbroker.control.messages import encode, receive
 from kbroker.local.inputs import UserError
 from kbroker.node.errors import BrokerStopped
 
@@ -38,9 +39,10 @@ from .serving import serving
 from .settings import settings_of
 
 if TYPE_CHECKING:
-    from kbroker.node.settings import BrokerSettings
+    from socket import socket
 
-    from .channel import Channel, Message
+    from kbroker.control.messages import Fields
+    from kbroker.node.settings import BrokerSettings
 
 OUTPUT = "output"  # file for the process's output, such as stack dumps
 # The keys with which a broker leaves files outside of its process's directory.
@@ -49,7 +51,7 @@ RECORDS_MAX = 1000
 TEXT_MAX = 10_000
 
 
-def serve(channel: Channel, request: Message, directory: str) -> None:
+def serve(channel: socket, request: Fields, directory: str) -> None:
     """Run the broker until it stops, then remove this process's `directory`."""
     if "is_to_keep" in request:
         keep(channel, directory)
@@ -70,7 +72,7 @@ def serve(channel: Channel, request: Message, directory: str) -> None:
 
 class _Work:
     def __init__(
-        self, channel: Channel, records: _Records, stop_timeout_s: float, directory: str
+        self, channel: socket, records: _Records, stop_timeout_s: float, directory: str
     ) -> None:
         self._directory = directory
         self._channel = channel
@@ -79,7 +81,7 @@ class _Work:
         self._lock = threading.Lock()
         self._is_up = False
 
-    def run(self, request: Message) -> tuple[str | None, str]:
+    def run(self, request: Fields) -> tuple[str | None, str]:
         """Run the broker. Return its failure message, if any, and a traceback for a kbroker bug."""
         try:
             _move(request, self._directory)
@@ -97,10 +99,10 @@ class _Work:
         shutil.rmtree(self._directory, ignore_errors=True)
         self.send({"failed": failed, "trace": trace})
 
-    def send(self, message: Message) -> None:
+    def send(self, message: Fields) -> None:
         # A failure report may race with the thread that sends responses.
         with self._lock, suppress(OSError):  # the test's process has exited
-            self._channel.send({**message, "log": self._records.take()})
+            self._channel.sendall(encode({**message, "log": self._records.take()}))
 
     async def _serve(
         self, settings: BrokerSettings, place: NodePlace | None, seed: str | None
@@ -108,7 +110,7 @@ class _Work:
         async with serving(settings, place, seed) as started:
             faulthandler.cancel_dump_traceback_later()
             self._is_up = True
-            self.send({"address": (started.host, started.port), "hub": started.hub})
+            self.send({"address": (started.host, started.port), "hub": tuple(started.hub)})
             gc.enable()
             # Use a thread, so that a stop request arrives even if the event loop hangs. Its own
             # limiter keeps it from using up one of the broker's threads.
@@ -122,12 +124,12 @@ class _Work:
 
     def _answer(self) -> None:
         with suppress(OSError):  # like EOF: the test's process exited with unread data
-            while self._channel.receive() is not None:
+            while receive(self._channel) is not None:
                 self.send({})
         faulthandler.dump_traceback_later(self._stop_timeout_s, exit=True, file=sys.stderr)
 
 
-def _move(request: Message, directory: str) -> None:
+def _move(request: Fields, directory: str) -> None:
     """Adopt the test's environment and working directory, which settings may refer to."""
     os.environ.clear()
     os.environ.update(request["environment"])
@@ -150,7 +152,7 @@ class _Records(logging.Handler):
         plain = {
             name: value
             for name, value in vars(record).items()
-            if value is None or isinstance(value, str | int | float)
+            if value is None or type(value) in (str, int, float, bool)
         }
         self._kept.append(
             plain

@@ -13,6 +13,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from kbroker.control.hosting import HubPort
+from kbroker.control.messages import encode, receive
 from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
 from kbroker.wire.uuids import random_uuid, uuid_text
@@ -21,20 +22,21 @@ from .kafka import STOP_TIMEOUT_S
 from .serving import run_hub
 
 if TYPE_CHECKING:
-    from .channel import Channel
+    from socket import socket
 
 POLL_S = 0.02
 
 
-def keep(channel: Channel, directory: str) -> None:
+def keep(channel: socket, directory: str) -> None:
     """Keep the directory until the channel closes, then remove it."""
     cluster_id = uuid_text(random_uuid(random.SystemRandom()))
     port = HubPort()
 
     def wait_for_end() -> None:
         with suppress(OSError):  # the test's process has gone
-            channel.send({"path": directory, "cluster_id": cluster_id, "hub": port.address})
-            while channel.receive() is not None:
+            hub = tuple(port.address)
+            channel.sendall(encode({"path": directory, "cluster_id": cluster_id, "hub": hub}))
+            while receive(channel) is not None:
                 pass
 
     run_hub(port, wait_for_end)

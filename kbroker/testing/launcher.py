@@ -18,9 +18,9 @@ import sys
 import threading
 from contextlib import suppress
 
+from kbroker.control.messages import Fields, encode, receive
 from kbroker.local.systems import why_unsupported
 
-from .channel import Channel
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed
 
 # A fallback: the child normally times out by itself and reports why.
@@ -178,9 +178,15 @@ class Link:
         self._socket = socket
         self._template = template
         socket.settimeout(TIMEOUT_S)
-        channel = Channel(socket.recv, socket.sendall)
-        self.send = channel.send
-        self.receive = channel.receive
+
+    def send(self, message: Fields) -> None:
+        """Send a message. Raises OSError if the other end is closed."""
+        self._socket.sendall(encode(message))
+
+    def receive(self) -> Fields | None:
+        """Return the next message, or None once the process and its files are gone."""
+        message: Fields | None = receive(self._socket)
+        return message
 
     def finish(self) -> None:
         """Tell the broker that no more requests follow, so that it stops."""

@@ -17,11 +17,13 @@ from .launcher import gone, launch, working_directory
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from .channel import Message
+    from kbroker.control.messages import Fields
+
     from .kafka import NodePlace
     from .launcher import Link
 
 _kill = os.kill  # captured before tests can patch it
+_plain = str.__str__  # a message cannot hold a subclass, such as a StrEnum
 _live: list[BrokerProcess] = []
 
 
@@ -31,7 +33,7 @@ def pass_on_logs() -> None:
         each.pass_on_log()
 
 
-def _where(temporary: str | None = None) -> Message:
+def _where(temporary: str | None = None) -> Fields:
     """Return the test's environment and working directory, optionally overriding TMPDIR."""
     environment = dict(os.environ) | ({} if temporary is None else {"TMPDIR": temporary})
     return {"environment": environment, "directory": working_directory()}
@@ -81,10 +83,10 @@ class BrokerProcess:
         """`place` is for a node of a cluster, and the path of a `seed` for a single broker."""
         self._request = {
             **_where(None if place is None else place.directory),
-            "topics": list(topics),
-            "settings": dict(settings),
+            "topics": list(map(_plain, topics)),
+            "settings": {_plain(key): _plain(value) for key, value in settings.items()},
             "seed": seed,
-            "place": None if place is None else place._asdict(),
+            "place": None if place is None else place._asdict() | {"hub": tuple(place.hub)},
             "start_timeout_s": START_TIMEOUT_S,
             "stop_timeout_s": STOP_TIMEOUT_S,
             "log_level": logging.getLogger("kbroker").getEffectiveLevel(),
@@ -93,7 +95,7 @@ class BrokerProcess:
         self._pid = 0
         self._is_paused = False
         self._lock = threading.Lock()
-        self._end: Message | None = None  # the process's final message
+        self._end: Fields | None = None  # the process's final message
         self._link: Link
 
     def begin(self) -> None:
@@ -173,11 +175,11 @@ class BrokerProcess:
                 return
         self.kill()
 
-    def _ask(self, message: Message) -> None:
+    def _ask(self, message: Fields) -> None:
         with suppress(OSError):  # it has exited, but its final message can still be read
             self._link.send(message)
 
-    def _receive(self) -> Message:
+    def _receive(self) -> Fields:
         """Return the next message, and emit its log records. Raises BrokerFailed on timeout."""
         try:
             message = self._link.receive()

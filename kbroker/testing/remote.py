@@ -12,10 +12,8 @@ from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
 from kbroker.control.errors import ControlError, InvalidArgument
-from kbroker.control.messages import CALL, LENGTH, PATIENCE_S, decode, encode, result_of
+from kbroker.control.messages import CALL, PATIENCE_S, encode, receive, result_of
 from kbroker.local.cluster.layout import HOST
-
-from .channel import read_exactly
 
 if TYPE_CHECKING:
     from kbroker.control.messages import Fields, HubAddress, Message
@@ -69,9 +67,8 @@ class Remote:
                 socket.connect((HOST, self._address.port))
                 socket.sendall(self._address.secret.encode())
             socket.sendall(request)
-            length = read_exactly(socket.recv, LENGTH.size)
-            body = length and read_exactly(socket.recv, *LENGTH.unpack(length))
-            if not body:
+            response: Message | None = receive(socket)
+            if response is None:
                 raise ConnectionError("it has ended")
         except BaseException:
             socket.close()  # which also cancels a wait
@@ -79,4 +76,4 @@ class Remote:
         idle.append(socket)
         if self._is_closed:
             self.close()
-        return decode(body)
+        return response

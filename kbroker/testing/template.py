@@ -22,11 +22,11 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from kbroker.control.messages import encode, receive
 from kbroker.local.secure import SECURE_DIR
 from kbroker.node.broker import temporary_root
 
 from . import warmup
-from .channel import Channel
 from .child import OUTPUT, serve
 from .kafka import STOP_TIMEOUT_S, cannot_start
 
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from types import FrameType
 
-    from .channel import Message
+    from kbroker.control.messages import Fields
 
 PARENT_CHECK_S = 1.0
 REQUEST_TIMEOUT_S = 10.0
@@ -48,12 +48,8 @@ class _Copy:
     """A forked broker process: the template's handle, and the fork's own job."""
 
     socket: socket.socket
-    request: Message
+    request: Fields
     directory: str
-
-    @property
-    def channel(self) -> Channel:
-        return Channel(self.socket.recv, self.socket.sendall)
 
     def end(self) -> None:
         """Stop the broker as if the test had closed the channel."""
@@ -68,7 +64,7 @@ def main() -> None:
     status = 0
     if work is not None:
         try:
-            serve(work.channel, work.request, work.directory)
+            serve(work.socket, work.request, work.directory)
         except BaseException:
             sys.excepthook(*sys.exc_info())  # to the output, which the template passes on
             status = 2
@@ -142,7 +138,7 @@ class _Template:
         """Fork a broker. Return its job in the fork, and None in the template."""
         asked.settimeout(REQUEST_TIMEOUT_S)
         try:
-            request = Channel(asked.recv, asked.sendall).receive()
+            request = receive(asked)
         except OSError:
             request = None
         if request is None:  # the requester is gone
@@ -171,9 +167,9 @@ class _Template:
         return copy
 
     def _refuse(self, asked: socket.socket, error: OSError) -> None:
-        message = {"failed": cannot_start(error), "trace": "", "log": []}
+        message: Fields = {"failed": cannot_start(error), "trace": "", "log": []}
         with suppress(OSError):
-            Channel(asked.recv, asked.sendall).send(message)
+            asked.sendall(encode(message))
         asked.close()
 
     def _forget(self) -> None:
@@ -198,10 +194,10 @@ class _Template:
     def _finish(self, copy: _Copy, status: int) -> None:
         """Close an exited fork's socket. If it crashed, report that and clean up first."""
         if status != 0:
-            message = {"failed": _why(status), "trace": _tail(copy.directory), "log": []}
+            message: Fields = {"failed": _why(status), "trace": _tail(copy.directory), "log": []}
             copy.socket.settimeout(REPORT_TIMEOUT_S)
             with suppress(OSError):
-                copy.channel.send(message)
+                copy.socket.sendall(encode(message))
         # Also after a clean exit: a thread may have written while the copy removed it.
         shutil.rmtree(copy.directory, ignore_errors=True)
         copy.socket.close()
@@ -225,7 +221,7 @@ class _Template:
         self._is_wanted = False
 
 
-def make_directory(request: Message) -> str:
+def make_directory(request: Fields) -> str:
     """Create a directory among the test's temporary files. Raises OSError on failure."""
     root = os.path.join(request["directory"] or "/", temporary_root(request["environment"]))
     directory = f"{root}/kbroker-{os.urandom(6).hex()}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import enum
 import gc
 import logging
 import os
@@ -133,6 +134,12 @@ def test_an_error_of_ours_comes_with_where_it_was(monkeypatch: pytest.MonkeyPatc
     with pytest.raises(BrokerFailed) as raised, broker(settings=odd):
         raise AssertionError("it has started")
     assert "Traceback" in raised.value.__notes__[0]
+
+
+def test_topics_and_settings_may_be_named_by_an_enum() -> None:
+    names = enum.StrEnum("Names", {"TOPIC": "orders", "KEY": "num.partitions"})
+    with broker([names.TOPIC], {names.KEY: 2}) as kafka:
+        kafka.wait.topic("orders", partitions=2)
 
 
 def test_an_error_of_the_test_is_the_one_that_is_raised(is_thread: bool) -> None:
