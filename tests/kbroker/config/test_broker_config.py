@@ -1,4 +1,4 @@
-"""BrokerConfig: values, errors, what is unknown or without effect, dynamic updates."""
+"""BrokerConfig: values, errors, unknown and unused keys, and dynamic updates."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def test_without_settings_every_key_has_its_default() -> None:
     assert not config.without_effect
 
 
-def test_settings_are_parsed() -> None:
+def test_settings_are_parsed_to_the_types_of_their_keys() -> None:
     config = BrokerConfig({"num.partitions": "3", "log.cleaner.min.cleanable.ratio": "0.25"})
     assert config.num_partitions == 3
     assert config.log_cleaner_min_cleanable_ratio == 0.25
@@ -141,7 +141,7 @@ def test_settings_are_parsed() -> None:
         ),
     ],
 )
-def test_a_setting_that_cannot_be_is_said_in_one_sentence(
+def test_an_invalid_broker_setting_is_rejected_with_the_expected_message(
     settings: dict[str, str], sentence: str
 ) -> None:
     with pytest.raises(ConfigError) as raised:
@@ -160,7 +160,9 @@ def test_a_setting_that_cannot_be_is_said_in_one_sentence(
         ),
     ],
 )
-def test_a_node_has_one_id(release: str, sentence: str) -> None:
+def test_different_values_for_node_id_and_broker_id_are_rejected(
+    release: str, sentence: str
+) -> None:
     with pytest.raises(ConfigError) as raised:
         BrokerConfig({"node.id": "1", "broker.id": "2", "kbroker.release": release})
     assert str(raised.value) == sentence
@@ -185,30 +187,32 @@ def test_a_node_has_one_id(release: str, sentence: str) -> None:
         ),
     ],
 )
-def test_what_a_start_as_4_4_refuses(settings: dict[str, str], sentence: str) -> None:
+def test_invalid_streams_group_settings_are_rejected_in_4_4_and_unknown_in_4_3(
+    settings: dict[str, str], sentence: str
+) -> None:
     with pytest.raises(ConfigError) as raised:
         BrokerConfig(settings)
     assert str(raised.value) == sentence
     assert BrokerConfig({**settings, "kbroker.release": "4.3"}).unknown == tuple(settings)
 
 
-def test_unknown_keys_are_named() -> None:
+def test_unknown_broker_config_keys_are_listed() -> None:
     config = BrokerConfig({"num.partitons": "3", "listener.name.x.ssl.key.password": "p"})
     assert config.unknown == ("num.partitons",)
 
 
-def test_keys_that_change_nothing_here_are_named_unless_they_say_the_default() -> None:
+def test_keys_without_effect_are_listed_unless_they_have_their_default_value() -> None:
     config = BrokerConfig({"num.io.threads": "3", "num.network.threads": "3"})
     assert config.without_effect == ("num.io.threads",)
 
 
 @pytest.mark.parametrize("key", ["node.id", "broker.id"])
-def test_node_id_and_broker_id_are_one(key: str) -> None:
+def test_setting_node_id_or_broker_id_sets_both(key: str) -> None:
     config = BrokerConfig({key: "7"})
     assert (config.node_id, config.broker_id) == (7, 7)
 
 
-def test_this_brokers_dynamic_values_go_before_the_clusters_and_the_files() -> None:
+def test_per_broker_dynamic_configs_override_cluster_defaults_and_static_configs() -> None:
     config = BrokerConfig({"log.segment.bytes": "2000000", "message.max.bytes": "100"})
     changed = config.update_dynamic(
         {"log.segment.bytes": "3000000", "message.max.bytes": "200"},
@@ -219,7 +223,7 @@ def test_this_brokers_dynamic_values_go_before_the_clusters_and_the_files() -> N
     assert config.message_max_bytes == 200
 
 
-def test_a_deleted_dynamic_value_gives_way_to_what_is_below() -> None:
+def test_deleting_a_dynamic_config_restores_the_static_value() -> None:
     config = BrokerConfig({"message.max.bytes": "100"})
     config.update_dynamic({}, {"message.max.bytes": "300"})
     assert config.message_max_bytes == 300
@@ -227,7 +231,7 @@ def test_a_deleted_dynamic_value_gives_way_to_what_is_below() -> None:
     assert config.message_max_bytes == 100
 
 
-def test_a_dynamic_value_wins_over_a_static_synonym_of_more_precedence() -> None:
+def test_a_dynamic_config_replaces_its_static_synonyms() -> None:
     config = BrokerConfig({"log.flush.scheduler.interval.ms": "5", "log.roll.hours": "1"})
     config.update_dynamic({"log.roll.ms": "7"}, {})
     assert config.log_roll_ms == 7
@@ -254,14 +258,14 @@ def test_an_invalid_dynamic_value_changes_nothing() -> None:
         ({"listener.name.x.max.connections": "many"}, "Not a number of type INT"),
     ],
 )
-def test_limits_of_connections_are_checked_at_start(
+def test_invalid_connection_limits_are_rejected_at_startup(
     settings: dict[str, str], sentence: str
 ) -> None:
     with pytest.raises(ConfigError, match=sentence):
         BrokerConfig(settings)
 
 
-def test_a_listener_has_its_own_value_or_everybodys() -> None:
+def test_a_listener_prefixed_config_overrides_the_broker_wide_value() -> None:
     config = BrokerConfig({"max.connections": "5", "listener.name.x.max.connections": "3"})
     assert config.for_listener("X", BrokerConfig.max_connections) == 3
     assert config.for_listener("Y", BrokerConfig.max_connections) == 5

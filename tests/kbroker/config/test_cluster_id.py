@@ -17,6 +17,6 @@ VOTERS = {"KAFKA_CFG_CONTROLLER_QUORUM_VOTERS": "1@a:9093,2@b:9093"}
         ({"KAFKA_KRAFT_CLUSTER_ID": "a", "CLUSTER_ID": "c"}, "c"),
     ],
 )
-def test_the_cluster_id_follows_the_container_images(environment, cluster_id):
+def test_the_cluster_id_is_read_from_the_variables_of_the_docker_images(environment, cluster_id):
     assert cluster_id_from(environment) == cluster_id
     assert not read_environment(environment).ignored

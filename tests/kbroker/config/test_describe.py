@@ -1,4 +1,4 @@
-"""Sources and synonyms, as Apache Kafka 4.3.0 answered them."""
+"""Config sources and synonyms, as Apache Kafka 4.3.0 reports them."""
 
 from __future__ import annotations
 
@@ -153,23 +153,25 @@ def described() -> dict[str, dict[str, str]]:
         ("metrics", "match =  DEFAULT_CONFIG LIST []"),
     ],
 )
-def test_an_entry_is_as_kafka_shows_it(what: str, expected: str) -> None:
+def test_a_described_config_has_kafkas_value_source_type_and_synonyms(
+    what: str, expected: str
+) -> None:
     name = expected.split(" ", 1)[0]
     assert described()[what][name] == expected
 
 
-def test_every_public_key_is_there_and_internal_ones_only_where_set() -> None:
+def test_describe_lists_every_public_key_and_internal_keys_only_if_set() -> None:
     entries = described()
     assert len(entries["topic"]) == 37
     assert "internal.segment.bytes" not in entries["topic"]
-    # 349 public ones, broker.id among them, our own key and a throttle.
+    # 349 public keys, broker.id, my.own.key and a throttle.
     assert len(entries["broker"]) == 352
     assert set(entries["cluster"]) == {"log.retention.ms", "min.insync.replicas"}
     topic = DynamicConfigs(BrokerConfig(), {(2, "t"): {"internal.segment.bytes": "9"}}).topic("t")
     assert "internal.segment.bytes" in {entry.name for entry in describe_topic(topic)}
 
 
-def test_internal_keys_of_a_group_are_there_where_the_group_or_the_broker_sets_them() -> None:
+def test_internal_group_keys_are_described_only_if_the_group_or_the_broker_sets_them() -> None:
     broker = BrokerConfig({"group.share.assignor.offload.enable": "false"})
     own = {"streams.num.warmup.replicas": "3"}
     group = DynamicConfigs(broker, {(32, "g"): own}).group("g")
@@ -180,6 +182,6 @@ def test_internal_keys_of_a_group_are_there_where_the_group_or_the_broker_sets_t
     }
 
 
-def test_only_what_is_wanted_is_described() -> None:
+def test_only_the_requested_config_keys_are_described() -> None:
     entries = list(describe_broker(BrokerConfig(), {"num.partitions", "nope"}))
     assert [entry.name for entry in entries] == ["num.partitions"]

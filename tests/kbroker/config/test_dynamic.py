@@ -18,7 +18,7 @@ def test_topics_without_overrides_share_one_configuration() -> None:
     assert configs.topic("a") is configs.topic("b")
 
 
-def test_a_topics_configuration_is_one_object_until_it_changes() -> None:
+def test_a_topic_config_object_is_reused_until_the_config_changes() -> None:
     values: Values = {(TOPIC, "t"): {"retention.ms": "5"}}
     configs = DynamicConfigs(BrokerConfig(), values)
     before = configs.topic("t")
@@ -29,11 +29,11 @@ def test_a_topics_configuration_is_one_object_until_it_changes() -> None:
     assert configs.topic("t").retention_ms == 6
 
 
-def test_a_recreated_topic_does_not_inherit() -> None:
+def test_a_recreated_topic_does_not_inherit_the_old_topics_config() -> None:
     values: Values = {(TOPIC, "t"): {"retention.ms": "5"}}
     configs = DynamicConfigs(BrokerConfig(), values)
     assert configs.topic("t").retention_ms == 5
-    del values[TOPIC, "t"]  # as the image does on deletion, without a word
+    del values[TOPIC, "t"]  # as the image does on deletion, without a notification
     assert configs.topic("t").retention_ms == 604_800_000
     values[TOPIC, "t"] = {"retention.ms": "7"}
     assert configs.topic("t").retention_ms == 7
@@ -50,14 +50,14 @@ def test_a_change_of_the_brokers_defaults_reaches_all_topics() -> None:
     assert configs.broker.log_retention_ms == 9
 
 
-def test_another_brokers_values_are_not_ours() -> None:
+def test_the_dynamic_configs_of_another_broker_are_not_applied() -> None:
     values: Values = {(BROKER, "2"): {"log.retention.ms": "9"}}
     configs = DynamicConfigs(BrokerConfig({"node.id": "1"}), values)
     configs.apply([(BROKER, "2")])
     assert configs.broker.log_retention_ms is None
 
 
-def test_listeners_hear_what_changed() -> None:
+def test_change_callbacks_receive_the_topics_and_keys_that_changed() -> None:
     values: Values = {}
     configs = DynamicConfigs(BrokerConfig(), values)
     topics: list[str | None] = []
@@ -77,13 +77,13 @@ def test_listeners_hear_what_changed() -> None:
     assert keys == [{"num.io.threads"}, {"log.segment.bytes"}]
 
 
-def test_values_that_this_version_refuses_leave_the_configuration_as_it_was() -> None:
+def test_an_invalid_dynamic_config_in_the_metadata_is_ignored() -> None:
     values: Values = {(BROKER, ""): {"log.segment.bytes": "1"}}
     configs = DynamicConfigs(BrokerConfig(), values)
     assert configs.broker.log_segment_bytes == 1 << 30
 
 
-def test_groups_follow_the_image() -> None:
+def test_group_configs_in_the_metadata_override_the_broker_defaults() -> None:
     values: Values = {(GROUP, "g"): {"consumer.session.timeout.ms": "50000"}}
     configs = DynamicConfigs(BrokerConfig({"group.consumer.heartbeat.interval.ms": "7000"}), values)
     assert configs.group("g").consumer_session_timeout_ms == 50_000
@@ -91,14 +91,16 @@ def test_groups_follow_the_image() -> None:
     assert configs.group("other").consumer_session_timeout_ms == 45_000
 
 
-def test_what_is_set_without_effect_is_told_once_a_key(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_dynamic_config_without_effect_is_logged_once_per_key(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
     values: Values = {(TOPIC, "old"): {"remote.log.copy.disable": "true", "retention.ms": "5"}}
     configs = DynamicConfigs(BrokerConfig(), values)
     values[TOPIC, "t"] = {
         "remote.log.copy.disable": "true",
         "remote.log.delete.on.disable": "true",
     }
-    values[TOPIC, "same"] = {"local.retention.ms": "-2"}  # as by default
+    values[TOPIC, "same"] = {"local.retention.ms": "-2"}  # the default value
     values[BROKER, ""] = {"num.io.threads": "5", "log.retention.ms": "5", "of.a.plugin": "x"}
     values[GROUP, "g"] = {"consumer.assignor.offload.enable": "false"}
     configs.apply(values)
@@ -111,14 +113,16 @@ def test_what_is_set_without_effect_is_told_once_a_key(caplog: pytest.LogCapture
     ]
 
 
-def test_values_of_a_kind_that_nobody_knows_are_told(caplog: pytest.LogCaptureFixture) -> None:
-    """As a newer Kafka may have written them."""
+def test_configs_of_an_unknown_resource_type_are_logged_as_having_no_effect(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    """A newer Kafka release may have written them."""
     DynamicConfigs(BrokerConfig(), {(64, "x"): {"remote.log.copy.disable": "true"}})
     assert caplog.messages == [
         "these keys have no effect (first set on resource x of type 64): remote.log.copy.disable"
     ]
 
 
-def test_a_topic_that_is_gone_is_told_nothing_of(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_config_change_for_a_deleted_topic_logs_nothing(caplog: pytest.LogCaptureFixture) -> None:
     DynamicConfigs(BrokerConfig(), {}).changed(TOPIC, "gone")
     assert not caplog.messages

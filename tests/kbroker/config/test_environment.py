@@ -1,4 +1,4 @@
-"""Settings in environment variables, and values that stand in files and variables."""
+"""Settings from environment variables, and values from config providers."""
 
 from __future__ import annotations
 
@@ -45,12 +45,14 @@ CLASSES = "org.apache.kafka.common.config.provider."
         ("kafka_log_retention_ms", "5", None, None),
     ],
 )
-def test_variables(variable: str, text: str, key: str | None, value: str | None) -> None:
+def test_environment_variables_map_to_config_keys_as_in_the_docker_images(
+    variable: str, text: str, key: str | None, value: str | None
+) -> None:
     found = read_environment({variable: text}).settings
     assert found == ({} if key is None else {key: value})
 
 
-def test_what_came_from_where_is_told() -> None:
+def test_the_environment_reports_the_variable_of_each_key_and_the_ignored_variables() -> None:
     found = read_environment({"KAFKA_NODE_ID": "1", "KAFKA_BROKERS": "a:1", "KAFKA_OPTS": ""})
     assert found.variables == {"node.id": "KAFKA_NODE_ID"}
     assert found.ignored == ("KAFKA_BROKERS",)
@@ -71,7 +73,7 @@ def test_what_came_from_where_is_told() -> None:
         ("KAFKA_CLUSTERS_0_BOOTSTRAPSERVERS", "KAFKA_CLUSTERS_0_BOOTSTRAPSERVERS"),
     ],
 )
-def test_a_variable_that_names_no_key_is_ignored_with_what_was_meant(
+def test_an_unknown_environment_variable_is_ignored_with_a_suggestion(
     variable: str, said: str
 ) -> None:
     found = read_environment({variable: "secret", "KAFKA_NODE_ID": "1"})
@@ -125,10 +127,10 @@ MAP = "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP"
         ({"KAFKA_NODE_ID": "1"}, None),
     ],
 )
-def test_listeners_are_derived_from_what_is_advertised(
+def test_unset_listeners_are_derived_from_the_advertised_listeners(
     variables: dict[str, str], listeners: str | None
 ) -> None:
-    """As the scripts of the images do before they start Kafka."""
+    """The scripts of the Docker images do this before they start Kafka."""
     found = read_environment(variables)
     assert found.listeners == listeners
     if listeners is None:
@@ -141,7 +143,7 @@ def test_listeners_are_derived_from_what_is_advertised(
         assert advertised[each.name].port == each.port
 
 
-def test_variables_are_replaced(tmp_path: Path) -> None:
+def test_file_and_env_config_providers_replace_variables(tmp_path: Path) -> None:
     (tmp_path / "values").write_text("parts=3")
     settings = {
         "config.providers": "f,e",
@@ -155,7 +157,7 @@ def test_variables_are_replaced(tmp_path: Path) -> None:
     assert found["broker.rack"] == "r1-${e:NONE}"
 
 
-def test_without_providers_a_variable_is_text() -> None:
+def test_without_config_providers_a_variable_is_left_as_text() -> None:
     assert resolve({"broker.rack": "${env:HOME}"}, {"HOME": "/"}) == {"broker.rack": "${env:HOME}"}
 
 
@@ -184,6 +186,8 @@ def test_without_providers_a_variable_is_text() -> None:
         ),
     ],
 )
-def test_a_provider_that_cannot_be_is_named(settings: dict[str, str], sentence: str) -> None:
+def test_an_unknown_or_failing_config_provider_is_a_config_error(
+    settings: dict[str, str], sentence: str
+) -> None:
     with pytest.raises(ConfigError, match=re.escape(sentence)):
         resolve(settings, {})

@@ -34,7 +34,7 @@ WITH_SYNONYMS = [(resource, key) for resource, key in ALL_KEYS if key.synonyms]
 
 
 @pytest.mark.parametrize("release", RELEASES.values(), ids=str)
-def test_the_keys_of_a_release_are_kafkas(release: Release) -> None:
+def test_each_release_has_the_same_config_keys_as_kafka(release: Release) -> None:
     known: Mapping[str, Mapping[str, Key[Value]]] = {
         "BROKER": broker_keys(release),
         "TOPIC": topic_keys(release),
@@ -48,7 +48,9 @@ def test_the_keys_of_a_release_are_kafkas(release: Release) -> None:
 
 @pytest.mark.parametrize("release", RELEASES.values(), ids=str)
 @pytest.mark.parametrize("resource", RESOURCES)
-def test_what_a_release_says_of_a_key_is_so(release: Release, resource: ConfiguredResource) -> None:
+def test_each_key_has_the_type_default_validator_and_synonyms_of_the_kafka_release(
+    release: Release, resource: ConfiguredResource
+) -> None:
     for name in release.keys(resource):
         key, theirs = KEYS[resource][name], release.key(resource, name)
         valid = None if key.validator is None else key.validator.text
@@ -65,7 +67,7 @@ def test_what_a_release_says_of_a_key_is_so(release: Release, resource: Configur
             assert tuple(each.name for each in key.synonyms) == theirs.synonyms, name
 
 
-def test_a_default_is_valid() -> None:
+def test_every_default_passes_its_keys_validator() -> None:
     checked = 0
     for _, key in ALL_KEYS:
         if key.validator is not None:
@@ -75,7 +77,7 @@ def test_a_default_is_valid() -> None:
 
 
 @pytest.mark.parametrize(("resource", "key"), WITH_DEFAULT, ids=lambda v: getattr(v, "name", v))
-def test_a_default_comes_back_from_its_text(resource: str, key: Key[Value]) -> None:
+def test_every_default_round_trips_through_its_text_form(resource: str, key: Key[Value]) -> None:
     text = text_of(key.default)
     assert text is not None
     assert key.parse(text) == key.default
@@ -90,19 +92,19 @@ def test_the_attribute_of_a_key_is_its_name_with_underscores() -> None:
 
 
 @pytest.mark.parametrize(("resource", "key"), WITH_SYNONYMS, ids=lambda v: getattr(v, "name", v))
-def test_synonyms_are_broker_keys(resource: str, key: Key[Value]) -> None:
+def test_every_synonym_is_a_broker_config_key(resource: str, key: Key[Value]) -> None:
     for synonym in key.synonyms:
         assert synonym.name in BROKER_KEYS
 
 
-def test_a_documentation_is_one_sentence_of_our_own() -> None:
+def test_every_key_with_an_effect_has_a_short_documentation_sentence() -> None:
     for _, key in ALL_KEYS:
         if key.has_effect:
             assert key.doc.endswith("."), key.name
             assert len(key.doc) < 120, key.name
 
 
-def test_repeated_entries_of_a_list_count_once() -> None:
+def test_duplicate_entries_of_a_list_config_are_dropped() -> None:
     assert TOPIC_KEYS["cleanup.policy"].parse("delete,compact, delete") == ("delete", "compact")
 
 
@@ -111,14 +113,14 @@ def test_an_empty_entry_of_a_list_is_refused() -> None:
         BROKER_KEYS["config.providers"].parse("a,,b")
 
 
-DIGITS = "9" * 5000  # more than int() takes
+DIGITS = "9" * 5000  # more digits than int() accepts
 
 
 @pytest.mark.parametrize(
     "text",
     [DIGITS, f"a:{DIGITS}", f"PLAINTEXT://a:{DIGITS}", f"1@a:{DIGITS}", f"by_duration:P{DIGITS}D"],
 )
-def test_numbers_of_any_length_are_read_or_refused(text: str) -> None:
+def test_a_number_of_5000_digits_is_parsed_or_rejected_for_every_key(text: str) -> None:
     for resource, key in ALL_KEYS:
         try:
             value = key.parse(text)

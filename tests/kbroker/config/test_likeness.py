@@ -1,4 +1,4 @@
-"""What is suggested to who wrote a key that no Kafka knows: the right one, or none."""
+"""Suggestions for an unknown config key: the intended key, or none."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from kbroker.config.names import is_known
 @pytest.mark.parametrize(
     ("name", "key"),
     [
-        # Letters.
+        # Typos.
         ("listenrs", "listeners"),
         ("lsteners", "listeners"),
         ("advertized.listeners", "advertised.listeners"),
@@ -40,26 +40,26 @@ from kbroker.config.names import is_known
         ("min.in.sync.replicas", "min.insync.replicas"),
         ("listeners.", "listeners"),
         ("topics.auto.create.enable", "auto.create.topics.enable"),
-        # A word too few.
+        # A missing word.
         ("auto.create.topics", "auto.create.topics.enable"),
         ("group.initial.rebalance.delay", "group.initial.rebalance.delay.ms"),
         ("inter.broker.listener", "inter.broker.listener.name"),
         ("retention.hours", "log.retention.hours"),
         ("network.threads", "num.network.threads"),
-        # Keys of topics, which brokers have under another name.
+        # Topic keys whose broker synonym has another name.
         ("retention.ms", "log.retention.ms"),
         ("segment.ms", "log.roll.ms"),
         ("max.message.bytes", "message.max.bytes"),
         ("delete.retention.ms", "log.cleaner.delete.retention.ms"),
     ],
 )
-def test_what_was_meant(name: str, key: str) -> None:
+def test_a_misspelled_key_gets_the_intended_key_as_its_suggestion(name: str, key: str) -> None:
     assert not is_known(name)
     assert is_known(key)
     assert nearest(name) == (key,)
 
 
-def test_what_is_cut_short_may_stand_for_several() -> None:
+def test_a_key_without_its_unit_gets_several_suggestions() -> None:
     units = ("bytes", "hours", "minutes", "ms")
     assert nearest("log.retention") == tuple(f"log.retention.{unit}" for unit in units)
     assert meant(nearest("log.roll")) == "did you mean log.roll.hours or log.roll.ms?"
@@ -69,24 +69,24 @@ def test_what_is_cut_short_may_stand_for_several() -> None:
 @pytest.mark.parametrize(
     "name",
     [
-        # Another word is another meaning.
+        # A different word changes the meaning.
         *("advertised.host", "fetch.min.bytes", "log.retention.days", "message.max.size"),
         *("tls.client.auth", "zookeeper.quorum", "min.isr", "data.dir", "create.topics"),
         *("sasl.protocol", "zookeeper.connect.timeout.ms"),
-        # Of clients, well written or not.
+        # Client keys, some of them misspelled.
         *("bootstrap.server", "boostrap.servers", "group.ids", "partiton.assignment.strategy"),
-        # Of other software, and of applications that have their variables beside these.
+        # Keys of other software, and variables of applications in the same environment.
         *("kafkastore.bootstrap.servers", "schema.registry.url", "offset.storage.topic"),
         *("dataDir", "clientPort", "clusters.0.bootstrapservers", "port.9092.tcp.addr"),
         *("broker", "brokers", "broker.list", "topic", "host", "password", "sasl.username"),
         *("service.port", "ssl.keystore.filename", "kraft.cluster.id", "my.setting", "x", ""),
     ],
 )
-def test_nothing_is_better_than_what_was_not_meant(name: str) -> None:
+def test_an_unrelated_key_gets_no_suggestion(name: str) -> None:
     assert nearest(name) == ()
 
 
 @pytest.mark.parametrize("name", sorted(CLIENT_KEYS))
-def test_a_key_of_clients_is_no_mistake_for_one_of_brokers(name: str) -> None:
+def test_a_client_config_key_gets_no_broker_key_as_a_suggestion(name: str) -> None:
     assert nearest(name) == ()
     assert name not in BROKER_KEYS

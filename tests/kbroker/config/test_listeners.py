@@ -1,4 +1,4 @@
-"""Listeners taken apart, and what cannot be one."""
+"""Parsing and validation of listeners."""
 
 from __future__ import annotations
 
@@ -27,7 +27,9 @@ from kbroker.config.listeners import Endpoint, advertised_listeners, client_list
         ),
     ],
 )
-def test_client_listeners(settings: dict[str, str], endpoints: list[tuple[str, str, int]]) -> None:
+def test_client_listeners_are_parsed_and_exclude_the_controller_listener(
+    settings: dict[str, str], endpoints: list[tuple[str, str, int]]
+) -> None:
     assert client_listeners(BrokerConfig(settings)) == tuple(
         Endpoint(name, "PLAINTEXT", host, port) for name, host, port in endpoints
     )
@@ -54,16 +56,18 @@ def test_client_listeners(settings: dict[str, str], endpoints: list[tuple[str, s
         ),
     ],
 )
-def test_a_listener_that_cannot_be_is_one_sentence(settings: dict[str, str], sentence: str) -> None:
+def test_invalid_listeners_are_rejected_with_an_explanation(
+    settings: dict[str, str], sentence: str
+) -> None:
     with pytest.raises(ConfigError, match=sentence.replace("(", r"\(")):
         client_listeners(BrokerConfig(settings))
 
 
-def test_nothing_advertised_means_the_address_that_was_dialled() -> None:
+def test_no_listener_is_advertised_explicitly_by_default() -> None:
     assert advertised_listeners(BrokerConfig()) == {}
 
 
-def test_advertised_listeners_by_name() -> None:
+def test_advertised_listeners_are_indexed_by_listener_name() -> None:
     config = BrokerConfig({"advertised.listeners": "PLAINTEXT://kafka.example:9000"})
     assert advertised_listeners(config)["PLAINTEXT"].port == 9000
 
@@ -79,6 +83,6 @@ def test_advertised_listeners_by_name() -> None:
         ),
     ],
 )
-def test_what_cannot_be_advertised(advertised: str, sentence: str) -> None:
+def test_invalid_advertised_listeners_are_rejected(advertised: str, sentence: str) -> None:
     with pytest.raises(ConfigError, match=sentence):
         advertised_listeners(BrokerConfig({"advertised.listeners": advertised}))

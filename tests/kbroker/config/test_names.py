@@ -1,4 +1,4 @@
-"""Keys that are not known: mistakes, older Kafkas', plugins'; the files of other releases."""
+"""Unknown keys (typos, removed keys, plugin keys) and the config files of other releases."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ transaction.state.log.min.isr=1
 log.retention.hours=168
 log.retention.check.interval.ms=300000
 """
-# The keys of the files that releases come with.
+# The keys in the server.properties files that ship with Kafka.
 OF_4 = (
     COMMON
     + """
@@ -83,7 +83,7 @@ broker.id.generation.enable=true
         ),
     ],
 )
-def test_the_files_of_other_releases_start(
+def test_the_server_properties_of_kafka_3_and_4_are_accepted(
     text: str, node_id: int, ignored: str, ends: str
 ) -> None:
     config = BrokerConfig(parse_properties(text.replace("\n", ends)))
@@ -152,9 +152,9 @@ def test_a_key_that_no_kafka_knows_is_an_error(settings: dict[str, str], sentenc
         {"rsm.config.bucket": "x"},
     ],
 )
-def test_what_plugins_read_is_let_through(settings: dict[str, str]) -> None:
+def test_config_keys_of_plugins_are_accepted(settings: dict[str, str]) -> None:
     check_names(BrokerConfig(settings))
 
 
-def test_where_everything_has_effect_nothing_is_said() -> None:
+def test_there_is_no_notice_if_every_setting_has_an_effect() -> None:
     assert notice(BrokerConfig({"num.partitions": "3"})) is None

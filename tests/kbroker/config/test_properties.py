@@ -44,13 +44,13 @@ def test_lines_are_read_as_java_reads_them(text: str, expected: dict[str, str]) 
     assert parse_properties(text) == expected
 
 
-def test_a_malformed_escape_is_named() -> None:
+def test_a_malformed_unicode_escape_is_rejected() -> None:
     with pytest.raises(ConfigError, match=r"Malformed \\uxxxx escape"):
         parse_properties("a=\\u12g4")
 
 
 def escaped(text: str, *, key: bool) -> str:
-    """As Properties.store writes it."""
+    """Escape text as Java's Properties.store does."""
     out = []
     for position, character in enumerate(text):
         if character in "=:#!\\" or (character == " " and (key or position == 0)):
@@ -66,7 +66,7 @@ def escaped(text: str, *, key: bool) -> str:
 
 
 @given(st.dictionaries(st.text(min_size=1), st.text()))
-def test_what_java_stores_is_what_we_read(properties: dict[str, str]) -> None:
+def test_properties_escaped_as_java_stores_them_are_parsed_back(properties: dict[str, str]) -> None:
     text = "\n".join(
         f"{escaped(key, key=True)}={escaped(value, key=False)}" for key, value in properties.items()
     )
@@ -74,7 +74,7 @@ def test_what_java_stores_is_what_we_read(properties: dict[str, str]) -> None:
 
 
 @given(st.text(alphabet="ab=:# !\\\n\r\tu0"))
-def test_any_text_is_properties_or_a_config_error(text: str) -> None:
+def test_arbitrary_text_parses_as_properties_or_raises_a_config_error(text: str) -> None:
     try:
         parse_properties(text)
     except ConfigError:
@@ -82,18 +82,18 @@ def test_any_text_is_properties_or_a_config_error(text: str) -> None:
 
 
 @given(st.dictionaries(st.text(), st.text()))
-def test_what_is_written_is_read(properties: dict[str, str]) -> None:
+def test_written_properties_are_ascii_and_round_trip(properties: dict[str, str]) -> None:
     text = properties_text(properties)
     assert text.isascii()
     assert parse_properties(text) == properties
 
 
-def test_a_file_that_cannot_be_read_is_one_sentence(tmp_path: Path) -> None:
+def test_a_missing_properties_file_raises_a_config_error(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"Cannot read .*nope: No such file or directory\."):
         load_properties(str(tmp_path / "nope"))
 
 
-def test_a_file_is_read_as_latin_1_whatever_its_line_ends(tmp_path: Path) -> None:
+def test_a_properties_file_is_read_as_latin_1_with_any_line_endings(tmp_path: Path) -> None:
     file = tmp_path / "server.properties"
     file.write_bytes(b"# caf\xe9\r\na=\xe9\\u20ac\r\nb=1,\\\r\n  2\rc=3")
     assert load_properties(str(file)) == {"a": "\xe9\u20ac", "b": "1,2", "c": "3"}

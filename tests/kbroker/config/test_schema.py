@@ -1,4 +1,4 @@
-"""What a controller lets be stored, with the codes and sentences of Apache Kafka 4.3.0."""
+"""Config validation at the controller, with the errors of Apache Kafka 4.3.0."""
 
 from __future__ import annotations
 
@@ -28,7 +28,9 @@ TOPIC, BROKER, METRICS, GROUP = 2, 4, 16, 32
         (METRICS, "m", {"interval.ms": "1000", "metrics": "a,b", "match": "client_id=x.*"}),
     ],
 )
-def test_valid_values_pass(resource_type: int, name: str, values: dict[str, str]) -> None:
+def test_valid_topic_broker_group_and_metrics_configs_are_accepted(
+    resource_type: int, name: str, values: dict[str, str]
+) -> None:
     assert ConfigSchema(BrokerConfig()).check(resource_type, name, values) is None
 
 
@@ -200,7 +202,7 @@ def test_valid_values_pass(resource_type: int, name: str, values: dict[str, str]
         (99, "x", {}, REQUEST, "Unknown resource type 99"),
     ],
 )
-def test_invalid_values_are_refused_in_kafkas_words(
+def test_invalid_configs_are_rejected_with_kafkas_error_codes_and_messages(
     resource_type: int, name: str, values: dict[str, str], code: ErrorCode, message: str
 ) -> None:
     problem = ConfigSchema(BrokerConfig()).check(resource_type, name, values)
@@ -218,11 +220,11 @@ def test_invalid_values_are_refused_in_kafkas_words(
         (99, "x", False),
     ],
 )
-def test_only_lists_can_be_appended_to(resource_type: int, key: str, is_list: bool) -> None:
+def test_only_list_configs_can_be_appended_to(resource_type: int, key: str, is_list: bool) -> None:
     assert ConfigSchema(BrokerConfig()).is_list(resource_type, key) is is_list
 
 
-def test_a_brokers_values_are_judged_with_the_properties_file_beneath() -> None:
+def test_dynamic_broker_configs_are_validated_on_top_of_the_static_config() -> None:
     schema = ConfigSchema(BrokerConfig({"log.retention.hours": "1"}))
     assert schema.check(BROKER, "", {"log.retention.ms": "1"}) is None
 
@@ -235,7 +237,7 @@ def test_the_overrides_of_a_new_topic_are_shown_as_they_were_given() -> None:
     assert list(shown) == sorted(shown)
 
 
-def test_a_new_topic_shows_what_the_broker_has_by_then() -> None:
+def test_a_new_topic_reports_the_current_dynamic_broker_defaults() -> None:
     broker = BrokerConfig()
     schema = ConfigSchema(broker)
     for defaults in ({}, {"log.retention.ms": "7", "log.flush.interval.ms": "8"}, {}):
@@ -251,7 +253,7 @@ def test_a_new_topic_shows_what_the_broker_has_by_then() -> None:
 
 
 @pytest.mark.parametrize("pattern", ["(?<n>a)", r"\p{Alpha}+", "a++"])
-def test_a_pattern_of_java_is_taken(pattern: str) -> None:
+def test_a_client_metrics_pattern_in_java_regex_syntax_is_accepted(pattern: str) -> None:
     values = {"match": f"client_id={pattern}"}
     assert ConfigSchema(BrokerConfig()).check(METRICS, "m", values) is None
 
@@ -366,7 +368,7 @@ FROM_4_4 = [
         ),
     ],
 )
-def test_kafka_4_3_names_the_brokers_key_that_bounds_a_groups(
+def test_as_kafka_4_3_a_group_config_error_names_the_broker_key_that_bounds_it(
     key: str, text: str, problem: str
 ) -> None:
     schema = ConfigSchema(BrokerConfig({"kbroker.release": "4.3"}))
@@ -375,7 +377,7 @@ def test_kafka_4_3_names_the_brokers_key_that_bounds_a_groups(
 
 
 @pytest.mark.parametrize(("resource_type", "name", "values", "code", "message"), FROM_4_4)
-def test_what_kafka_4_4_refuses(
+def test_validations_added_in_kafka_4_4_do_not_apply_as_kafka_4_3(
     resource_type: int, name: str, values: dict[str, str], code: ErrorCode, message: str
 ) -> None:
     if message == "duplicated":
@@ -403,6 +405,6 @@ def test_what_kafka_4_4_refuses(
         {"streams.rack.aware.assignment.tags": ""},
     ],
 )
-def test_what_kafka_4_4_takes(values: dict[str, str]) -> None:
+def test_group_configs_at_the_bounds_of_kafka_4_4_are_accepted(values: dict[str, str]) -> None:
     schema = ConfigSchema(BrokerConfig({}))
     assert schema.check(GROUP, "g", values) is None

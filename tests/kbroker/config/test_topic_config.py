@@ -35,7 +35,7 @@ def test_a_topic_takes_its_default_from_the_broker(
     assert TopicConfig({}, BrokerConfig(broker)).resolve(TOPIC_KEYS[key]) == value
 
 
-def test_an_override_goes_before_the_broker() -> None:
+def test_a_topic_override_takes_precedence_over_the_broker_config() -> None:
     broker = BrokerConfig({"log.retention.hours": "2"})
     assert TopicConfig({"retention.ms": "5"}, broker).retention_ms == 5
 
@@ -46,7 +46,7 @@ def test_a_broker_without_settings_gives_kafkas_topic_defaults(key: str) -> None
 
 
 @pytest.mark.parametrize("key", [k for k, v in TOPIC_KEYS.items() if v.synonyms])
-def test_every_synonym_reaches_its_topic_key(key: str) -> None:
+def test_every_broker_synonym_sets_the_default_of_its_topic_key(key: str) -> None:
     for synonym in TOPIC_KEYS[key].synonyms:
         other = {"STRING": "LogAppendTime", "LIST": "compact", "BOOLEAN": "true", "DOUBLE": "0.25"}
         text = other.get(BROKER_KEYS[synonym.name].type.name, "5000000")
@@ -60,11 +60,11 @@ def test_every_synonym_reaches_its_topic_key(key: str) -> None:
         assert text_of(value) == expected
 
 
-def test_the_log_settings_of_a_topic_without_overrides_are_the_logs_own_defaults() -> None:
+def test_a_topic_without_overrides_has_the_default_log_config() -> None:
     assert log_config(TopicConfig({}, BrokerConfig())) == LogConfig()
 
 
-def test_log_settings_follow_the_overrides() -> None:
+def test_topic_overrides_are_applied_to_the_log_config() -> None:
     overrides = {
         "cleanup.policy": "compact,delete",
         "internal.segment.bytes": "500",

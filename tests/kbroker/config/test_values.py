@@ -1,4 +1,4 @@
-"""Text to value and back, by Java's rules; the sentences of what cannot be."""
+"""Parsing and printing of config values by Java's rules, and the error messages."""
 
 from __future__ import annotations
 
@@ -39,7 +39,9 @@ INT64 = st.integers(-(1 << 63), (1 << 63) - 1)
         (ConfigType.PASSWORD, "secret", "secret"),
     ],
 )
-def test_text_is_read_as_java_reads_it(config_type: ConfigType, text: str, value: object) -> None:
+def test_config_values_are_parsed_as_java_parses_them(
+    config_type: ConfigType, text: str, value: object
+) -> None:
     assert parse("k", config_type, text) == value
 
 
@@ -76,7 +78,7 @@ def test_text_is_read_as_java_reads_it(config_type: ConfigType, text: str, value
         ),
     ],
 )
-def test_what_cannot_be_read_is_said_in_kafkas_words(
+def test_an_unparseable_value_is_rejected_with_kafkas_message(
     config_type: ConfigType, text: str, sentence: str
 ) -> None:
     with pytest.raises(ConfigError) as raised:
@@ -116,14 +118,14 @@ def test_a_printed_long_reads_back(value: int) -> None:
 
 
 @pytest.mark.parametrize("digits", ["9" * 5000, "-" + "9" * 5000])
-def test_a_number_longer_than_python_reads_is_none(digits: str) -> None:
+def test_an_integer_of_5000_digits_is_rejected_as_not_a_number(digits: str) -> None:
     for config_type in (ConfigType.SHORT, ConfigType.INT, ConfigType.LONG):
         with pytest.raises(ConfigError, match="Not a number of type"):
             parse("k", config_type, digits)
 
 
 @given(st.text())
-def test_any_text_is_a_value_or_a_config_error(text: str) -> None:
+def test_arbitrary_text_parses_as_a_value_or_raises_a_config_error(text: str) -> None:
     for config_type in ConfigType:
         with suppress(ConfigError):
             parse("k", config_type, text)

@@ -1,4 +1,4 @@
-"""What `clock.advance` moves, and what it leaves alone."""
+"""The timers that `clock.advance` moves, and those that it does not."""
 
 import subprocess
 import sys
@@ -30,7 +30,7 @@ def keyed(*pairs):
 
 
 @pytest.mark.kafka(topics=["t:1:segment.ms=86400000,message.timestamp.before.max.ms=600000"])
-def test_each_record_ages_from_when_it_was_written(kafka, clients):
+def test_retention_counts_from_the_advanced_clock_at_the_time_a_record_was_written(kafka, clients):
     producer = clients.producer()
     kafka.clock.advance(100 * DAY)
     assert send(producer, "t", b"old") is None
@@ -49,7 +49,7 @@ def test_each_record_ages_from_when_it_was_written(kafka, clients):
 
 
 @pytest.mark.kafka(topics=["t:1:segment.ms=86400000000"])
-def test_a_segment_lives_as_long_as_its_newest_record(kafka):
+def test_a_segment_is_retained_until_its_newest_record_expires(kafka):
     for value in (b"old", b"new"):
         kafka.produce("t", [value])
         kafka.clock.advance(4 * DAY)
@@ -57,7 +57,7 @@ def test_a_segment_lives_as_long_as_its_newest_record(kafka):
 
 
 @pytest.mark.kafka(topics=["t:1:cleanup.policy=compact", "plain"])
-def test_compaction_now_and_the_end_of_tombstones(kafka, clients):
+def test_compact_cleans_a_topic_at_once_and_tombstones_expire_as_the_clock_advances(kafka, clients):
     kafka.produce("t", keyed(("a", "1"), ("b", "1"), ("b", None), ("a", "2")))
     kafka.clock.advance(2 * DAY)
     assert len(kafka.records("t")) == 4
@@ -72,7 +72,7 @@ def test_compaction_now_and_the_end_of_tombstones(kafka, clients):
         kafka.compact("plain")
 
 
-def test_compaction_lags(kafka):
+def test_advancing_the_clock_counts_toward_min_and_max_compaction_lag(kafka):
     compact = "1:cleanup.policy=compact,min.cleanable.dirty.ratio=1"
     kafka.create_topics(
         [f"{lag}:{compact},{lag}.compaction.lag.ms=3600000" for lag in ("min", "max")]
@@ -85,7 +85,7 @@ def test_compaction_lags(kafka):
         assert values(kafka, "min") == values(kafka, "max") == expected
 
 
-def test_a_transaction_times_out_and_its_id_expires(kafka, clients):
+def test_advancing_the_clock_aborts_an_open_transaction_and_expires_its_id(kafka, clients):
     kafka.clock.advance(DAY)
     producer = clients.producer(transactional_id="x", transaction_timeout_ms=600_000)
     producer.init_transactions(TIMEOUT_S)
@@ -104,7 +104,7 @@ def test_a_transaction_times_out_and_its_id_expires(kafka, clients):
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-def test_a_silent_producer_is_forgotten(kafka, clients, restarts):
+def test_advancing_the_clock_expires_the_state_of_an_idle_producer(kafka, clients, restarts):
     silent, active = (clients.producer(enable_idempotence=True) for _ in range(2))
     for producer in (silent, active):
         assert send(producer, "t", b"v", partition=0) is None
@@ -117,7 +117,9 @@ def test_a_silent_producer_is_forgotten(kafka, clients, restarts):
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
 @pytest.mark.slow
-def test_only_members_that_are_gone_expire_and_offsets_after_them(kafka, clients, protocol):
+def test_advancing_the_clock_expires_only_dead_members_and_later_the_groups_offsets(
+    kafka, clients, protocol
+):
     config = clients.consumer_config("g", client_id="gone", group_protocol=protocol)
     with clients.consuming("g", "t", client_id="alive", group_protocol=protocol):
         with subprocess.Popen([sys.executable, "-c", MEMBER.format(config=config)]) as process:
@@ -137,7 +139,7 @@ def test_only_members_that_are_gone_expire_and_offsets_after_them(kafka, clients
     assert kafka.groups() == {}
 
 
-def test_a_live_member_that_has_to_reconnect_is_not_evicted(kafka, clients):
+def test_advancing_the_clock_does_not_evict_a_live_member_that_has_to_reconnect(kafka, clients):
     clients.consume("g", "t")
     kafka.wait.group("g", members=1)
     members = kafka.groups()["g"].members

@@ -25,7 +25,7 @@ def partitions(node):
     return sorted(topic.partitions, key=lambda each: each.partition_index)
 
 
-def test_a_count_holds_across_nodes_and_replication_is_spared(kafka, clients):
+def test_a_fault_count_is_shared_by_all_nodes_and_replica_fetches_are_exempt(kafka, clients):
     fetches = kafka.faults.add(api="Fetch", disconnect="before")
     kafka.faults.add(api="Produce", error="INVALID_RECORD", count=2)
     producer = clients.producer()
@@ -37,7 +37,7 @@ def test_a_count_holds_across_nodes_and_replication_is_spared(kafka, clients):
     assert sorted(each.node for each in kafka.requests(api="Produce")) == [1, 2, 3]
 
 
-def test_clients_follow_moves_and_the_clock_disturbs_neither_nodes_nor_members(kafka, clients):
+def test_clients_follow_leader_and_coordinator_moves_and_survive_a_clock_advance(kafka, clients):
     producer = clients.producer()
     seen = clients.consume("g", "t")
     assert send(producer, "t", b"a", partition=0) is None
@@ -60,7 +60,7 @@ def test_clients_follow_moves_and_the_clock_disturbs_neither_nodes_nor_members(k
     assert seen == [b"a", b"b"]
 
 
-def test_restore_and_reset_bring_all_nodes_back(kafka, clients):
+def test_restore_and_reset_restart_killed_and_paused_nodes(kafka, clients):
     kafka.produce("t", [{"value": b"a", "partition": index} for index in range(3)])
     saved = kafka.snapshot()
     kafka.produce("t", [b"b"])
@@ -114,7 +114,7 @@ def test_a_transaction_times_out_at_its_new_coordinator(kafka, clients):
 
 @pytest.mark.full
 @pytest.mark.kafka(topics=["t:1:cleanup.policy=compact"])
-def test_all_replicas_are_compacted_and_a_full_leader_gives_way(kafka, clients):
+def test_compaction_covers_all_replicas_and_a_leader_with_a_full_disk_is_replaced(kafka, clients):
     kafka.move_leader("t", to=1)
     kafka.produce("t", [{"key": "k", "value": value} for value in "ab"])
     kafka.compact("t")

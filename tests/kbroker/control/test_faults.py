@@ -1,4 +1,4 @@
-"""Fault rules on a single broker, as stock clients feel them."""
+"""Fault rules on a single broker, as stock clients see them."""
 
 import socket
 import time
@@ -26,7 +26,7 @@ pytestmark = pytest.mark.kafka(
 )
 
 
-def test_rules_hit_only_what_they_match_and_one_after_the_other(kafka, clients):
+def test_fault_rules_apply_in_order_and_only_to_matching_requests(kafka, clients):
     match = {"api": "Produce", "topic": "t", "client_id": "mine", "count": 1}
     first = kafka.faults.add(**match, error="MESSAGE_TOO_LARGE")
     second = kafka.faults.add(**match, error="INVALID_RECORD")
@@ -54,7 +54,7 @@ def test_an_error_for_one_partition_leaves_the_rest_of_a_produce_served(kafka):
     assert [each.partition for each in kafka.records("t")] == [1]
 
 
-def test_the_other_parts_of_offset_requests_are_served(kafka, clients):
+def test_a_fault_for_one_partition_leaves_the_rest_of_an_offset_request_served(kafka, clients):
     consumer = Consumer(clients.consumer_config("g"))
     clients.callback(consumer.close)
     offsets = [TopicPartition("t", index, 5) for index in range(3)]
@@ -73,7 +73,7 @@ def test_the_other_parts_of_offset_requests_are_served(kafka, clients):
     assert kafka.groups()["g"].offsets == {("t", 2): 5}
 
 
-def test_the_other_topics_of_admin_requests_are_served(kafka, clients):
+def test_a_fault_for_one_topic_leaves_the_rest_of_an_admin_request_served(kafka, clients):
     admin = AdminClient(clients.config())
     kafka.faults.add(api="CreateTopics", topic="bad", error="POLICY_VIOLATION")
     kafka.faults.add(api="Metadata", topic="u", error="TOPIC_AUTHORIZATION_FAILED")
@@ -90,7 +90,7 @@ def test_the_other_topics_of_admin_requests_are_served(kafka, clients):
     assert [topics["t"].partitions[index].leader for index in range(3)] == [1, -1, 1]
 
 
-def test_a_consumer_reads_the_partitions_that_have_no_error(kafka, clients):
+def test_a_fetch_fault_for_one_partition_does_not_block_the_other_partitions(kafka, clients):
     kafka.produce("t", [{"value": b"0", "partition": 0}, {"value": b"1", "partition": 1}])
     with kafka.faults.add(api="Fetch", partition=0, error="OFFSET_NOT_AVAILABLE") as rule:
         seen = clients.consume("g", "t")
@@ -103,7 +103,7 @@ def test_a_consumer_reads_the_partitions_that_have_no_error(kafka, clients):
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")  # from the import of kafka-python
-def test_an_error_reaches_a_partition_that_only_the_fetch_session_names(kafka, clients):
+def test_a_fetch_fault_applies_to_a_partition_that_an_incremental_fetch_omits(kafka, clients):
     from kafka import KafkaConsumer
     from kafka import TopicPartition as Partition
     from kafka.errors import TopicAuthorizationFailedError
@@ -123,14 +123,16 @@ def test_an_error_reaches_a_partition_that_only_the_fetch_session_names(kafka, c
     ("when", "is_idempotent", "copies"),
     [("before", False, 1), ("after", False, 2), ("after", True, 1)],
 )
-def test_a_retry_after_a_disconnect(kafka, clients, when, is_idempotent, copies):
+def test_a_retry_after_a_disconnect_duplicates_only_a_written_non_idempotent_record(
+    kafka, clients, when, is_idempotent, copies
+):
     kafka.faults.add(api="Produce", disconnect=when, count=1)
     assert send(clients.producer(enable_idempotence=is_idempotent), "u", b"v") is None
     assert values(kafka, "u") == [b"v"] * copies
     assert [each.outcome for each in kafka.requests(api="Produce")] == ["disconnected", "done"]
 
 
-def test_delayed_requests_keep_their_records_and_their_order(kafka, clients):
+def test_delayed_produce_requests_are_appended_completely_and_in_order(kafka, clients):
     kafka.faults.add(api="Produce", delay=0.02)
     producer = clients.producer(batch_num_messages=1)
     sent = [b"%d" % number for number in range(10)]
@@ -142,7 +144,7 @@ def test_delayed_requests_keep_their_records_and_their_order(kafka, clients):
     assert values(kafka, "u") == sent
 
 
-def test_a_request_without_a_response_is_not_carried_out(kafka, clients):
+def test_a_no_response_fault_drops_the_produce_request_without_appending(kafka, clients):
     rule = kafka.faults.add(api="Produce", no_response=True)
     producer = clients.producer()
     producer.produce("u", b"v")
@@ -153,7 +155,7 @@ def test_a_request_without_a_response_is_not_carried_out(kafka, clients):
     producer.purge()
 
 
-def test_connections_are_refused_but_operations_work(kafka, clients):
+def test_control_operations_work_while_client_connections_are_refused(kafka, clients):
     producer = clients.producer()
     assert send(producer, "u", b"before") is None
     with kafka.faults.refuse_connections():
@@ -190,7 +192,7 @@ def test_a_paused_broker_responds_when_it_is_resumed(kafka, clients):
 
 
 @pytest.mark.parametrize("protocol", ["classic", "consumer"])
-def test_an_evicted_member_is_told_so_and_joins_again(kafka, clients, protocol):
+def test_an_evicted_member_gets_unknown_member_id_and_rejoins(kafka, clients, protocol):
     for name in ("stays", "goes"):
         clients.consume("g", "t", client_id=name, group_protocol=protocol)
     kafka.wait.group("g", members=2)
@@ -200,7 +202,7 @@ def test_an_evicted_member_is_told_so_and_joins_again(kafka, clients, protocol):
     assert told == {"goes"}
 
 
-def test_the_same_seed_hits_the_same_requests():
+def test_a_fault_with_a_probability_hits_the_same_requests_for_the_same_seed():
     def hits(seed):
         rule = Rules().add(Rule(REQUEST, Filter()), probability=0.25, seed=seed)
         return [rule.take() for _ in range(400)]
@@ -209,7 +211,7 @@ def test_the_same_seed_hits_the_same_requests():
     assert 70 < sum(hits(1)) < 130
 
 
-def test_rules_are_bounded_and_only_inactive_ones_give_way():
+def test_at_the_limit_of_fault_rules_a_new_rule_replaces_only_an_inactive_one():
     rules = Rules()
     added = [rules.add(Rule(REQUEST, Filter()), count=1) for _ in range(RULES_MAX)]
     with pytest.raises(ControlError, match="active rules already"):
@@ -219,7 +221,7 @@ def test_rules_are_bounded_and_only_inactive_ones_give_way():
     assert len(rules.active()) == len(rules.by_id) == RULES_MAX
 
 
-def test_a_wrong_rule_is_explained_and_changes_nothing(kafka, clients):
+def test_an_invalid_fault_rule_is_rejected_with_an_explanation_and_has_no_effect(kafka, clients):
     for fields, sentence in [
         ({"api": "produse", "disconnect": "before"}, "Did you mean Produce"),
         ({"error": "NotEnoughReplicas"}, r"Did you mean NOT_ENOUGH_REPLICAS\?"),

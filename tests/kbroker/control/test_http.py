@@ -64,13 +64,13 @@ def values():
     return [each["value"] for each in http("/v1/records", {"topic": "t"})[1]["records"]]
 
 
-def test_text_and_bytes_come_back_as_they_were_sent(served):
+def test_text_binary_and_null_values_round_trip_over_http(served):
     sent = ["é", {"base64": "/w=="}, None]
     assert http("/v1/produce", {"topic": "t", "records": sent}) == (200, {})
     assert values() == ["seeded", *sent]
 
 
-def test_a_request_that_a_guard_refuses_changes_nothing(served):
+def test_a_request_with_a_bad_token_host_origin_or_size_is_refused_and_writes_nothing(served):
     body = json.dumps({"topic": "t", "records": ["v"]}).encode()
     for status, headers in [
         (401, {"Authorization": ""}),
@@ -87,7 +87,7 @@ def test_a_request_that_a_guard_refuses_changes_nothing(served):
     assert http("/v1/produce", body, Origin=os.environ[URL_VARIABLE])[0] == 200
 
 
-def test_mistakes_have_a_status_and_a_sentence(served):
+def test_an_invalid_control_request_gets_an_http_error_status_and_a_message(served):
     for path, body, status, sentence in [
         ("/v1/fault/add", None, 404, "Did you mean /v1/faults/add?"),
         ("/v1/plant", {"seed": "file"}, 404, "Unknown path"),
@@ -111,7 +111,7 @@ def test_openapi_describes_every_operation(served):
     assert (schema["required"], schema["properties"]["lag"]["type"]) == (["group"], "integer")
 
 
-def test_the_commands(served, kbroker, monkeypatch):
+def test_the_control_and_wait_commands_operate_a_served_broker(served, kbroker, monkeypatch):
     kbroker("control snapshot --name saved")
     rule = kbroker("control faults add --api Fetch --error TOPIC_AUTHORIZATION_FAILED --count 1")
     assert "TOPIC_AUTHORIZATION_FAILED" in kbroker(
@@ -133,7 +133,7 @@ def test_the_commands(served, kbroker, monkeypatch):
     assert f"{URL_VARIABLE} is not set" in kbroker("control reset", status=1)
 
 
-def test_an_address_that_is_taken_or_not_loopback_is_refused(kbroker):
+def test_a_control_address_that_is_in_use_or_not_loopback_is_refused(kbroker):
     with pytest.raises(UserError, match="only a loopback address"):
         loopback_address("0.0.0.0:1", "--control")
     with socket.create_server(("127.0.0.1", 0)) as taken:
@@ -141,7 +141,7 @@ def test_an_address_that_is_taken_or_not_loopback_is_refused(kbroker):
         assert "Address already in use" in kbroker(line, status=1)
 
 
-def test_without_the_options_nothing_of_this_is_imported():
+def test_a_broker_without_control_or_web_options_does_not_import_those_packages():
     script = "import sys, kbroker.cli; kbroker.cli.main(['run', 'true']); print(*sys.modules)"
     loaded = subprocess.check_output([sys.executable, "-c", script], text=True).split()
     assert "kbroker.node.broker" in loaded
@@ -151,14 +151,16 @@ def test_without_the_options_nothing_of_this_is_imported():
 @pytest.mark.parametrize(
     "options", [[], pytest.param(["--nodes=2", "--secure"], marks=pytest.mark.full)]
 )
-def test_run_exports_the_url_and_the_token(options):
+def test_kbroker_run_passes_the_control_url_and_token_to_its_command(options):
     command = [*KBROKER, "run", "--control=127.0.0.1:0", "--topic=t", *options, "--", *KBROKER]
     out = subprocess.check_output([*command, "control", "records", "t"], timeout=2 * TIMEOUT_S)
     assert json.loads(out) == {"records": []}
 
 
 @pytest.mark.full
-def test_the_nodes_of_a_cluster(kbroker, monkeypatch, tmp_path):
+def test_control_commands_kill_stop_pause_and_restart_the_nodes_of_a_cluster(
+    kbroker, monkeypatch, tmp_path
+):
     def states():
         return [each["state"] for each in kbroker("control status")["nodes"]]
 

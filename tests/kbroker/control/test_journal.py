@@ -31,7 +31,7 @@ def test_it(kafka):
 
 
 @pytest.mark.kafka(topics=["t:2:cleanup.policy=compact"])
-def test_requests_are_decoded_and_have_their_errors(kafka, clients):
+def test_the_request_journal_records_decoded_requests_and_their_errors(kafka, clients):
     producer = clients.producer(client_id="shop", acks=1)
     assert send(producer, "t", b"private", key=b"k", partition=0) is None
     assert send(producer, "t", b"without a key", partition=1) == "INVALID_RECORD"
@@ -43,7 +43,7 @@ def test_requests_are_decoded_and_have_their_errors(kafka, clients):
     assert kafka.requests(api="Produce", last=1) == [second]
 
 
-def test_secrets_are_left_out():
+def test_the_request_journal_hides_secrets():
     assert body_of(SaslAuthenticateRequest(auth_bytes=b"\0u\0secret")) == {
         "auth_bytes": {"bytes": 9}
     }

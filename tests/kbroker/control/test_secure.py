@@ -17,7 +17,7 @@ from .clients import Clients, ask, send, values
 
 @pytest.mark.slow
 @pytest.mark.parametrize("start", [broker, pytest.param(cluster, marks=pytest.mark.full)])
-def test_operations_need_no_login_and_the_journal_has_no_password(start):
+def test_control_operations_need_no_login_and_the_request_journal_has_no_password(start):
     small = {"offsets.topic.num.partitions": 1}
     with start(topics=["t"], settings=small, secure=True) as kafka, Clients(kafka) as clients:
         login = kafka.client_settings()
@@ -39,7 +39,7 @@ def test_operations_need_no_login_and_the_journal_has_no_password(start):
         assert login["sasl.password"] not in repr(kafka.requests())
 
 
-def test_operations_are_exempt_from_quotas(kafka):
+def test_control_operations_are_exempt_from_client_quotas(kafka):
     everybody = AlterClientQuotasRequestEntityData(entity_type="client-id", entity_name=None)
     entry = AlterClientQuotasRequestEntryData(
         entity=[everybody], ops=[OpData(key="consumer_byte_rate", value=1.0)]

@@ -28,7 +28,7 @@ SEED = """\
 
 
 @pytest.mark.kafka(settings={"log.retention.hours": 24})
-def test_billing(kafka, clients):
+def test_faults_waits_the_clock_and_snapshots_work_together_in_one_scenario(kafka, clients):
     kafka.produce("orders", [b"a", b"b"])
     seeded = kafka.snapshot()
 
@@ -49,7 +49,9 @@ def test_billing(kafka, clients):
     assert kafka.groups() == {}
 
 
-def test_a_reset_leaves_only_what_the_start_had(kafka, clients):
+def test_reset_removes_records_and_the_topics_configs_and_faults_added_since_the_start(
+    kafka, clients
+):
     def listed():
         return AdminClient(clients.config()).list_topics(timeout=TIMEOUT_S)
 
@@ -80,7 +82,7 @@ def test_no_producer_id_is_given_out_again_after_a_reset(kafka):
     assert ask(kafka, request).producer_id != before
 
 
-def test_a_snapshot_has_offsets_and_the_clock_and_clients_outlast_it(kafka, clients):
+def test_restoring_a_snapshot_restores_committed_offsets_and_the_clock(kafka, clients):
     with clients.consuming("g", "orders") as seen:
         kafka.produce("orders", [b"a"], partition=0)
         kafka.wait.group("g", lag=0)
@@ -103,7 +105,7 @@ def test_a_snapshot_has_offsets_and_the_clock_and_clients_outlast_it(kafka, clie
 
 
 @pytest.mark.parametrize(("how", "in_process"), [("stop", False), ("kill", False), ("kill", True)])
-def test_a_broker_comes_back_at_its_address_with_its_data(how, in_process, tmp_path):
+def test_a_restarted_broker_keeps_its_address_and_its_data(how, in_process, tmp_path):
     with broker(["t"], {"log.dirs": tmp_path}, in_process=in_process) as kafka:
         kafka.produce("t", [b"a"])
         getattr(kafka, how)()
@@ -117,7 +119,7 @@ def test_a_broker_comes_back_at_its_address_with_its_data(how, in_process, tmp_p
         assert values(kafka, "t") == [b"a"]
 
 
-def test_a_seed_is_planted_once_and_older_data_is_not_reset(tmp_path):
+def test_seed_data_is_loaded_once_and_reset_refuses_an_existing_data_directory(tmp_path):
     seed, data = tmp_path / "seed.jsonl", tmp_path / "data"
     seed.write_text(SEED, encoding="utf-16", newline="\r\n")
     with broker(settings={"log.dirs": data}, seed=seed) as kafka:
@@ -144,7 +146,7 @@ def test_a_seed_is_planted_once_and_older_data_is_not_reset(tmp_path):
         ('{"topic": "t", "configs": {"nope": 1}}', "Unknown topic config name: nope"),
     ],
 )
-def test_a_wrong_seed_is_explained(tmp_path, line, sentence):
+def test_an_invalid_seed_file_fails_the_start_with_an_explanation(tmp_path, line, sentence):
     (tmp_path / "seed").write_text(line)
     with pytest.raises(BrokerFailed, match=sentence), broker(seed=tmp_path / "seed"):
         raise AssertionError("it has started")

@@ -25,7 +25,7 @@ def missing(wait, *arguments, **options):
     return str(raised.value).removeprefix("Timed out after 0 s: ")
 
 
-def test_the_error_says_what_is_missing(kafka, clients):
+def test_a_wait_that_times_out_reports_the_unmet_condition(kafka, clients):
     wait = kafka.wait
     assert missing(wait.topic, "u") == "there is no topic u."
     assert missing(wait.topic, "t", partitions=3) == "t has 2 of 3 partitions."
@@ -44,7 +44,7 @@ def test_the_error_says_what_is_missing(kafka, clients):
     assert missing(wait.offset, "t", 1, group="billing") == "billing on t is at offset 0 of 1."
 
 
-def test_markers_and_aborted_records_are_no_lag(kafka, clients):
+def test_waiting_for_zero_lag_ignores_transaction_markers_and_aborted_records(kafka, clients):
     producer = clients.producer(transactional_id="x")
     producer.init_transactions(TIMEOUT_S)
     for end in (producer.commit_transaction, producer.abort_transaction):
@@ -59,7 +59,7 @@ def test_markers_and_aborted_records_are_no_lag(kafka, clients):
     assert kafka.groups()["g"].lag == 3
 
 
-def test_an_asyncio_client_runs_while_its_test_waits(kafka):
+def test_an_async_wait_does_not_block_the_asyncio_event_loop(kafka):
     async def produce():
         async with AIOKafkaProducer(bootstrap_servers=kafka.bootstrap) as producer:
             await producer.send_and_wait("t", b"v")
@@ -80,21 +80,21 @@ async def test_other_operations_work_while_a_trio_task_waits(kafka):
     assert kafka.records("u") == []
 
 
-def test_one_wrong_record_keeps_all_from_being_written(kafka):
+def test_produce_writes_nothing_if_one_record_is_invalid(kafka):
     for wrong in (5, {"valeu": "v"}, {"value": "v", "partition": 2}):
         with pytest.raises(InvalidArgument):
             kafka.produce("t", [b"right", wrong])
     assert kafka.records("t") == []
 
 
-def test_the_hub_serves_nobody_without_its_secret(kafka):
+def test_the_control_socket_closes_a_connection_with_the_wrong_secret(kafka):
     port, secret = kafka._remote._address
     with socket.create_connection((kafka.host, port), TIMEOUT_S) as connection:
         connection.sendall(b"x" * len(secret))
         assert connection.recv(1) == b""
 
 
-def test_each_method_has_the_parameters_of_its_operation(kafka):
+def test_each_python_method_has_the_same_parameters_as_its_control_operation(kafka):
     of_rules = {"faults.get", "faults.list", "faults.remove"}
     of_nodes = {"status", "stop", "kill", "start", "pause", "resume"}
     for name in OPERATIONS.keys() - of_rules - of_nodes:

@@ -30,7 +30,7 @@ def test_members_get_only_the_topics_that_they_subscribe_to():
     assert found == {"x": [(b"a", 0)], "y": [(b"a", 0), (b"b", 0)]}
 
 
-def test_the_highest_count_and_then_the_highest_state_wins_at_each_offset():
+def test_combining_state_batches_keeps_the_highest_delivery_count_and_then_state():
     def by_offset(batches, start):
         ranked = sorted(batches, key=lambda each: (each.delivery_count, each.delivery_state))
         return {at: each[2:] for each in ranked for at in range(max(start, each[0]), each[1] + 1)}

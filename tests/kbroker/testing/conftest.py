@@ -1,4 +1,4 @@
-"""For the tests of brokers and of clusters."""
+"""Fixtures for the tests of `broker()` and `cluster()`."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ MODES = ["process", "thread"]
 
 @pytest.fixture(params=MODES)
 def is_thread(request: pytest.FixtureRequest) -> bool:
-    """Each way to run a broker."""
+    """Run the test with the broker in a child process, and again with it in a thread."""
     return bool(request.param == "thread")
 
 

@@ -1,4 +1,4 @@
-"""A run of pytest with the plugin, in a process and a folder of its own; what runs below it."""
+"""Runs pytest with the plugin in a child process, and finds the processes that it starts."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ TIMEOUT_S = 300
 
 
 class Session:
-    """Files to be tested, and where their brokers have temporary files."""
+    """An inner pytest run, with its test file and a temporary directory for its brokers."""
 
     def __init__(self, folder: Path, source: str, ini: str = "") -> None:
         self.folder = folder
@@ -38,18 +38,19 @@ class Session:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            start_new_session=True,  # a signal for its group is not for us
+            # so that a signal to its process group does not reach this process
+            start_new_session=True,
             env={
                 **os.environ,
                 "PYTHONPATH": ":".join(filter(None, sys.path)),
                 "TMPDIR": str(self.temporary),
-                # Installed, the plugin would come by its entry point as well.
+                # Otherwise an installed plugin would also be loaded by its entry point.
                 "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
             },
         )
 
     def run(self, *arguments: str, plugins: Sequence[str] = ()) -> str:
-        """What it printed."""
+        """Run pytest to its end and return its output."""
         with self.popen(*arguments, plugins=plugins) as process:
             try:
                 return process.communicate(timeout=TIMEOUT_S)[0]
@@ -79,7 +80,7 @@ def processes() -> list[Process]:
 
 
 def templates_of(pid: int) -> list[int]:
-    """The templates that a process has started."""
+    """Return the pids of the template processes that `pid` has started."""
     return [
         each.pid
         for each in processes()
@@ -88,13 +89,13 @@ def templates_of(pid: int) -> list[int]:
 
 
 def brokers_of(pid: int) -> list[int]:
-    """The brokers that were made for a process, zombies too."""
+    """Return the pids of the brokers that were forked for `pid`, including zombies."""
     templates = templates_of(pid)
     return [each.pid for each in processes() if each.parent in templates]
 
 
 def wait_until_gone(folder: Path) -> None:
-    """Until no process has the folder in its command, as the template of a session there has."""
+    """Wait until no command line contains `folder`, as that of a session's template does."""
     deadline = time.monotonic() + 60
     while left := [each for each in processes() if str(folder) in each.command]:
         assert time.monotonic() < deadline, left
@@ -102,7 +103,7 @@ def wait_until_gone(folder: Path) -> None:
 
 
 def wait_until_ended(pids: Iterable[int]) -> None:
-    """Also of those that have no command any more, because they are about to end."""
+    """Wait until the processes have exited, including those that have lost their command line."""
     waited = set(pids)
     deadline = time.monotonic() + 60
     while left := [each for each in processes() if each.pid in waited and each.state[0] != "Z"]:
@@ -111,7 +112,7 @@ def wait_until_ended(pids: Iterable[int]) -> None:
 
 
 def answers(kafka: Kafka) -> bool:
-    """Whether it serves, which a port that is merely open does not show."""
+    """Return True if the broker responds to ApiVersions. An open port alone does not show that."""
     api_versions = bytes.fromhex("0000000a 0012 0000 00000007 ffff")
     try:
         with socket.create_connection((kafka.host, kafka.port), timeout=60) as client:
@@ -122,7 +123,7 @@ def answers(kafka: Kafka) -> bool:
 
 
 def wait_for(pid: int) -> None:
-    """Of a process that is not our child."""
+    """Wait until a broker process, which is not a child of this one, has been reaped."""
     deadline = time.monotonic() + 60
     while pid in brokers_of(os.getpid()):
         assert time.monotonic() < deadline

@@ -16,12 +16,12 @@ def partition_counts(kafka):
 
 
 @pytest.mark.kafka(topics=["a"], settings={"auto.create.topics.enable": False})
-def test_the_settings_of_markers_are_merged_and_may_be_numbers_and_booleans(kafka):
+def test_the_settings_of_kafka_markers_are_merged_and_may_be_numbers_and_booleans(kafka):
     assert partition_counts(kafka) == {"a": 2}
 
 
 @pytest.mark.kafka(topics={"orders": 3}, nodes=1)
-def test_the_marker_configures_a_cluster(kafka_cluster):
+def test_the_kafka_marker_sets_the_nodes_and_topics_of_a_cluster(kafka_cluster):
     assert len(kafka_cluster.nodes) == 1
     assert partition_counts(kafka_cluster) == {"orders": 3}
 
@@ -49,6 +49,6 @@ def test_the_fixed_ports_of_a_cluster_are_ten_apart():
         (cluster, {"port": 65530}, "would need port 65551"),
     ],
 )
-def test_a_wrong_argument_is_explained(start, arguments, sentence):
+def test_an_invalid_argument_fails_the_start_with_an_explanation(start, arguments, sentence):
     with pytest.raises(BrokerFailed, match=sentence), start(**arguments):
         raise AssertionError("it has started")

@@ -1,6 +1,6 @@
-"""The fixture `kafka` beside what changes the test's process: clocks, sockets, the file system.
+"""The `kafka` fixture with libraries that patch clocks, sockets or the file system.
 
-Each library is the real one, and each case a session of pytest of its own.
+Each case uses the real library, in its own pytest session.
 """
 
 from __future__ import annotations
@@ -195,7 +195,7 @@ def test_busy_threads(kafka):
         pytest.param(CLIENTS + BUSY, [], 1, id="busy threads"),
     ],
 )
-def test_a_record_goes_there_and_back(
+def test_the_fixture_works_with_patched_clocks_sockets_and_files_and_with_busy_threads(
     tmp_path: Path, source: str, plugins: list[str], count: int
 ) -> None:
     session = Session(tmp_path, source)

@@ -1,4 +1,4 @@
-"""`broker()`: a broker for a test, in a process of its own and in the test's."""
+"""`broker()`: a broker for a test, in a child process or in a thread."""
 
 from __future__ import annotations
 
@@ -37,9 +37,7 @@ PROVIDERS = "org.apache.kafka.common.config.provider"
 
 
 @pytest.mark.slow
-def test_two_brokers_live_side_by_side_and_end_on_their_own(
-    is_thread: bool, temporary: Path
-) -> None:
+def test_two_brokers_run_at_once_and_stop_independently(is_thread: bool, temporary: Path) -> None:
     with broker(in_process=is_thread) as first:
         with broker(settings={"num.partitions": "3"}, in_process=is_thread) as second:
             assert first.bootstrap != second.bootstrap
@@ -56,7 +54,7 @@ def test_two_brokers_live_side_by_side_and_end_on_their_own(
 
 
 @pytest.mark.slow
-def test_the_older_of_two_brokers_may_end_first(
+def test_the_first_of_two_brokers_can_stop_while_the_second_keeps_serving(
     is_thread: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(launcher, "TIMEOUT_S", 20.0)
@@ -97,7 +95,7 @@ def test_a_broker_that_cannot_start_says_why(
     assert brokers_of(os.getpid()) == []
 
 
-def test_it_listens_where_it_is_told(is_thread: bool) -> None:
+def test_a_broker_listens_on_the_port_in_its_listeners_setting(is_thread: bool) -> None:
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     settings = {"listeners": f"PLAINTEXT://127.0.0.1:{port}"}
@@ -106,15 +104,17 @@ def test_it_listens_where_it_is_told(is_thread: bool) -> None:
 
 
 @pytest.mark.parametrize("start", [broker, cluster])
-def test_a_name_instead_of_a_list_of_topics(start: Any) -> None:
-    """Its letters would be topics."""
+def test_a_string_instead_of_a_list_of_topics_is_rejected(start: Any) -> None:
+    """Otherwise each letter would become a topic."""
     sentence = r"topics='orders' is not a list\. Use \['orders'\]\."
     with pytest.raises(BrokerFailed, match=sentence), start(topics="orders"):
         raise AssertionError("it has started")
 
 
 @pytest.mark.slow
-def test_a_directory_that_another_broker_has_is_not_taken(tmp_path: Path, is_thread: bool) -> None:
+def test_a_broker_does_not_start_on_a_log_directory_that_another_broker_uses(
+    tmp_path: Path, is_thread: bool
+) -> None:
     settings = {"log.dirs": str(tmp_path / "data")}
     with (
         broker(settings=settings, in_process=is_thread) as first,
@@ -125,7 +125,9 @@ def test_a_directory_that_another_broker_has_is_not_taken(tmp_path: Path, is_thr
     assert not answers(first)
 
 
-def test_an_error_of_ours_comes_with_where_it_was(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unexpected_startup_error_includes_the_brokers_traceback(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setenv("TMPDIR", "/dev/null")
     with pytest.raises(BrokerFailed, match=r"cannot start: .*Not a directory"), broker():
         raise AssertionError("it has started")
@@ -142,13 +144,13 @@ def test_topics_and_settings_may_be_named_by_an_enum() -> None:
         kafka.wait.topic("orders", partitions=2)
 
 
-def test_an_error_of_the_test_is_the_one_that_is_raised(is_thread: bool) -> None:
+def test_an_exception_in_the_with_block_propagates_unchanged(is_thread: bool) -> None:
     with pytest.raises(ZeroDivisionError), broker(in_process=is_thread):
         raise ZeroDivisionError
 
 
 @pytest.mark.slow
-def test_settings_may_name_the_files_and_the_environment_of_the_test(
+def test_settings_use_the_working_directory_and_the_environment_of_the_test(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_thread: bool
 ) -> None:
     settings = {
@@ -157,7 +159,7 @@ def test_settings_may_name_the_files_and_the_environment_of_the_test(
         "config.providers": "env",
         "config.providers.env.class": f"{PROVIDERS}.EnvVarConfigProvider",
     }
-    with broker():  # what makes processes is there before
+    with broker():  # starts the template process first
         pass
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("TEST_NODE", "7")
@@ -166,7 +168,9 @@ def test_settings_may_name_the_files_and_the_environment_of_the_test(
     assert "node.id=7\n" in (tmp_path / "data" / "meta.properties").read_text()
 
 
-def test_brokers_that_come_of_one_template_are_strangers(tmp_path: Path) -> None:
+def test_brokers_forked_from_one_process_have_different_cluster_and_directory_ids(
+    tmp_path: Path,
+) -> None:
     said = []
     for name in ("one", "two"):
         with broker(settings={"log.dirs": str(tmp_path / name)}):
@@ -176,7 +180,7 @@ def test_brokers_that_come_of_one_template_are_strangers(tmp_path: Path) -> None
         assert said[0][key] != said[1][key]
 
 
-def test_its_log_is_logged_where_the_test_is(
+def test_broker_log_records_reach_the_logging_of_the_test_process(
     is_thread: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
     with broker(settings={"num.io.threads": "2"}, in_process=is_thread):
@@ -191,7 +195,7 @@ def descriptors() -> int:
 
 
 @pytest.mark.slow
-def test_it_holds_nothing_of_the_test_s_process(is_thread: bool) -> None:
+def test_a_stopped_broker_leaks_no_file_descriptors(is_thread: bool) -> None:
     with broker(in_process=is_thread):
         pass
     before = descriptors()
@@ -202,7 +206,9 @@ def test_it_holds_nothing_of_the_test_s_process(is_thread: bool) -> None:
 
 
 @pytest.mark.parametrize("is_noticed_first", [True, False])
-def test_a_broker_that_is_killed_is_said_to_be(temporary: Path, is_noticed_first: bool) -> None:
+def test_a_broker_killed_by_sigkill_fails_the_test_and_names_the_signal(
+    temporary: Path, is_noticed_first: bool
+) -> None:
     def kill() -> None:
         with broker() as kafka:
             assert answers(kafka)
@@ -217,7 +223,7 @@ def test_a_broker_that_is_killed_is_said_to_be(temporary: Path, is_noticed_first
     assert brokers_of(os.getpid()) == []
 
 
-def test_a_broker_that_crashes_says_where(temporary: Path) -> None:
+def test_a_broker_crash_is_reported_with_a_traceback(temporary: Path) -> None:
     def crash() -> None:
         with broker() as kafka:
             assert answers(kafka)
@@ -226,13 +232,13 @@ def test_a_broker_that_crashes_says_where(temporary: Path) -> None:
 
     with pytest.raises(BrokerFailed, match="ended by SIGSEGV") as raised:
         crash()
-    assert "in serve" in raised.value.__notes__[0]  # where its main thread always is
+    assert "in serve" in raised.value.__notes__[0]  # the main thread is always in serve()
     assert list(temporary.iterdir()) == []
 
 
 @pytest.mark.slow
 def test_a_broker_that_hangs_does_not_hang_the_test(monkeypatch: pytest.MonkeyPatch) -> None:
-    with broker():  # what makes processes is there before
+    with broker():  # starts the template process first
         pass
     monkeypatch.setattr(launcher, "TIMEOUT_S", 3.0)
     running = broker()
@@ -245,7 +251,7 @@ def test_a_broker_that_hangs_does_not_hang_the_test(monkeypatch: pytest.MonkeyPa
     wait_for(pid)
 
 
-def test_a_start_that_hangs_is_ended_and_says_where_it_was(
+def test_a_start_that_hangs_times_out_with_a_traceback(
     tmp_path: Path, temporary: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(process, "START_TIMEOUT_S", 1.0)
@@ -262,7 +268,7 @@ def test_a_start_that_hangs_is_ended_and_says_where_it_was(
 
 
 @pytest.mark.slow
-def test_the_template_may_be_killed(temporary: Path) -> None:
+def test_brokers_keep_working_after_the_process_that_forks_them_is_killed(temporary: Path) -> None:
     with broker() as first:
         (template,) = templates_of(os.getpid())
         os.kill(template, signal.SIGKILL)
@@ -286,13 +292,13 @@ def test_the_template_may_be_killed(temporary: Path) -> None:
         ("/no/such/python", "", "cannot start: /no/such/python: No such file", ""),
     ],
 )
-def test_a_template_that_cannot_start_says_why(
+def test_a_python_that_cannot_start_is_reported_and_the_next_broker_starts(
     monkeypatch: pytest.MonkeyPatch, executable: str, home: str, sentence: str, note: str
 ) -> None:
     with broker():
         (template,) = templates_of(os.getpid())
     os.kill(template, signal.SIGTERM)
-    os.waitpid(template, 0)  # as those do who wait for every child
+    os.waitpid(template, 0)  # like an application that reaps all its children
     with monkeypatch.context() as patch:
         patch.setenv("PYTHONHOME", home)
         patch.setattr(sys, "executable", executable)
@@ -349,14 +355,16 @@ os.kill(held, signal.SIGKILL)
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("how", "last"), [("end", "gone"), ("die", "dead")])
-def test_a_test_may_fork(temporary: Path, tmp_path: Path, how: str, last: str) -> None:
-    """What is forked may have brokers too, and stops none of the test's, nor keeps them running."""
+def test_a_forked_child_of_the_test_neither_stops_its_broker_nor_keeps_it_running(
+    temporary: Path, tmp_path: Path, how: str, last: str
+) -> None:
+    """A forked child may also start brokers of its own."""
     done = subprocess.run(
         [sys.executable, "-W", "error", "-c", FORKS, how],
         stdout=subprocess.PIPE,
         text=True,
         timeout=TIMEOUT_S,
-        env={**os.environ, "PYTHONPATH": str(tmp_path)},  # by which its template is known
+        env={**os.environ, "PYTHONPATH": str(tmp_path)},  # identifies the child's template process
     )
     said, held = done.stdout.split()
     try:
@@ -370,7 +378,9 @@ def test_a_test_may_fork(temporary: Path, tmp_path: Path, how: str, last: str) -
 
 @pytest.mark.slow
 @pytest.mark.parametrize("streams", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-"])
-def test_standard_streams_may_be_closed(streams: str, temporary: Path, tmp_path: Path) -> None:
+def test_a_broker_starts_when_standard_streams_are_closed(
+    streams: str, temporary: Path, tmp_path: Path
+) -> None:
     script = tmp_path / "script.py"
     script.write_text(
         "import socket\n"
@@ -404,6 +414,6 @@ def _busy() -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("_busy")
-def test_busy_threads_may_run_beside_it() -> None:
+def test_a_broker_starts_while_the_test_process_has_busy_threads() -> None:
     with broker(topics=("t:1",)) as kafka:
         assert answers(kafka)

@@ -1,4 +1,4 @@
-"""`cluster()`: the nodes of a cluster for a test, in processes of their own and in the test's."""
+"""`cluster()`: the nodes of a cluster for a test, in child processes or in threads."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def leaders(kafka: KafkaCluster, topic: str, through: int = 0) -> set[int]:
-    """Of all its partitions, as one node knows them."""
+    """Return the leaders of the topic's partitions, according to one node."""
 
     async def ask() -> set[int]:
         async with connect([(kafka.nodes[through].host, kafka.nodes[through].port)]) as client:
@@ -32,7 +32,7 @@ def leaders(kafka: KafkaCluster, topic: str, through: int = 0) -> set[int]:
 
 
 def controller(kafka: KafkaCluster, through: int) -> int | None:
-    """None where it does not answer: a node that is paused answers nobody."""
+    """Return the quorum leader's id, or None if there is no response, as from a paused node."""
 
     async def ask() -> int | None:
         with trio.move_on_after(1):
@@ -51,7 +51,9 @@ def new_controller(kafka: KafkaCluster, before: int, through: int) -> int:
 
 
 @pytest.mark.slow
-def test_a_node_comes_back_with_its_data(is_thread: bool, temporary: Path) -> None:
+def test_a_cluster_keeps_its_topics_and_elects_leaders_when_nodes_are_restarted(
+    is_thread: bool, temporary: Path
+) -> None:
     with cluster(3, ["orders:6"], in_process=is_thread) as kafka:
         assert kafka.bootstrap == ",".join(node.bootstrap for node in kafka.nodes)
         assert leaders(kafka, "orders") == {1, 2, 3}
@@ -66,13 +68,13 @@ def test_a_node_comes_back_with_its_data(is_thread: bool, temporary: Path) -> No
         third.kill()
         second.kill()
         first.kill()
-        # Two of three must be there before one can serve.
+        # No node can serve until two of the three are running.
         third.start(wait=False)
         first.start()
         third.wait()
         assert new_controller(kafka, before=2, through=2) in (1, 3)
         kafka.start()
-        assert leaders(kafka, "orders") <= {1, 2, 3}  # each partition has one
+        assert leaders(kafka, "orders") <= {1, 2, 3}  # every partition has a leader
     assert not any(answers(node) for node in kafka.nodes)
     assert list(temporary.iterdir()) == []
     assert brokers_of(os.getpid()) == []
@@ -81,7 +83,7 @@ def test_a_node_comes_back_with_its_data(is_thread: bool, temporary: Path) -> No
 
 @pytest.mark.slow
 @pytest.mark.parametrize("nodes", [1, 2, 3])
-def test_transactions_work_on_any_number_of_nodes(nodes: int) -> None:
+def test_a_transaction_commits_on_a_cluster_of_one_two_or_three_nodes(nodes: int) -> None:
     with cluster(nodes, ["orders"]) as kafka:
         producer = Producer(
             {"bootstrap.servers": kafka.bootstrap, "transactional.id": "t", "log_level": 0}
@@ -93,17 +95,17 @@ def test_transactions_work_on_any_number_of_nodes(nodes: int) -> None:
 
 
 @pytest.mark.slow
-def test_a_paused_controller_is_succeeded(is_thread: bool) -> None:
+def test_another_controller_is_elected_when_the_active_one_is_paused(is_thread: bool) -> None:
     with cluster(3, in_process=is_thread) as kafka:
         before = new_controller(kafka, before=0, through=0)
         paused, other = kafka.nodes[before - 1], before % 3
-        paused.resume()  # it runs: nothing happens
+        paused.resume()  # no effect on a running node
         paused.pause()
         paused.pause()
         assert new_controller(kafka, before, through=other) != before
         paused.resume()
         assert answers(paused)
-        kafka.nodes[other].pause()  # and is ended so
+        kafka.nodes[other].pause()  # the cluster must stop even with a paused node
 
 
 @pytest.mark.slow
@@ -123,13 +125,13 @@ def test_a_cluster_that_cannot_start_says_why(is_thread: bool, temporary: Path) 
 
 
 @pytest.mark.parametrize("key", ["listeners", "node.id", "log.dir"])
-def test_what_each_node_has_of_its_own_cannot_be_set(key: str) -> None:
+def test_a_per_node_setting_is_rejected_for_a_whole_cluster(key: str) -> None:
     sentence = f"{key} cannot be set for a whole cluster"
     with pytest.raises(BrokerFailed, match=sentence), cluster(settings={key: "1"}):
         raise AssertionError("it has started")
 
 
-def test_a_node_that_fails_by_itself_fails_the_test(temporary: Path) -> None:
+def test_a_node_that_crashes_fails_the_test(temporary: Path) -> None:
     def crash() -> None:
         with cluster(1):
             node = max(brokers_of(os.getpid()))
@@ -153,7 +155,7 @@ def test_it(kafka_cluster):
 
 
 @pytest.mark.slow
-def test_nothing_is_left_of_a_session_that_was_killed(tmp_path: Path) -> None:
+def test_a_killed_pytest_session_leaves_no_cluster_processes_or_data(tmp_path: Path) -> None:
     session = Session(tmp_path, KILLED)
     session.run()
     wait_until_gone(tmp_path)

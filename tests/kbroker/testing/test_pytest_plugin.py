@@ -87,7 +87,7 @@ def test_levels(kafka):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("ini", "level"), [("", 33), ("kafka_release = 4.3", 30)])
-def test_the_broker_answers_as_the_release_in_the_configuration(
+def test_the_kafka_release_ini_option_sets_the_brokers_metadata_version(
     tmp_path: Path, ini: str, level: int
 ) -> None:
     session = Session(tmp_path, f"LEVEL = {level}\n{LEVELS}", ini)
@@ -95,7 +95,7 @@ def test_the_broker_answers_as_the_release_in_the_configuration(
     assert "1 passed" in out, out
 
 
-def test_the_plugin_itself_imports_nothing_of_the_broker() -> None:
+def test_importing_the_plugin_does_not_import_the_broker() -> None:
     script = "import sys, pytest, kbroker.pytest_plugin; print(*sys.modules)"
     out = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
     heavy = ("kbroker.wire", "kbroker.storage", "kbroker.config", "kbroker.node", "trio")
@@ -118,11 +118,11 @@ def children():
     [
         ("", "def test_it(tmp_path): assert children() == []", 0),
         ("kafka_in_process = true", "def test_it(kafka): assert children() == []", 0),
-        # Here it gets ready while tests before it run.
+        # The template process starts while the earlier tests run.
         ("", "def test_it(): assert len(children()) == 1\ndef test_later(kafka): pass", 1),
     ],
 )
-def test_a_process_is_started_only_where_a_test_has_the_fixture(
+def test_a_helper_process_is_started_only_if_a_test_needs_a_broker_process(
     tmp_path: Path, ini: str, test: str, count: int
 ) -> None:
     out = Session(tmp_path, CHILDREN + test, ini).run("-q")
@@ -130,7 +130,9 @@ def test_a_process_is_started_only_where_a_test_has_the_fixture(
 
 
 @pytest.mark.parametrize("how", ["--collect-only", "--setup-plan"])
-def test_a_session_that_runs_no_test_ends_at_once(tmp_path: Path, how: str) -> None:
+def test_a_pytest_session_that_runs_no_test_exits_and_leaves_no_data(
+    tmp_path: Path, how: str
+) -> None:
     session = Session(tmp_path, "def test_it(kafka): pass")
     assert "test_it" in session.run(how)
     assert session.data_directories() == []
@@ -162,9 +164,7 @@ def odd():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("ini", ["", "kafka_in_process = true"])
-def test_what_the_broker_logs_stands_in_the_report_of_a_test_that_fails(
-    tmp_path: Path, ini: str
-) -> None:
+def test_the_report_of_a_failed_test_includes_the_broker_log(tmp_path: Path, ini: str) -> None:
     out = Session(tmp_path, FAILS, ini).run()
     assert "2 failed, 1 passed" in out, out
     for phase in ("setup", "call"):
@@ -217,12 +217,12 @@ def test_it(kafka):
     [
         (signal.SIGKILL, False),
         (signal.SIGTERM, False),
-        (signal.SIGTERM, True),  # as a CI does it
+        (signal.SIGTERM, True),  # as a CI runner does
         (signal.SIGINT, True),  # Ctrl-C at a terminal
         (signal.SIGHUP, True),  # the terminal is closed
     ],
 )
-def test_a_session_that_is_ended_leaves_nothing(
+def test_a_pytest_session_ended_by_a_signal_stops_its_brokers_and_removes_their_data(
     tmp_path: Path, number: signal.Signals, of_group: bool
 ) -> None:
     session = Session(tmp_path, HANGS)
@@ -242,5 +242,5 @@ def test_a_session_that_is_ended_leaves_nothing(
     wait_until_gone(tmp_path)
     wait_until_ended([template, *brokers])
     assert session.data_directories() == []
-    # They were not killed, they stopped.
+    # The brokers shut down cleanly instead of being killed.
     assert (tmp_path / "kept" / ".kafka_cleanshutdown").exists()
