@@ -6,9 +6,6 @@ broker that someone else runs. All listen on 127.0.0.1 and keep their port over 
 
 from __future__ import annotations
 
-import errno
-import functools
-import itertools
 import os
 import secrets
 import select
@@ -24,9 +21,10 @@ from typing import TYPE_CHECKING
 
 from compat import apache
 from compat.raw import RawClient
+from tests.kit.ports import free_ports
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Mapping
 
     from kbroker.releases.release import Release
 
@@ -35,7 +33,6 @@ REPOSITORY = Path(__file__).resolve().parent.parent
 START_TIMEOUT_S = 180.0  # Apache Kafka with 10,000 partitions, on a busy machine
 STOP_TIMEOUT_S = 180.0
 POLL_INTERVAL_S = 0.005
-PORT_FIRST, PORTS_EACH, PORT_RANGES = 12_000, 1000, 20
 
 # kafka-server-start.sh and kafka-run-class.sh start a broker with these.
 APACHE_JVM_FLAGS = (
@@ -361,32 +358,3 @@ class CommandBroker(BrokerProcess):
 
     def _await_ready(self, deadline: float) -> None:
         self._await_answer(deadline)
-
-
-def free_ports(count: int) -> list[int]:
-    """Return ports of 127.0.0.1 that were free a moment ago. Raises BrokerError if there are none.
-
-    They lie below the range that the kernel hands out, and each xdist worker has its own, so that
-    no other test takes the port of a broker that is restarting.
-    """
-    ports = list(itertools.islice(filter(_is_free, itertools.islice(_ports(), PORTS_EACH)), count))
-    if len(ports) < count:
-        raise BrokerError(f"fewer than {count} ports are free")
-    return ports
-
-
-@functools.cache
-def _ports() -> Iterator[int]:
-    worker = os.environ.get("PYTEST_XDIST_WORKER", "").removeprefix("gw")
-    first = PORT_FIRST + int(worker or os.getpid()) % PORT_RANGES * PORTS_EACH
-    return (first + step % PORTS_EACH for step in itertools.count(secrets.randbelow(PORTS_EACH)))
-
-
-def _is_free(port: int) -> bool:
-    try:
-        socket.create_server((HOST, port)).close()
-    except OSError as error:
-        if error.errno != errno.EADDRINUSE:
-            raise
-        return False
-    return True

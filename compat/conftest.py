@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 # Their assertions shall say what they compared. Nothing has imported them yet.
 pytest.register_assert_rewrite(
-    "compat.behaviour.asking",
+    "compat.behaviour.topic_requests",
     "compat.behaviour.consumer_groups",
     "compat.behaviour.groups",
     "compat.behaviour.share_groups",

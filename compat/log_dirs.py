@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-from compat.behaviour.asking import now_ms
+from compat.behaviour.topic_requests import now_ms
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_replica_log_dirs import (

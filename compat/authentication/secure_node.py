@@ -10,10 +10,10 @@ from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.serialization import pkcs12
 
-from compat.brokers import HOST, free_ports
+from compat.brokers import HOST
 from compat.quorum.nodes import Node
 from kbroker.config.properties import properties_text
-from tests.kbroker.security.authentication.rig import (
+from tests.kbroker.security.authentication.secured_broker import (
     CA,
     MECHANISMS,
     PASSWORD,
@@ -22,6 +22,7 @@ from tests.kbroker.security.authentication.rig import (
     jwks,
     signed,
 )
+from tests.kit.ports import free_ports
 
 OAUTH = "org.apache.kafka.common.security.oauthbearer"
 VALIDATOR = f"{OAUTH}.OAuthBearerValidatorCallbackHandler"

@@ -15,7 +15,7 @@ import pytest
 from compat.apache import ToolError
 from compat.authentication.secure_node import OAUTH
 from compat.clients.conftest import create_topic
-from tests.kbroker.security.authentication.rig import MECHANISMS, PASSWORD, login
+from tests.kbroker.security.authentication.secured_broker import MECHANISMS, PASSWORD, login
 
 TOPIC = "logins"
 CERTIFICATE = "certificate"

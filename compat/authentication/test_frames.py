@@ -28,7 +28,7 @@ from kbroker.wire.messages.metadata import MetadataRequest
 from kbroker.wire.messages.renew_delegation_token import RenewDelegationTokenRequest
 from kbroker.wire.messages.sasl_authenticate import SaslAuthenticateRequest
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest
-from tests.kbroker.security.authentication.rig import MECHANISMS, PASSWORD, SCRAM
+from tests.kbroker.security.authentication.secured_broker import MECHANISMS, PASSWORD, SCRAM
 
 GENERAL = (
     "Authentication failed during authentication due to invalid credentials with SASL mechanism "

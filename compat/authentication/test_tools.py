@@ -16,7 +16,7 @@ from kbroker.config import ConfigError
 from kbroker.security.authentication.settings import SecuritySettings
 from kbroker.security.authentication.tls.stores import load_identities, load_trusted
 from kbroker.testing import broker
-from tests.kbroker.security.authentication.rig import SCRAM, login
+from tests.kbroker.security.authentication.secured_broker import SCRAM, login
 
 
 @pytest.fixture

@@ -8,9 +8,9 @@ import pytest
 import trio
 
 from compat.authentication.secure_node import ADD_SCRAM, SecureNode
-from compat.brokers import HOST, free_ports
+from compat.brokers import HOST
 from compat.quorum.nodes import BOTH, BROKER, Node
-from compat.replication import asking
+from compat.replication import cluster_admin
 from kbroker.client import topics, users
 from kbroker.client.cluster import connect
 from kbroker.local.command_config import connect_with
@@ -20,7 +20,8 @@ from kbroker.wire.messages.create_delegation_token import (
     CreateDelegationTokenRequest,
     CreateDelegationTokenResponse,
 )
-from tests.kbroker.security.authentication.rig import PASSWORD, SCRAM, login
+from tests.kbroker.security.authentication.secured_broker import PASSWORD, SCRAM, login
+from tests.kit.ports import free_ports
 
 pytestmark = pytest.mark.full
 
@@ -76,7 +77,7 @@ def test_a_mixed_cluster_replicates_and_forwards(tmp_path, files, tools, ask, ou
     try:
         for node in cluster:
             node.start()
-        asking.ask(
+        cluster_admin.ask(
             cluster,
             lambda client: topics.create_topic(client, "t", 2, 2, {"min.insync.replicas": "2"}),
         )

@@ -18,8 +18,8 @@ from kbroker.wire.records.consumer_protocol_assignment import (
 )
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
-from .asking import assert_none
 from .groups import join_request
+from .topic_requests import assert_none
 
 if TYPE_CHECKING:
     from compat.raw import RawClient

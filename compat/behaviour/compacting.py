@@ -17,7 +17,7 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
 )
 
-from .asking import (
+from .topic_requests import (
     LATEST,
     assert_none,
     await_leaders,

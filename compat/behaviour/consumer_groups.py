@@ -17,7 +17,7 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatResponse,
 )
 
-from .asking import assert_error, assert_none
+from .topic_requests import assert_error, assert_none
 
 if TYPE_CHECKING:
     from collections.abc import Callable

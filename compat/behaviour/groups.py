@@ -40,7 +40,7 @@ from kbroker.wire.messages.sync_group import (
 )
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
-from .asking import assert_none
+from .topic_requests import assert_none
 
 if TYPE_CHECKING:
     from compat.raw import RawClient

@@ -49,8 +49,8 @@ from kbroker.wire.messages.share_group_heartbeat import (
     ShareGroupHeartbeatResponse,
 )
 
-from .asking import assert_none, whole_batches
 from .consumer_groups import Partitions, assigned_by
+from .topic_requests import assert_none, whole_batches
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -10,7 +10,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
-from .asking import assert_error, assert_none
+from .topic_requests import assert_error, assert_none
 
 if TYPE_CHECKING:
     from compat.brokers import Broker

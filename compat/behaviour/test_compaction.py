@@ -17,7 +17,8 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 from compat.raw import RawClient
 from kbroker.storage.compression import Codec
 
-from .asking import (
+from .compacting import EAGER, ROLL, Stored, Topic, compacted_topic, stored, write
+from .topic_requests import (
     EARLIEST,
     LATEST,
     assert_none,
@@ -26,7 +27,6 @@ from .asking import (
     list_offset,
     records_of,
 )
-from .compacting import EAGER, ROLL, Stored, Topic, compacted_topic, stored, write
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -23,7 +23,7 @@ from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 
-from .asking import assert_error, assert_none, describe, make_topic
+from .topic_requests import assert_error, assert_none, describe, make_topic
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -31,7 +31,6 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
 
-from .asking import assert_error, assert_none, batch, make_topic, produce
 from .classic_members import (
     PARTITIONS,
     classic_assignment,
@@ -49,6 +48,7 @@ from .consumer_groups import (
     settle,
 )
 from .groups import commit, fetch_offsets, heartbeat, leave, sync
+from .topic_requests import assert_error, assert_none, batch, make_topic, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

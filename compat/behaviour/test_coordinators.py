@@ -8,8 +8,8 @@ import pytest
 
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 
-from .asking import assert_none, make_topic
 from .groups import commit, describe_group, fetch_offsets, heartbeat, stable_member
+from .topic_requests import assert_none, make_topic
 from .transactions import TRANSACTION, coordinate_transactions, init_producer_id, retried
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ import pytest
 
 from kbroker.storage.compression import Codec
 
-from .asking import (
+from .topic_requests import (
     EARLIEST,
     LATEST,
     assert_none,

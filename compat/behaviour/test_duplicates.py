@@ -10,7 +10,7 @@ import pytest
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 
-from .asking import (
+from .topic_requests import (
     EARLIEST,
     LATEST,
     assert_error,
@@ -165,7 +165,7 @@ def test_the_last_batch_and_sequence_survive_a_restart(new_broker: NewBroker, en
         broker.kill()
     broker.start()
     with RawClient(broker.host, broker.port) as raw:
-        from .asking import await_leaders
+        from .topic_requests import await_leaders
 
         await_leaders(raw, "window", 1)
         before.raw = raw

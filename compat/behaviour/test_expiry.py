@@ -10,7 +10,8 @@ import pytest
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 
-from .asking import (
+from .groups import commit, coordinate, fetch_offsets, heartbeat, join, join_request, sync
+from .topic_requests import (
     EARLIEST,
     LATEST,
     assert_error,
@@ -24,7 +25,6 @@ from .asking import (
     produce,
     records_of,
 )
-from .groups import commit, coordinate, fetch_offsets, heartbeat, join, join_request, sync
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

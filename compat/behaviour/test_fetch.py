@@ -17,7 +17,7 @@ from kbroker.wire.messages.delete_topics import (
 )
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 
-from .asking import (
+from .topic_requests import (
     assert_error,
     assert_none,
     batch,

@@ -15,7 +15,7 @@ from kbroker.wire.messages.fetch import (
     ForgottenTopic,
 )
 
-from .asking import FETCH_VERSION, assert_error, assert_none, batch, make_topic, produce
+from .topic_requests import FETCH_VERSION, assert_error, assert_none, batch, make_topic, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable

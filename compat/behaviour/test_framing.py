@@ -14,7 +14,7 @@ from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.produce import ProduceResponse
 
-from .asking import (
+from .topic_requests import (
     FETCH_VERSION,
     PRODUCE_VERSION,
     assert_none,

@@ -15,8 +15,8 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
 
-from .asking import assert_error, assert_none
 from .groups import describe_group, heartbeat, join_request, stable_member, sync
+from .topic_requests import assert_error, assert_none
 
 if TYPE_CHECKING:
     from collections.abc import Callable

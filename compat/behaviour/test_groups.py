@@ -21,7 +21,6 @@ from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
-from .asking import assert_error, assert_none
 from .groups import (
     RETRIABLE,
     commit,
@@ -36,6 +35,7 @@ from .groups import (
     subscription,
     sync,
 )
+from .topic_requests import assert_error, assert_none
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -13,7 +13,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.frame import request_header
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
-from .asking import assert_error, assert_none
+from .topic_requests import assert_error, assert_none
 
 if TYPE_CHECKING:
     from compat.raw import RawClient

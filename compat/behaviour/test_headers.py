@@ -11,7 +11,7 @@ from kbroker.wire.codec import decode, encode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
-from .asking import assert_none
+from .topic_requests import assert_none
 
 if TYPE_CHECKING:
     from compat.raw import RawClient

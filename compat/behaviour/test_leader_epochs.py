@@ -16,7 +16,7 @@ from kbroker.wire.messages.offset_for_leader_epoch import (
     OffsetForLeaderTopic,
 )
 
-from .asking import await_leaders, batch, describe, list_offset, make_topic, produce
+from .topic_requests import await_leaders, batch, describe, list_offset, make_topic, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable

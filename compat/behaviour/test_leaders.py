@@ -25,7 +25,7 @@ from kbroker.wire.messages.metadata import (
 )
 from kbroker.wire.messages.produce import ProduceResponse
 
-from .asking import (
+from .topic_requests import (
     LATEST,
     assert_error,
     assert_none,

@@ -9,7 +9,16 @@ import pytest
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
 
-from .asking import EARLIEST, LATEST, assert_error, batch, list_offset, make_topic, now_ms, produce
+from .topic_requests import (
+    EARLIEST,
+    LATEST,
+    assert_error,
+    batch,
+    list_offset,
+    make_topic,
+    now_ms,
+    produce,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable

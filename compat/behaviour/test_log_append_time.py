@@ -9,7 +9,7 @@ import pytest
 from kbroker.storage.batch import TimestampType, verify_crc
 from kbroker.storage.compression import Codec
 
-from .asking import (
+from .topic_requests import (
     batch,
     bytes_of,
     fetch,

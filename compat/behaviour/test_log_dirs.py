@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from compat.behaviour.asking import make_topic
+from compat.behaviour.topic_requests import make_topic
 from compat.brokers import ApacheKafka, BrokerProcess, Kbroker
 from compat.log_dirs import (
     TwoDirectories,

@@ -14,7 +14,7 @@ from kbroker.wire.messages.describe_producers import (
     TopicRequest,
 )
 
-from .asking import batch, fetch, fetch_request, headers_of, make_topic, produce, records_of
+from .topic_requests import batch, fetch, fetch_request, headers_of, make_topic, produce, records_of
 from .transactions import ends
 
 if TYPE_CHECKING:

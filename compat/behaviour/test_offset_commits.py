@@ -34,8 +34,8 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
 
-from .asking import assert_error, assert_none, make_topic
 from .groups import commit, coordinate, fetch_offsets, join, join_request, sync
+from .topic_requests import assert_error, assert_none, make_topic
 
 if TYPE_CHECKING:
     from collections.abc import Callable

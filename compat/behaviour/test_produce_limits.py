@@ -13,7 +13,7 @@ from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceResponse
 
-from .asking import (
+from .topic_requests import (
     LATEST,
     PRODUCE_VERSION,
     assert_error,

@@ -12,7 +12,7 @@ from kbroker.storage.batch import BatchHeader, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 
-from .asking import (
+from .topic_requests import (
     LATEST,
     READ_COMMITTED,
     READ_UNCOMMITTED,

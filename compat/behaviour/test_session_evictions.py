@@ -21,7 +21,7 @@ from kbroker.wire.messages.fetch import (
     ReplicaState,
 )
 
-from .asking import FETCH_VERSION, assert_none, make_topic
+from .topic_requests import FETCH_VERSION, assert_none, make_topic
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -13,8 +13,16 @@ from kbroker.wire.messages.metadata import (
     MetadataResponse,
 )
 
-from .asking import assert_error, assert_none, await_leaders, batch, describe, make_topic, produce
 from .groups import coordinate, join, join_request
+from .topic_requests import (
+    assert_error,
+    assert_none,
+    await_leaders,
+    batch,
+    describe,
+    make_topic,
+    produce,
+)
 
 if TYPE_CHECKING:
     from compat.conftest import NewBroker

@@ -23,7 +23,6 @@ from kbroker.wire.messages.share_group_describe import (
 )
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 
-from .asking import assert_error, assert_none, batch, describe, make_topic, produce
 from .consumer_groups import assigned_by
 from .share_groups import (
     ACCEPT,
@@ -35,6 +34,7 @@ from .share_groups import (
     configure,
     lag,
 )
+from .topic_requests import assert_error, assert_none, batch, describe, make_topic, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

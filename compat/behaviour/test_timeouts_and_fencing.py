@@ -19,7 +19,8 @@ from kbroker.wire.messages.list_transactions import (
 )
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
-from .asking import (
+from .groups import fetch_offsets
+from .topic_requests import (
     READ_COMMITTED,
     assert_error,
     assert_none,
@@ -28,7 +29,6 @@ from .asking import (
     make_topic,
     now_ms,
 )
-from .groups import fetch_offsets
 from .transactions import (
     BUMPING_END_VERSION,
     IMPLICIT_PRODUCE_VERSION,

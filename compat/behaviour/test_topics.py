@@ -41,7 +41,7 @@ from kbroker.wire.messages.metadata import (
     MetadataResponse,
 )
 
-from .asking import assert_error, assert_none, batch, describe, make_topic, produce
+from .topic_requests import assert_error, assert_none, batch, describe, make_topic, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -213,7 +213,7 @@ def test_partitions_are_added(raw: RawClient, unique: Callable[[str], str]) -> N
 
 def await_partitions(raw: RawClient, name: str, count: int) -> None:
     """Apache Kafka answers before its brokers know."""
-    from .asking import await_leaders
+    from .topic_requests import await_leaders
 
     await_leaders(raw, name, count)
 

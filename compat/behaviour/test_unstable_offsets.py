@@ -16,8 +16,8 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
 
-from .asking import assert_error, assert_none, make_topic
 from .groups import commit
+from .topic_requests import assert_error, assert_none, make_topic
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -30,7 +30,7 @@ from kbroker.wire.messages.txn_offset_commit import (
     TxnOffsetCommitResponse,
 )
 
-from .asking import (
+from .topic_requests import (
     LATEST,
     READ_COMMITTED,
     READ_UNCOMMITTED,

@@ -17,11 +17,12 @@ from typing import TYPE_CHECKING
 from compat.bench import load
 from compat.bench.findings import Findings, percentile
 from compat.bench.process_stats import RssOverTime
-from compat.brokers import API_VERSIONS_V0, HOST, Kbroker, free_ports
+from compat.brokers import API_VERSIONS_V0, HOST, Kbroker
 from compat.quorum.nodes import Node
 from compat.raw import RawClient
 from kbroker import testing
 from kbroker.descriptors import raise_limit
+from tests.kit.ports import free_ports
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

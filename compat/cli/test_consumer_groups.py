@@ -2,9 +2,9 @@
 
 import pytest
 
-from compat.behaviour.asking import assert_none
 from compat.behaviour.consumer_groups import Member, settle
 from compat.behaviour.groups import commit, coordinate
+from compat.behaviour.topic_requests import assert_none
 from compat.raw import RawClient
 
 

@@ -8,7 +8,9 @@ import subprocess
 import pytest
 
 from compat import apache
-from compat.behaviour.asking import (
+from compat.behaviour.groups import coordinate
+from compat.behaviour.share_groups import configure, lag
+from compat.behaviour.topic_requests import (
     assert_none,
     batch,
     fetch,
@@ -17,8 +19,6 @@ from compat.behaviour.asking import (
     produce,
     whole_batches,
 )
-from compat.behaviour.groups import coordinate
-from compat.behaviour.share_groups import configure, lag
 from compat.late import comes_to
 from compat.raw import RawClient
 from kbroker import testing

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codes import ResourceType
 
-from .asking import NO_SUCH_ID, Topic, batch
+from .topic_requests import NO_SUCH_ID, Topic, batch
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

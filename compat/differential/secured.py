@@ -11,7 +11,7 @@ import time
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from compat.brokers import HOST, BrokerProcess, free_ports
+from compat.brokers import HOST, BrokerProcess
 from kbroker.client.acls import creation_request
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
 from kbroker.security.model.acl import (
@@ -31,6 +31,7 @@ from kbroker.wire.messages.sasl_authenticate import (
 )
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 from kbroker.wire.schema import fields_of
+from tests.kit.ports import free_ports
 
 from .peer import Peer
 from .recording import FOLDER, SETTINGS

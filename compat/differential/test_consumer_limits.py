@@ -11,7 +11,7 @@ from kbroker.wire.messages.consumer_group_describe import (
 )
 from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 
-from .consumer_asking import Stage
+from .consumer_members import Stage
 from .recording import SETTINGS
 from .report import as_text
 from .run import compare_brokers

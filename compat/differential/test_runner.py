@@ -13,7 +13,6 @@ from compat.brokers import Kbroker
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.produce import ProduceRequest
 
-from .asking import batch, make_topic, produce_request
 from .choices import CHOICES, REASONS
 from .compare import UNHEARD
 from .peer import SILENT
@@ -22,6 +21,7 @@ from .recording import SETTINGS, RecordingError, read, record, write
 from .report import as_html, as_json, as_text
 from .run import compare_brokers, compare_with_recording
 from .scenarios import Scenario, all_scenarios
+from .topic_requests import batch, make_topic, produce_request
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING
 
 from confluent_kafka import Producer
 
-from compat.behaviour.asking import (
+from compat.behaviour.groups import commit, coordinate
+from compat.behaviour.topic_requests import (
     assert_error,
     assert_none,
     batch,
@@ -24,7 +25,6 @@ from compat.behaviour.asking import (
     make_topic,
     produce,
 )
-from compat.behaviour.groups import commit, coordinate
 from compat.clients.records import CODECS, Record, now_ms, sample_records
 from compat.files.seen import BROKER, CLIENT_METRICS, GROUP, TOPIC, finalized
 from kbroker.wire.errors import ErrorCode

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from compat.behaviour.asking import (
+from compat.behaviour.groups import fetch_offsets
+from compat.behaviour.topic_requests import (
     EARLIEST,
     LATEST,
     assert_none,
@@ -14,7 +15,6 @@ from compat.behaviour.asking import (
     list_offset,
     whole_batches,
 )
-from compat.behaviour.groups import fetch_offsets
 from kbroker.storage.batch import BatchHeader, Record, records
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse

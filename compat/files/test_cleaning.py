@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 import pytest
 from confluent_kafka import Producer
 
-from compat.behaviour.asking import await_leaders
 from compat.behaviour.compacting import EAGER, ROLL, Topic, compacted_topic, stored, write
+from compat.behaviour.topic_requests import await_leaders
 from compat.brokers import ApacheKafka, Kbroker
 from compat.files.dumping import dump
 from compat.raw import RawClient

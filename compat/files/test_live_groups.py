@@ -2,7 +2,6 @@
 
 import pytest
 
-from compat.behaviour.asking import assert_none, make_topic
 from compat.behaviour.classic_members import (
     PARTITIONS,
     classic_assignment,
@@ -12,6 +11,7 @@ from compat.behaviour.classic_members import (
 )
 from compat.behaviour.consumer_groups import LEAVING_FOR_NOW, Member, assigned_by, describe, settle
 from compat.behaviour.groups import commit, coordinate, fetch_offsets, sync
+from compat.behaviour.topic_requests import assert_none, make_topic
 from compat.brokers import ApacheKafka, Kbroker
 from compat.late import comes_to
 from compat.raw import RawClient

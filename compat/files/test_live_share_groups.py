@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from compat.behaviour.asking import assert_none, batch, make_topic, produce
 from compat.behaviour.groups import coordinate
 from compat.behaviour.share_groups import (
     ACCEPT,
@@ -15,6 +14,7 @@ from compat.behaviour.share_groups import (
     configure,
     lag,
 )
+from compat.behaviour.topic_requests import assert_none, batch, make_topic, produce
 from compat.brokers import ApacheKafka, Kbroker
 from compat.late import comes_to
 from compat.raw import RawClient

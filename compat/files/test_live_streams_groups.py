@@ -3,8 +3,8 @@
 import pytest
 
 from compat.apache import chosen
-from compat.behaviour.asking import assert_none, make_topic
 from compat.behaviour.groups import commit, coordinate, fetch_offsets
+from compat.behaviour.topic_requests import assert_none, make_topic
 from compat.brokers import ApacheKafka, Kbroker
 from compat.late import comes_to
 from compat.raw import RawClient

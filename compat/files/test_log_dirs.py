@@ -16,7 +16,7 @@ import pytest
 from confluent_kafka import Producer
 
 from compat.apache import run_tool
-from compat.behaviour.asking import await_leaders, make_topic
+from compat.behaviour.topic_requests import await_leaders, make_topic
 from compat.brokers import ApacheKafka, Kbroker
 from compat.clients.conftest import create_topic
 from compat.clients.librdkafka import Librdkafka

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from compat import apache
-from compat.behaviour.asking import (
+from compat.behaviour.topic_requests import (
     EARLIEST,
     LATEST,
     await_leaders,

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from compat.behaviour.asking import await_leaders
 from compat.behaviour.groups import coordinate
+from compat.behaviour.topic_requests import await_leaders
 from compat.brokers import ApacheKafka, Kbroker
 from compat.clients.java_client import JavaClient
 from compat.clients.librdkafka import Librdkafka

@@ -6,8 +6,8 @@ import re
 from typing import TYPE_CHECKING, TypeAlias
 
 from compat.apache import chosen, run_tool
-from compat.behaviour.asking import await_leaders
 from compat.behaviour.groups import coordinate
+from compat.behaviour.topic_requests import await_leaders
 from compat.clients.conftest import create_topic
 from compat.clients.librdkafka import Librdkafka
 from compat.clients.records import Position, assert_same, sample_records

@@ -27,7 +27,7 @@ from compat.clients.member import CONSUMER_PROTOCOL_SETTINGS
 from compat.clients.writer import Writer
 from compat.foreign.environments import CACHE, GO_MODULE, EnvironmentMissing, go
 from compat.raw import RawClient
-from compat.replication import asking
+from compat.replication import cluster_admin
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -190,9 +190,9 @@ def test_what_goes_in_comes_out_once(command: list[str], kills: int, new_broker:
 @pytest.mark.parametrize("client", CLIENTS)
 def test_it_does_with_three_nodes_too(command: list[str], kills: int, tmp_path: Path) -> None:
     """Any of them is killed, and comes back before or after its session has ended."""
-    with asking.running(tmp_path, ours=frozenset({1, 2, 3})) as cluster:
+    with cluster_admin.running(tmp_path, ours=frozenset({1, 2, 3})) as cluster:
         for topic in ("in", "out"):
-            asking.create(cluster, topic, PARTITIONS)
+            cluster_admin.create(cluster, topic, PARTITIONS)
 
         def kill(rng: Random) -> None:
             node = rng.choice(cluster)
@@ -200,7 +200,7 @@ def test_it_does_with_three_nodes_too(command: list[str], kills: int, tmp_path: 
             time.sleep(rng.choice((0, 4, 12)))
             node.start()
 
-        assert_copied_once(command, asking.bootstrap(cluster), kills, kill)
+        assert_copied_once(command, cluster_admin.bootstrap(cluster), kills, kill)
 
 
 @pytest.mark.parametrize("client", ["java", "librdkafka", "franz-go"])

@@ -13,7 +13,7 @@ import time
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING
 
-from compat.behaviour.asking import batch, make_topic, produce
+from compat.behaviour.topic_requests import batch, make_topic, produce
 from compat.load.report import Verdict, table, verdicts
 from compat.load.sampling import Sample, Sampler
 from compat.load.tasks import CitizenProcess, Helper

@@ -15,7 +15,7 @@ import sys
 import threading
 import time
 
-from compat.behaviour.asking import (
+from compat.behaviour.topic_requests import (
     batch,
     describe,
     fetch,

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from compat.behaviour.asking import PRODUCE_VERSION, batch, fetch_request, produce_request
+from compat.behaviour.topic_requests import PRODUCE_VERSION, batch, fetch_request, produce_request
 from kbroker.wire import codec, frame
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.metadata import MetadataRequest

@@ -14,7 +14,7 @@ from collections import Counter
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING
 
-from compat.behaviour.asking import make_topic
+from compat.behaviour.topic_requests import make_topic
 from compat.load.report import Verdict, table, verdicts
 from compat.load.sampling import look, quarters
 from compat.load.tasks import CitizenProcess, Helper

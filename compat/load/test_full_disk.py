@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from compat.apache import run_tool
-from compat.behaviour.asking import (
+from compat.behaviour.groups import commit, coordinate, fetch_offsets
+from compat.behaviour.topic_requests import (
     EARLIEST,
     LATEST,
     batch,
@@ -27,7 +28,6 @@ from compat.behaviour.asking import (
     produce,
     records_of,
 )
-from compat.behaviour.groups import commit, coordinate, fetch_offsets
 from compat.brokers import Kbroker
 from compat.load.broker_defaults import alter
 from compat.raw import RawClient

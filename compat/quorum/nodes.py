@@ -10,14 +10,8 @@ import time
 from typing import TYPE_CHECKING
 
 from compat import apache
-from compat.brokers import (
-    HOST,
-    REPOSITORY,
-    START_TIMEOUT_S,
-    STOP_TIMEOUT_S,
-    BrokerProcess,
-    free_ports,
-)
+from compat.brokers import HOST, REPOSITORY, START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerProcess
+from tests.kit.ports import free_ports
 
 if TYPE_CHECKING:
     import signal

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from compat import apache
-from compat.quorum.asking import PATIENCE_S, TURNS_MAX, create, leader, names
+from compat.quorum.node_requests import PATIENCE_S, TURNS_MAX, create, leader, names
 from compat.quorum.nodes import Node, nodes
 
 if TYPE_CHECKING:

@@ -10,10 +10,11 @@ from contextlib import ExitStack, suppress
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from compat.brokers import HOST, REPOSITORY, free_ports
+from compat.brokers import HOST, REPOSITORY
 from compat.quorum.nodes import nodes
-from compat.replication import asking
+from compat.replication import cluster_admin
 from kbroker.config.properties import load_properties, properties_text
+from tests.kit.ports import free_ports
 
 pytestmark = pytest.mark.own_broker
 
@@ -25,18 +26,18 @@ RECORDS = 300
 
 
 def write(cluster):
-    producer, errors = Producer({"bootstrap.servers": asking.bootstrap(cluster)}), []
+    producer, errors = Producer({"bootstrap.servers": cluster_admin.bootstrap(cluster)}), []
     for i in range(RECORDS):
         producer.produce("t", b"%d" % i, partition=i % 3, on_delivery=lambda e, _: errors.append(e))
-    producer.flush(asking.PATIENCE_S)
+    producer.flush(cluster_admin.PATIENCE_S)
     assert errors == [None] * RECORDS
 
 
 def assert_all_records(cluster):
-    consumer = Consumer({"bootstrap.servers": asking.bootstrap(cluster), "group.id": "g"})
+    consumer = Consumer({"bootstrap.servers": cluster_admin.bootstrap(cluster), "group.id": "g"})
     try:
         consumer.assign([TopicPartition("t", index, 0) for index in range(3)])
-        found = consumer.consume(RECORDS, asking.PATIENCE_S)
+        found = consumer.consume(RECORDS, cluster_admin.PATIENCE_S)
         assert sorted(int(each.value()) for each in found) == list(range(RECORDS))
     finally:
         consumer.close()
@@ -64,15 +65,15 @@ async def unbalanced(client):
 @pytest.mark.parametrize("together", [True, pytest.param(False, marks=pytest.mark.full)])
 def test_an_emptied_node_erases_nothing_and_leaders_are_spread(tmp_path, together):
     settings = ONE_COPY_SUFFICES | {"offsets.topic.num.partitions": "1"}
-    with asking.running(tmp_path, ours=ALL, settings=settings) as cluster:
-        asking.create(cluster, "t", 3)
+    with cluster_admin.running(tmp_path, ours=ALL, settings=settings) as cluster:
+        cluster_admin.create(cluster, "t", 3)
         write(cluster)
         for group in [cluster] if together else [[node] for node in cluster]:
             stop_together(group)
         shutil.rmtree(cluster[-1].data)
         start(cluster)
-        asking.in_sync(cluster)
-        asking.until(cluster, unbalanced)
+        cluster_admin.in_sync(cluster)
+        cluster_admin.until(cluster, unbalanced)
         assert_all_records(cluster)
 
 
@@ -84,18 +85,18 @@ def test_apache_kafka_takes_over_a_node_of_a_cluster_that_stopped_together(tmp_p
         for node in cluster:
             stack.callback(node.kill)
         start(cluster)
-        asking.create(cluster, "t", 3)
+        cluster_admin.create(cluster, "t", 3)
         write(cluster)
         stop_together(cluster)
         cluster[2].is_ours = False  # the only controller
         start(cluster)
-        asking.in_sync(cluster)
+        cluster_admin.in_sync(cluster)
         assert_all_records(cluster)
 
 
 @pytest.mark.full
 def test_bootstrap_servers_in_place_of_the_voters_do_not_split_a_cluster(tmp_path):
-    with asking.running(tmp_path, ours=ALL) as cluster:
+    with cluster_admin.running(tmp_path, ours=ALL) as cluster:
         stop_together(cluster)
         node = cluster[0]
         keys = load_properties(str(node.properties))
@@ -120,13 +121,13 @@ def test_bootstrap_servers_in_place_of_the_voters_do_not_split_a_cluster(tmp_pat
 
 @pytest.mark.full
 def test_a_dynamic_quorum_starts_on_other_ports(tmp_path):
-    with asking.running(tmp_path, ours=ALL) as cluster:
-        asking.create(cluster, "t", 3)
+    with cluster_admin.running(tmp_path, ours=ALL) as cluster:
+        cluster_admin.create(cluster, "t", 3)
         write(cluster)
         upgrade = [*KBROKER, "cluster", "features", "upgrade", "kraft.version=1"]
         subprocess.run([*upgrade, "--bootstrap", cluster[0].bootstrap], check=True)
         stop_together(cluster)
-    with asking.running(tmp_path, ours=ALL) as moved:
+    with cluster_admin.running(tmp_path, ours=ALL) as moved:
         assert_all_records(moved)
 
 
@@ -171,8 +172,8 @@ def test_a_broker_with_a_full_metadata_disk_is_fenced_until_there_is_space(tmp_p
         with brokers[0].properties.open("a") as file:
             file.write(f"metadata.log.dir={disk}/metadata\n")
         start(cluster)
-        asking.create(brokers, "t", 3)
-        asking.create(brokers, "padding", 100)  # its changes overflow the log's last page
+        cluster_admin.create(brokers, "t", 3)
+        cluster_admin.create(brokers, "padding", 100)  # its changes overflow the log's last page
         with suppress(OSError):
             (disk / "filler").write_bytes(bytes(64 << 20))
         brokers[1].kill()
@@ -182,8 +183,8 @@ def test_a_broker_with_a_full_metadata_disk_is_fenced_until_there_is_space(tmp_p
             partitions = (await client.topic("t")).partitions
             return ", ".join(str(each) for each in partitions if sorted(each.isr) != [2, 3])
 
-        asking.until(brokers[1:], not_fenced)
+        cluster_admin.until(brokers[1:], not_fenced)
         write(brokers)
         (disk / "filler").unlink()
-        asking.in_sync(brokers[1:])
+        cluster_admin.in_sync(brokers[1:])
         assert_all_records(brokers[:1])

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final
 
 from confluent_kafka import Consumer, TopicPartition
 
-from compat.replication import asking
-from compat.replication.asking import COPIES, ask, bootstrap
+from compat.replication import cluster_admin
+from compat.replication.cluster_admin import COPIES, ask, bootstrap
 from kbroker.client import groups
 from kbroker.coordinators.group.records import OffsetStored, UnknownRecord, decode
 from kbroker.storage.formats import batches, records
@@ -38,7 +38,7 @@ def all_wrong(cluster: Sequence[Node], load: Load) -> list[str]:
     of Apache Kafka's nodes waits minutes for a controller.
     """
     load.finish()
-    asking.in_sync(cluster)
+    cluster_admin.in_sync(cluster)
     wrong = wrong_records(cluster, load) + wrong_offsets(cluster, load)
     for node in cluster:
         node.kill()

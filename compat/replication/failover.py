@@ -30,8 +30,8 @@ from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from compat import apache
 from compat.clients.writer import Writer
-from compat.quorum.asking import leader as active_controller
-from compat.replication import asking
+from compat.quorum.node_requests import leader as active_controller
+from compat.replication import cluster_admin
 from compat.replication.load import CLIENTS
 from compat.replication.storm import compile_clients
 
@@ -83,7 +83,7 @@ class Clients:
     """A producer for all partitions, and a committer for each node that coordinates."""
 
     def __init__(self, cluster: list[Node], client: str, java_classes: Path) -> None:
-        addresses = asking.bootstrap(cluster)
+        addresses = cluster_admin.bootstrap(cluster)
         self.writer = Writer(
             *(client, addresses, TOPIC, NODES), rate=RATE, java_classes=java_classes
         )
@@ -91,7 +91,9 @@ class Clients:
         self.committers: dict[int, Committer] = {}
         for number in count():
             group = f"group{number}"
-            coordinator = asking.ask(cluster, lambda found, group=group: found.coordinator(group))
+            coordinator = cluster_admin.ask(
+                cluster, lambda found, group=group: found.coordinator(group)
+            )
             if coordinator not in self.committers:
                 self.committers[coordinator] = Committer(addresses, group)
             if len(self.committers) == NODES:
@@ -112,7 +114,7 @@ class Clients:
 
     def go_on(self, since_s: float) -> None:
         """Until there are new acknowledgements everywhere."""
-        deadline = time.monotonic() + asking.PATIENCE_S
+        deadline = time.monotonic() + cluster_admin.PATIENCE_S
         while not all(moments and moments[-1] > since_s for moments in self._all()):
             assert time.monotonic() < deadline, "some acknowledgements never came"
             time.sleep(0.02)
@@ -130,7 +132,7 @@ def longest_pause_s(moments: list[float], from_s: float, to_s: float) -> float:
 
 def end_one(cluster: list[Node], clients: Clients, way: str, victim: Node) -> dict[str, float]:
     """The pauses by what the node was."""
-    leaders = {each.index: each.leader for each in asking.partitions(cluster, TOPIC)}
+    leaders = {each.index: each.leader for each in cluster_admin.partitions(cluster, TOPIC)}
     is_active = active_controller(victim) == victim.id
     time.sleep(UNDISTURBED_S)
     ended_s = time.monotonic()
@@ -169,13 +171,13 @@ def run(
     `is_worst`: each turn kills the active controller.
     """
     taken: dict[str, list[float]] = defaultdict(list)
-    asking.create(cluster, TOPIC, NODES)
+    cluster_admin.create(cluster, TOPIC, NODES)
     clients = Clients(cluster, client, java_classes)
     try:
         for turn in range(times):
             clients.begin_turn()
-            asking.in_sync(cluster)
-            asking.elect_preferred(cluster)
+            cluster_admin.in_sync(cluster)
+            cluster_admin.elect_preferred(cluster)
             clients.go_on(time.monotonic())
             active = active_controller(cluster[0])
             others = [node for node in cluster if node.id != active]
@@ -206,7 +208,7 @@ def main() -> int:
     with tempfile.TemporaryDirectory(prefix="failover-") as temporary:
         classes = compile_clients(Path(temporary) / "classes")
         folder = arguments.keep or Path(temporary)
-        with asking.running(folder, ours=ours) as cluster:
+        with cluster_admin.running(folder, ours=ours) as cluster:
             taken, errors = run(
                 cluster,
                 arguments.client,

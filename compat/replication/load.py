@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from compat.clients.member import Member
 from compat.clients.writer import Writer
-from compat.replication.asking import PATIENCE_S, bootstrap
+from compat.replication.cluster_admin import PATIENCE_S, bootstrap
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -6,7 +6,7 @@ import json
 import time
 from typing import TYPE_CHECKING
 
-from compat.replication import asking
+from compat.replication import cluster_admin
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -22,7 +22,7 @@ def move(
     """As the documentation of Apache Kafka has it: generate, execute, verify until it is done. What
     the tool says in the end.
     """
-    common = ["--bootstrap-server", asking.bootstrap(cluster)]
+    common = ["--bootstrap-server", cluster_admin.bootstrap(cluster)]
     wanted, plan = folder / "topics.json", folder / "plan.json"
     wanted.write_text(json.dumps({"version": 1, "topics": [{"topic": name} for name in topics]}))
     generated = tools.run(
@@ -32,7 +32,7 @@ def move(
     plan.write_text(generated.partition("Proposed partition reassignment configuration\n")[2])
     arguments = [*common, "--reassignment-json-file", str(plan)]
     tools.run("reassign-partitions", *arguments, "--execute")
-    deadline = time.monotonic() + asking.PATIENCE_S
+    deadline = time.monotonic() + cluster_admin.PATIENCE_S
     while "is still in progress" in (
         said := tools.run("reassign-partitions", *arguments, "--verify")
     ):

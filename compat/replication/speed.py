@@ -27,7 +27,7 @@ from compat import apache
 from compat.bench import columns, load
 from compat.bench.findings import at
 from compat.bench.process_stats import cpu_s
-from compat.replication import asking
+from compat.replication import cluster_admin
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -60,7 +60,7 @@ def write(cluster: list[Node], topic: str, mb: int) -> load.Work:
 
 
 def produce(cluster: list[Node], mb: int, partitions: int) -> None:
-    asking.create(cluster, "speed", partitions)
+    cluster_admin.create(cluster, "speed", partitions)
     for run in ("fresh", "again", "once more"):
         work = write(cluster, "speed", mb)
         say(
@@ -71,14 +71,14 @@ def produce(cluster: list[Node], mb: int, partitions: int) -> None:
 
 
 def single(cluster: list[Node], _mb: int) -> None:
-    asking.create(cluster, "speed", 1)
-    (partition,) = asking.partitions(cluster, "speed")
+    cluster_admin.create(cluster, "speed", 1)
+    (partition,) = cluster_admin.partitions(cluster, "speed")
     _, times = load.single(cluster[partition.leader - 1], "speed", *SINGLE, acks=-1)
     say("single, acks=all", p50_ms=at(times, 50), p99_ms=at(times, 99))
 
 
 def many(cluster: list[Node], _mb: int) -> None:
-    asking.create(cluster, "speed", MANY)
+    cluster_admin.create(cluster, "speed", MANY)
     time.sleep(SETTLE_S)
     before_s, began_s = cpu_of(cluster), time.monotonic()
     time.sleep(IDLE_S)
@@ -93,13 +93,13 @@ def many(cluster: list[Node], _mb: int) -> None:
         waiting = [each for each in client.topics["speed"].partitions if each.leader in gone]
         return f"{len(waiting)} partitions without a leader" if waiting else ""
 
-    asking.until(cluster, led_by_others)
+    cluster_admin.until(cluster, led_by_others)
     say("all of them led again after a kill", seconds=time.monotonic() - killed_s)
 
 
 def catch_up(cluster: list[Node], mb: int) -> None:
-    asking.create(cluster, "speed", 1)
-    leader = asking.partitions(cluster, "speed")[0].leader
+    cluster_admin.create(cluster, "speed", 1)
+    leader = cluster_admin.partitions(cluster, "speed")[0].leader
     away = next(node for node in cluster if node.id != leader)
     write(cluster, "speed", mb)
     away.stop()
@@ -112,14 +112,14 @@ def catch_up(cluster: list[Node], mb: int) -> None:
     copy.unlink()
     away.start()
     began_s = time.monotonic()
-    asking.in_sync(cluster)
+    cluster_admin.in_sync(cluster)
     took_s = time.monotonic() - began_s
     say("catch-up", MB_per_s=mb / took_s, MB_per_s_of_a_copy=mb / copy_s)
     away.stop()
     write(cluster, "speed", mb)
     away.start()
     beside = write(cluster, "speed", mb)
-    asking.in_sync(cluster)
+    cluster_admin.in_sync(cluster)
     say(
         "producer while another catches up",
         MB_per_s=beside.mb_per_s,
@@ -168,7 +168,7 @@ def main() -> int:
             print(column.name, flush=True)
             with (
                 tempfile.TemporaryDirectory(prefix="speed-") as folder,
-                asking.running(Path(folder), ours=ours, python=python) as cluster,
+                cluster_admin.running(Path(folder), ours=ours, python=python) as cluster,
             ):
                 ROWS[row](cluster, arguments.mb, *variant)
     return 0

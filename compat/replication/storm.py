@@ -28,7 +28,7 @@ from typing import TYPE_CHECKING, Final
 from compat import apache, hosts
 from compat.brokers import BrokerError
 from compat.chance import seeded
-from compat.replication import asking, count
+from compat.replication import cluster_admin, count
 from compat.replication.load import Load
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ class Storm:
             self.faults[kind.__name__] += 1
             print(f"{kind.__name__:6}{time.monotonic() - began_s:6.1f} s", flush=True)
             if self._rng.random() < 0.5:  # else the next fault meets replicas that catch up
-                asking.in_sync(self._cluster)
+                cluster_admin.in_sync(self._cluster)
 
     def kill(self) -> None:
         node = self._rng.choice(self._cluster)
@@ -106,13 +106,13 @@ class Storm:
 
     def empty(self) -> None:
         """The others have everything, and it gets it back from them."""
-        asking.in_sync(self._cluster)
+        cluster_admin.in_sync(self._cluster)
         node = self._rng.choice(self._cluster)
         node.kill()
         shutil.rmtree(node.data)
         self._load.goes_on()
         node.start()
-        asking.in_sync(self._cluster)
+        cluster_admin.in_sync(self._cluster)
 
     def move(self) -> None:
         """Take a partition off a node, and give it back in another order. Sometimes the move is
@@ -120,21 +120,21 @@ class Storm:
         """
         index = self._rng.randrange(self._load.partitions)
         ids = [node.id for node in self._cluster]
-        fewer = self._rng.sample(ids, asking.COPIES - 1)
-        asking.reassign(self._cluster, self._load.topic, index, fewer)
-        asking.settled(self._cluster)
-        replicas = self._rng.sample(ids, asking.COPIES)
-        asking.reassign(self._cluster, self._load.topic, index, replicas)
+        fewer = self._rng.sample(ids, cluster_admin.COPIES - 1)
+        cluster_admin.reassign(self._cluster, self._load.topic, index, fewer)
+        cluster_admin.settled(self._cluster)
+        replicas = self._rng.sample(ids, cluster_admin.COPIES)
+        cluster_admin.reassign(self._cluster, self._load.topic, index, replicas)
         if self._rng.random() < 0.3:
-            asking.reassign(self._cluster, self._load.topic, index, None)
-            asking.reassign(self._cluster, self._load.topic, index, replicas)
-        asking.settled(self._cluster)
-        asking.elect_preferred(self._cluster)
+            cluster_admin.reassign(self._cluster, self._load.topic, index, None)
+            cluster_admin.reassign(self._cluster, self._load.topic, index, replicas)
+        cluster_admin.settled(self._cluster)
+        cluster_admin.elect_preferred(self._cluster)
 
 
 def run(cluster: list[Node], java_classes: Path, last_s: float, rng: random.Random) -> list[str]:
     """What is wrong at the end. The nodes have stopped then."""
-    asking.create(cluster, TOPIC, PARTITIONS, segment_bytes=str(SEGMENT_BYTES))
+    cluster_admin.create(cluster, TOPIC, PARTITIONS, segment_bytes=str(SEGMENT_BYTES))
     with Load(cluster, TOPIC, PARTITIONS, java_classes, rate=RATE) as load:
         load.goes_on()
         storm = Storm(cluster, load, rng, last_s)
@@ -182,7 +182,7 @@ def main() -> int:
     ):
         classes = compile_clients(Path(temporary) / "classes")
         folder = arguments.keep or Path(temporary)
-        with asking.running(folder, ours=ours, count=arguments.nodes, on=on) as cluster:
+        with cluster_admin.running(folder, ours=ours, count=arguments.nodes, on=on) as cluster:
             wrong = run(cluster, classes, 60 * arguments.minutes, seeded())
     for each in wrong:
         print(each, file=sys.stderr)

@@ -10,8 +10,8 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from compat.quorum.nodes import BROKER, CONTROLLER, nodes
-from compat.replication import asking
-from compat.replication.asking import PATIENCE_S
+from compat.replication import cluster_admin
+from compat.replication.cluster_admin import PATIENCE_S
 
 TOPIC = "t"
 SETTINGS = {
@@ -75,7 +75,7 @@ def test_each_transaction_keeps_its_outcome(brokers, commits_first):
     ]
     for created in admin.create_topics(topics).values():
         created.result(PATIENCE_S)
-    asking.reassign([one], TOPIC, 1, [3, 1])
+    cluster_admin.reassign([one], TOPIC, 1, [3, 1])
     producer = Producer({"bootstrap.servers": one.bootstrap, "transactional.id": "tx"})
     ends = [producer.commit_transaction, producer.abort_transaction]
     end_first, end_second = ends if commits_first else reversed(ends)
@@ -90,11 +90,11 @@ def test_each_transaction_keeps_its_outcome(brokers, commits_first):
     time.sleep(FETCHES_S)  # their last fetches expire, so the markers do not reach them
     end_first(PATIENCE_S)
 
-    asking.elect_preferred([one])
+    cluster_admin.elect_preferred([one])
     three.send(signal.SIGCONT)
     plain = Producer({"bootstrap.servers": one.bootstrap, "acks": "all"})
     write(plain, 1, b"plain")
-    assert asking.partitions([one], TOPIC)[1].leader == three.id
+    assert cluster_admin.partitions([one], TOPIC)[1].leader == three.id
     time.sleep(FETCHES_S)  # broker 1 learns the new high watermark
     two.send(signal.SIGCONT)
 

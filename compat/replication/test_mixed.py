@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from compat.chance import seeded
-from compat.quorum.asking import leader as active_controller
-from compat.replication import asking, count, storm
+from compat.quorum.node_requests import leader as active_controller
+from compat.replication import cluster_admin, count, storm
 from compat.replication.load import Load
 from compat.replication.moving import move
 
@@ -22,26 +22,26 @@ PARTITIONS = 3
 
 
 def test_leaders_of_either_kind_are_killed_under_load(tmp_path: Path, java_classes: Path) -> None:
-    with asking.running(tmp_path, ours=frozenset({1, 3})) as cluster:
-        asking.create(cluster, TOPIC, PARTITIONS)
+    with cluster_admin.running(tmp_path, ours=frozenset({1, 3})) as cluster:
+        cluster_admin.create(cluster, TOPIC, PARTITIONS)
         clients = ("java", "librdkafka")
         with Load(cluster, TOPIC, PARTITIONS, java_classes, rate=300, clients=clients) as load:
             load.goes_on()
             for node in cluster[:2]:
-                assert node.id in {each.leader for each in asking.partitions(cluster, TOPIC)}
+                assert node.id in {each.leader for each in cluster_admin.partitions(cluster, TOPIC)}
                 node.kill()
                 load.goes_on()
                 node.start()
                 load.goes_on()
-                asking.in_sync(cluster)
-                asking.elect_preferred(cluster)
+                cluster_admin.in_sync(cluster)
+                cluster_admin.elect_preferred(cluster)
             assert count.all_wrong(cluster, load) == []
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("ours", [{1, 2}, {1}], ids=["two of three are ours", "one is ours"])
 def test_nothing_is_lost_in_a_storm(tmp_path: Path, java_classes: Path, ours: set[int]) -> None:
-    with asking.running(tmp_path, ours=frozenset(ours)) as cluster:
+    with cluster_admin.running(tmp_path, ours=frozenset(ours)) as cluster:
         assert storm.run(cluster, java_classes, 120, seeded()) == []
 
 
@@ -53,7 +53,9 @@ def test_a_topic_moves_to_apache_kafka_and_back_under_load(
     """`led_by_us`: the active controller is kbroker's."""
     ours = [1, 2, 3]
     settings = {"min.insync.replicas": "2"}
-    with asking.running(tmp_path, ours=frozenset(ours), count=6, settings=settings) as cluster:
+    with cluster_admin.running(
+        tmp_path, ours=frozenset(ours), count=6, settings=settings
+    ) as cluster:
         for _ in range(20):
             active = cluster[active_controller(cluster[0]) - 1]
             if active.is_ours is led_by_us:
@@ -61,7 +63,7 @@ def test_a_topic_moves_to_apache_kafka_and_back_under_load(
             active.restart()
         else:
             pytest.fail("the other kind wins every election")
-        asking.create(cluster, TOPIC, PARTITIONS)
+        cluster_admin.create(cluster, TOPIC, PARTITIONS)
         move(tools, cluster, tmp_path, [TOPIC], ours)
         with Load(cluster, TOPIC, PARTITIONS, java_classes, rate=300) as load:
             load.goes_on()
@@ -69,7 +71,7 @@ def test_a_topic_moves_to_apache_kafka_and_back_under_load(
                 said = move(tools, cluster, tmp_path, [TOPIC], to)
                 assert said.count("is completed") == PARTITIONS, said
                 load.goes_on()
-                for partition in asking.partitions(cluster, TOPIC):
+                for partition in cluster_admin.partitions(cluster, TOPIC):
                     assert sorted(partition.replicas) == to
                     assert partition.leader in to
             assert count.all_wrong(cluster, load) == []

@@ -11,7 +11,7 @@ from confluent_kafka import Producer
 
 from compat import apache
 from compat.quorum.nodes import added_nodes
-from compat.replication import asking, count
+from compat.replication import cluster_admin, count
 from compat.replication.load import Load
 from compat.replication.moving import move
 
@@ -51,27 +51,29 @@ def ask_controller(tools: ToolProcess, node: BrokerProcess, *arguments: str) -> 
 
 
 def commit_a_transaction(cluster: list[Node]) -> None:
-    producer = Producer({"bootstrap.servers": asking.bootstrap(cluster), "transactional.id": "x"})
-    producer.init_transactions(asking.PATIENCE_S)
+    producer = Producer(
+        {"bootstrap.servers": cluster_admin.bootstrap(cluster), "transactional.id": "x"}
+    )
+    producer.init_transactions(cluster_admin.PATIENCE_S)
     producer.begin_transaction()
     producer.produce("payments", b"paid")
-    producer.commit_transaction(asking.PATIENCE_S)
+    producer.commit_transaction(cluster_admin.PATIENCE_S)
 
 
 @pytest.mark.full
 def test_a_cluster_becomes_apache_kafka_s(
     tmp_path: Path, java_classes: Path, tools: ToolProcess
 ) -> None:
-    with asking.running(tmp_path, ours=frozenset({1, 2, 3})) as old:
-        asking.create(old, TOPIC, PARTITIONS)
+    with cluster_admin.running(tmp_path, ours=frozenset({1, 2, 3})) as old:
+        cluster_admin.create(old, TOPIC, PARTITIONS)
         commit_a_transaction(old)
         new: list[Node] = []
         with Load(old, TOPIC, PARTITIONS, java_classes, rate=300) as load:
             load.goes_on()
-            common = ["--bootstrap-server", asking.bootstrap(old)]
+            common = ["--bootstrap-server", cluster_admin.bootstrap(old)]
             tools.run("features", *common, "upgrade", "--feature", "kraft.version=1")
             try:
-                new = added_nodes(tmp_path, old, count=3, settings=asking.SETTINGS)
+                new = added_nodes(tmp_path, old, count=3, settings=cluster_admin.SETTINGS)
                 for node in new:
                     node.begin()
                     node.ready()
@@ -83,7 +85,7 @@ def test_a_cluster_becomes_apache_kafka_s(
                 topics = tools.run("topics", *common, "--list").split()
                 assert {"__consumer_offsets", "__transaction_state"} <= set(topics)
                 move(tools, old, tmp_path, topics, [node.id for node in new])
-                asking.create(old, "later", PARTITIONS)
+                cluster_admin.create(old, "later", PARTITIONS)
                 described = tools.run("topics", *common, "--describe")
                 assert not re.search(r"Replicas: ([0-9]+,)*[123]\b", described)
                 load.goes_on()

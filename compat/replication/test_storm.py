@@ -11,7 +11,7 @@ import pytest
 from compat.apache import chosen
 from compat.brokers import REPOSITORY
 from compat.chance import seeded
-from compat.replication import asking, storm
+from compat.replication import cluster_admin, storm
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 def test_nothing_is_lost_in_a_storm(tmp_path: Path, java_classes: Path) -> None:
     """Without cuts, which need a network of one's own."""
-    with asking.running(tmp_path, ours=frozenset({1, 2, 3})) as cluster:
+    with cluster_admin.running(tmp_path, ours=frozenset({1, 2, 3})) as cluster:
         assert storm.run(cluster, java_classes, 12, seeded()) == []
 
 

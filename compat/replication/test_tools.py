@@ -13,7 +13,7 @@ import pytest
 from confluent_kafka import Producer
 
 from compat import apache
-from compat.replication import asking
+from compat.replication import cluster_admin
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -34,10 +34,12 @@ RECORDS = 300  # in each partition
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Node]]:
     """All replicas in sync, as every test leaves it."""
-    with asking.running(tmp_path_factory.mktemp("nodes"), ours=frozenset({1, 2, 3})) as nodes:
-        asking.create(nodes, TOPIC, PARTITIONS)
-        asking.create(nodes, STRICT, 1, min_insync_replicas="3")
-        producer = Producer({"bootstrap.servers": asking.bootstrap(nodes)})
+    with cluster_admin.running(
+        tmp_path_factory.mktemp("nodes"), ours=frozenset({1, 2, 3})
+    ) as nodes:
+        cluster_admin.create(nodes, TOPIC, PARTITIONS)
+        cluster_admin.create(nodes, STRICT, 1, min_insync_replicas="3")
+        producer = Producer({"bootstrap.servers": cluster_admin.bootstrap(nodes)})
         for number in range(RECORDS * PARTITIONS):
             producer.produce(TOPIC, b"%d" % number, partition=number % PARTITIONS)
         assert producer.flush(30) == 0
@@ -48,13 +50,13 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Node]]:
 def tool(tools: ToolProcess, cluster: list[Node]) -> Tool:
     """`tool(name, *arguments)`: what it says of the cluster."""
     return lambda name, *arguments: tools.run(
-        name, "--bootstrap-server", asking.bootstrap(cluster), *arguments
+        name, "--bootstrap-server", cluster_admin.bootstrap(cluster), *arguments
     )
 
 
 def until(says: Callable[[], str], holds: Callable[[str], bool]) -> str:
     """Metadata reach a node some milliseconds after what they tell has happened."""
-    deadline = time.monotonic() + asking.PATIENCE_S
+    deadline = time.monotonic() + cluster_admin.PATIENCE_S
     while not holds(said := says()):
         assert time.monotonic() < deadline, said
         time.sleep(0.1)
@@ -93,7 +95,7 @@ def test_what_lacks_a_replica_is_told_and_a_move_can_be_called_off(
 
     # A move to the node that is down cannot end. The tool itself does not begin one.
     plan = plan_of(tmp_path, {PAIR: [[1, 3]]})
-    assert asking.reassign(cluster, PAIR, 0, [1, 3])
+    assert cluster_admin.reassign(cluster, PAIR, 0, [1, 3])
     under_way = tool("reassign-partitions", *plan, "--verify", "--preserve-throttles")
     assert "still in progress" in under_way
     assert f"{PAIR}-0: replicas: 1,3,2. adding: 3. removing: 2." in tool(
@@ -111,7 +113,7 @@ def test_what_lacks_a_replica_is_told_and_a_move_can_be_called_off(
     )
     elected = tool("leader-election", "--election-type", "preferred", "--all-topic-partitions")
     assert "could not be elected" not in elected
-    leaders = {each.replicas[0] == each.leader for each in asking.partitions(cluster, TOPIC)}
+    leaders = {each.replicas[0] == each.leader for each in cluster_admin.partitions(cluster, TOPIC)}
     assert leaders == {True}
 
 
@@ -147,14 +149,14 @@ def test_partitions_are_moved(tool: Tool, cluster: list[Node], tmp_path: Path) -
         )
         assert verified.count("is completed") == PARTITIONS
         assert "Clearing broker-level throttles on brokers 1,2,3" in verified
-        assert [each.replicas for each in asking.partitions(cluster, TOPIC)] == targets
+        assert [each.replicas for each in cluster_admin.partitions(cluster, TOPIC)] == targets
     finally:
         for index in range(PARTITIONS):
-            asking.reassign(
+            cluster_admin.reassign(
                 cluster, TOPIC, index, [index + 1, (index + 1) % 3 + 1, (index + 2) % 3 + 1]
             )
-        asking.settled(cluster)
-        asking.in_sync(cluster)
+        cluster_admin.settled(cluster)
+        cluster_admin.in_sync(cluster)
 
 
 def test_replicas_hold_the_same(tool: Tool, tools: ToolProcess, cluster: list[Node]) -> None:
@@ -196,12 +198,12 @@ def test_the_quorum_is_told(tool: Tool) -> None:
 def test_replica_verification_finds_no_lag(cluster: list[Node]) -> None:
     """It reads every replica, not the leaders alone."""
     command = apache.tool_command(
-        *("replica-verification", "--broker-list", asking.bootstrap(cluster)),
+        *("replica-verification", "--broker-list", cluster_admin.bootstrap(cluster)),
         *("--topics-include", TOPIC, "--report-interval-ms", "300"),
         flags=apache.SHORT_RUN,
     )
     process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    guard = threading.Timer(asking.PATIENCE_S, process.kill)
+    guard = threading.Timer(cluster_admin.PATIENCE_S, process.kill)
     guard.start()
     said = []
     try:

@@ -11,9 +11,9 @@ import pytest
 from confluent_kafka import Producer
 from playwright.sync_api import expect
 
-from compat.brokers import free_ports
 from tests.kbroker.control.clients import TIMEOUT_S, send
 from tests.kbroker.web.serving import fetch, started
+from tests.kit.ports import free_ports
 
 from .browser import click, shows, submit
 

@@ -27,7 +27,7 @@ from kbroker.wire.messages.describe_quorum import (
     DescribeQuorumResponse,
 )
 from tests.controller.parts import SETTINGS
-from tests.controller.raft.rig import Rig
+from tests.controller.raft.lone_node import LoneNode
 
 WALL_MS = 1_700_000_000_000
 OWN = {"CONTROLLER": EndpointImage("own", 9093, 0)}
@@ -73,7 +73,7 @@ def test_a_voter_is_found_where_the_log_says_and_else_where_it_listens() -> None
 
 
 def test_of_others_it_tells_when_they_asked_last() -> None:
-    rig = Rig()
+    rig = LoneNode()
     (partition,) = describe(rig.node, 0).topics[0].partitions
     assert partition.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     rig.lead()

@@ -13,7 +13,7 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
-from tests.kbroker.asking import metadata, one, values
+from tests.kbroker.broker_requests import metadata, one, values
 from tests.sim.broker import Machine
 from tests.sim.disk import SimDisk
 from tests.storage.log_dirs import ID, OTHER_ID, start

@@ -15,7 +15,7 @@ from kbroker.node.settings import TopicSpec
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
-from tests.kbroker.log_dirs.rig import create
+from tests.kbroker.log_dirs.two_dirs import create
 from tests.sim.broker import DATA, Machine
 
 if TYPE_CHECKING:

@@ -75,7 +75,7 @@ from kbroker.wire.messages.offset_fetch import (
 )
 from tests.sim.broker import DATA, Client, ConnectionEnded, Machine
 
-from .asking import metadata
+from .broker_requests import metadata
 from .scene import COMPACTED, SETTINGS, TOPIC, Scene, TrioClock, pass_time, records_left
 from .transactional import Producer
 

@@ -40,7 +40,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestGroup,
     OffsetFetchResponse,
 )
-from tests.kbroker.log_dirs.rig import OTHER, TwoDirs
+from tests.kbroker.log_dirs.two_dirs import OTHER, TwoDirs
 from tests.sim.broker import DATA, Machine
 from tests.storage.old_batches import OldRecord, old_message, wrapped
 from tests.storage.old_segments import BATCHES, END, RECORDS, SEGMENTS, STAMP

@@ -34,7 +34,7 @@ SEVENS = b"\x07" * 16
 INTERVAL_S = 300
 
 
-class Rig:
+class TelemetryClient:
     """A Telemetry, its metadata, and a client's connection."""
 
     def __init__(self) -> None:
@@ -95,22 +95,24 @@ class Rig:
 
 
 @pytest.fixture
-def rig() -> Rig:
-    return Rig()
+def rig() -> TelemetryClient:
+    return TelemetryClient()
 
 
-async def test_without_subscriptions_nothing_is_asked_for(rig: Rig) -> None:
+async def test_without_subscriptions_nothing_is_asked_for(rig: TelemetryClient) -> None:
     # The id is Apache Kafka's for this client.
     assert rig.get() == (int.from_bytes(bytes.fromhex("d4c75bde"), signed=True), 300_000, [])
 
 
-async def test_a_client_without_an_id_is_given_one(rig: Rig) -> None:
+async def test_a_client_without_an_id_is_given_one(rig: TelemetryClient) -> None:
     first, _ = rig.telemetry.subscribe(ZERO_UUID, None, rig.connection)
     second, _ = rig.telemetry.subscribe(ZERO_UUID, None, rig.connection)
     assert len({first, second, ZERO_UUID}) == 3
 
 
-async def test_a_client_is_heard_once_an_interval(rig: Rig, mock_clock: MockClock) -> None:
+async def test_a_client_is_heard_once_an_interval(
+    rig: TelemetryClient, mock_clock: MockClock
+) -> None:
     subscription, _, _ = rig.get()
     assert rig.refused() == ErrorCode.THROTTLING_QUOTA_EXCEEDED
     assert rig.push(subscription) == ErrorCode.NONE  # the first after a subscription
@@ -136,7 +138,7 @@ async def test_a_client_is_heard_once_an_interval(rig: Rig, mock_clock: MockCloc
     ],
 )
 async def test_a_push_is_checked(
-    rig: Rig, options: dict[str, int], code: ErrorCode, forgiven: bool
+    rig: TelemetryClient, options: dict[str, int], code: ErrorCode, forgiven: bool
 ) -> None:
     subscription, _, _ = rig.get()
     assert rig.push(**{"subscription_id": subscription, **options}) == code  # type: ignore[arg-type]
@@ -146,7 +148,7 @@ async def test_a_push_is_checked(
         assert rig.refused() == ErrorCode.THROTTLING_QUOTA_EXCEEDED
 
 
-async def test_the_last_push_may_come_early_and_is_the_last(rig: Rig) -> None:
+async def test_the_last_push_may_come_early_and_is_the_last(rig: TelemetryClient) -> None:
     subscription, _, _ = rig.get()
     assert rig.push(subscription) == ErrorCode.NONE
     assert rig.push(subscription, terminating=True) == ErrorCode.NONE
@@ -154,7 +156,7 @@ async def test_the_last_push_may_come_early_and_is_the_last(rig: Rig) -> None:
     assert rig.push(subscription) == ErrorCode.INVALID_REQUEST
 
 
-async def test_a_client_that_went_away_is_forgotten(rig: Rig) -> None:
+async def test_a_client_that_went_away_is_forgotten(rig: TelemetryClient) -> None:
     rig.get()
     rig.disconnect()
     rig.connect()
@@ -162,7 +164,7 @@ async def test_a_client_that_went_away_is_forgotten(rig: Rig) -> None:
 
 
 async def test_a_client_that_says_nothing_is_forgotten_after_three_intervals(
-    rig: Rig, mock_clock: MockClock
+    rig: TelemetryClient, mock_clock: MockClock
 ) -> None:
     subscription, _, _ = rig.get()
     assert rig.push(subscription, terminating=True) == ErrorCode.NONE
@@ -172,7 +174,7 @@ async def test_a_client_that_says_nothing_is_forgotten_after_three_intervals(
     assert rig.push(subscription) == ErrorCode.NONE
 
 
-async def test_subscriptions_that_match_are_taken_together(rig: Rig) -> None:
+async def test_subscriptions_that_match_are_taken_together(rig: TelemetryClient) -> None:
     rig.configure("a", {"metrics": "one.,two.", "interval.ms": "1000"})
     rig.configure("b", {"metrics": "two.,three.", "interval.ms": "500", "match": "client_id=c.*"})
     rig.configure("c", {"metrics": "other.", "interval.ms": "100", "match": "client_id=x"})
@@ -198,13 +200,15 @@ async def test_subscriptions_that_match_are_taken_together(rig: Rig) -> None:
         ("client_source_address=10\\.0\\.0\\.1,client_source_port=50000", True),
     ],
 )
-async def test_a_subscription_names_its_clients(rig: Rig, match: str, matches: bool) -> None:
+async def test_a_subscription_names_its_clients(
+    rig: TelemetryClient, match: str, matches: bool
+) -> None:
     rig.configure("a", {"metrics": "m", "match": match})
     assert rig.get()[2] == (["m"] if matches else [])
 
 
 async def test_a_subscription_that_makes_no_sense_is_left_out(
-    rig: Rig, caplog: pytest.LogCaptureFixture
+    rig: TelemetryClient, caplog: pytest.LogCaptureFixture
 ) -> None:
     """Apache Kafka may have left what this broker would not have taken."""
     rig.configure("a", {"metrics": "m", "match": "nonsense"})
@@ -213,13 +217,13 @@ async def test_a_subscription_that_makes_no_sense_is_left_out(
     assert "ignoring the client metrics subscription a" in caplog.text
 
 
-async def test_all_metrics_stand_for_all_others(rig: Rig) -> None:
+async def test_all_metrics_stand_for_all_others(rig: TelemetryClient) -> None:
     rig.configure("a", {"metrics": "one,two"})
     rig.configure("b", {"metrics": "*"})
     assert rig.get()[2] == ["*"]
 
 
-async def test_metrics_stand_in_the_order_of_java(rig: Rig) -> None:
+async def test_metrics_stand_in_the_order_of_java(rig: TelemetryClient) -> None:
     """As java.util.HashSet lists them, so that a subscription has the same id everywhere."""
     rig.configure("a", {"metrics": "a,b,org.apache.kafka.producer.,org.apache.kafka.consumer.,c"})
     assert rig.get()[2] == [
@@ -231,7 +235,7 @@ async def test_metrics_stand_in_the_order_of_java(rig: Rig) -> None:
     ]
 
 
-async def test_a_change_of_subscriptions_makes_a_new_one_of_each(rig: Rig) -> None:
+async def test_a_change_of_subscriptions_makes_a_new_one_of_each(rig: TelemetryClient) -> None:
     first, _, _ = rig.get()
     rig.configure("a", {"metrics": "m"})
     second, _, metrics = rig.get()  # at once
@@ -242,7 +246,7 @@ async def test_a_change_of_subscriptions_makes_a_new_one_of_each(rig: Rig) -> No
     assert rig.get()[0] == first
 
 
-async def test_no_more_clients_are_remembered_than_there_is_room_for(rig: Rig) -> None:
+async def test_no_more_clients_are_remembered_than_there_is_room_for(rig: TelemetryClient) -> None:
     rig.get()
     for number in range(INSTANCES_MAX):
         rig.get(b"%016d" % number)

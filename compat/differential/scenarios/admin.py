@@ -6,8 +6,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import batch, fill, make_topic, new_producer
-from compat.differential.group_asking import await_coordinator
+from compat.differential.group_requests import await_coordinator
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.configs import (
     DELETE,
@@ -20,6 +19,7 @@ from compat.differential.scenarios.configs import (
 )
 from compat.differential.scenarios.produce import ends, read_back
 from compat.differential.scenarios.topics import MISSING_BROKER
+from compat.differential.topic_requests import batch, fill, make_topic, new_producer
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import make_topic
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.configs import (
     BROKER,
@@ -17,6 +16,7 @@ from compat.differential.scenarios.configs import (
     node_id,
 )
 from compat.differential.scenarios.topics import CONFIGS
+from compat.differential.topic_requests import make_topic
 from kbroker.wire.messages.alter_configs import (
     AlterableConfig,
     AlterConfigsRequest,

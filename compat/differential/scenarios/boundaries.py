@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import batch, make_topic
-from compat.differential.group_asking import await_coordinator
+from compat.differential.group_requests import await_coordinator
 from compat.differential.scenarios import scenario
-from compat.differential.transaction_asking import await_transactions
+from compat.differential.topic_requests import batch, make_topic
+from compat.differential.transactional_producer import await_transactions
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.schema import FIXED, Field, tagged, untagged
 

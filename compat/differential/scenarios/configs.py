@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import make_topic
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.topics import CONFIGS
+from compat.differential.topic_requests import make_topic
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.asking import delete, make_topic
-from compat.differential.consumer_asking import Consumer, Stage
-from compat.differential.group_asking import commit, leave
+from compat.differential.consumer_members import Consumer, Stage
+from compat.differential.group_requests import commit, leave
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.group_offsets import fetch
-from compat.differential.transaction_asking import Producer, await_transactions, commit_request
+from compat.differential.topic_requests import delete, make_topic
+from compat.differential.transactional_producer import Producer, await_transactions, commit_request
 from kbroker.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,
@@ -29,7 +29,7 @@ from kbroker.wire.messages.offset_delete import (
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 
 if TYPE_CHECKING:
-    from compat.differential.consumer_asking import Group
+    from compat.differential.consumer_members import Group
     from compat.differential.peer import Peer
 
 APIS = (ConsumerGroupHeartbeatRequest, ConsumerGroupDescribeRequest)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.consumer_asking import Consumer, Stage
-from compat.differential.group_asking import Member, commit, heartbeat, join, subscription, sync
+from compat.differential.consumer_members import Consumer, Stage
+from compat.differential.group_requests import Member, commit, heartbeat, join, subscription, sync
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.consumer_groups import APIS
 from compat.differential.scenarios.group_offsets import fetch
@@ -17,7 +17,7 @@ from kbroker.wire.records.consumer_protocol_assignment import (
 )
 
 if TYPE_CHECKING:
-    from compat.differential.consumer_asking import Group
+    from compat.differential.consumer_members import Group
     from compat.differential.peer import Peer
 
 

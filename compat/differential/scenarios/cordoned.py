@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import make_topic
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.configs import BROKER, DELETE, SET, alter, node_id
 from compat.differential.scenarios.topics import create, new
+from compat.differential.topic_requests import make_topic
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsAssignment,
     CreatePartitionsRequest,

@@ -5,7 +5,13 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import (
+from compat.differential.group_requests import await_coordinator, commit
+from compat.differential.scenarios import scenario
+from compat.differential.scenarios.fetch import fetch, fetch_topic, part
+from compat.differential.scenarios.group_offsets import fetch as fetch_offsets
+from compat.differential.scenarios.offsets import offsets
+from compat.differential.scenarios.topics import create, new
+from compat.differential.topic_requests import (
     Topic,
     batch,
     delete,
@@ -14,12 +20,6 @@ from compat.differential.asking import (
     produce_request,
     usable,
 )
-from compat.differential.group_asking import await_coordinator, commit
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.fetch import fetch, fetch_topic, part
-from compat.differential.scenarios.group_offsets import fetch as fetch_offsets
-from compat.differential.scenarios.offsets import offsets
-from compat.differential.scenarios.topics import create, new
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.fetch import FetchRequest

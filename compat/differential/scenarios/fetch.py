@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import (
+from compat.differential.scenarios import scenario
+from compat.differential.topic_requests import (
     NAMES_LAST,
     NO_SUCH_ID,
     Topic,
@@ -12,7 +13,6 @@ from compat.differential.asking import (
     fill,
     make_topic,
 )
-from compat.differential.scenarios import scenario
 from kbroker.storage.compression import Codec
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ReplicaState

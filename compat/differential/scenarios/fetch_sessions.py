@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import (
+from compat.differential.scenarios import scenario
+from compat.differential.scenarios.fetch import fetch, fetch_topic, part
+from compat.differential.scenarios.topics import create, new
+from compat.differential.topic_requests import (
     NAMES_LAST,
     NO_SUCH_ID,
     Topic,
@@ -14,9 +17,6 @@ from compat.differential.asking import (
     make_topic,
     usable,
 )
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.fetch import fetch, fetch_topic, part
-from compat.differential.scenarios.topics import create, new
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import NO_SUCH_ID, Topic, make_topic
-from compat.differential.group_asking import Member, await_coordinator, commit, subscription
+from compat.differential.group_requests import Member, await_coordinator, commit, subscription
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.groups import describe
+from compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest

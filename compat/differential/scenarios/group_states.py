@@ -8,8 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import make_topic
-from compat.differential.group_asking import (
+from compat.differential.group_requests import (
     Member,
     await_coordinator,
     commit,
@@ -19,6 +18,7 @@ from compat.differential.group_asking import (
     sync,
 )
 from compat.differential.scenarios import scenario
+from compat.differential.topic_requests import make_topic
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
@@ -41,8 +41,8 @@ from kbroker.wire.messages.sync_group import SyncGroupRequest
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.differential.asking import Topic
     from compat.differential.peer import Peer
+    from compat.differential.topic_requests import Topic
 
     Into = Callable[[Peer, Member, Member], None]
 

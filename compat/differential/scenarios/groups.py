@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.group_asking import (
+from compat.differential.group_requests import (
     CONSUMER,
     Member,
     await_coordinator,

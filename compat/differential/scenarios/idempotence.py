@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import batch, make_topic, new_producer, produce_request
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.produce import ends
+from compat.differential.topic_requests import batch, make_topic, new_producer, produce_request
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from kbroker.wire.messages.produce import ProduceRequest
 
 if TYPE_CHECKING:
-    from compat.differential.asking import Topic
     from compat.differential.peer import Peer, Pending
+    from compat.differential.topic_requests import Topic
 
 SEQUENCE_MAX = 2**31 - 1
 

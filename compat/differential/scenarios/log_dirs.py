@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import batch, fill, make_topic
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.produce import ends, read_back
+from compat.differential.topic_requests import batch, fill, make_topic
 from kbroker.wire.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
     AlterReplicaLogDirsRequest,

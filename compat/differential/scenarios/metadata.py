@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import NO_SUCH_ID, make_topic, usable
 from compat.differential.scenarios import scenario
+from compat.differential.topic_requests import NO_SUCH_ID, make_topic, usable
 from kbroker.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsRequest,
     TopicRequest,

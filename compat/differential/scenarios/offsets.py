@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import Topic, batch, fill, make_topic
 from compat.differential.scenarios import scenario
+from compat.differential.topic_requests import Topic, batch, fill, make_topic
 from kbroker.storage.compression import Codec
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsPartition,

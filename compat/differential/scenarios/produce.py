@@ -5,7 +5,9 @@ from __future__ import annotations
 import struct
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import (
+from compat.differential.peer import SILENCE_S, TIMEOUT_S
+from compat.differential.scenarios import scenario
+from compat.differential.topic_requests import (
     EARLIEST,
     LATEST,
     NAMES_LAST,
@@ -16,8 +18,6 @@ from compat.differential.asking import (
     produce_request,
     usable,
 )
-from compat.differential.peer import SILENCE_S, TIMEOUT_S
-from compat.differential.scenarios import scenario
 from kbroker.storage.batch import (
     ATTRIBUTES_AT,
     BASE_OFFSET_AT,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.asking import NO_SUCH_ID, batch, fill
 from compat.differential.scenarios import scenario
-from compat.differential.share_asking import ACCEPT, GAP, REJECT, RELEASE, RENEW, Session, Stage
+from compat.differential.share_members import ACCEPT, GAP, REJECT, RELEASE, RENEW, Session, Stage
+from compat.differential.topic_requests import NO_SUCH_ID, batch, fill
 from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
 from kbroker.wire.messages.share_fetch import ForgottenTopic, ShareFetchRequest
 

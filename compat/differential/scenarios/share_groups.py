@@ -5,12 +5,12 @@ from __future__ import annotations
 from copy import deepcopy
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.asking import NO_SUCH_ID, make_topic
-from compat.differential.group_asking import commit
+from compat.differential.group_requests import commit
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.boundaries import SIGNED, fields, whole
 from compat.differential.scenarios.group_offsets import fetch
-from compat.differential.share_asking import Stage
+from compat.differential.share_members import Stage
+from compat.differential.topic_requests import NO_SUCH_ID, make_topic
 from kbroker.coordinators.share.apis import DELETE, INITIALIZE, READ, SUMMARY, WRITE
 from kbroker.coordinators.share.batches import StateBatch, to_wire
 from kbroker.wire.api_keys import API_TABLE

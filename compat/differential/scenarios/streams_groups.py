@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.asking import make_topic
-from compat.differential.consumer_asking import Stage
-from compat.differential.group_asking import commit, join, leave
+from compat.differential.consumer_members import Stage
+from compat.differential.group_requests import commit, join, leave
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.group_offsets import fetch
-from compat.differential.streams_asking import ROLES, Application, Thread, task_ids
-from compat.differential.transaction_asking import Producer, await_transactions, commit_request
+from compat.differential.streams_members import ROLES, Application, Thread, task_ids
+from compat.differential.topic_requests import make_topic
+from compat.differential.transactional_producer import Producer, await_transactions, commit_request
 from kbroker.wire.messages import offset_delete
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest

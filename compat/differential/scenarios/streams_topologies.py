@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.asking import delete, make_topic
-from compat.differential.consumer_asking import Stage
+from compat.differential.consumer_members import Stage
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.streams_groups import APIS
-from compat.differential.streams_asking import Application
+from compat.differential.streams_members import Application
+from compat.differential.topic_requests import delete, make_topic
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import NO_SUCH_ID, Topic, batch, make_topic, produce_request
-from compat.differential.group_asking import await_coordinator
+from compat.differential.group_requests import await_coordinator
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.group_offsets import fetch as fetch_offsets
-from compat.differential.transaction_asking import (
+from compat.differential.topic_requests import NO_SUCH_ID, Topic, batch, make_topic, produce_request
+from compat.differential.transactional_producer import (
     BROKERS_ADD_SINCE,
     Producer,
     await_transactions,

@@ -12,11 +12,11 @@ from copy import deepcopy
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import NO_SUCH_ID, Topic, make_topic
-from compat.differential.group_asking import await_coordinator
+from compat.differential.group_requests import await_coordinator
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.boundaries import BY_FIELD, OF_STREAMS, fields, whole
-from compat.differential.transaction_asking import await_transactions
+from compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
+from compat.differential.transactional_producer import await_transactions
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 
 if TYPE_CHECKING:

@@ -6,7 +6,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import Topic, batch, fill, make_topic, usable
 from compat.differential.peer import SILENCE_S
 from compat.differential.scenarios import alter_configs as replacing
 from compat.differential.scenarios import scenario
@@ -26,6 +25,7 @@ from compat.differential.scenarios.configs import (
     node_id,
 )
 from compat.differential.scenarios.topics import create, new
+from compat.differential.topic_requests import Topic, batch, fill, make_topic, usable
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,

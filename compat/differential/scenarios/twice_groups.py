@@ -6,8 +6,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import NO_SUCH_ID, Topic, make_topic
-from compat.differential.group_asking import (
+from compat.differential.group_requests import (
     Member,
     await_coordinator,
     commit,
@@ -19,6 +18,7 @@ from compat.differential.group_asking import (
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.group_offsets import fetch, fetch_group
 from compat.differential.scenarios.groups import describe, join_at_last
+from compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest

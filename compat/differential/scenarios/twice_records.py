@@ -6,7 +6,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import (
+from compat.differential.scenarios import scenario
+from compat.differential.scenarios.fetch import fetch, fetch_topic, part
+from compat.differential.scenarios.fetch_sessions import Session
+from compat.differential.scenarios.produce import ends, read_back, with_field
+from compat.differential.topic_requests import (
     EARLIEST,
     LATEST,
     NAMES_LAST,
@@ -18,10 +22,6 @@ from compat.differential.asking import (
     new_producer,
     produce_request,
 )
-from compat.differential.scenarios import scenario
-from compat.differential.scenarios.fetch import fetch, fetch_topic, part
-from compat.differential.scenarios.fetch_sessions import Session
-from compat.differential.scenarios.produce import ends, read_back, with_field
 from kbroker.storage.batch import CRC_AT
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.delete_records import (

@@ -32,8 +32,8 @@ from kbroker.controller.raft.roles import (
 )
 from kbroker.controller.raft.voters import ReplicaKey, VoterSet
 
+from .lone_node import LONG_MS, ONE, THREE, TWO, LoneNode, log_of
 from .network import CONFIG, Quorum, endpoints_of, voter_set
-from .rig import LONG_MS, ONE, THREE, TWO, Rig, log_of
 
 START = LogPosition(0, 0)
 
@@ -50,7 +50,7 @@ def vote(
 
 
 def test_a_lone_voter_leads_at_once_and_commits_when_its_first_record_is_flushed() -> None:
-    lone = Rig(voters=1)
+    lone = LoneNode(voters=1)
     effects = lone.effects
     assert isinstance(lone.node.role, Leader)
     assert effects.persist == ElectionState(epoch=1, leader_id=1)
@@ -75,7 +75,7 @@ def test_voters_that_start_together_need_no_timeout(voters: int) -> None:
 
 
 def test_a_lone_voter_commits_only_what_is_flushed() -> None:
-    lone = Rig(voters=1)
+    lone = LoneNode(voters=1)
     lone.step(Flushed(1))
     effects = lone.step(Append((b"a", b"b")))
     assert effects.append[0].base_offset == 1
@@ -84,31 +84,31 @@ def test_a_lone_voter_commits_only_what_is_flushed() -> None:
 
 
 def test_a_lone_voter_has_nobody_to_leave_the_quorum_to() -> None:
-    lone = Rig(voters=1)
+    lone = LoneNode(voters=1)
     lone.step(Resign())
     assert lone.node.is_leader
 
 
 def test_a_restarted_leader_never_writes_in_its_old_epoch_again() -> None:
-    lone = Rig(1, ElectionState(epoch=4, leader_id=1), log_of((4, 7)))
+    lone = LoneNode(1, ElectionState(epoch=4, leader_id=1), log_of((4, 7)))
     assert lone.node.epoch > 4
     assert lone.effects.append[0].base_offset == 7
 
 
 def test_a_log_newer_than_the_stored_election_wins() -> None:
-    assert Rig(stored=ElectionState(epoch=2), log=log_of((5, 3))).node.epoch == 5
+    assert LoneNode(stored=ElectionState(epoch=2), log=log_of((5, 3))).node.epoch == 5
 
 
 def test_a_vote_is_persisted_with_the_reply_and_survives_a_restart() -> None:
-    voter = Rig()
+    voter = LoneNode()
     assert voter.ask(vote(1)) == VoteReply(Known(1), granted=True)
     assert voter.effects.persist == ElectionState(epoch=1, voted=TWO)
-    again = Rig(stored=voter.effects.persist)
+    again = LoneNode(stored=voter.effects.persist)
     assert again.ask(vote(1, candidate=THREE)) == VoteReply(Known(1), granted=False)
 
 
 def test_a_vote_outlasts_every_change_of_role_in_its_epoch() -> None:
-    voter = Rig()
+    voter = LoneNode()
     voter.ask(vote(1))
     voter.time_out()
     assert isinstance(voter.node.role, Prospective)
@@ -119,26 +119,26 @@ def test_a_vote_outlasts_every_change_of_role_in_its_epoch() -> None:
 
 
 def test_a_candidate_with_an_older_log_gets_no_vote() -> None:
-    voter = Rig(log=log_of((3, 5)))
+    voter = LoneNode(log=log_of((3, 5)))
     for end in (LogPosition(2, 9), LogPosition(3, 4)):
         assert voter.ask(vote(9, end)) == VoteReply(Known(9), granted=False)
     assert voter.ask(vote(9, LogPosition(3, 5))) == VoteReply(Known(9), granted=True)
 
 
 def test_a_stale_epoch_is_refused_and_told_the_newer_one() -> None:
-    voter = Rig(stored=ElectionState(epoch=7))
+    voter = LoneNode(stored=ElectionState(epoch=7))
     assert voter.ask(vote(6)) == VoteReply(Known(7), Refusal.FENCED_LEADER_EPOCH)
 
 
 def test_a_vote_meant_for_a_lost_disk_is_refused() -> None:
     old = ReplicaKey(1, b"old directory id")
-    voter = Rig(key=ReplicaKey(1, b"new directory id"), voter_set=voter_set(old, TWO))
+    voter = LoneNode(key=ReplicaKey(1, b"new directory id"), voter_set=voter_set(old, TWO))
     assert not voter.node.is_voter
     assert voter.ask(vote(1, voter=old)) == VoteReply(Known(1), Refusal.INVALID_VOTER_KEY)
 
 
 def test_a_pre_vote_changes_nothing_in_the_voter() -> None:
-    voter = Rig()
+    voter = LoneNode()
     before = voter.node.role
     assert voter.ask(vote(0, pre_vote=True)) == VoteReply(Known(0), granted=True)
     assert voter.effects.persist is None
@@ -146,7 +146,7 @@ def test_a_pre_vote_changes_nothing_in_the_voter() -> None:
 
 
 def test_a_timeout_leads_to_a_pre_vote_and_only_a_majority_of_those_to_a_new_epoch() -> None:
-    stands = Rig()
+    stands = LoneNode()
     stands.time_out()
     assert isinstance(stands.node.role, Prospective)
     assert stands.node.epoch == 0
@@ -162,7 +162,7 @@ def test_a_timeout_leads_to_a_pre_vote_and_only_a_majority_of_those_to_a_new_epo
 @pytest.mark.parametrize("refusal", [Refusal.NONE, Refusal.FENCED_LEADER_EPOCH])
 @pytest.mark.parametrize("leader_id", [None, 2])
 def test_whoever_hears_of_a_newer_epoch_is_in_it(refusal: Refusal, leader_id: int | None) -> None:
-    stands = Rig()
+    stands = LoneNode()
     stands.time_out()
     effects = stands.hear(Vote, 3, VoteReply(Known(9, leader_id), refusal))
     assert (stands.node.epoch, stands.node.leader_id) == (9, leader_id)
@@ -171,7 +171,7 @@ def test_whoever_hears_of_a_newer_epoch_is_in_it(refusal: Refusal, leader_id: in
 
 @pytest.mark.parametrize("leader_id", [None, 2])
 def test_whoever_stands_hears_of_the_leader_of_its_own_epoch(leader_id: int | None) -> None:
-    stands = Rig(stored=ElectionState(epoch=4))
+    stands = LoneNode(stored=ElectionState(epoch=4))
     stands.time_out()
     stands.hear(Vote, 3, VoteReply(Known(4, leader_id)))
     assert (stands.node.epoch, stands.node.leader_id) == (4, leader_id)
@@ -182,7 +182,7 @@ def test_who_stands_is_asked_again_though_it_refused_before() -> None:
     """Two lose their leader at almost the same time. The one that notices first has the longer log
     and is refused by the other, which still trusts the leader and can never win.
     """
-    stands = Rig(log=log_of((1, 1)))
+    stands = LoneNode(log=log_of((1, 1)))
     stands.time_out()
     stands.vote(2, granted=False)
     assert stands.effects.ask == []
@@ -195,7 +195,7 @@ def test_who_stands_is_asked_again_though_it_refused_before() -> None:
 
 
 def test_a_vote_for_something_else_counts_no_more() -> None:
-    stands = Rig()
+    stands = LoneNode()
     stands.time_out()
     pre_vote = stands.asked[Vote, 3]
     stands.vote(2)
@@ -208,7 +208,7 @@ def test_a_vote_for_something_else_counts_no_more() -> None:
 def test_a_split_vote_is_repeated_soon_if_nobody_can_decide_it(is_there: bool) -> None:
     waits = set()
     for seed in range(100):
-        stands = Rig(seed=seed)
+        stands = LoneNode(seed=seed)
         stands.time_out()
         stands.vote(2)
         timeout_ms = stands.node.role.deadline_ms
@@ -235,7 +235,7 @@ def test_the_less_a_voter_has_the_longer_it_leaves_the_succession_to_others(
     waits = set()
     bound = RaftConfig().election_backoff_max_ms
     for seed in range(100):
-        follows = Rig(voters=5, seed=seed)
+        follows = LoneNode(voters=5, seed=seed)
         follows.ask(BeginQuorumEpoch(epoch=1, leader_id=3, voter=ONE))
         follows.ask(EndQuorumEpoch(1, 3, tuple(map(ReplicaKey, successors))))
         assert isinstance(follows.node.role, Follower)
@@ -249,7 +249,7 @@ def test_the_less_a_voter_has_the_longer_it_leaves_the_succession_to_others(
 
 
 def test_a_lost_pre_vote_leaves_the_epoch_alone() -> None:
-    stands = Rig()
+    stands = LoneNode()
     stands.time_out()
     stands.vote(2, granted=False)
     stands.vote(3, granted=False)
@@ -258,7 +258,7 @@ def test_a_lost_pre_vote_leaves_the_epoch_alone() -> None:
 
 
 def test_a_follower_whose_leader_is_gone_stands_long_before_the_fetch_timeout() -> None:
-    follows = Rig(stored=ElectionState(epoch=1, leader_id=2))
+    follows = LoneNode(stored=ElectionState(epoch=1, leader_id=2))
     follows.hear(Fetch, 2, FetchReply(follows.known(2)))
     follows.hear_nothing(Fetch, 2)
     follows.time_out()
@@ -267,7 +267,7 @@ def test_a_follower_whose_leader_is_gone_stands_long_before_the_fetch_timeout() 
 
 
 def test_whoever_cannot_reach_the_leader_alone_follows_it_again_and_stands_no_sooner() -> None:
-    follows = Rig(stored=ElectionState(epoch=1, leader_id=2))
+    follows = LoneNode(stored=ElectionState(epoch=1, leader_id=2))
     follows.hear(Fetch, 2, FetchReply(follows.known(2)))
     follows.hear_nothing(Fetch, 2)
     follows.time_out()
@@ -281,7 +281,7 @@ def test_whoever_cannot_reach_the_leader_alone_follows_it_again_and_stands_no_so
 
 
 def test_what_a_leader_said_before_it_resigned_does_not_hold_up_its_successor() -> None:
-    follows = Rig(stored=ElectionState(epoch=1, leader_id=2))
+    follows = LoneNode(stored=ElectionState(epoch=1, leader_id=2))
     follows.ask(EndQuorumEpoch(1, 2, (ONE, THREE)))
     follows.hear(Fetch, 2, FetchReply(follows.known(2)))
     assert follows.node.deadline_ms == follows.now_ms
@@ -291,7 +291,7 @@ def test_what_a_leader_said_before_it_resigned_does_not_hold_up_its_successor() 
 
 
 def test_whoever_is_refused_by_a_leader_that_resigned_stands_after_the_one_named_first() -> None:
-    follows = Rig(stored=ElectionState(epoch=1, leader_id=2))
+    follows = LoneNode(stored=ElectionState(epoch=1, leader_id=2))
     follows.hear(Fetch, 2, FetchReply(follows.known(2)))
     refused = FetchReply(follows.known(2), Refusal.NOT_LEADER_OR_FOLLOWER)
     follows.hear(Fetch, 2, refused)
@@ -354,7 +354,7 @@ def test_a_leader_that_goes_is_succeeded_without_a_timeout(seed: int, is_asked: 
 
 
 def test_a_leader_tells_each_voter_that_it_resigns_until_it_knows() -> None:
-    leader = Rig()
+    leader = LoneNode()
     leader.lead()
     leader.step(Resign())
     assert isinstance(leader.node.role, Resigned)
@@ -381,7 +381,7 @@ def test_an_observer_finds_the_leader_but_has_no_vote() -> None:
 
 
 def test_a_restarted_leader_of_several_votes_for_nobody_in_its_old_epoch() -> None:
-    again = Rig(stored=ElectionState(epoch=4, leader_id=1), log=log_of((4, 7)))
+    again = LoneNode(stored=ElectionState(epoch=4, leader_id=1), log=log_of((4, 7)))
     assert isinstance(again.node.role, Unattached)
     assert again.ask(vote(4, LogPosition(3, 9))) == VoteReply(Known(5), Refusal.FENCED_LEADER_EPOCH)
 
@@ -411,7 +411,9 @@ def test_older_records_are_committed_only_with_one_of_the_leaders_own_epoch() ->
 def test_no_log_is_newer_than_the_epoch_that_its_owner_asks_votes_in(
     epoch: int, log_epoch: int, pre_vote: bool, refusal: Refusal
 ) -> None:
-    reply = Rig(log=log_of((1, 1))).ask(vote(epoch, LogPosition(log_epoch, 9), pre_vote=pre_vote))
+    reply = LoneNode(log=log_of((1, 1))).ask(
+        vote(epoch, LogPosition(log_epoch, 9), pre_vote=pre_vote)
+    )
     assert isinstance(reply, VoteReply)
     assert (reply.refusal, reply.granted) == (refusal, refusal is Refusal.NONE)
 
@@ -428,7 +430,7 @@ def test_no_log_is_newer_than_the_epoch_that_its_owner_asks_votes_in(
 def test_a_new_leader_is_followed_whoever_it_took_us_for(
     voter: ReplicaKey, refusal: Refusal
 ) -> None:
-    told = Rig(key=ReplicaKey(1, b"new directory id"))
+    told = LoneNode(key=ReplicaKey(1, b"new directory id"))
     reply = told.ask(BeginQuorumEpoch(epoch=3, leader_id=2, voter=voter))
     assert reply == BeginQuorumEpochReply(Known(3, 2, endpoints_of(2)), refusal)
     assert isinstance(told.node.role, Follower)
@@ -441,7 +443,7 @@ def test_a_restarted_follower_asks_its_leader_for_records_once_its_own_are_safe(
 ) -> None:
     log = log_of((4, 7))
     log.flushed_offset = 7 if is_flushed else 0
-    again = Rig(stored=ElectionState(epoch=4, leader_id=2), log=log)
+    again = LoneNode(stored=ElectionState(epoch=4, leader_id=2), log=log)
     assert again.effects.flush is not is_flushed
     if not is_flushed:
         assert again.effects.ask == []
@@ -451,7 +453,7 @@ def test_a_restarted_follower_asks_its_leader_for_records_once_its_own_are_safe(
 
 
 def test_a_leader_tells_of_itself_until_each_voter_knows() -> None:
-    leader = Rig()
+    leader = LoneNode()
     leader.lead()
 
     def told() -> list[str]:

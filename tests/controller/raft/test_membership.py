@@ -38,8 +38,8 @@ from kbroker.controller.raft.voters import (
 )
 from tests.controller.parts import LEVELS
 
+from .lone_node import FOUR, ONE, THREE, TWO, LoneNode, log_of, voters_of
 from .network import CONFIG, Quorum, endpoints_of, voter_set
-from .rig import FOUR, ONE, THREE, TWO, Rig, log_of, voters_of
 
 KEYS = {i: ReplicaKey(i, b"directory of %3d" % i) for i in range(1, 8)}
 
@@ -104,7 +104,7 @@ def test_a_snapshot_without_voters_is_one_of_static_voters() -> None:
 
 
 def test_a_follower_takes_voters_from_the_log_and_gives_them_back_when_it_is_cut() -> None:
-    follows = Rig(stored=ElectionState(epoch=5, leader_id=2))
+    follows = LoneNode(stored=ElectionState(epoch=5, leader_id=2))
     batches = (FetchedBatch(5, 0, 1), FetchedBatch(5, 1, 3, said(2, 3)))
     follows.hear(Fetch, 2, FetchReply(follows.known(2), batches=batches, records=b"x"))
     follows.step(Flushed(3))
@@ -118,7 +118,7 @@ def test_a_follower_takes_voters_from_the_log_and_gives_them_back_when_it_is_cut
 
 
 def test_a_first_leader_writes_into_the_log_what_its_directory_was_formatted_with() -> None:
-    lone = Rig(key=KEYS[1], history=dynamic(1))
+    lone = LoneNode(key=KEYS[1], history=dynamic(1))
     (batch,) = lone.effects.append
     assert batch.control_types == (
         ControlType.LEADER_CHANGE,
@@ -126,7 +126,7 @@ def test_a_first_leader_writes_into_the_log_what_its_directory_was_formatted_wit
         ControlType.KRAFT_VOTERS,
     )
     assert quorum_said(batch.control_types, batch.values) == said(1)
-    again = Rig(key=KEYS[1], history=dynamic(1, offset=0))
+    again = LoneNode(key=KEYS[1], history=dynamic(1, offset=0))
     assert again.effects.append[0].control_types == (ControlType.LEADER_CHANGE,)
 
 
@@ -134,7 +134,7 @@ def test_a_first_leader_writes_into_the_log_what_its_directory_was_formatted_wit
 
 
 def test_a_leader_can_name_static_voters_once_all_have_described_themselves() -> None:
-    leads = Rig(key=KEYS[1])
+    leads = LoneNode(key=KEYS[1])
     leads.lead()
     assert leads.node.leading is not None
     for node_id in (2, 3):
@@ -147,7 +147,7 @@ def test_a_leader_can_name_static_voters_once_all_have_described_themselves() ->
 
 
 def test_a_static_voter_describes_itself_to_every_leader() -> None:
-    follows = Rig(key=KEYS[1], stored=ElectionState(epoch=5, leader_id=2))
+    follows = LoneNode(key=KEYS[1], stored=ElectionState(epoch=5, leader_id=2))
     assert (UpdateVoter, 2) not in follows.asked
     follows.hear(Fetch, 2, FetchReply(follows.known(2)))
     assert follows.sent(UpdateVoter, 2) == UpdateVoter(5, Voter(KEYS[1], endpoints_of(1)))
@@ -163,7 +163,7 @@ def test_a_dynamic_voter_tells_the_leader_where_it_listens_now() -> None:
     history = dynamic(1, 2, 3)
     moved = Voter(KEYS[1], (("CONTROLLER", Endpoint("elsewhere", 1)),))
     history.note(0, QuorumRecords(voters=history.latest.with_voter(moved).voters))
-    follows = Rig(key=KEYS[1], stored=ElectionState(epoch=5, leader_id=2), history=history)
+    follows = LoneNode(key=KEYS[1], stored=ElectionState(epoch=5, leader_id=2), history=history)
     follows.hear(Fetch, 2, FetchReply(follows.known(2)))
     assert follows.sent(UpdateVoter, 2).voter == Voter(KEYS[1], endpoints_of(1))
     leads = leader_of(1, 2, 3)
@@ -178,7 +178,7 @@ def test_a_leader_writes_into_the_log_where_it_listens_now() -> None:
     history = dynamic(1, 2, 3)
     moved = Voter(KEYS[1], (("CONTROLLER", Endpoint("elsewhere", 1)),))
     history.note(0, QuorumRecords(voters=history.latest.with_voter(moved).voters))
-    leads = Rig(key=KEYS[1], history=history, log=log_of((1, 1)))
+    leads = LoneNode(key=KEYS[1], history=history, log=log_of((1, 1)))
     (batch,) = leads.lead().append
     assert quorum_said(batch.control_types, batch.values) == said(1, 2, 3)
     assert leads.node.history.latest == Membership(1, named(1, 2, 3))
@@ -192,7 +192,7 @@ def test_the_order_of_its_listeners_is_no_news_of_a_voter() -> None:
     history = dynamic(1, 2, 3)
     history.note(0, QuorumRecords(voters=voters))
     stored = ElectionState(epoch=5, leader_id=2)
-    follows = Rig(key=KEYS[1], stored=stored, log=log_of((5, 1)), history=history)
+    follows = LoneNode(key=KEYS[1], stored=stored, log=log_of((5, 1)), history=history)
     follows.node.endpoints = listeners
     follows.hear(Fetch, 2, FetchReply(follows.known(2)))
     assert (UpdateVoter, 2) not in follows.asked
@@ -201,16 +201,16 @@ def test_the_order_of_its_listeners_is_no_news_of_a_voter() -> None:
 # Changes
 
 
-def leader_of(*ids: int) -> Rig:
+def leader_of(*ids: int) -> LoneNode:
     """Node 1, who has committed the first record of its epoch."""
-    leads = Rig(key=KEYS[1], history=dynamic(*ids))
+    leads = LoneNode(key=KEYS[1], history=dynamic(*ids))
     if len(ids) > 1:
         leads.lead()
     commit(leads, *ids)
     return leads
 
 
-def commit(leads: Rig, *ids: int) -> None:
+def commit(leads: LoneNode, *ids: int) -> None:
     """These nodes get everything there is."""
     last_epoch, offset = leads.node.log.end
     if 1 in ids:
@@ -222,7 +222,7 @@ def commit(leads: Rig, *ids: int) -> None:
 
 
 def test_voters_change_one_at_a_time_and_not_before_the_epoch_has_a_committed_record() -> None:
-    leads = Rig(key=KEYS[1], history=dynamic(1, 2, 3))
+    leads = LoneNode(key=KEYS[1], history=dynamic(1, 2, 3))
     leads.lead()
     assert not leads.node.may_change_voters
     commit(leads, 1, 2)
@@ -265,7 +265,7 @@ def test_whoever_alone_knows_that_it_is_removed_still_stands_for_election() -> N
     """
     history = dynamic(1, 2)
     history.note(5, said(2))
-    removed = Rig(key=KEYS[1], history=history)
+    removed = LoneNode(key=KEYS[1], history=history)
     assert not removed.node.is_voter
     removed.time_out()
     assert isinstance(removed.node.role, Prospective)
@@ -279,7 +279,7 @@ def test_whoever_alone_knows_that_it_is_removed_still_stands_for_election() -> N
 def test_whoever_is_removed_for_good_does_not_stand() -> None:
     history = dynamic(1, 2)
     history.note(5, said(2))
-    removed = Rig(key=KEYS[1], history=history)
+    removed = LoneNode(key=KEYS[1], history=history)
     removed.node.high_watermark = 6
     for _ in range(10):
         removed.wait()
@@ -308,7 +308,7 @@ def test_a_quorum_grows_from_one_to_three_and_loses_its_first() -> None:
 
 
 def test_a_leader_whom_the_log_does_not_name_yet_is_followed_where_others_say() -> None:
-    stands = Rig()
+    stands = LoneNode()
     stands.time_out()
     known = Known(6, 4, endpoints_of(4))
     stands.hear(Vote, 2, UpdateVoterReply(known))  # any reply will do
@@ -318,7 +318,7 @@ def test_a_leader_whom_the_log_does_not_name_yet_is_followed_where_others_say() 
 
 
 def test_a_leader_of_whom_only_the_id_is_known_is_looked_for() -> None:
-    looks = Rig(stored=ElectionState(epoch=5, leader_id=4))
+    looks = LoneNode(stored=ElectionState(epoch=5, leader_id=4))
     assert isinstance(looks.node.role, Unattached)
     node_id = looks.last_asked(Fetch)
     looks.hear(Fetch, node_id, FetchReply(Known(5, 4), Refusal.NOT_LEADER_OR_FOLLOWER))
@@ -332,7 +332,7 @@ def test_a_leader_of_whom_only_the_id_is_known_is_looked_for() -> None:
 
 
 def test_who_asks_the_leader_by_chance_follows_it() -> None:
-    looks = Rig(stored=ElectionState(epoch=5, leader_id=4))
+    looks = LoneNode(stored=ElectionState(epoch=5, leader_id=4))
     node_id = looks.last_asked(Fetch)
     reply = FetchReply(Known(5, 4, endpoints_of(4)), read_from=0, records=b"x")
     looks.hear(Fetch, node_id, reply)
@@ -342,7 +342,7 @@ def test_who_asks_the_leader_by_chance_follows_it() -> None:
 
 def test_a_node_without_voters_finds_the_leader_through_the_bootstrap_servers() -> None:
     config = RaftConfig(bootstrap_servers=(Endpoint("node7", 9093),))
-    looks = Rig(key=KEYS[4], voter_set=VoterSet({}), config=config)
+    looks = LoneNode(key=KEYS[4], voter_set=VoterSet({}), config=config)
     looks.hear(Fetch, 7, FetchReply(Known(5, 2, endpoints_of(2)), Refusal.FENCED_LEADER_EPOCH))
     assert looks.sent(Fetch, 2).epoch == 5
 
@@ -370,7 +370,7 @@ def test_a_voter_whose_fellow_voters_are_all_replaced_finds_the_new_ones() -> No
 
 
 def test_whoever_takes_us_for_the_leader_means_another_disk() -> None:
-    looks = Rig(
+    looks = LoneNode(
         key=KEYS[4],
         voter_set=VoterSet({}),
         config=CONFIG._replace(bootstrap_servers=(Endpoint("node7", 9093),)),
@@ -382,14 +382,14 @@ def test_whoever_takes_us_for_the_leader_means_another_disk() -> None:
 
 
 def test_a_voter_of_whom_only_the_id_is_known_is_not_asked() -> None:
-    stands = Rig(voter_set=VoterSet({1: Voter(ONE), 2: Voter(TWO), 3: Voter(THREE)}))
+    stands = LoneNode(voter_set=VoterSet({1: Voter(ONE), 2: Voter(TWO), 3: Voter(THREE)}))
     stands.time_out()
     assert isinstance(stands.node.role, Prospective)
     assert stands.asked == {}
 
 
 def test_a_leader_has_nothing_to_do_for_a_voter_that_it_cannot_reach() -> None:
-    leads = Rig(voter_set=VoterSet({**{v.key.id: v for v in voters_of(2)}, 3: Voter(THREE)}))
+    leads = LoneNode(voter_set=VoterSet({**{v.key.id: v for v in voters_of(2)}, 3: Voter(THREE)}))
     leads.lead()
     leads.hear(BeginQuorumEpoch, 2, BeginQuorumEpochReply(leads.known(1)))
     assert leads.node.deadline_ms > leads.now_ms

@@ -31,27 +31,27 @@ from kbroker.controller.raft.node import RaftConfig
 from kbroker.controller.raft.roles import Follower, Resigned
 from kbroker.controller.raft.voters import SILENT, ReplicaKey
 
-from .rig import THREE, TWO, Rig, log_of
+from .lone_node import THREE, TWO, LoneNode, log_of
 
 IMPATIENT = RaftConfig(request_timeout_ms=600)
 SNAPSHOT, NEWER = SnapshotId(40, 3), SnapshotId(60, 4)
 
 
-def follower(*epochs: tuple[int, int]) -> Rig:
+def follower(*epochs: tuple[int, int]) -> LoneNode:
     """Of node 2, in epoch 5."""
     stored = ElectionState(epoch=5, leader_id=2)
-    return Rig(stored=stored, log=log_of(*epochs), config=IMPATIENT)
+    return LoneNode(stored=stored, log=log_of(*epochs), config=IMPATIENT)
 
 
-def leader(*epochs: tuple[int, int]) -> Rig:
+def leader(*epochs: tuple[int, int]) -> LoneNode:
     """Whose first record, a leader change, is flushed."""
-    rig = Rig(log=log_of(*epochs))
+    rig = LoneNode(log=log_of(*epochs))
     rig.lead()
     rig.step(Flushed(rig.node.log.end_offset))
     return rig
 
 
-def fetch_of(rig: Rig, replica: ReplicaKey = TWO, end: LogPosition | None = None) -> Fetch:
+def fetch_of(rig: LoneNode, replica: ReplicaKey = TWO, end: LogPosition | None = None) -> Fetch:
     """At the leader's end if it is not said where."""
     last_epoch, offset = rig.node.log.end if end is None else end
     return Fetch(rig.node.epoch, replica, offset, last_epoch, max_wait_ms=500)
@@ -93,7 +93,7 @@ def test_a_late_answer_is_none_and_leaves_the_request_that_is_under_way() -> Non
 
 
 def test_tokens_differ_from_life_to_life() -> None:
-    tokens = {Rig(stored=ElectionState(5, 2), seed=i).asked[Fetch, 2].token for i in range(20)}
+    tokens = {LoneNode(stored=ElectionState(5, 2), seed=i).asked[Fetch, 2].token for i in range(20)}
     assert len(tokens) == 20
 
 
@@ -120,7 +120,7 @@ def test_whoever_may_be_counted_on_fetches_only_behind_durable_records(
     can_become_voter: bool,
 ) -> None:
     """An observer too: it may be a voter already, and not have read of it."""
-    observer = Rig(
+    observer = LoneNode(
         stored=ElectionState(epoch=5, leader_id=2),
         key=ReplicaKey(7),
         config=RaftConfig(can_become_voter=can_become_voter),
@@ -194,7 +194,7 @@ def test_a_leader_without_room_leaves_the_quorum_to_others() -> None:
 
 
 def test_a_lone_leader_without_room_goes_on() -> None:
-    lone = Rig(voters=1)
+    lone = LoneNode(voters=1)
     lone.step(Append((b"x",)))
     lone.step(Unwritten(1))
     assert lone.node.is_leader
@@ -229,14 +229,14 @@ def test_a_leader_sends_those_who_lack_more_than_its_log_has_to_its_latest_snaps
 # Snapshots
 
 
-def told_of(snapshot: SnapshotId) -> Rig:
+def told_of(snapshot: SnapshotId) -> LoneNode:
     """A follower whose leader sends it to a snapshot."""
     follows = follower((1, 5))
     follows.hear(Fetch, 2, FetchReply(follows.known(2), snapshot=snapshot))
     return follows
 
 
-def chunk(rig: Rig, snapshot: SnapshotId, position: int, data: bytes) -> FetchSnapshotReply:
+def chunk(rig: LoneNode, snapshot: SnapshotId, position: int, data: bytes) -> FetchSnapshotReply:
     return FetchSnapshotReply(rig.known(2), snapshot, position=position, size=10, data=data)
 
 

@@ -12,7 +12,7 @@ import trio
 
 from kbroker.commands import topics
 from kbroker.testing import broker
-from tests.kbroker.client.rig import cluster_of
+from tests.kbroker.client.simulated_cluster import cluster_of
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator

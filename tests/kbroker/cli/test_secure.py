@@ -14,7 +14,7 @@ from kbroker.local.inputs import UserError
 from kbroker.local.secure import SECURE_DIR
 from kbroker.local.settings import broker_settings
 from kbroker.testing import broker
-from tests.kbroker.security.authentication.rig import SCRAM, login
+from tests.kbroker.security.authentication.secured_broker import SCRAM, login
 
 KBROKER = (sys.executable, "-m", "kbroker")
 

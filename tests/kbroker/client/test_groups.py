@@ -23,7 +23,7 @@ from kbroker.client.producer import Producer
 from kbroker.client.records import BEGINNING, END, Reader
 from kbroker.node.settings import TopicSpec
 
-from .rig import cluster_of
+from .simulated_cluster import cluster_of
 
 
 async def write(cluster: Cluster, partition: int, count: int) -> None:

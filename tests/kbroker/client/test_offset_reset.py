@@ -24,7 +24,7 @@ from kbroker.client.producer import Producer
 from kbroker.client.records import BEGINNING, END
 from kbroker.node.settings import TopicSpec
 
-from .rig import cluster_of
+from .simulated_cluster import cluster_of
 
 P = ("t", 0)
 

@@ -14,7 +14,7 @@ from kbroker.client.records import BEGINNING, END, ConsumedRecord, Reader, offse
 from kbroker.node.settings import TopicSpec
 from kbroker.storage.compression import Codec
 
-from .rig import cluster_of
+from .simulated_cluster import cluster_of
 
 if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster

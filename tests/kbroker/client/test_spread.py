@@ -31,7 +31,7 @@ from kbroker.wire.codes import ConfigOperation, ResourceType
 from tests.kbroker.scene import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
 from tests.sim.broker import Machine
 
-from .rig import ADDRESS, cluster_of
+from .simulated_cluster import ADDRESS, cluster_of
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator

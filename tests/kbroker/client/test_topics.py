@@ -14,7 +14,7 @@ from kbroker.node.settings import TopicSpec
 from kbroker.wire.codes import ConfigSource, ResourceType
 from tests.sim.broker import DATA
 
-from .rig import cluster_of
+from .simulated_cluster import cluster_of
 
 if TYPE_CHECKING:
     from trio.testing import MockClock

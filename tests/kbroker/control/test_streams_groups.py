@@ -10,7 +10,7 @@ from kbroker.testing import WaitTimeout
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest
-from tests.kbroker.coordinators.group.streams.rig import join_request, stateful
+from tests.kbroker.coordinators.group.streams.streams_group import join_request, stateful
 
 from .clients import ask
 

@@ -6,9 +6,9 @@ import pytest
 
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
-from tests.kbroker.coordinators.rig import GROUP, commit_request
+from tests.kbroker.coordinators.shards import GROUP, commit_request
 
-from .group_rig import GroupRig
+from .group_services import GroupRig
 
 if TYPE_CHECKING:
     import trio

@@ -13,7 +13,7 @@ from kbroker.wire.messages.describe_cluster import (
 )
 from tests.kbroker.broker_parts import CLUSTER_ID, DIALLED
 
-from .cluster_rig import ClusterRig
+from .image_services import ClusterRig
 
 LATEST = 2
 

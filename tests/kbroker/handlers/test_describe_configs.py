@@ -17,7 +17,7 @@ from kbroker.wire.messages.describe_configs import (
     DescribeConfigsResult,
 )
 
-from .cluster_rig import ClusterRig
+from .image_services import ClusterRig
 
 TOPIC, BROKER, LOGGER, METRICS, GROUP = 2, 4, 8, 16, 32
 LATEST = 4

@@ -7,9 +7,9 @@ import pytest
 from kbroker.requests.authorized_operations import GROUP_OPERATIONS, NOT_ASKED
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
-from tests.kbroker.coordinators.rig import GROUP
+from tests.kbroker.coordinators.shards import GROUP
 
-from .group_rig import GroupRig
+from .group_services import GroupRig
 
 if TYPE_CHECKING:
     import trio

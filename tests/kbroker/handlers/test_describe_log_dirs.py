@@ -27,7 +27,7 @@ from .data_path import batch, partition_state
 CAPACITY = 1 << 20
 
 
-class Rig:
+class OneLogDir:
     """One log directory on a simulated disk."""
 
     def __init__(self) -> None:
@@ -62,8 +62,8 @@ class Rig:
 
 
 @pytest.fixture
-def rig() -> Rig:
-    rig = Rig()
+def rig() -> OneLogDir:
+    rig = OneLogDir()
     for topic, count in (("a", 2), ("b", 1)):
         for index in range(count):
             rig.add(topic, index)
@@ -89,7 +89,7 @@ ALL = {("a", 0), ("a", 1), ("b", 0)}
     ],
 )
 async def test_which_partitions_are_told_of(
-    rig: Rig, asked: list[tuple[str, list[int]]] | None, there: set[tuple[str, int]]
+    rig: OneLogDir, asked: list[tuple[str, list[int]]] | None, there: set[tuple[str, int]]
 ) -> None:
     result = await rig.ask(asked)
     assert (result.error_code, result.log_dir) == (ErrorCode.NONE, "/data")
@@ -97,13 +97,13 @@ async def test_which_partitions_are_told_of(
     assert sum(len(topic.partitions) for topic in result.topics) == len(there)
 
 
-async def test_the_metadata_log_is_nobodys_business(rig: Rig) -> None:
+async def test_the_metadata_log_is_nobodys_business(rig: OneLogDir) -> None:
     rig.add("__cluster_metadata")
     assert found(await rig.ask()) == ALL
     assert found(await rig.ask([("__cluster_metadata", [0])])) == set()
 
 
-async def test_sizes(rig: Rig) -> None:
+async def test_sizes(rig: OneLogDir) -> None:
     partition = rig.table.leader("a", 0)
     records = batch(b"x" * 100, b"y")
     partition.append(records, NOW_MS, Origin.CLIENT)
@@ -113,7 +113,7 @@ async def test_sizes(rig: Rig) -> None:
     assert not answer.is_future_key
 
 
-async def test_room(rig: Rig) -> None:
+async def test_room(rig: OneLogDir) -> None:
     result = await rig.ask([])
     total, usable = rig.disk.space("/data")
     assert (result.total_bytes, result.usable_bytes) == (total, usable)
@@ -124,13 +124,15 @@ async def test_room(rig: Rig) -> None:
     ("cordoned", "expected"),
     [(None, False), ([], False), ([bytes(16)], False), ([directory_id(NODE_ID)], True)],
 )
-async def test_a_cordoned_directory(rig: Rig, cordoned: list[bytes] | None, expected: bool) -> None:
+async def test_a_cordoned_directory(
+    rig: OneLogDir, cordoned: list[bytes] | None, expected: bool
+) -> None:
     rig.cluster.add_broker(NODE_ID, cordoned=cordoned)
     assert (await rig.ask([])).is_cordoned is expected
 
 
 async def test_a_directory_that_fails_meanwhile_is_told_once(
-    rig: Rig, monkeypatch: pytest.MonkeyPatch
+    rig: OneLogDir, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail(path: str) -> tuple[int, int]:
         rig.services.log_store.fail(rig.directory, DiskError("/data", "gone"))
@@ -140,7 +142,7 @@ async def test_a_directory_that_fails_meanwhile_is_told_once(
     assert (await rig.ask()).error_code == ErrorCode.KAFKA_STORAGE_ERROR
 
 
-async def test_a_failed_log_is_left_out(rig: Rig) -> None:
+async def test_a_failed_log_is_left_out(rig: OneLogDir) -> None:
     rig.disk.fail_next("append")
     partition = rig.table.leader("a", 1)
     with pytest.raises(DiskError):
@@ -148,7 +150,7 @@ async def test_a_failed_log_is_left_out(rig: Rig) -> None:
     assert found(await rig.ask()) == ALL - {("a", 1)}
 
 
-async def test_a_failed_disk(rig: Rig) -> None:
+async def test_a_failed_disk(rig: OneLogDir) -> None:
     rig.disk.fail_next("space")
     result = await rig.ask()
     assert (result.error_code, result.log_dir) == (ErrorCode.KAFKA_STORAGE_ERROR, "/data")

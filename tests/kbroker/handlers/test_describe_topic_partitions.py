@@ -15,7 +15,7 @@ from kbroker.wire.messages.describe_topic_partitions import (
 )
 from tests.kbroker.cluster_image import topic_id
 
-from .cluster_rig import ClusterRig
+from .image_services import ClusterRig
 
 
 def ask(

@@ -8,7 +8,7 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindC
 from tests.kbroker.broker_parts import DIALLED
 from tests.kbroker.cluster_image import NODE_ID
 
-from .group_rig import GroupRig
+from .group_services import GroupRig
 
 GROUP, TRANSACTION, SHARE = 0, 1, 2
 

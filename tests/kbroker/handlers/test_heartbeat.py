@@ -6,9 +6,9 @@ import pytest
 
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
-from tests.kbroker.coordinators.rig import GROUP
+from tests.kbroker.coordinators.shards import GROUP
 
-from .group_rig import GroupRig
+from .group_services import GroupRig
 
 if TYPE_CHECKING:
     import trio

@@ -7,9 +7,9 @@ import pytest
 from kbroker.handlers.join_group import java_address
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.join_group import JoinGroupResponse
-from tests.kbroker.coordinators.rig import GROUP, join_request
+from tests.kbroker.coordinators.shards import GROUP, join_request
 
-from .group_rig import GroupRig
+from .group_services import GroupRig
 
 if TYPE_CHECKING:
     import trio

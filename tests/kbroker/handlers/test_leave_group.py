@@ -10,9 +10,9 @@ from kbroker.wire.messages.leave_group import (
     LeaveGroupResponse,
     MemberIdentity,
 )
-from tests.kbroker.coordinators.rig import GROUP
+from tests.kbroker.coordinators.shards import GROUP
 
-from .group_rig import GroupRig
+from .group_services import GroupRig
 
 if TYPE_CHECKING:
     import trio

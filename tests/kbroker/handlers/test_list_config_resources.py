@@ -11,7 +11,7 @@ from kbroker.wire.messages.list_config_resources import (
     ListConfigResourcesResponse,
 )
 
-from .cluster_rig import ClusterRig
+from .image_services import ClusterRig
 
 TOPIC, BROKER, LOGGER, METRICS, GROUP = 2, 4, 8, 16, 32
 

@@ -24,7 +24,7 @@ from kbroker.wire.messages.metadata import (
 from tests.kbroker.broker_parts import CLUSTER_ID, DIALLED
 from tests.kbroker.cluster_image import NODE_ID, topic_id
 
-from .cluster_rig import ClusterRig
+from .image_services import ClusterRig
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message

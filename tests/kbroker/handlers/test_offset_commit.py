@@ -11,9 +11,9 @@ from kbroker.wire.messages.offset_commit import (
     OffsetCommitResponse,
 )
 from tests.kbroker.cluster_image import topic_id
-from tests.kbroker.coordinators.rig import GROUP, WALL_MS, commit_request
+from tests.kbroker.coordinators.shards import GROUP, WALL_MS, commit_request
 
-from .group_rig import GroupRig
+from .group_services import GroupRig
 
 if TYPE_CHECKING:
     import trio

@@ -11,9 +11,9 @@ from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequestTopic,
     OffsetDeleteResponse,
 )
-from tests.kbroker.coordinators.rig import GROUP, commit_request
+from tests.kbroker.coordinators.shards import GROUP, commit_request
 
-from .group_rig import GroupRig
+from .group_services import GroupRig
 
 if TYPE_CHECKING:
     import trio

@@ -12,9 +12,9 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
 from tests.kbroker.cluster_image import topic_id
-from tests.kbroker.coordinators.rig import GROUP, commit_request
+from tests.kbroker.coordinators.shards import GROUP, commit_request
 
-from .group_rig import GroupRig
+from .group_services import GroupRig
 
 T_ID = topic_id("t")
 UNKNOWN_ID = b"?" * 16

@@ -10,7 +10,7 @@ from kbroker.wire.messages import incremental_alter_configs as configs
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest
 from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
-from tests.kbroker.coordinators.group.streams.rig import join_request, stateful, tasks
+from tests.kbroker.coordinators.group.streams.streams_group import join_request, stateful, tasks
 from tests.kbroker.scene import TrioClock
 from tests.sim.broker import Machine
 

@@ -6,9 +6,9 @@ import pytest
 
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.sync_group import SyncGroupResponse
-from tests.kbroker.coordinators.rig import GROUP, join_request, sync_request
+from tests.kbroker.coordinators.shards import GROUP, join_request, sync_request
 
-from .group_rig import GroupRig
+from .group_services import GroupRig
 
 if TYPE_CHECKING:
     import trio

@@ -24,7 +24,7 @@ from kbroker.wire.messages.offset_commit import (
     OffsetCommitRequestTopic,
     OffsetCommitResponse,
 )
-from tests.kbroker.partitions.rig import new_rig
+from tests.kbroker.partitions.topic_logs import new_topic_logs
 from tests.kbroker.scene import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
 from tests.sim.broker import DATA, Machine
 
@@ -95,7 +95,7 @@ async def test_no_deleted_key_comes_back_after_a_cut(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery, turns: int
 ) -> None:
     """Though the cleaner has looked at the log before, and begins after it."""
-    rig = await new_rig(
+    rig = await new_topic_logs(
         {
             "cleanup.policy": "compact",
             "delete.retention.ms": "0",

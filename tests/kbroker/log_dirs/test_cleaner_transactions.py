@@ -7,13 +7,13 @@ from kbroker.storage.batch import records
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.origin import Origin
 from tests.kbroker.broker_parts import NOW_MS
-from tests.kbroker.partitions.rig import new_rig, until
+from tests.kbroker.partitions.topic_logs import new_topic_logs, until
 
 
 async def test_a_record_of_an_open_transaction_replaces_no_value(autojump_clock, nursery, caplog):
     """The transaction may still abort, and the key would have no value left."""
     caplog.set_level("INFO", "kbroker.cleaner")
-    rig = await new_rig({"cleanup.policy": "compact", "internal.segment.bytes": "1000"})
+    rig = await new_topic_logs({"cleanup.policy": "compact", "internal.segment.bytes": "1000"})
 
     def append(key, value, **producer):
         batch = build_batch([NewRecord(NOW_MS, key, value.ljust(600))], **producer)  # one segment

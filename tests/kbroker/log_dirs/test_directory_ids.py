@@ -29,10 +29,10 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesRequest,
     UpdateFeaturesResponse,
 )
-from tests.kbroker.asking import one
+from tests.kbroker.broker_requests import one
 from tests.sim.broker import DATA
 
-from .rig import OTHER, Admin, TwoDirs, elsewhere
+from .two_dirs import OTHER, Admin, TwoDirs, elsewhere
 
 if TYPE_CHECKING:
     from tests.sim.disk import SimDisk

@@ -11,10 +11,10 @@ import trio.testing
 from kbroker.node.errors import BrokerStopped
 from kbroker.node.settings import TopicSpec
 from kbroker.wire.errors import ErrorCode
-from tests.kbroker.asking import one
+from tests.kbroker.broker_requests import one
 from tests.sim.broker import DATA
 
-from .rig import (
+from .two_dirs import (
     OTHER,
     Admin,
     TwoDirs,

@@ -20,13 +20,13 @@ from kbroker.storage.checkpoints import MetaProperties
 from kbroker.storage.log_dir_opening import open_log_dir
 from tests.kbroker.broker_parts import CLUSTER_ID, NOW_MS, NobodyThere, WallClock
 from tests.kbroker.cluster_image import NODE_ID, ClusterImage
-from tests.kbroker.partitions.rig import until
+from tests.kbroker.partitions.topic_logs import until
 from tests.sim.disk import SimDisk
 
 POLL_S = 5.0  # replica.high.watermark.checkpoint.interval.ms
 
 
-class Rig:
+class ThreeLogDirs:
     """Three directories without partitions; `failed` are the ids of those that were lost."""
 
     def __init__(self) -> None:
@@ -80,7 +80,7 @@ async def test_a_reported_directory_is_examined_and_no_other(
     directory: str,
     is_broken: bool,
 ) -> None:
-    rig = Rig()
+    rig = ThreeLogDirs()
     await nursery.start(rig.watch.run)
     if is_broken:
         rig.disk.fail_next("fsync", errno.EIO, f"{directory}/")
@@ -94,7 +94,7 @@ async def test_a_reported_directory_is_examined_and_no_other(
 async def test_a_report_is_followed_once(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = Rig()
+    rig = ThreeLogDirs()
     await nursery.start(rig.watch.run)
     rig.store.report_failure("/a/t-0")
     await until(lambda: rig.found_well == {"/a"})
@@ -106,7 +106,7 @@ async def test_a_report_is_followed_once(
 async def test_a_directory_that_is_gone_is_noticed_though_nobody_reports_it(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = Rig()
+    rig = ThreeLogDirs()
     await nursery.start(rig.watch.run)
     rig.disk.unlink("/c/meta.properties")
     await trio.sleep(POLL_S - 1)

@@ -29,7 +29,7 @@ from kbroker.wire.messages.offset_fetch import (
 )
 from tests.sim.broker import DATA
 
-from .rig import (
+from .two_dirs import (
     OTHER,
     Admin,
     TwoDirs,

@@ -10,10 +10,10 @@ from kbroker.storage.checkpoints import (
     read_meta_properties,
 )
 from kbroker.wire.errors import ErrorCode
-from tests.kbroker.asking import one
+from tests.kbroker.broker_requests import one
 from tests.sim.broker import DATA
 
-from .rig import (
+from .two_dirs import (
     OTHER,
     Admin,
     TwoDirs,

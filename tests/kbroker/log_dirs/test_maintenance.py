@@ -16,7 +16,7 @@ from kbroker.node.publisher import PARTITIONS_A_TURN
 from kbroker.storage.checkpoints import read_offsets
 from kbroker.storage.origin import Origin
 from tests.kbroker.handlers.data_path import batch
-from tests.kbroker.partitions.rig import Rig, new_rig, until
+from tests.kbroker.partitions.topic_logs import TopicLogs, new_topic_logs, until
 
 HOUR_MS = 3_600_000
 SMALL_SEGMENTS = {"internal.segment.bytes": "600"}
@@ -33,11 +33,11 @@ SMALL_SEGMENTS = {"internal.segment.bytes": "600"}
     ids=["for ever", "by time", "by size", "not deleting"],
 )
 async def test_retention(overrides: dict[str, str], kept: int) -> None:
-    rig = await new_rig({**SMALL_SEGMENTS, **overrides})
+    rig = await new_topic_logs({**SMALL_SEGMENTS, **overrides})
     if "compact" not in overrides.values():
         rig.append(10)
     else:
-        rig = await new_rig(SMALL_SEGMENTS)
+        rig = await new_topic_logs(SMALL_SEGMENTS)
         rig.append(10)
         rig.partition.log.update_config(
             type(rig.partition.log.config)(
@@ -53,7 +53,9 @@ async def test_retention(overrides: dict[str, str], kept: int) -> None:
 async def test_deleted_files_go_after_their_delay(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = await new_rig({**SMALL_SEGMENTS, "retention.ms": "1000", "file.delete.delay.ms": "60000"})
+    rig = await new_topic_logs(
+        {**SMALL_SEGMENTS, "retention.ms": "1000", "file.delete.delay.ms": "60000"}
+    )
     rig.append(10)
     rig.clock.now_ms += 5000
     await nursery.start(rig.flusher.run)
@@ -69,7 +71,7 @@ async def test_deleted_files_go_after_their_delay(
 async def test_a_deleted_topic_leaves_the_disk(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = await new_rig({})
+    rig = await new_topic_logs({})
     rig.append(1)
     await rig.remove_topic()
     assert rig.table.get("t", 0) is None
@@ -84,7 +86,7 @@ async def test_a_deleted_topic_leaves_the_disk(
 async def test_flush_ms_flushes_what_has_waited(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = await new_rig({"flush.ms": "5000"})
+    rig = await new_topic_logs({"flush.ms": "5000"})
     rig.config = BrokerConfig({"log.flush.scheduler.interval.ms": "1000"})
     maintenance = Maintenance(
         rig.table, rig.store, rig.config, rig.clock, rig.flusher.request, trio.lowlevel.checkpoint
@@ -101,7 +103,7 @@ async def test_flush_ms_flushes_what_has_waited(
 async def test_checkpoints_are_written_when_something_moved(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = await new_rig({})
+    rig = await new_topic_logs({})
     await nursery.start(rig.flusher.run)
     await nursery.start(rig.maintenance.run)
     rig.append(3)
@@ -122,7 +124,7 @@ async def test_a_large_checkpoint_lets_others_have_their_turn(
     nursery: trio.Nursery, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("kbroker.log_dirs.maintenance.CHANGES_A_TURN", 10)
-    rig = Rig()
+    rig = TopicLogs()
     await rig.add_topic(100)
     for partition in rig.table:
         partition.append(batch(b"x"), rig.clock.now_ms, Origin.CLIENT)
@@ -143,7 +145,7 @@ async def test_a_large_checkpoint_lets_others_have_their_turn(
 
 
 async def test_a_large_delta_lets_others_have_their_turn(nursery: trio.Nursery) -> None:
-    rig = Rig()
+    rig = TopicLogs()
     sizes = []
 
     async def look() -> None:
@@ -161,7 +163,7 @@ async def test_a_large_delta_lets_others_have_their_turn(nursery: trio.Nursery) 
 
 
 async def test_a_delta_that_was_begun_is_done_whole() -> None:
-    rig = Rig()
+    rig = TopicLogs()
     with trio.CancelScope() as scope:
         scope.cancel()
         await rig.add_topic(100)
@@ -176,7 +178,7 @@ async def test_a_delta_that_was_begun_is_done_whole() -> None:
 
 
 async def test_deleted_topics_are_synced_before_anyone_is_told() -> None:
-    rig = Rig()
+    rig = TopicLogs()
     await rig.add_topic(100)
     rig.disk.fsync_dir("/")
     rig.disk.fsync_dir("/data")
@@ -190,7 +192,7 @@ async def test_deleted_topics_are_synced_before_anyone_is_told() -> None:
 
 
 async def test_a_sync_of_deleted_topics_that_fails_puts_the_directory_under_suspicion() -> None:
-    rig = await new_rig({})
+    rig = await new_topic_logs({})
     rig.disk.fail_next("fsync_dir", path_part="/data")
     await rig.remove_topic()
     assert rig.store.failures.take() == {"/data"}
@@ -200,7 +202,7 @@ async def test_a_sync_of_deleted_topics_that_fails_puts_the_directory_under_susp
 async def test_a_high_watermark_that_was_not_written_is_written_though_it_moves_no_more(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = await new_rig({})
+    rig = await new_topic_logs({})
     await nursery.start(rig.maintenance.run)
     rig.append(3)
     rig.disk.fail_next("append", errno.ENOSPC, "replication-offset-checkpoint")
@@ -211,7 +213,7 @@ async def test_a_high_watermark_that_was_not_written_is_written_though_it_moves_
 async def test_what_found_no_room_is_opened_when_there_is_some(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = Rig()
+    rig = TopicLogs()
     rig.disk.capacity = 0
     await rig.add_topic(100)
     assert len(rig.table) == 0
@@ -228,7 +230,7 @@ async def test_what_found_no_room_is_opened_when_there_is_some(
 async def test_retention_comes_again(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = await new_rig({**SMALL_SEGMENTS, "retention.ms": str(HOUR_MS)})
+    rig = await new_topic_logs({**SMALL_SEGMENTS, "retention.ms": str(HOUR_MS)})
     await nursery.start(rig.maintenance.run)
     await trio.sleep(60)
     rig.append(10)
@@ -239,7 +241,7 @@ async def test_retention_comes_again(
 
 
 async def test_a_log_that_retention_finds_broken_is_offline_and_its_directory_suspected() -> None:
-    rig = await new_rig({**SMALL_SEGMENTS, "retention.ms": str(HOUR_MS)})
+    rig = await new_topic_logs({**SMALL_SEGMENTS, "retention.ms": str(HOUR_MS)})
     rig.append(10)
     rig.clock.now_ms += 2 * HOUR_MS
     rig.disk.fail_next("rename", errno.EIO, "t-0/")
@@ -252,7 +254,7 @@ async def test_a_log_that_retention_finds_broken_is_offline_and_its_directory_su
 async def test_producers_that_are_silent_are_forgotten(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = await new_rig({})
+    rig = await new_topic_logs({})
     await nursery.start(rig.maintenance.run)
     now_ms = rig.clock.now_ms
     rig.partition.append(batch(b"x", producer=(7, 0, 0)), now_ms, Origin.CLIENT)
@@ -270,7 +272,7 @@ async def test_a_look_at_many_logs_lets_others_have_their_turn(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("kbroker.log_dirs.maintenance.LOOKED_AT_A_TURN", 10)
-    rig = Rig()
+    rig = TopicLogs()
     await rig.add_topic(100)
     for partition in rig.table:
         sent = batch(b"x", producer=(7, 0, 0))
@@ -298,7 +300,7 @@ async def test_a_look_at_many_logs_lets_others_have_their_turn(
 async def test_a_checkpoint_that_cannot_be_written_puts_the_directory_under_suspicion(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery, error: int, suspects: bool
 ) -> None:
-    rig = await new_rig({})
+    rig = await new_topic_logs({})
     rig.disk.fail_next("append", error, "replication-offset-checkpoint")
     rig.append(1)
     await nursery.start(rig.maintenance.run)
@@ -310,7 +312,7 @@ async def test_a_checkpoint_that_cannot_be_written_puts_the_directory_under_susp
 
 
 async def test_a_high_watermark_that_moved_is_in_the_next_checkpoint() -> None:
-    rig = await new_rig({})
+    rig = await new_topic_logs({})
     rig.append(3)
     for write in rig.store.high_watermark_checkpoints():
         write()

@@ -31,7 +31,7 @@ from kbroker.wire.messages.assign_replicas_to_dirs import (
 from tests.kbroker.broker_parts import CLUSTER_ID, NOW_MS, Isrs, WallClock
 from tests.kbroker.cluster_image import NODE_ID, ClusterImage, topic_id
 from tests.kbroker.handlers.data_path import batch
-from tests.kbroker.partitions.rig import begin_transaction, end_transaction, until
+from tests.kbroker.partitions.topic_logs import begin_transaction, end_transaction, until
 from tests.sim.disk import SimDisk, SimFile
 
 if TYPE_CHECKING:
@@ -60,7 +60,7 @@ class Controller:
         return AssignReplicasToDirsResponse()
 
 
-class Rig:
+class MovablePartition:
     """A partition in one of two directories."""
 
     def __init__(
@@ -92,10 +92,10 @@ class Rig:
             directory.format(MetaProperties(CLUSTER_ID, NODE_ID, directory_id))
         return directory
 
-    def restarted(self, assigned: bytes = HOME) -> Rig:
+    def restarted(self, assigned: bytes = HOME) -> MovablePartition:
         for directory in (self.home, self.target):
             directory.close()
-        return Rig(self.disk, assigned=assigned)
+        return MovablePartition(self.disk, assigned=assigned)
 
     async def start(self, nursery: trio.Nursery) -> None:
         await nursery.start(self.assignments.run)
@@ -123,7 +123,7 @@ async def test_a_move_keeps_to_its_rate(
     name: str,
     waited_s: int,
 ) -> None:
-    rig = Rig()
+    rig = MovablePartition()
     rig.append(count)
     rig.set_rate(rate, name)
     await rig.start(nursery)
@@ -141,7 +141,7 @@ async def test_a_move_keeps_to_its_rate(
 async def test_a_move_follows_a_rate_that_changes(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = Rig()
+    rig = MovablePartition()
     rig.append(20)
     rig.set_rate(1)
     await rig.start(nursery)
@@ -157,7 +157,7 @@ async def test_a_move_follows_a_rate_that_changes(
 async def test_the_controller_is_told_again_when_the_log_fails_at_the_end_of_its_move(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = Rig()
+    rig = MovablePartition()
     rig.append(3)
     await rig.start(nursery)
     rig.moves.begin(rig.partition, rig.target)
@@ -175,7 +175,7 @@ async def test_the_controller_is_told_again_when_the_log_fails_at_the_end_of_its
 async def test_what_comes_at_the_end_of_a_move_comes_along(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = Rig()
+    rig = MovablePartition()
     rig.append(3)
     await rig.start(nursery)
     rig.moves.begin(rig.partition, rig.target)
@@ -192,7 +192,7 @@ async def test_a_follower_that_lacks_records_asks_for_them_after_a_move_too(
     nursery: trio.Nursery,
 ) -> None:
     """A crash took them, and the leader was not there until the log had moved."""
-    rig = Rig()
+    rig = MovablePartition()
     rig.append(3)
     rig.partition.log.lacks_from = 1
     await rig.start(nursery)
@@ -204,7 +204,7 @@ async def test_a_follower_that_lacks_records_asks_for_them_after_a_move_too(
 
 
 async def test_transactions_do_not_gather_in_a_copy(nursery: trio.Nursery) -> None:
-    rig = Rig()
+    rig = MovablePartition()
     begin_transaction(rig.partition)
     end_transaction(rig.partition)
     rig.controller.may_answer.set()
@@ -216,7 +216,7 @@ async def test_transactions_do_not_gather_in_a_copy(nursery: trio.Nursery) -> No
 
 
 async def test_names_of_moves_taken_back_are_synced_once_for_each(nursery: trio.Nursery) -> None:
-    rig = Rig()
+    rig = MovablePartition()
     rig.append(3)
     await rig.start(nursery)
     for _ in range(2):
@@ -234,7 +234,7 @@ async def test_names_of_moves_taken_back_are_synced_once_for_each(nursery: trio.
 
 
 async def test_a_move_that_cannot_go_on_is_gone_for_good_before_the_log_is_written_to() -> None:
-    rig = Rig()
+    rig = MovablePartition()
     rig.append(3)
     rig.moves.begin(rig.partition, rig.target)
     rig = rig.restarted()
@@ -250,7 +250,7 @@ async def test_a_move_that_cannot_go_on_is_gone_for_good_before_the_log_is_writt
 async def test_a_move_that_is_taken_back_while_it_reads_writes_no_more(
     nursery: trio.Nursery, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    rig = Rig()
+    rig = MovablePartition()
     rig.append(2 * COPIED_AT_ONCE_BYTES // 900)
     await rig.start(nursery)
     begun, gate, done = threading.Event(), threading.Event(), threading.Event()
@@ -279,7 +279,7 @@ async def test_a_move_that_is_taken_back_while_it_reads_writes_no_more(
 async def test_a_move_may_be_taken_back_in_the_moment_when_the_controller_has_agreed(
     nursery: trio.Nursery, caplog: pytest.LogCaptureFixture
 ) -> None:
-    rig = Rig()
+    rig = MovablePartition()
     rig.append(3)
     await nursery.start(rig.moves.run)
     rig.moves.begin(rig.partition, rig.target)
@@ -299,7 +299,7 @@ async def test_a_replica_that_is_replaced_at_the_end_of_its_move_is_known_where_
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     """The old disk gets full when the controller has been told already of the new directory."""
-    rig = Rig(replicas=[NODE_ID, 2])
+    rig = MovablePartition(replicas=[NODE_ID, 2])
     rig.cluster.image.features["metadata.version"] = 30
     rig.set_rate(1 << 17)
     rig.append(3)
@@ -323,7 +323,7 @@ async def test_a_copy_is_the_log_after_a_crash_in_the_midst_of_the_exchange(
     assigned: bytes,
 ) -> None:
     """Whether or not the metadata.version of the cluster knows of directories."""
-    rig = Rig()
+    rig = MovablePartition()
     rig.moves.begin(rig.partition, rig.target)
     rig.home.set_log_aside("t", 0, NOW_MS)
     rig = rig.restarted(assigned)

@@ -18,12 +18,12 @@ from kbroker.storage.checkpoints import (
 )
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
-from tests.kbroker.asking import one
+from tests.kbroker.broker_requests import one
 from tests.kbroker.scene import NOW_MS, TrioClock, pass_time
 from tests.sim.broker import DATA, ConnectionEnded
 from tests.sim.disk import PowerLoss
 
-from .rig import (
+from .two_dirs import (
     OTHER,
     Admin,
     TwoDirs,

@@ -23,7 +23,7 @@ from tests.sim.disk import SimDisk
 COUNT = 5 * LOGS_A_THREAD
 
 
-class Rig:
+class UnsyncedLogs:
     """A directory of `COUNT` logs with a record each, not synced."""
 
     def __init__(self) -> None:
@@ -46,7 +46,7 @@ class Rig:
 
 
 async def test_a_clean_stop_syncs_every_log_and_says_so() -> None:
-    rig = Rig()
+    rig = UnsyncedLogs()
     store = rig.open()
     rig.fill(store)
     await store.close(7)
@@ -60,7 +60,7 @@ async def test_a_clean_stop_syncs_every_log_and_says_so() -> None:
 
 
 async def test_a_log_that_cannot_be_synced_leaves_the_others_to_be() -> None:
-    rig = Rig()
+    rig = UnsyncedLogs()
     store = rig.open()
     rig.fill(store)
     rig.disk.fail_next("fsync", path_part="/t-3/")
@@ -75,7 +75,7 @@ async def test_a_log_that_cannot_be_synced_leaves_the_others_to_be() -> None:
 
 
 async def test_logs_give_back_their_files_in_turns() -> None:
-    rig = Rig()
+    rig = UnsyncedLogs()
     store = rig.open()
     logs = [
         store.open("t", index, b"t" * 16, rig.configs, UNASSIGNED_DIRECTORY)
@@ -97,7 +97,7 @@ async def test_logs_give_back_their_files_in_turns() -> None:
 
 
 async def test_a_log_is_opened_with_what_others_give_back() -> None:
-    rig = Rig()
+    rig = UnsyncedLogs()
     store = rig.open()
     first = store.open("t", 0, b"t" * 16, rig.configs, UNASSIGNED_DIRECTORY)
     rig.disk.fail_next("create", errno.EMFILE, "/t-1/")
@@ -126,7 +126,7 @@ async def test_so_many_changes_are_taken_up_of_all_directories_together() -> Non
 
 
 async def test_what_belongs_to_no_partition_of_this_broker_is_set_aside() -> None:
-    rig = Rig()
+    rig = UnsyncedLogs()
     store = rig.open()
     (directory,) = store.directories
     for topic in ("kept", "gone", "__cluster_metadata"):

@@ -18,7 +18,7 @@ from kbroker.wire.messages.assign_replicas_to_dirs import (
 )
 from tests.kbroker.broker_parts import NobodyThere
 from tests.kbroker.cluster_image import NODE_ID, directory_id
-from tests.kbroker.partitions.rig import Rig
+from tests.kbroker.partitions.topic_logs import TopicLogs
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Request
@@ -61,7 +61,7 @@ async def test_who_has_no_room_is_replaced_if_others_can_go_on(
     told: list[bytes],
 ) -> None:
     """Appends fail three times at once. A leader is not replaced again before `AGAIN_S`."""
-    rig, controller = Rig(), Controller()
+    rig, controller = TopicLogs(), Controller()
     rig.cluster.image.features["metadata.version"] = 30
     assignments = Assignments(controller, NODE_ID, lambda: 1)
     withdrawals = Withdrawals(assignments, rig.moves, rig.cluster.image)
@@ -89,7 +89,7 @@ async def test_a_replica_may_move_while_it_is_replaced(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery, fails_first: bool
 ) -> None:
     """To another directory, since this one is full. Neither waits for ever for the controller."""
-    rig, controller = Rig(), Controller()
+    rig, controller = TopicLogs(), Controller()
     rig.cluster.image.features["metadata.version"] = 30
     assignments = Assignments(controller, NODE_ID, lambda: 1)
     withdrawals = Withdrawals(assignments, rig.moves, rig.cluster.image)

@@ -41,7 +41,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestGroup,
     OffsetFetchResponse,
 )
-from tests.kbroker.asking import metadata, metadata_end, one, values
+from tests.kbroker.broker_requests import metadata, metadata_end, one, values
 from tests.sim.broker import DATA, Client, ConnectionEnded, Machine
 from tests.sim.disk import PowerLoss
 

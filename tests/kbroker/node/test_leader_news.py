@@ -12,7 +12,7 @@ from kbroker.wire.records.broker_registration_change_record import BrokerRegistr
 from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 from kbroker.wire.records.unregister_broker_record import UnregisterBrokerRecord
 from tests.kbroker.cluster_image import NODE_ID, directory_id, topic_id
-from tests.kbroker.partitions.rig import Rig
+from tests.kbroker.partitions.topic_logs import TopicLogs
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message
@@ -27,7 +27,7 @@ class Scene:
     def __init__(self, caplog: pytest.LogCaptureFixture) -> None:
         caplog.set_level(logging.INFO, "kbroker.publisher")
         self._caplog = caplog
-        self.rig = Rig()
+        self.rig = TopicLogs()
         for broker in range(1, 30):
             self.rig.cluster.add_broker(broker)
 

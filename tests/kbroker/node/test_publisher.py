@@ -33,8 +33,8 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponseGroup,
 )
 from tests.kbroker.cluster_image import NODE_ID, topic_id
-from tests.kbroker.log_dirs.rig import Admin
-from tests.kbroker.partitions.rig import Rig
+from tests.kbroker.log_dirs.two_dirs import Admin
+from tests.kbroker.partitions.topic_logs import TopicLogs
 from tests.sim.broker import Client, Machine
 
 
@@ -69,14 +69,14 @@ async def test_many_topics_are_deleted_beside_many_groups() -> None:
 
 
 async def test_a_disk_on_which_a_partition_cannot_be_made_is_examined() -> None:
-    rig = Rig()
+    rig = TopicLogs()
     rig.disk.fail_next("make_dir", path_part="/data/t-0")
     await rig.add_topic()
     assert rig.store.failures.take() == {"/data/t-0"}
 
 
 async def test_a_replica_that_finds_room_before_the_controller_hears_of_it_is_not_lost() -> None:
-    rig = Rig()
+    rig = TopicLogs()
     rig.cluster.image.features["metadata.version"] = DIRECTORY_ASSIGNMENT_SINCE
     rig.disk.fail_next("make_dir", errno.ENOSPC, "/data/t-0")
     await rig.publish(rig.cluster.add_topic("t", replicas=(NODE_ID, NODE_ID + 1)))
@@ -113,7 +113,7 @@ def offsets(group: OffsetFetchResponseGroup) -> list[int]:
 
 
 async def test_a_broker_leads_nothing_before_it_is_registered() -> None:
-    rig = Rig()
+    rig = TopicLogs()
     rig.is_registered = False
     await rig.add_topic()
     assert rig.partition.leader_id == -1

@@ -22,7 +22,7 @@ from kbroker.wire.messages.broker_registration import (
     BrokerRegistrationResponse,
 )
 from tests.controller.parts import Cluster
-from tests.kbroker.asking import metadata, one
+from tests.kbroker.broker_requests import metadata, one
 from tests.sim.broker import Machine
 from tests.sim.disk import SimDisk
 

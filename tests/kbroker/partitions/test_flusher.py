@@ -17,7 +17,7 @@ from kbroker.storage.origin import Origin
 from tests.kbroker.broker_parts import NOW_MS, new_directory
 from tests.kbroker.handlers.data_path import batch
 
-from .rig import Rig, new_rig, until
+from .topic_logs import TopicLogs, new_topic_logs, until
 
 if TYPE_CHECKING:
     from kbroker.storage.log import Log
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 AT_EACH = {"flush.messages": "1"}
 
 
-def copy_of(rig: Rig) -> Log:
+def copy_of(rig: TopicLogs) -> Log:
     """The partition's log in another directory, of which nothing is synced."""
     partition = rig.partition
     directory = new_directory(rig.disk, "/other")
@@ -38,7 +38,7 @@ def copy_of(rig: Rig) -> Log:
 
 
 async def test_what_is_requested_before_it_runs_is_synced_then(nursery: trio.Nursery) -> None:
-    rig = await new_rig(AT_EACH)
+    rig = await new_topic_logs(AT_EACH)
     rig.append(2)
     await trio.testing.wait_all_tasks_blocked()
     assert rig.partition.high_watermark == 0
@@ -51,7 +51,7 @@ async def test_what_is_requested_before_it_runs_is_synced_then(nursery: trio.Nur
 
 async def test_a_failed_fsync_takes_the_partition_offline_for_good(nursery: trio.Nursery) -> None:
     """A sync that succeeds after it would say nothing of what the failed one was about."""
-    rig = await new_rig(AT_EACH)
+    rig = await new_topic_logs(AT_EACH)
     await nursery.start(rig.flusher.run)
     rig.disk.fail_next("fsync")
     rig.append(1)
@@ -68,7 +68,7 @@ async def test_a_failed_fsync_takes_the_partition_offline_for_good(nursery: trio
 
 
 async def test_a_partition_that_is_gone_is_not_synced(nursery: trio.Nursery) -> None:
-    rig = await new_rig(AT_EACH)
+    rig = await new_topic_logs(AT_EACH)
     rig.append(1)
     partition = rig.partition
     partition.remove()
@@ -81,7 +81,7 @@ async def test_a_partition_that_is_gone_is_not_synced(nursery: trio.Nursery) -> 
 async def test_a_sync_without_a_descriptor_waits_for_one(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = await new_rig(AT_EACH)
+    rig = await new_topic_logs(AT_EACH)
     await rig.add_topic([1])
     other = rig.table.leader("t", 1)
     other.append(batch(b"x"), NOW_MS, Origin.CLIENT)
@@ -101,7 +101,7 @@ EPOCHS = "/t-0/leader-epoch-checkpoint"
 async def test_leader_epochs_that_have_no_room_wait_for_it(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    rig = await new_rig(AT_EACH)
+    rig = await new_topic_logs(AT_EACH)
     await nursery.start(rig.flusher.run)
     for _ in range(12):
         rig.disk.fail_next("append", errno.ENOSPC, EPOCHS)
@@ -117,7 +117,7 @@ async def test_leader_epochs_that_have_no_room_wait_for_it(
 
 async def test_a_sync_that_has_no_room_fails_the_log(nursery: trio.Nursery) -> None:
     """It may have lost what was written, as with quotas or over a network."""
-    rig = await new_rig(AT_EACH)
+    rig = await new_topic_logs(AT_EACH)
     await nursery.start(rig.flusher.run)
     rig.disk.fail_next("fsync", errno.ENOSPC, ".log")
     rig.append(1)
@@ -130,7 +130,7 @@ async def test_a_sync_that_has_no_room_fails_the_log(nursery: trio.Nursery) -> N
 async def test_a_log_that_waits_for_descriptors_at_the_end_is_clean_if_it_gets_some(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery, gets_any: bool
 ) -> None:
-    rig = await new_rig(AT_EACH)
+    rig = await new_topic_logs(AT_EACH)
     await nursery.start(rig.flusher.run)
     for _ in range(1000):
         rig.disk.fail_next("fsync", errno.EMFILE, "/t-0/")
@@ -150,7 +150,7 @@ async def test_a_log_that_waits_for_descriptors_at_the_end_is_clean_if_it_gets_s
 
 
 async def test_what_a_cancelled_sync_had_to_do_the_end_does(nursery: trio.Nursery) -> None:
-    rig = await new_rig({})
+    rig = await new_topic_logs({})
     rig.append(1)
     log = rig.partition.log
     log.roll(NOW_MS)
@@ -179,7 +179,7 @@ async def test_a_log_that_moves_while_it_is_synced_is_synced_where_it_lies_then(
     overrides: dict[str, str],
     fails: bool,
 ) -> None:
-    rig = await new_rig(overrides)
+    rig = await new_topic_logs(overrides)
     await nursery.start(rig.flusher.run)
     rig.append(1)
     log = "/data/t-0/00000000000000000000.log"

@@ -18,7 +18,7 @@ from tests.kbroker.cluster_image import NODE_ID, topic_id
 from tests.kbroker.handlers.data_path import DataPath, batch, partition_state
 from tests.storage.logs import abort_of, assigned, batch_of
 
-from .rig import Rig, begin_transaction, end_transaction, new_rig
+from .topic_logs import TopicLogs, begin_transaction, end_transaction, new_topic_logs
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -45,7 +45,7 @@ def test_a_leader_alone_takes_over_all_that_is_in_its_log(
 
 
 async def test_transactions_that_nobody_reads_do_not_gather() -> None:
-    rig = Rig()
+    rig = TopicLogs()
     await rig.add_topic(1)
     begin_transaction(rig.partition)
     producers = rig.partition.log.producers
@@ -55,7 +55,7 @@ async def test_transactions_that_nobody_reads_do_not_gather() -> None:
 
     content = rig.partition.read_local(0, 10_000)
     assert content is not None
-    other = Rig()
+    other = TopicLogs()
     await other.add_topic(1)
     follower = other.partition
     follower.apply(partition_state(NODE_ID + 1, leader_epoch=follower.leader_epoch + 1))
@@ -67,7 +67,7 @@ async def test_transactions_that_nobody_reads_do_not_gather() -> None:
 
 async def test_a_flush_from_before_a_truncation_commits_nothing_after_it() -> None:
     """Two elections in the time that a slow disk takes for a sync."""
-    rig = await new_rig({"flush.messages": "1"})
+    rig = await new_topic_logs({"flush.messages": "1"})
     partition, log = rig.partition, rig.partition.log
     rig.append(5)
     slow = begin_flush(log)
@@ -90,7 +90,7 @@ async def test_a_flush_from_before_a_truncation_commits_nothing_after_it() -> No
 
 
 async def test_a_read_takes_the_descriptor_that_another_log_gives_back() -> None:
-    rig = Rig()
+    rig = TopicLogs()
     await rig.add_topic(2)
     other = rig.table.get("t", 1)
     assert other is not None
@@ -108,7 +108,7 @@ async def test_an_append_takes_the_descriptor_that_another_log_gives_back(
     operation: str, config: dict[str, str]
 ) -> None:
     """Though the batch has its offset already, with which it would be refused."""
-    rig = Rig()
+    rig = TopicLogs()
     await rig.add_topic(2, config)
     other = rig.table.get("t", 1)
     assert other is not None
@@ -127,7 +127,7 @@ async def test_an_append_takes_the_descriptor_that_another_log_gives_back(
 async def test_a_follower_takes_the_descriptor_that_another_log_gives_back(
     operation: str, file: str
 ) -> None:
-    rig = Rig()
+    rig = TopicLogs()
     await rig.add_topic(2)
     other = rig.table.get("t", 1)
     assert other is not None
@@ -144,7 +144,7 @@ async def test_a_follower_takes_the_descriptor_that_another_log_gives_back(
 
 
 async def test_the_first_append_after_a_clean_stop_takes_one_too() -> None:
-    rig = Rig()
+    rig = TopicLogs()
     await rig.add_topic(2)
     other = rig.table.get("t", 1)
     assert other is not None
@@ -160,7 +160,7 @@ async def test_the_first_append_after_a_clean_stop_takes_one_too() -> None:
 
 
 async def test_an_append_without_any_descriptor_fails_and_may_be_tried_again() -> None:
-    rig = Rig()
+    rig = TopicLogs()
     await rig.add_topic(1)
     rig.partition.append(batch(b"x"), NOW_MS, Origin.CLIENT)
     rig.partition.log.segments.active.release()
@@ -172,7 +172,7 @@ async def test_an_append_without_any_descriptor_fails_and_may_be_tried_again() -
 
 async def test_records_are_deleted_once_there_is_a_descriptor_for_it() -> None:
     """The first look at a log after a start opens it."""
-    rig = Rig()
+    rig = TopicLogs()
     await rig.add_topic(1)
     rig.append(2)
     log = rig.partition.log

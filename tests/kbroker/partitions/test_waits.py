@@ -18,7 +18,7 @@ from tests.kbroker.broker_parts import NOW_MS
 from tests.kbroker.handlers.data_path import batch, partition_state
 from tests.storage.logs import assigned
 
-from .rig import new_rig
+from .topic_logs import new_topic_logs
 
 EPOCH = 10
 LOST = ErrorCode.NOT_LEADER_OR_FOLLOWER
@@ -50,7 +50,7 @@ def catch_up(partition):
 @pytest.fixture
 async def partition():
     """Return a leader with one committed record."""
-    rig = await new_rig({"flush.messages": "1"})
+    rig = await new_topic_logs({"flush.messages": "1"})
     rig.partition._isr_keeper.epochs = {2: 1}
     elect(rig.partition, 1, EPOCH)
     rig.append(1)

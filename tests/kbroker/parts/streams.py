@@ -1,7 +1,7 @@
 """Three streams groups, and the request that names them."""
 
 from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest
-from tests.kbroker.coordinators.group.streams.rig import join_request
+from tests.kbroker.coordinators.group.streams.streams_group import join_request
 from tests.kbroker.parts import world as worlds
 
 

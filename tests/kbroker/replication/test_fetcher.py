@@ -20,7 +20,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import EpochEndOffset, FetchResponse, PartitionData
 from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 from tests.kbroker.cluster_image import NODE_ID
-from tests.kbroker.partitions.rig import Rig, until
+from tests.kbroker.partitions.topic_logs import TopicLogs, until
 from tests.storage.logs import assigned
 
 from .leader import SESSION, TOPIC_ID, Leader
@@ -37,7 +37,7 @@ LEADER = 2
 EPOCH = 7
 
 
-class Follower(Rig):
+class Follower(TopicLogs):
     """Follows broker 2 with its partitions of `t`."""
 
     def __init__(self) -> None:

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from kbroker.replication.truncation import Cut, truncation_offset
 from kbroker.storage.leader_epochs import LeaderEpochCache
-from tests.kbroker.partitions.rig import new_rig
+from tests.kbroker.partitions.topic_logs import new_topic_logs
 from tests.sim.disk import SimDisk
 
 REPLICAS = 3
@@ -92,7 +92,7 @@ async def test_nobody_waits_for_a_cut_that_has_failed_unexpectedly() -> None:
     def step() -> None:
         raise MemoryError
 
-    partition = (await new_rig({})).partition
+    partition = (await new_topic_logs({})).partition
     cut = Cut(partition, iter([step]))
     with pytest.raises(MemoryError):
         await cut.go_on()

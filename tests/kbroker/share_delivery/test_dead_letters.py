@@ -13,7 +13,7 @@ from tests.kbroker.scene import NOW_MS
 from tests.sim.broker import Machine
 from tests.sim.share_session import REJECT
 
-from .rig import running
+from .share_group import running
 
 KEY = "errors.deadletterqueue."
 CONFIG = {KEY + "topic.name": "dlq.t", KEY + "copy.record.enable": "true"}

@@ -14,7 +14,7 @@ from tests.kbroker.transactional import Producer
 from tests.sim.broker import Machine
 from tests.sim.share_session import ACCEPT, RELEASE, RENEW
 
-from .rig import running
+from .share_group import running
 
 STATE = "__share_group_state"
 SHORT_LOCKS = {

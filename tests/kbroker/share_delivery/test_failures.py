@@ -11,7 +11,7 @@ from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.initialize_share_group_state import PartitionData
 from tests.sim.share_session import ACCEPT
 
-from .rig import running
+from .share_group import running
 
 
 async def test_an_acknowledgement_fails_while_it_cannot_be_stored(autojump_clock, monkeypatch):

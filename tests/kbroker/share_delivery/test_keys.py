@@ -19,7 +19,7 @@ from tests.sim.broker import Machine
 from tests.sim.cluster import simulate
 from tests.sim.share_session import ACCEPT
 
-from .rig import running
+from .share_group import running
 
 SHARE_KEY_TYPE = 2
 SNAPSHOT, UPDATE = 0, 1  # the types of records

@@ -13,7 +13,7 @@ from kbroker.wire.errors import RequestError
 from tests.sim.broker import Caller
 from tests.sim.share_session import ACCEPT, RELEASE
 
-from .rig import Rig
+from .share_group import ShareGroup
 
 pytestmark = pytest.mark.slow
 PATIENT = {"max_wait_ms": 20_000}
@@ -33,7 +33,7 @@ def play(kafka, story):
                 host, port = kafka.bootstrap.split(":")
                 return await stack.enter_async_context(await trio.open_tcp_stream(host, int(port)))
 
-            rig = Rig(Caller(await connect()), connect)
+            rig = ShareGroup(Caller(await connect()), connect)
             await rig.join()
             await story(await rig.session())
 
@@ -72,7 +72,7 @@ def test_the_clock_expires_locks_and_faults_leave_the_session_intact(served):
 def test_compaction_does_not_stall_a_group(served):
     async def story(session):
         for _ in range(4):
-            await Rig(session.caller, None).produce(1)
+            await ShareGroup(session.caller, None).produce(1)
         assert await session.fetch(max_records=2, **PATIENT) == [(0, 1, 1)]
         await session.acknowledge((0, 1, RELEASE))
         served.compact("t")
@@ -108,7 +108,9 @@ def test_the_groups_command(served, capsys):
 
 def test_by_duration_skips_the_records_that_the_clock_made_too_old(served):
     async def story(session):
-        await Rig(session.caller, None).configure({"share.auto.offset.reset": "by_duration:PT1H"})
+        await ShareGroup(session.caller, None).configure(
+            {"share.auto.offset.reset": "by_duration:PT1H"}
+        )
         assert await session.fetch(**PATIENT) == [(1, 2, 1)]
 
     for key in "ab":

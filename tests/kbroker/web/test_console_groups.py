@@ -10,7 +10,7 @@ from kbroker.web.console.app import Console
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from tests.kbroker.control.clients import TIMEOUT_S, ask
-from tests.kbroker.coordinators.group.streams.rig import join_request
+from tests.kbroker.coordinators.group.streams.streams_group import join_request
 
 from .calls import call_of, open_numeric
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from itertools import count
 from typing import TYPE_CHECKING
 
-from compat.differential.cluster_asking import place
-from compat.differential.group_asking import commit, heartbeat, join, leave, sync
+from compat.differential.group_requests import commit, heartbeat, join, leave, sync
+from compat.differential.placed_topics import place
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.group_offsets import fetch as fetch_offsets
 from compat.differential.scenarios.group_offsets import forget
-from compat.differential.transaction_asking import Producer, commit_request
+from compat.differential.transactional_producer import Producer, commit_request
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.cluster_asking import FOLLOWS, HAS_NONE, LEADS, await_placed, place
+from compat.differential.placed_topics import FOLLOWS, HAS_NONE, LEADS, await_placed, place
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.topics import MISSING_BROKER, create, new
 from kbroker.wire.messages.alter_partition_reassignments import (

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.asking import batch, fill, produce_request
-from compat.differential.cluster_asking import FOLLOWS, HAS_NONE, LEADS, at, place
+from compat.differential.placed_topics import FOLLOWS, HAS_NONE, LEADS, at, place
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.fetch import fetch, fetch_topic, part
 from compat.differential.scenarios.offsets import offsets
+from compat.differential.topic_requests import batch, fill, produce_request
 from kbroker.wire.messages.delete_records import (
     DeleteRecordsPartition,
     DeleteRecordsRequest,
@@ -34,8 +34,8 @@ from kbroker.wire.messages.write_txn_markers import (
 )
 
 if TYPE_CHECKING:
-    from compat.differential.asking import Topic
     from compat.differential.peer import Peer
+    from compat.differential.topic_requests import Topic
 
 PARTITIONS = {LEADS: "led", FOLLOWS: "followed", HAS_NONE: "elsewhere"}
 EPOCHS = (-1, 0, 1, -2)

@@ -6,9 +6,9 @@ from contextlib import closing
 from itertools import product
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.asking import make_topic
 from compat.differential.scenarios import scenario
 from compat.differential.secured import USERS, User, acl_filter, add_acls, await_metadata, build
+from compat.differential.topic_requests import make_topic
 from kbroker.client.acls import creation_request
 from kbroker.security.model.acl import (
     Acl,

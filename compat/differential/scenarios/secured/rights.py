@@ -13,8 +13,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.asking import batch, fill, make_topic
-from compat.differential.group_asking import await_coordinator
+from compat.differential.group_requests import await_coordinator
 from compat.differential.rights_requests import Names, requests
 from compat.differential.scenarios import Scenario
 from compat.differential.scenarios.boundaries import whole
@@ -26,7 +25,8 @@ from compat.differential.secured import (
     await_metadata,
     build,
 )
-from compat.differential.transaction_asking import await_transactions
+from compat.differential.topic_requests import batch, fill, make_topic
+from compat.differential.transactional_producer import await_transactions
 from kbroker.security.model.acl import (
     CLUSTER_NAME,
     Acl,

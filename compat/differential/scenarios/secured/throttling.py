@@ -5,9 +5,9 @@ from __future__ import annotations
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.asking import batch, fill, make_topic, produce_request
 from compat.differential.scenarios import scenario
 from compat.differential.secured import USERS, User, add_acls, await_metadata, build
+from compat.differential.topic_requests import batch, fill, make_topic, produce_request
 from kbroker.client.quotas import Entity, alteration_request
 from kbroker.security.model.acl import (
     AclOperation,

@@ -23,7 +23,7 @@ from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequestTopic,
 )
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup, OffsetFetchRequestTopics
-from tests.kbroker.coordinators.rig import (
+from tests.kbroker.coordinators.shards import (
     GROUP,
     TOPIC_ID,
     WALL_MS,

@@ -19,7 +19,7 @@ from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup, OffsetFetchResponseGroup
 from kbroker.wire.messages.sync_group import SyncGroupResponse
 from kbroker.wire.records.partition_change_record import PartitionChangeRecord
-from tests.kbroker.coordinators.rig import (
+from tests.kbroker.coordinators.shards import (
     GROUP,
     TOPIC_ID,
     CoordinatorRig,

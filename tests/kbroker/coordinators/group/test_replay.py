@@ -26,7 +26,7 @@ from kbroker.storage.lone_records import lone_records
 from kbroker.wire.errors import ErrorCode, ProtocolError
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup
 from kbroker.wire.records.group_metadata_value import GroupMetadataValue, MemberMetadata
-from tests.kbroker.coordinators.rig import WALL_MS, ShardRig, subscription
+from tests.kbroker.coordinators.shards import WALL_MS, ShardRig, subscription
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

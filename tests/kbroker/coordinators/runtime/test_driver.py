@@ -17,7 +17,7 @@ from kbroker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.storage.compression import Codec
 from kbroker.storage.errors import RecordTooLarge
 from kbroker.wire.errors import ErrorCode
-from tests.kbroker.coordinators.rig import LOG_PATH, MemoryPartition
+from tests.kbroker.coordinators.shards import LOG_PATH, MemoryPartition
 from tests.kbroker.scene import TrioClock
 
 if TYPE_CHECKING:

@@ -50,7 +50,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponseTopics,
 )
 from kbroker.wire.messages.sync_group import SyncGroupResponse
-from tests.kbroker.coordinators.rig import (
+from tests.kbroker.coordinators.shards import (
     GROUP,
     LOG_PATH,
     TOPIC_ID,
@@ -106,7 +106,7 @@ def large_log(partition: MemoryPartition, last: int) -> None:
     assert partition.log_size > SMALL_LOAD_BYTES
 
 
-def new_rig(partition_count: int = 1, **settings: object) -> CoordinatorRig:
+def new_topic_logs(partition_count: int = 1, **settings: object) -> CoordinatorRig:
     """Whose topic exists, with logs that nobody has been elected for yet."""
     rig = CoordinatorRig(config(offsets_topic_num_partitions=partition_count, **settings))
     rig.add_topic("__consumer_offsets", b"offsets".ljust(16), partition_count)
@@ -225,7 +225,7 @@ ANSWERS: dict[str, tuple[Callable[[GroupCoordinator], Any], object]] = {
 
 @pytest.mark.parametrize("api", ANSWERS)
 async def test_while_a_large_log_loads(autojump_clock: object, api: str) -> None:
-    rig = new_rig()
+    rig = new_topic_logs()
     large_log(rig.partitions[0], 7)
     elect(rig)  # and nobody loads it yet
     ask, expected = ANSWERS[api]
@@ -235,7 +235,7 @@ async def test_while_a_large_log_loads(autojump_clock: object, api: str) -> None
 async def test_groups_of_loaded_partitions_are_served_while_others_load(
     autojump_clock: object,
 ) -> None:
-    rig = new_rig(2)
+    rig = new_topic_logs(2)
     other = next(f"g{n}" for n in range(9) if rig.coordinator.partition_for(f"g{n}") != 0)
     mine = next(f"g{n}" for n in range(9) if rig.coordinator.partition_for(f"g{n}") == 0)
     large_log(rig.partitions[0], 7)
@@ -249,7 +249,7 @@ async def test_groups_of_loaded_partitions_are_served_while_others_load(
 
 
 async def test_little_to_load_is_waited_for(nursery: trio.Nursery, autojump_clock: object) -> None:
-    rig = new_rig()
+    rig = new_topic_logs()
     write(rig.partitions[0], stored(5))
     elect(rig)
     with trio.move_on_after(5) as waiting:
@@ -262,7 +262,7 @@ async def test_little_to_load_is_waited_for(nursery: trio.Nursery, autojump_cloc
 
 
 async def test_a_start_waits_for_the_smallest_up_to_so_many_bytes(autojump_clock: object) -> None:
-    rig = new_rig(3)
+    rig = new_topic_logs(3)
     for index, count in ((0, 3), (1, 1), (2, 2)):
         write_each(rig.partitions[index], (stored(n) for n in range(count)))
     elect(rig)
@@ -282,7 +282,7 @@ async def test_a_start_waits_for_the_smallest_up_to_so_many_bytes(autojump_clock
 
 
 async def test_no_small_partition_waits_for_a_large_one(nursery: trio.Nursery) -> None:
-    rig = new_rig(2)
+    rig = new_topic_logs(2)
     large_log(rig.partitions[0], 7)
     write(rig.partitions[1], stored(5, "small"))
     gate = rig.partitions[0].disk.hold_reads(LOG_PATH)
@@ -300,7 +300,7 @@ async def test_no_small_partition_waits_for_a_large_one(nursery: trio.Nursery) -
 
 
 async def test_a_large_one_that_is_asked_for_goes_first(nursery: trio.Nursery) -> None:
-    rig = new_rig(4)
+    rig = new_topic_logs(4)
     for partition in rig.partitions.values():
         large_log(partition, 7)
     write(rig.partitions[1], stored(8))
@@ -370,7 +370,7 @@ LOGS: dict[str, Callable[[MemoryPartition], None]] = {
 async def test_turns_are_short_and_others_have_theirs(
     nursery: trio.Nursery, ticking: TickingClock, log: str
 ) -> None:
-    rig = new_rig()
+    rig = new_topic_logs()
     LOGS[log](rig.partitions[0])
     others = 0
     await nursery.start(rig.run)
@@ -392,7 +392,7 @@ async def test_turns_are_short_and_others_have_theirs(
 
 
 async def test_many_small_loads_share_turns(nursery: trio.Nursery, ticking: TickingClock) -> None:
-    rig = new_rig(50)
+    rig = new_topic_logs(50)
     for partition in rig.partitions.values():
         write(partition, stored(5))
     await nursery.start(rig.run)
@@ -416,7 +416,7 @@ async def test_leadership_lost_while_it_loads(
     nursery: trio.Nursery, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO, "kbroker.groups")
-    rig = new_rig()
+    rig = new_topic_logs()
     large_log(rig.partitions[0], 7)
     gate = rig.partitions[0].disk.hold_reads(LOG_PATH)
     await nursery.start(rig.run)
@@ -442,7 +442,7 @@ async def test_what_is_lost_before_its_load_begins_is_not_loaded(
     nursery: trio.Nursery, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO, "kbroker.groups")
-    rig = new_rig(3)
+    rig = new_topic_logs(3)
     for partition in rig.partitions.values():
         write(partition, stored(5))
     gate = rig.partitions[0].disk.hold_reads(LOG_PATH)
@@ -461,7 +461,7 @@ async def test_what_is_lost_before_its_load_begins_is_not_loaded(
 
 
 async def test_a_newer_election_begins_the_load_anew(nursery: trio.Nursery) -> None:
-    rig = new_rig()
+    rig = new_topic_logs()
     write(rig.partitions[0], stored(5))
     gate = rig.partitions[0].disk.hold_reads(LOG_PATH)
     await nursery.start(rig.run)
@@ -478,7 +478,7 @@ async def test_a_newer_election_begins_the_load_anew(nursery: trio.Nursery) -> N
 
 async def test_a_stop_does_not_wait_for_a_load(nursery: trio.Nursery) -> None:
     """Nor for a disk that hangs."""
-    rig = new_rig()
+    rig = new_topic_logs()
     large_log(rig.partitions[0], 7)
     gate = rig.partitions[0].disk.hold_reads(LOG_PATH)
     async with trio.open_nursery() as state:
@@ -495,7 +495,7 @@ async def test_a_stop_does_not_wait_for_a_load(nursery: trio.Nursery) -> None:
 async def test_a_stop_does_not_wait_for_a_batch_that_is_being_decompressed(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    rig = new_rig()
+    rig = new_topic_logs()
     write(
         rig.partitions[0],
         *(stored(n, metadata=random.Random(n).randbytes(8_000).hex()) for n in range(5)),
@@ -523,7 +523,7 @@ async def test_a_stop_does_not_wait_for_a_batch_that_is_being_decompressed(
 
 
 async def test_records_that_come_while_it_loads_are_loaded_too(nursery: trio.Nursery) -> None:
-    rig = new_rig()
+    rig = new_topic_logs()
     write(rig.partitions[0], stored(5))
     gate = rig.partitions[0].disk.hold_reads(LOG_PATH)
     await nursery.start(rig.run)
@@ -539,7 +539,7 @@ async def test_records_that_come_while_it_loads_are_loaded_too(nursery: trio.Nur
 async def test_records_that_come_at_the_very_end_of_a_load_are_loaded_too(
     nursery: trio.Nursery, ticking: TickingClock
 ) -> None:
-    rig = new_rig()
+    rig = new_topic_logs()
     partition = rig.partitions[0]
     write_each(partition, (stored(n, f"g{n}") for n in range(300)))
     await nursery.start(rig.run)
@@ -557,7 +557,7 @@ async def test_records_that_come_at_the_very_end_of_a_load_are_loaded_too(
 async def test_what_is_loaded_is_told_once_it_is_committed(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
-    rig = new_rig()
+    rig = new_topic_logs()
     partition = rig.partitions[0]
     partition.auto_commit = False
     write(partition, stored(5))
@@ -575,7 +575,7 @@ async def test_what_is_loaded_is_told_once_it_is_committed(
 
 
 async def test_a_large_batch_is_decompressed_in_a_thread(nursery: trio.Nursery) -> None:
-    rig = new_rig()
+    rig = new_topic_logs()
     rng = random.Random(1)
     write(
         rig.partitions[0],
@@ -603,7 +603,7 @@ async def test_a_log_that_cannot_be_read_has_no_coordinator_until_the_next_elect
     nursery: trio.Nursery, autojump_clock: object, caplog: pytest.LogCaptureFixture
 ) -> None:
     """Apache Kafka's answers: the node, NOT_COORDINATOR, and a list of the other partitions."""
-    rig = new_rig()
+    rig = new_topic_logs()
     partition = rig.partitions[0]
     write(partition, stored(5))
     partition.disk.break_down(LOG_PATH)
@@ -630,7 +630,7 @@ async def test_a_log_that_cannot_be_read_has_no_coordinator_until_the_next_elect
 async def test_a_log_that_cannot_be_cut_into_batches_has_no_coordinator(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
-    rig = new_rig()
+    rig = new_topic_logs()
     partition = rig.partitions[0]
     write_each(partition, [stored(5), stored(6), stored(7)])
     partition.file.write_at(len(partition.stored[0]) + 16, b"\x7f")  # the magic
@@ -649,7 +649,7 @@ async def test_a_log_that_cannot_be_cut_into_batches_has_no_coordinator(
 async def test_a_corrupt_batch_is_left_out_alone(
     nursery: trio.Nursery, autojump_clock: object, caplog: pytest.LogCaptureFixture
 ) -> None:
-    rig = new_rig()
+    rig = new_topic_logs()
     partition = rig.partitions[0]
     write_each(partition, [stored(5), stored(6), stored(7, index=1)])
     partition.file.write_at(len(partition.stored[0]) + 61, b"\x7f\x7f")  # the record's length
@@ -668,7 +668,7 @@ async def test_a_corrupt_batch_is_left_out_alone(
 async def test_an_unreadable_value_leaves_the_one_before_in_force(
     nursery: trio.Nursery, autojump_clock: object, caplog: pytest.LogCaptureFixture
 ) -> None:
-    rig = new_rig()
+    rig = new_topic_logs()
     key, _ = encode(OffsetStored(GROUP, "t", 0, CommittedOffset(5, 1, "", WALL_MS)))
     write(rig.partitions[0], stored(5))
     write(rig.partitions[0], NewRecord(0, key, b"\x00\x63newer"))
@@ -688,7 +688,7 @@ async def test_a_load_that_begins_anew_keeps_nothing_of_the_first_attempt(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     """An open transaction is not committed by the marker of the one before."""
-    rig = new_rig()
+    rig = new_topic_logs()
     partition = rig.partitions[0]
     key, _ = encode(OffsetStored(GROUP, "t", 1, CommittedOffset(5, 1, "", WALL_MS)))
     marker = NewRecord(0, control_key(ControlType.COMMIT), bytes(6))
@@ -719,7 +719,7 @@ async def test_a_load_that_begins_anew_keeps_nothing_of_the_first_attempt(
 async def test_a_load_without_a_descriptor_goes_on_when_there_is_one(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
-    rig = new_rig()
+    rig = new_topic_logs()
     partition = rig.partitions[0]
     write_each(partition, (stored(n) for n in range(10)))
     partition.disk.fail_next("read_at", errno.EMFILE)
@@ -739,7 +739,7 @@ async def test_a_load_without_a_descriptor_goes_on_when_there_is_one(
 
 
 async def test_a_topic_deleted_while_it_loads_does_not_come_back(nursery: trio.Nursery) -> None:
-    rig = new_rig()
+    rig = new_topic_logs()
     write(rig.partitions[0], stored(5))
     gate = rig.partitions[0].disk.hold_reads(LOG_PATH)
     await nursery.start(rig.run)
@@ -757,7 +757,7 @@ async def test_a_topic_deleted_while_it_loads_does_not_come_back(nursery: trio.N
 async def test_sessions_begin_and_offsets_expire_only_when_a_load_is_over(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
-    rig = new_rig(group_initial_rebalance_delay_ms=0, offsets_retention_minutes=1)
+    rig = new_topic_logs(group_initial_rebalance_delay_ms=0, offsets_retention_minutes=1)
     elect(rig)
     await nursery.start(rig.run)
     joined = rig.coordinator.join_group(join_request(), client)
@@ -795,7 +795,7 @@ async def test_a_load_is_logged(
     nursery: trio.Nursery, autojump_clock: object, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO, "kbroker.groups")
-    rig = new_rig()
+    rig = new_topic_logs()
     write_each(rig.partitions[0], [stored(5), stored(6), stored(7, "another")])
     write(rig.partitions[0], stored(8), stored(9))
     rig.partitions[0].log_start_offset = 1

@@ -21,7 +21,16 @@ from kbroker.wire.messages.create_delegation_token import (
 )
 from tests.sim.cluster import simulate
 
-from .rig import PASSWORD, SCRAM, TRUST, broker_keys, identity, jaas, login, principal_name
+from .secured_broker import (
+    PASSWORD,
+    SCRAM,
+    TRUST,
+    broker_keys,
+    identity,
+    jaas,
+    login,
+    principal_name,
+)
 
 pytestmark = pytest.mark.slow
 

@@ -17,7 +17,7 @@ from kbroker.client.errors import AuthenticationFailed
 from kbroker.node.errors import StartupError
 from kbroker.security.authentication.sasl.unsecured_tokens import unsecured_token
 
-from .rig import CA, claims, jaas, jwks, login, running, signed
+from .secured_broker import CA, claims, jaas, jwks, login, running, signed
 
 
 def validating(url):

@@ -31,7 +31,7 @@ from kbroker.security.authentication.scram_users import credential_of, parse_use
 from kbroker.security.authentication.tls.names import PrincipalRules, distinguished_name
 from kbroker.security.model.credentials import SCRAM_BY_NAME
 
-from .rig import SCRAM, jaas
+from .secured_broker import SCRAM, jaas
 
 SPECIAL = b"\0\1\n\r \"'\\/*;={},.$0a\xff"
 

@@ -47,7 +47,7 @@ from kbroker.wire.messages.sasl_authenticate import (
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 from tests.sim.broker import ConnectionEnded
 
-from .rig import MECHANISMS, PASSWORD, SCRAM, login, principal_name, running
+from .secured_broker import MECHANISMS, PASSWORD, SCRAM, login, principal_name, running
 
 FAILED = ErrorCode.SASL_AUTHENTICATION_FAILED
 ALICE = f"\0alice\0{PASSWORD}".encode()

@@ -19,7 +19,7 @@ from kbroker.security.authentication.settings import SecuritySettings
 from kbroker.security.authentication.sides import client_security
 from kbroker.security.authentication.tls.stores import load_trusted
 
-from .rig import CA, PASSWORD, jaas, login, running
+from .secured_broker import CA, PASSWORD, jaas, login, running
 
 PLAIN_JAAS = "listener.name.in.plain.sasl.jaas.config"
 NO_INLINE_KEY = {"ssl.keystore.key": None, "ssl.keystore.certificate.chain": None}

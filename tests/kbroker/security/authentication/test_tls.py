@@ -21,7 +21,7 @@ from kbroker.wire.messages.incremental_alter_configs import (
 )
 from tests.kbroker.handlers.data_path import batch
 
-from .rig import ADDRESS, CA, identity, login, principal_name, running
+from .secured_broker import ADDRESS, CA, identity, login, principal_name, running
 
 OTHER_CA = Authority()
 NO_INLINE_KEY = {"ssl.keystore.key": None, "ssl.keystore.certificate.chain": None}

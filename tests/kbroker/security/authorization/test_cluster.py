@@ -14,7 +14,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.envelope import EnvelopeRequest, EnvelopeResponse
 from kbroker.wire.schema import fields_of
 from tests.kbroker.node.several import brokers_of
-from tests.kbroker.security.authorization.rig import (
+from tests.kbroker.security.authorization.authorizing_broker import (
     AUTHORIZING,
     DENIED,
     LOGIN_PORT,

@@ -10,7 +10,7 @@ from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.produce import ProduceResponse
-from tests.kbroker.security.authorization.rig import (
+from tests.kbroker.security.authorization.authorizing_broker import (
     LOGIN_PORT,
     acl,
     add,

@@ -40,7 +40,7 @@ from kbroker.wire.messages.incremental_alter_configs import (
 )
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from kbroker.wire.messages.produce import ProduceResponse
-from tests.kbroker.security.authorization.rig import (
+from tests.kbroker.security.authorization.authorizing_broker import (
     DENIED,
     acl,
     add,

@@ -8,9 +8,9 @@ from kbroker.wire.messages.streams_group_describe import (
     StreamsGroupDescribeResponse,
 )
 from kbroker.wire.messages.streams_group_heartbeat import StreamsGroupHeartbeatResponse
-from tests.kbroker.coordinators.group.streams.rig import join_request
+from tests.kbroker.coordinators.group.streams.streams_group import join_request
 
-from .rig import DENIED, acl, add, create, remove, running
+from .authorizing_broker import DENIED, acl, add, create, remove, running
 
 
 async def join(client):

@@ -11,7 +11,13 @@ import pytest
 
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.leave_group import MemberIdentity
-from tests.kbroker.coordinators.rig import GROUP, ShardRig, join_request, subscription, sync_request
+from tests.kbroker.coordinators.shards import (
+    GROUP,
+    ShardRig,
+    join_request,
+    subscription,
+    sync_request,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable

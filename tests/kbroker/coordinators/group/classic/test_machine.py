@@ -26,7 +26,7 @@ from hypothesis.stateful import (
 from kbroker.coordinators.group.classic.group import GroupState
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.leave_group import MemberIdentity
-from tests.kbroker.coordinators.rig import (
+from tests.kbroker.coordinators.shards import (
     GROUP,
     ShardRig,
     commit_request,

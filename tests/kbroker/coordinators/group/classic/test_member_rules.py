@@ -4,7 +4,13 @@ import pytest
 
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.leave_group import MemberIdentity
-from tests.kbroker.coordinators.rig import GROUP, ShardRig, join_request, subscription, sync_request
+from tests.kbroker.coordinators.shards import (
+    GROUP,
+    ShardRig,
+    join_request,
+    subscription,
+    sync_request,
+)
 
 
 def completing(rig: ShardRig, count: int = 2) -> list[str]:

@@ -10,8 +10,8 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,
 )
-from tests.kbroker.coordinators.group.modern_rig import CLIENT
-from tests.kbroker.coordinators.rig import GROUP, CoordinatorRig, config, join_request
+from tests.kbroker.coordinators.group.modern_shard import CLIENT
+from tests.kbroker.coordinators.shards import GROUP, CoordinatorRig, config, join_request
 
 
 @pytest.mark.parametrize("code", [ErrorCode.NONE, ErrorCode.COORDINATOR_NOT_AVAILABLE])

@@ -14,9 +14,9 @@ from kbroker.wire.records.consumer_protocol_subscription import (
     ConsumerProtocolSubscription,
     TopicPartition,
 )
-from tests.kbroker.coordinators.group.consumer.rig import ConsumerRig
-from tests.kbroker.coordinators.group.modern_rig import CLIENT
-from tests.kbroker.coordinators.rig import GROUP
+from tests.kbroker.coordinators.group.consumer.consumer_group import ConsumerRig
+from tests.kbroker.coordinators.group.modern_shard import CLIENT
+from tests.kbroker.coordinators.shards import GROUP
 
 
 class Classic:

@@ -7,13 +7,13 @@ import pytest
 from kbroker.coordinators.runtime.result import Writer
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError
-from tests.kbroker.coordinators.group.consumer.rig import (
+from tests.kbroker.coordinators.group.consumer.consumer_group import (
     REBALANCE_MS,
     SESSION_MS,
     Consumer,
     ConsumerRig,
 )
-from tests.kbroker.coordinators.rig import GROUP
+from tests.kbroker.coordinators.shards import GROUP
 
 BARE = {"rebalance_timeout_ms": -1, "subscribed_topic_names": None, "topic_partitions": None}
 

@@ -7,7 +7,7 @@ import pytest
 
 from kbroker.coordinators.group.streams.assignor import Candidate, assign
 
-from .rig import tasks
+from .streams_group import tasks
 
 
 @pytest.mark.parametrize("seed", range(20))

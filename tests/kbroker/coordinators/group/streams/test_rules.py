@@ -22,7 +22,7 @@ from kbroker.wire.messages.streams_group_heartbeat import (
     Topology,
 )
 
-from .rig import REBALANCE_MS, StreamsRig, owning, stateful, tasks
+from .streams_group import REBALANCE_MS, StreamsRig, owning, stateful, tasks
 
 ALL = tasks(range(4))
 

@@ -9,7 +9,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.records.partition_record import PartitionRecord
 from kbroker.wire.records.remove_topic_record import RemoveTopicRecord
 from kbroker.wire.records.topic_record import TopicRecord
-from tests.kbroker.coordinators.rig import ShardRig, Stored
+from tests.kbroker.coordinators.shards import ShardRig, Stored
 
 CLIENT = Client("app", "/127.0.0.1", 1)
 

@@ -25,13 +25,13 @@ from kbroker.wire.messages.txn_offset_commit import (
     TxnOffsetCommitRequestTopic,
 )
 
-from .asking import batch, new_producer, produce_request
+from .topic_requests import batch, new_producer, produce_request
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from .asking import Topic
     from .peer import Peer
+    from .topic_requests import Topic
 
 TRANSACTION = 1  # the key type of FindCoordinator
 BROKERS_ADD_SINCE = 4  # of AddPartitionsToTxn

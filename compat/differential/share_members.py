@@ -18,13 +18,13 @@ from kbroker.wire.messages.share_group_heartbeat import (
 )
 from kbroker.wire.uuids import uuid_text
 
-from .asking import batch, fill, make_topic
-from .group_asking import await_coordinator
+from .group_requests import await_coordinator
 from .scenarios.configs import GROUP, SET, Applied, alter
+from .topic_requests import batch, fill, make_topic
 
 if TYPE_CHECKING:
-    from .asking import Topic
     from .peer import Peer
+    from .topic_requests import Topic
 
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
 Range = tuple[int, ...]  # the first offset, the last offset, and the acknowledgement types

@@ -13,8 +13,8 @@ from kbroker.wire.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
-from tests.kbroker.coordinators.group.modern_rig import CLIENT, ModernRig
-from tests.kbroker.coordinators.rig import GROUP
+from tests.kbroker.coordinators.group.modern_shard import CLIENT, ModernRig
+from tests.kbroker.coordinators.shards import GROUP
 
 SESSION_MS = 45_000
 REBALANCE_MS = 20_000

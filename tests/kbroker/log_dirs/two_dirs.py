@@ -51,7 +51,7 @@ from kbroker.wire.messages.metadata import (
     MetadataResponse,
     MetadataResponsePartition,
 )
-from tests.kbroker.asking import one
+from tests.kbroker.broker_requests import one
 from tests.sim.broker import DATA, Machine
 
 if TYPE_CHECKING:

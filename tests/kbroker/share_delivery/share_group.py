@@ -24,7 +24,7 @@ SETTINGS = {
 }
 
 
-class Rig:
+class ShareGroup:
     def __init__(self, client, connect):
         self.client, self._connect = client, connect
         self.topic_id = None
@@ -80,6 +80,8 @@ async def running(settings=(), config=(), machine=None, topics=()):
     async with machine.broker(
         TopicSpec("t", 2), *topics, settings=settings, clock=TrioClock()
     ) as client:
-        rig = Rig(client, lambda: machine.network.connect(*client.stream.transport.peer_address))
+        rig = ShareGroup(
+            client, lambda: machine.network.connect(*client.stream.transport.peer_address)
+        )
         await rig.join(config)
         yield rig

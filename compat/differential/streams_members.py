@@ -14,11 +14,11 @@ from kbroker.wire.messages.streams_group_heartbeat import (
     Topology,
 )
 
-from .consumer_asking import Group
-from .group_asking import REBALANCE_MS, await_coordinator
+from .consumer_members import Group
+from .group_requests import REBALANCE_MS, await_coordinator
 
 if TYPE_CHECKING:
-    from .consumer_asking import Stage
+    from .consumer_members import Stage
 
 ROLES = ("active_tasks", "standby_tasks", "warmup_tasks")
 

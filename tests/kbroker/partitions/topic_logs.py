@@ -53,7 +53,7 @@ def end_transaction(partition: Partition) -> None:
     partition.append_marker(marker, NOW_MS, 1)
 
 
-class Rig:
+class TopicLogs:
     """The logs of a broker with one topic, on a simulated disk."""
 
     def __init__(self, connect: Connect = connect_nowhere) -> None:
@@ -124,8 +124,8 @@ class Rig:
         return [name for name in self.disk.list_dir("/data/t-0") if name.endswith(suffix)]
 
 
-async def new_rig(overrides: Mapping[str, str]) -> Rig:
-    rig = Rig()
+async def new_topic_logs(overrides: Mapping[str, str]) -> TopicLogs:
+    rig = TopicLogs()
     await rig.add_topic(configs=overrides)
     return rig
 

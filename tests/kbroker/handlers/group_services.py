@@ -17,9 +17,9 @@ from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 from kbroker.wire.messages.sync_group import SyncGroupResponse
 from tests.kbroker.broker_parts import connection
-from tests.kbroker.coordinators.rig import GROUP, CoordinatorRig, join_request, sync_request
+from tests.kbroker.coordinators.shards import GROUP, CoordinatorRig, join_request, sync_request
 
-from .cluster_rig import ClusterRig
+from .image_services import ClusterRig
 
 if TYPE_CHECKING:
     import trio

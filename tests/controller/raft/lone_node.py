@@ -35,7 +35,7 @@ def log_of(*epochs: tuple[int, int]) -> EpochLog:
     return log
 
 
-class Rig:
+class LoneNode:
     """`asked` holds the latest request of the node to each other node, by kind and id."""
 
     def __init__(

@@ -9,7 +9,7 @@ from kbroker.wire.messages.streams_group_heartbeat import (
     TopicInfo,
     Topology,
 )
-from tests.kbroker.coordinators.group.modern_rig import CLIENT, ModernRig
+from tests.kbroker.coordinators.group.modern_shard import CLIENT, ModernRig
 
 REBALANCE_MS = 10_000
 

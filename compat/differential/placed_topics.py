@@ -26,8 +26,8 @@ from kbroker.wire.messages.metadata import (
     MetadataResponse,
 )
 
-from .asking import LATEST, Topic, create_topic
 from .peer import Peer
+from .topic_requests import LATEST, Topic, create_topic
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence

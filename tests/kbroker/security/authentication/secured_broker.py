@@ -66,7 +66,7 @@ def broker_keys(protocol):
     }
 
 
-class Rig:
+class SecuredBroker:
     def __init__(self, machine, protocol):
         self.machine = machine
         self.protocol = protocol
@@ -91,7 +91,7 @@ class Rig:
 
 @asynccontextmanager
 async def running(protocol, settings=None, machine=None):
-    rig = Rig(machine or Machine(), protocol)
+    rig = SecuredBroker(machine or Machine(), protocol)
     keys = {k: v for k, v in (broker_keys(protocol) | (settings or {})).items() if v is not None}
     async with rig.machine.broker(TopicSpec("t", 1), settings=keys, clock=rig.clock) as unused:
         await unused.stream.aclose()

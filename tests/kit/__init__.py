@@ -1,0 +1,1 @@
+"""Helpers that `tests/` and `compat/` share: waiting, free ports and record batches."""

@@ -1,0 +1,26 @@
+"""Build record batches."""
+
+from __future__ import annotations
+
+from kbroker.clock import SystemClock
+from kbroker.storage.builder import NewRecord, build_batch
+
+NO_PRODUCER = (-1, -1, -1)
+
+
+def batch(*values, key=b"k", timestamps=None, producer=NO_PRODUCER, **options):
+    """Return a batch with one record for each value.
+
+    `timestamps` has one entry for each value; without it, the records are stamped now.
+    `producer` is the producer id, its epoch and the base sequence. `options` go to `build_batch`.
+    """
+    if timestamps is None:
+        timestamps = [SystemClock().wall_ms()] * len(values)
+    producer_id, epoch, sequence = producer
+    return build_batch(
+        [NewRecord(stamp, key, value) for stamp, value in zip(timestamps, values, strict=True)],
+        producer_id=producer_id,
+        producer_epoch=epoch,
+        base_sequence=sequence,
+        **options,
+    )

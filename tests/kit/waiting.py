@@ -1,0 +1,91 @@
+"""Wait for a condition, and fail with an explanation if it does not come true in time.
+
+`explain` is the text of the failure, or a function that returns what to show at that moment.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import time
+
+import trio
+
+# Tests are not about time: a wait that succeeds ends early, so the limit suits a busy machine.
+TIMEOUT_S = 120.0
+INTERVAL_S = 0.02
+
+
+class WaitTimeout(AssertionError):
+    """A condition did not come true in time."""
+
+    def __init__(self, timeout_s, explain):
+        detail = explain() if callable(explain) else explain
+        super().__init__(f"still waiting after {timeout_s:g} s: {detail}")
+
+
+def attempts(explain, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
+    """Repeat the body of a `for` loop until it breaks or returns. Raises WaitTimeout.
+
+    Use it where one attempt takes several statements, and `until` otherwise.
+    """
+    deadline = time.monotonic() + timeout_s
+    while True:
+        yield
+        if time.monotonic() > deadline:
+            raise WaitTimeout(timeout_s, explain)
+        time.sleep(interval_s)
+
+
+def until(condition, explain=None, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
+    """Call `condition` until it returns a true value, and return that. Raises WaitTimeout."""
+    explain = explain or _name_of(condition)
+    for _ in attempts(explain, timeout_s=timeout_s, interval_s=interval_s):
+        if found := condition():
+            return found
+
+
+async def until_async(condition, explain=None, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
+    """Do as `until` on Trio's clock, which may be virtual. `condition` may be async."""
+    deadline = trio.current_time() + timeout_s
+    while True:
+        found = condition()
+        if found := await found if inspect.isawaitable(found) else found:
+            return found
+        if trio.current_time() > deadline:
+            raise WaitTimeout(timeout_s, explain or _name_of(condition))
+        await trio.sleep(interval_s)
+
+
+def read_until(read, holds, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
+    """Call `read` until its result satisfies `holds`, and return that result.
+
+    Raises WaitTimeout with the last result.
+    """
+    found = None
+    for _ in attempts(lambda: found, timeout_s=timeout_s, interval_s=interval_s):
+        if holds(found := read()):
+            return found
+
+
+def comes_to(read, expected, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
+    """Call `read` until it returns `expected`. Raises WaitTimeout with both values."""
+    found = None
+    for _ in attempts(
+        lambda: f"{found!r} != {expected!r}", timeout_s=timeout_s, interval_s=interval_s
+    ):
+        if (found := read()) == expected:
+            return
+
+
+async def comes_to_asyncio(read, expected):
+    """Do as `comes_to` with an async `read`, under asyncio."""
+    found = None
+    for _ in attempts(lambda: f"{found!r} != {expected!r}", interval_s=0):
+        if (found := await read()) == expected:
+            return
+        await asyncio.sleep(INTERVAL_S)
+
+
+def _name_of(condition):
+    return getattr(condition, "__qualname__", repr(condition))
