@@ -30,8 +30,8 @@ if TYPE_CHECKING:
 
     from kbroker.controller.delta import ImageDelta
     from kbroker.controller.image import MetadataImage
+    from kbroker.network.connection_info import ConnectionInfo
     from kbroker.patterns import Pattern
-    from kbroker.requests.services import ConnectionInfo
 
 log = logging.getLogger("kbroker.telemetry")
 

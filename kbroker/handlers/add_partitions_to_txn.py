@@ -14,6 +14,7 @@ from kbroker.coordinators.transaction.rules import ProducerAndEpoch
 from kbroker.coordinators.transaction.state import BUMPS_EPOCH_SINCE
 from kbroker.errors import refusal
 from kbroker.requests.fencing import code_for
+from kbroker.requests.transactional import ADD_PARTITIONS_BROKERS_VERSION
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_partitions_to_txn import (
     AddPartitionsToTxnPartitionResult,
@@ -33,7 +34,6 @@ if TYPE_CHECKING:
     Outcome = ErrorCode | dict[tuple[str, int], ErrorCode]
 
 FENCED_VERSION: Final = 2
-BROKERS_VERSION: Final = 4
 
 
 def handle(
@@ -52,7 +52,7 @@ def handle(
 def refuse(
     request: AddPartitionsToTxnRequest, version: int, code: ErrorCode, message: str | None
 ) -> AddPartitionsToTxnResponse:
-    if version >= BROKERS_VERSION:
+    if version >= ADD_PARTITIONS_BROKERS_VERSION:
         return AddPartitionsToTxnResponse(error_code=code)
     (transaction,) = _transactions(request, version)
     return _response([_transaction_result(transaction, code, version)], version)
@@ -61,7 +61,7 @@ def refuse(
 def _transactions(
     request: AddPartitionsToTxnRequest, version: int
 ) -> list[AddPartitionsToTxnTransaction]:
-    if version >= BROKERS_VERSION:
+    if version >= ADD_PARTITIONS_BROKERS_VERSION:
         return request.transactions
     return [
         AddPartitionsToTxnTransaction(
@@ -92,7 +92,9 @@ def _decide(
         coordinator = ctx.services.transactions
         if transaction.verify_only:
             return coordinator.verify(transaction.transactional_id, producer, partitions)
-        client_version = BUMPS_EPOCH_SINCE if ctx.api_version >= BROKERS_VERSION else 0
+        client_version = (
+            BUMPS_EPOCH_SINCE if ctx.api_version >= ADD_PARTITIONS_BROKERS_VERSION else 0
+        )
         return coordinator.join(transaction.transactional_id, producer, partitions, client_version)
     except Exception as error:
         return _refused(error, transaction)
@@ -150,6 +152,6 @@ def _transaction_result(
 
 
 def _response(results: list[AddPartitionsToTxnResult], version: int) -> AddPartitionsToTxnResponse:
-    if version >= BROKERS_VERSION:
+    if version >= ADD_PARTITIONS_BROKERS_VERSION:
         return AddPartitionsToTxnResponse(results_by_transaction=results)
     return AddPartitionsToTxnResponse(results_by_topic_v3_and_below=results[0].topic_results)

@@ -21,7 +21,7 @@ def with_authorizer(
     if settings is None:
         return apis, None
     from kbroker.security.authorization.authorizer import Authorizer
-    from kbroker.security.authorization.rules import guarded
+    from kbroker.security.authorization.rules.call import guarded
 
     authorizer = Authorizer(controller.image, settings, lambda: controller.has_loaded)
     return tuple(guarded(api, authorizer) for api in apis), authorizer

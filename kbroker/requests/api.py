@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     # (request, version, code, message) -> the response; None if no response can carry the code.
     Refuse = Callable[[Any, int, ErrorCode, str | None], Message | None]
 
-# Rules that are no function in `kbroker.security.authorization`.
+# Rules that are no function in `kbroker.security.authorization.rules`.
 OPEN: Final = "open"  # every client that is connected may send the request
 IN_HANDLER: Final = "in handler"  # the handler asks `services.authorizer` itself
 
@@ -46,7 +46,7 @@ class Api:
     load: Callable[[], Handler]
     advertised_min_version: int
     is_advertised: bool  # listed in ApiVersions
-    rule: str  # who may send it: `module:function` in security/authorization, OPEN or IN_HANDLER
+    rule: str  # who may send it: `module:function` in authorization/rules/, OPEN or IN_HANDLER
 
     @property
     def name(self) -> str:

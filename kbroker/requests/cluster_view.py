@@ -12,7 +12,8 @@ from kbroker.controller.model import LOST_DIRECTORY, MIGRATING_DIRECTORY, UNASSI
 
 if TYPE_CHECKING:
     from kbroker.controller.image import BrokerImage, PartitionImage
-    from kbroker.requests.services import ConnectionInfo, Services
+    from kbroker.network.connection_info import ConnectionInfo
+    from kbroker.requests.services import Services
 
 NO_NODE = -1
 

@@ -8,9 +8,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from kbroker.network.connection_info import ConnectionInfo
     from kbroker.partitions.partition import Partition
 
-    from .services import ConnectionInfo, Services
+    from .services import Services
 
 
 def nearest_replica(

@@ -10,8 +10,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Protocol
 
-from kbroker.security.model.principal import ANONYMOUS, Principal
-
 if TYPE_CHECKING:
     import random
     from collections.abc import Awaitable, Callable, Mapping
@@ -29,16 +27,18 @@ if TYPE_CHECKING:
     from kbroker.coordinators.transaction.marker_writer import MarkerWriter
     from kbroker.log_dirs.moves import Moves
     from kbroker.log_dirs.store import LogStore
+    from kbroker.network.connection_info import ConnectionInfo
     from kbroker.partitions.fetch_sessions import FetchSessionCache
     from kbroker.partitions.producer_ids import ProducerIdPool
     from kbroker.partitions.table import PartitionTable
     from kbroker.partitions.throttles import Throttle
     from kbroker.security.authorization.authorizer import Authorizer
-    from kbroker.server.quotas import Usage
     from kbroker.share_delivery.host import ShareHost
     from kbroker.telemetry import Telemetry
     from kbroker.wire.message import Message
     from kbroker.wire.messages.api_versions import ApiVersion
+
+    from .usage import Usage
 
 
 class CloseConnection(Exception):
@@ -118,38 +118,6 @@ class Services(NodeServices):
             return (*connection.advertised, broker.rack)
         endpoint = broker.endpoints.get(connection.listener)
         return None if endpoint is None else (endpoint.host, endpoint.port, broker.rack)
-
-
-@dataclass(slots=True)
-class ConnectionInfo:
-    """One client connection, as handlers see it."""
-
-    connection_id: str
-    listener: str
-    local_host: str  # the address the client dialled: what advertise=auto answers
-    local_port: int
-    peer_host: str
-    advertised: tuple[str, int]  # where this listener's clients find this broker
-    client_software_name: str = ""
-    client_software_version: str = ""
-    peer_port: int = 0
-    on_close: dict[str, Callable[[], object]] | None = None  # see `when_lost`
-    principal: Principal = ANONYMOUS  # set by the TLS handshake or the SASL login
-    throttled_until_s: float = 0.0  # Trio's time before which a quota lets no request be handled
-    is_lost: bool = False
-
-    def when_lost(self, name: str, action: Callable[[], object]) -> None:
-        """Call `action` once when the client is gone. It replaces the last action of this name."""
-        self.on_close = {**(self.on_close or {}), name: action}
-        if self.is_lost:
-            self.lost()
-
-    def lost(self) -> None:
-        """Run `on_close` because the client is gone, even if a request is still in flight."""
-        self.is_lost = True
-        actions, self.on_close = self.on_close or {}, None
-        for action in actions.values():
-            action()
 
 
 class RequestContext:

@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 ADDING_PRODUCE_VERSION: Final = 12
 ADDING_COMMIT_VERSION: Final = 5
 TOPIC_IDS_VERSION: Final = 13
+# From this version on, only brokers send AddPartitionsToTxn.
+ADD_PARTITIONS_BROKERS_VERSION: Final = 4
 
 # Transient errors that producers may not retry, unlike NOT_ENOUGH_REPLICAS.
 _PASSING: Final = frozenset(

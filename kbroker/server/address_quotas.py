@@ -16,8 +16,7 @@ from kbroker.security.model.hosts import parse_address, parse_quota_address
 if TYPE_CHECKING:
     from kbroker.controller.image import MetadataImage
     from kbroker.network.transport import Transport
-
-    from .quotas import ClientQuotas
+    from kbroker.requests.usage import Accounts
 
 # Throttled connections that wait to be closed. Further ones are closed at once.
 HELD_MAX: Final = 100
@@ -26,7 +25,7 @@ HELD_MAX: Final = 100
 class AddressQuotas:
     """The connection rates of the addresses of one broker's clients."""
 
-    def __init__(self, image: MetadataImage, rates: ClientQuotas) -> None:
+    def __init__(self, image: MetadataImage, rates: Accounts) -> None:
         self._image = image
         self._rates = rates
         self._revision: object = None

@@ -30,8 +30,8 @@ from .line import InTurn, Line
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine
 
+    from kbroker.network.connection_info import ConnectionInfo
     from kbroker.network.transport import Transport
-    from kbroker.requests.services import ConnectionInfo
     from kbroker.storage.disk import File
 
     from .buffers import BufferPool, RequestMemory

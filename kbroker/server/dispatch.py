@@ -31,8 +31,9 @@ from .metadata_cache import MetadataCache
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Iterable
 
+    from kbroker.network.connection_info import ConnectionInfo
     from kbroker.requests.api import Api, Result
-    from kbroker.requests.services import ConnectionInfo, ControllerServices, Services
+    from kbroker.requests.services import ControllerServices, Services
     from kbroker.wire.limits import Limits
     from kbroker.wire.message import Blob, Message
 

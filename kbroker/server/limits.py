@@ -20,10 +20,10 @@ import trio
 
 from kbroker.complaints import Complaints
 from kbroker.config.broker import BrokerConfig
+from kbroker.requests.rates import SampledRate
 from kbroker.text import count_text
 
 from .overrides import HostOverrides
-from .rates import SampledRate
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

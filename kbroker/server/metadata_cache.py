@@ -16,7 +16,8 @@ from kbroker.wire import codec
 if TYPE_CHECKING:
     from collections.abc import Hashable
 
-    from kbroker.requests.services import ConnectionInfo, Services
+    from kbroker.network.connection_info import ConnectionInfo
+    from kbroker.requests.services import Services
     from kbroker.wire.messages.metadata import MetadataResponse
 
     Key = tuple[bytes, int, str, tuple[str, int], Hashable]

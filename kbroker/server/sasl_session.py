@@ -32,8 +32,8 @@ from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHands
 from .dispatch import Deferred
 
 if TYPE_CHECKING:
+    from kbroker.network.connection_info import ConnectionInfo
     from kbroker.network.transport import Transport
-    from kbroker.requests.services import ConnectionInfo
     from kbroker.security.authentication.sasl.exchange import ServerStep, Success
     from kbroker.security.authentication.sasl.servers import SaslServer
     from kbroker.wire.frame import RequestHeader

@@ -19,8 +19,8 @@ from .tls import Handshakes, TlsReadiness
 if TYPE_CHECKING:
     import trio
 
+    from kbroker.network.connection_info import ConnectionInfo
     from kbroker.network.transport import Transport
-    from kbroker.requests.services import ConnectionInfo
     from kbroker.security.authentication.sides import ListenerSecurity
 
     from .connection import Shared

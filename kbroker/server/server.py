@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.complaints import Complaints
-from kbroker.requests.services import ConnectionInfo
+from kbroker.network.connection_info import ConnectionInfo
 
 from .buffers import BufferPool, RequestMemory
 from .connection import Connection, Shared

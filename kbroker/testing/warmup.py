@@ -93,7 +93,7 @@ def for_security() -> None:
     with suppress(ImportError):  # the broker reports a missing extra
         for name in (
             *("local.secure.keys", "node.authentication", "node.users", "server.securing"),
-            *("security.authorization.authorizer", "security.authorization.rules"),
+            *("security.authorization.authorizer", "security.authorization.rules.call"),
             *("security.authentication.tls.authority", "security.authentication.tls.server"),
             "controller.state.scram",
         ):

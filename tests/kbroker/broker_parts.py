@@ -19,13 +19,14 @@ from kbroker.coordinators.transaction.marker_writer import MarkerWriter
 from kbroker.log_dirs.assignments import Assignments
 from kbroker.log_dirs.moves import Moves
 from kbroker.log_dirs.store import LogStore
+from kbroker.network.connection_info import ConnectionInfo
 from kbroker.partitions.fetch_sessions import FetchSessionCache
 from kbroker.partitions.producer_ids import ProducerIdPool
 from kbroker.partitions.table import PartitionTable
 from kbroker.partitions.throttles import follower_throttle, leader_throttle
 from kbroker.replication.fetchers import Fetchers
 from kbroker.replication.surroundings import Surroundings
-from kbroker.requests.services import ConnectionInfo, Services
+from kbroker.requests.services import Services
 from kbroker.share_delivery.host import ShareHost
 from kbroker.storage.checkpoints import MetaProperties
 from kbroker.storage.log_dir_opening import open_log_dir

@@ -169,7 +169,7 @@ def _element(field: schema.Field, value: object, version: int) -> Json:
     if isinstance(value, Struct):
         return _struct(value, version)
     if field.element == "uuid":
-        return uuid_text(cast(bytes, value))
+        return uuid_text(cast("bytes", value))
     if isinstance(value, (bytes, bytearray, memoryview)):
         return b64encode(value).decode()
     return cast("Json", value)

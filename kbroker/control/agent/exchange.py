@@ -12,7 +12,8 @@ import trio
 from kbroker.config.listeners import inter_broker_listener
 from kbroker.control.errors import ControlError
 from kbroker.local.cluster.layout import HOST
-from kbroker.requests.services import CloseConnection, ConnectionInfo
+from kbroker.network.connection_info import ConnectionInfo
+from kbroker.requests.services import CloseConnection
 from kbroker.security.model.principal import CONTROL
 from kbroker.server.dispatch import Deferred, Pending
 from kbroker.storage.disk import FileRange

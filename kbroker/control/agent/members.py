@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Final
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 
 if TYPE_CHECKING:
-    from kbroker.requests.services import ConnectionInfo, RequestContext, Services
+    from kbroker.network.connection_info import ConnectionInfo
+    from kbroker.requests.services import RequestContext, Services
     from kbroker.wire.message import Message
 
     from .network import ControlledNetwork

@@ -14,8 +14,8 @@ import trio
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
+    from kbroker.network.connection_info import ConnectionInfo
     from kbroker.network.transport import Listener, Network, Stream, Transport
-    from kbroker.requests.services import ConnectionInfo
 
 PRUNE_MIN: Final = 64  # closed connections are forgotten each time the table has doubled
 

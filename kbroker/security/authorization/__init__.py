@@ -1,6 +1,5 @@
-"""Authorization: Kafka's StandardAuthorizer, and the rule of each API.
+"""Authorization: Kafka's StandardAuthorizer, and in `rules/` the rule of each API.
 
-A row of an API table names its rule as `module:function` of this package. A rule stands in front of
-the row's handler: it refuses what the client may not do, passes on the rest, and removes from the
-response what the client may not see. A node without an authorizer does not import this package.
+Handlers may ask the authorizer, and rules call handlers, so the two are separate layers. A node
+without an authorizer does not import this package.
 """

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
     from kbroker.config.authorizer import AuthorizerSettings
     from kbroker.controller.image import MetadataImage
-    from kbroker.requests.services import ConnectionInfo
+    from kbroker.network.connection_info import ConnectionInfo
     from kbroker.security.model.principal import Principal
     from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
 

@@ -12,7 +12,7 @@ from kbroker.config.authorizer import AuthorizerSettings
 from kbroker.metrics.requests import meter_for
 from kbroker.requests.api import Handler
 from kbroker.security.authorization.authorizer import Authorizer
-from kbroker.security.authorization.rules import guarded
+from kbroker.security.authorization.rules.call import guarded
 from kbroker.security.model.acl import AclOperation, AclResource, PatternType, Permission
 from kbroker.security.model.principal import Principal
 from kbroker.server import metadata_cache

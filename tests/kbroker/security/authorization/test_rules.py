@@ -9,7 +9,7 @@ from kbroker.apis import APIS
 from kbroker.client.acls import creation_request
 from kbroker.controller_apis import CONTROLLER_APIS
 from kbroker.requests.api import IN_HANDLER, OPEN
-from kbroker.security.authorization.rules import guarded
+from kbroker.security.authorization.rules.call import guarded
 from kbroker.security.model.acl import (
     AclResource,
     PatternType,

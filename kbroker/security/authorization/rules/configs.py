@@ -10,7 +10,7 @@ from kbroker.security.model.acl import CLUSTER_NAME, AclOperation, AclResource
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codes import ResourceType
 
-from .rules import (
+from .call import (
     CLUSTER,
     DENIED,
     GROUP,

@@ -13,7 +13,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID, Message
 from kbroker.wire.messages.produce import ProduceRequest, TopicProduceData, TopicProduceResponse
 
-from .rules import (
+from .call import (
     CLUSTER,
     DENIED,
     DESCRIBE,

@@ -15,7 +15,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.delete_topics import DeletableTopicResult, DeleteTopicsRequest
 
-from .rules import (
+from .call import (
     CLUSTER,
     DENIED,
     DESCRIBE,

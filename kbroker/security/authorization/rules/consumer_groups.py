@@ -12,8 +12,8 @@ from kbroker.wire.messages.consumer_group_describe import (
     DescribedGroup,
 )
 
+from .call import DENIED, DESCRIBE, GROUP, READ, TOPIC, Call
 from .groups import describe_each
-from .rules import DENIED, DESCRIBE, GROUP, READ, TOPIC, Call
 
 if TYPE_CHECKING:
     from kbroker.requests.api import Result

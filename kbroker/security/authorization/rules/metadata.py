@@ -21,7 +21,7 @@ from kbroker.wire.messages.metadata import (
     MetadataResponseTopic,
 )
 
-from .rules import (
+from .call import (
     CLUSTER,
     DENIED,
     DESCRIBE,

@@ -14,8 +14,8 @@ from kbroker.wire.messages.streams_group_describe import (
     StreamsGroupDescribeResponse,
 )
 
+from .call import DENIED, DESCRIBE, GROUP, READ, TOPIC, Call
 from .groups import describe_each
-from .rules import DENIED, DESCRIBE, GROUP, READ, TOPIC, Call
 from .topics import may_create
 
 if TYPE_CHECKING:

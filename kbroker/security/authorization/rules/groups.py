@@ -8,8 +8,7 @@ from kbroker.handlers import find_coordinator as finding
 from kbroker.requests.results import amended
 from kbroker.security.model.acl import AclOperation
 
-from .cluster import action
-from .rules import (
+from .call import (
     CLUSTER,
     DESCRIBE,
     GROUP,
@@ -19,6 +18,7 @@ from .rules import (
     Order,
     changed,
 )
+from .cluster import action
 
 if TYPE_CHECKING:
     from kbroker.requests.api import Result

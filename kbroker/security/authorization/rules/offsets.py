@@ -16,7 +16,7 @@ from kbroker.wire.messages.offset_delete import (
     OffsetDeleteResponseTopic,
 )
 
-from .rules import (
+from .call import (
     DENIED,
     DESCRIBE,
     GROUP,

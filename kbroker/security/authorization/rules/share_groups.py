@@ -13,8 +13,8 @@ from kbroker.wire.messages import delete_share_group_offsets as deletion
 from kbroker.wire.messages import describe_share_group_offsets as description
 from kbroker.wire.messages.share_group_describe import DescribedGroup
 
+from .call import DENIED, DESCRIBE, GROUP, READ, TOPIC, Call, Order, changed, split
 from .groups import describe_each
-from .rules import DENIED, DESCRIBE, GROUP, READ, TOPIC, Call, Order, changed, split
 
 if TYPE_CHECKING:
     from kbroker.requests.api import Result

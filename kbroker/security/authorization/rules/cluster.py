@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.requests.results import amended
 from kbroker.security.model.acl import AclOperation
 
-from .rules import (
+from .call import (
     CLUSTER,
     DENIED,
     DESCRIBE,

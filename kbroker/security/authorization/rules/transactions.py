@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from kbroker.handlers.add_partitions_to_txn import BROKERS_VERSION
 from kbroker.requests.results import amended
+from kbroker.requests.transactional import ADD_PARTITIONS_BROKERS_VERSION
 from kbroker.security.model.acl import AclOperation
 from kbroker.wire.errors import ErrorCode
 
-from .cluster import action
-from .rules import (
+from .call import (
     CLUSTER,
     DESCRIBE,
     GROUP,
@@ -21,6 +20,7 @@ from .rules import (
     Call,
     Order,
 )
+from .cluster import action
 
 if TYPE_CHECKING:
     from kbroker.requests.api import Result
@@ -69,7 +69,7 @@ def add_offsets(request: AddOffsetsToTxnRequest, call: Call) -> Result:
 def add_partitions(request: AddPartitionsToTxnRequest, call: Call) -> Result:
     """Require ClusterAction of brokers, and of producers Write on the id and on every topic."""
     access = call.access
-    if call.ctx.api_version >= BROKERS_VERSION:
+    if call.ctx.api_version >= ADD_PARTITIONS_BROKERS_VERSION:
         return action(request, call)
     if not access.allows(WRITE, TRANSACTIONAL_ID, request.v3_and_below_transactional_id):
         return call.refuse(request, TRANSACTIONAL_ID)

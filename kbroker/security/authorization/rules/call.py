@@ -1,4 +1,4 @@
-"""What the rules of all APIs are built from."""
+"""Puts a rule in front of a handler, and offers the steps that all rules share."""
 
 from __future__ import annotations
 
@@ -20,8 +20,7 @@ if TYPE_CHECKING:
 
     from kbroker.requests.api import Result
     from kbroker.requests.services import RequestContext
-
-    from .authorizer import Access, Authorizer
+    from kbroker.security.authorization.authorizer import Access, Authorizer
 
     T = TypeVar("T")
 

@@ -1,0 +1,43 @@
+"""The addresses and the principal of one client connection."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from kbroker.security.model.principal import ANONYMOUS, Principal
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+
+@dataclass(slots=True)
+class ConnectionInfo:
+    """One client connection, as handlers see it."""
+
+    connection_id: str
+    listener: str
+    local_host: str  # the address the client dialled: what advertise=auto answers
+    local_port: int
+    peer_host: str
+    advertised: tuple[str, int]  # where this listener's clients find this broker
+    client_software_name: str = ""
+    client_software_version: str = ""
+    peer_port: int = 0
+    on_close: dict[str, Callable[[], object]] | None = None  # see `when_lost`
+    principal: Principal = ANONYMOUS  # set by the TLS handshake or the SASL login
+    throttled_until_s: float = 0.0  # Trio's time before which a quota lets no request be handled
+    is_lost: bool = False
+
+    def when_lost(self, name: str, action: Callable[[], object]) -> None:
+        """Call `action` once when the client is gone. It replaces the last action of this name."""
+        self.on_close = {**(self.on_close or {}), name: action}
+        if self.is_lost:
+            self.lost()
+
+    def lost(self) -> None:
+        """Run `on_close` because the client is gone, even if a request is still in flight."""
+        self.is_lost = True
+        actions, self.on_close = self.on_close or {}, None
+        for action in actions.values():
+            action()

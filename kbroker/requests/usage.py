@@ -1,0 +1,182 @@
+"""Measures the bytes and the time of a request, and throttles a client above its quota.
+
+A throttled client gets its response at once, with the throttle time, and its connection takes no
+further request for that long (KIP-219).
+Source: ClientQuotaManager, ClientRequestQuotaManager, RequestHandlerHelper.
+"""
+
+from __future__ import annotations
+
+import types
+from collections import OrderedDict
+from functools import cache
+from typing import TYPE_CHECKING, Any, Final
+
+import trio
+
+from kbroker.controller.quota_entities import (
+    ACCOUNTS_MAX,
+    CONSUMER_BYTE_RATE,
+    PRODUCER_BYTE_RATE,
+    REQUEST_PERCENTAGE,
+    THROTTLE_MS_MAX,
+    Quota,
+    find_quota,
+)
+from kbroker.wire import codec
+from kbroker.wire.api_keys import API_TABLE, ApiKey
+from kbroker.wire.schema import untagged
+
+from .rates import SampledRate
+from .results import amended
+
+if TYPE_CHECKING:
+    from collections.abc import Coroutine, Generator
+
+    from kbroker.wire.message import Message
+
+    from .api import Result
+    from .services import RequestContext
+
+PERCENT: Final = 100
+_FETCH_HEADER_BYTES: Final = 4
+
+
+class Accounts:
+    """The measured rates of one broker's clients. The least recently used one is dropped first."""
+
+    def __init__(self, windows: int, window_s: int) -> None:
+        self.windows = windows
+        self.window_s = window_s
+        self._rates: OrderedDict[tuple[str, str, str], SampledRate] = OrderedDict()
+
+    def rate(self, quota: Quota) -> SampledRate:
+        """Return the measured rate of a quota's account."""
+        rate = self._rates.get(quota.account)
+        if rate is None:
+            if len(self._rates) >= ACCOUNTS_MAX:
+                self._rates.popitem(last=False)
+            rate = self._rates[quota.account] = SampledRate(self.windows, self.window_s)
+        self._rates.move_to_end(quota.account)
+        return rate
+
+
+class Usage:
+    """The cost of one request, and the throttle time that results."""
+
+    __slots__ = (
+        "_accounts",
+        "_client_id",
+        "_connection",
+        "_image",
+        "_started_s",
+        "_throttle_ms",
+        "_time",
+        "_version",
+    )
+
+    def __init__(
+        self, accounts: Accounts, ctx: RequestContext, size: int, started_s: float
+    ) -> None:
+        self._accounts = accounts
+        # Not the context itself: it refers to this object, and a cycle would delay freeing both.
+        self._image = ctx.services.image
+        self._connection = ctx.connection
+        self._client_id = ctx.client_id or ""
+        self._version = ctx.api_version
+        self._started_s: float | None = started_s  # None once the handler has returned
+        self._throttle_ms = 0
+        self._time = self._find(REQUEST_PERCENTAGE)
+        if ctx.api_key == ApiKey.PRODUCE and (quota := self._find(PRODUCER_BYTE_RATE)):
+            self._charge(quota, size)
+
+    def finish(self, result: Result) -> Result:
+        """Charge the handler's time, and put the throttle time into its response."""
+        if result is None:
+            return None  # a Produce with acks=0 is exempt from the request quota
+        if self._time is not None and self._started_s is not None:
+            self._charge_time(self._started_s)
+            self._started_s = None
+            if isinstance(result, types.CoroutineType):
+                result = self._timed(result)
+        return amended(result, self._report)
+
+    def fetch_bytes_max(self, wanted: int) -> int:
+        """Limit a fetch to what the windows allow. A larger one would be throttled forever."""
+        quota, accounts = self._find(CONSUMER_BYTE_RATE), self._accounts
+        if quota is None:
+            return wanted
+        return int(min(wanted, quota.limit * (accounts.windows - 1) * accounts.window_s))
+
+    def admit_fetched(self, response: Message) -> bool:
+        """Charge a response with records. Return False, without a charge, if it is throttled."""
+        quota = self._find(CONSUMER_BYTE_RATE)
+        if quota is None:
+            return True
+        size = self._size_of(response)
+        if not self._charge(quota, size):
+            return True
+        self._accounts.rate(quota).take_back(size)
+        return False
+
+    def charge_fetched(self, response: Message) -> None:
+        """Charge a response with records that is sent even if its client is throttled."""
+        if quota := self._find(CONSUMER_BYTE_RATE):
+            self._charge(quota, self._size_of(response))
+
+    def _size_of(self, response: Message) -> int:
+        chunks = codec.chunk_encoder(type(response), self._version)(response)
+        return _FETCH_HEADER_BYTES + sum(map(len, chunks))
+
+    def _find(self, key: str) -> Quota | None:
+        return find_quota(self._image.kept, key, self._connection.principal, self._client_id)
+
+    def _charge(
+        self, quota: Quota, amount: float, longest_s: float = THROTTLE_MS_MAX / 1000
+    ) -> int:
+        """Record usage, throttle the client if it is above the quota, and return for how long."""
+        now_s = trio.current_time()
+        rate = self._accounts.rate(quota)
+        rate.record(now_s, amount)
+        throttle_ms = round(rate.delay_s(quota.limit, now_s, longest_s) * 1000)
+        self._throttle(throttle_ms)
+        return throttle_ms
+
+    def _charge_time(self, since_s: float) -> None:
+        assert self._time is not None
+        self._charge(self._time, (trio.current_time() - since_s) * PERCENT, self._accounts.window_s)
+
+    def _throttle(self, throttle_ms: int) -> None:
+        if throttle_ms > self._throttle_ms:
+            self._throttle_ms = throttle_ms
+            self._connection.throttled_until_s = trio.current_time() + throttle_ms / 1000
+
+    def _report(self, response: Any) -> None:
+        if _has_throttle_time(response.API_KEY, self._version):
+            self._throttle(response.throttle_time_ms)  # the controller's, for mutations
+            response.throttle_time_ms = self._throttle_ms
+
+    async def _timed(self, handler: Coroutine[Any, Any, Any]) -> Any:
+        return await self._steps(handler)
+
+    @types.coroutine
+    def _steps(self, handler: Coroutine[Any, Any, Any]) -> Generator[Any, Any, Any]:
+        """Run a handler, and charge the time between its waits but not the waits themselves."""
+        resumed_with = None
+        while True:
+            since_s = trio.current_time()
+            try:
+                # Trio resumes a task only with `send`, even to cancel it.
+                trap = handler.send(resumed_with)
+            except StopIteration as end:
+                return end.value
+            finally:
+                self._charge_time(since_s)
+            resumed_with = yield trap
+
+
+@cache
+def _has_throttle_time(api_key: int, version: int) -> bool:
+    return any(
+        field.name == "throttle_time_ms" for field in untagged(API_TABLE[api_key].response, version)
+    )
