@@ -119,8 +119,8 @@ APIS: tuple[Api, ...] = (
     _row(ApiKey.DESCRIBE_TOPIC_PARTITIONS, 0, 0, rule="metadata:topic_partitions"),
     _row(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, rule="share_groups:heartbeat"),
     _row(ApiKey.SHARE_GROUP_DESCRIBE, 1, 1, rule="share_groups:describe"),
-    _row(ApiKey.SHARE_FETCH, 1, 2, rule=IN_HANDLER),
-    _row(ApiKey.SHARE_ACKNOWLEDGE, 1, 2, rule=IN_HANDLER),
+    _row(ApiKey.SHARE_FETCH, 1, 2, rule="share_groups:exchange"),
+    _row(ApiKey.SHARE_ACKNOWLEDGE, 1, 2, rule="share_groups:exchange"),
     _row(ApiKey.ADD_RAFT_VOTER, 0, 1, rule="cluster:alter"),
     _row(ApiKey.REMOVE_RAFT_VOTER, 0, 0, rule="cluster:alter"),
     _row(

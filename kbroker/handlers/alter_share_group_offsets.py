@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.requests.share_checks import check_enabled, refuse_with_message
+from kbroker.requests.refusal import refuse_with_message
+from kbroker.share_delivery.checks import check_enabled
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.alter_share_group_offsets import (
@@ -29,7 +30,7 @@ refuse = refuse_with_message
 async def handle(
     request: AlterShareGroupOffsetsRequest, ctx: RequestContext
 ) -> AlterShareGroupOffsetsResponse:
-    check_enabled(ctx.services)
+    check_enabled(ctx.services.image)
     if not request.group_id:
         raise RequestError(ErrorCode.INVALID_GROUP_ID)
     ids, offsets = {}, {}

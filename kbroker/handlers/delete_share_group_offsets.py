@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.requests.share_checks import check_enabled, refuse_with_message
+from kbroker.requests.refusal import refuse_with_message
+from kbroker.share_delivery.checks import check_enabled
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.delete_share_group_offsets import (
     DeleteShareGroupOffsetsRequest,
@@ -21,7 +22,7 @@ refuse = refuse_with_message
 async def handle(
     request: DeleteShareGroupOffsetsRequest, ctx: RequestContext
 ) -> DeleteShareGroupOffsetsResponse:
-    check_enabled(ctx.services)
+    check_enabled(ctx.services.image)
     if not request.group_id:
         raise RequestError(ErrorCode.INVALID_GROUP_ID)
     known = ctx.services.image.topics

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.errors import refusal
-from kbroker.requests.share_checks import check_enabled
+from kbroker.share_delivery.checks import check_enabled
 from kbroker.wire.messages.describe_share_group_offsets import (
     DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsResponse,
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 async def handle(
     request: DescribeShareGroupOffsetsRequest, ctx: RequestContext
 ) -> DescribeShareGroupOffsetsResponse:
-    check_enabled(ctx.services)
+    check_enabled(ctx.services.image)
     response = DescribeShareGroupOffsetsResponse()
     for group in request.groups:
         result = DescribeShareGroupOffsetsResponseGroup(group_id=group.group_id)

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.requests.share_checks import refuse_without_message
+from kbroker.requests.leaders import add_share_leaders
+from kbroker.requests.refusal import refuse_without_message
+from kbroker.wire.messages.share_acknowledge import NodeEndpoint
 
 if TYPE_CHECKING:
     from kbroker.requests.services import RequestContext
@@ -20,6 +22,8 @@ refuse = refuse_without_message
 
 
 async def handle(request: ShareAcknowledgeRequest, ctx: RequestContext) -> ShareAcknowledgeResponse:
-    from kbroker.requests.share_exchange import ShareExchange
+    from kbroker.share_delivery.exchange import ShareExchange
 
-    return await ShareExchange(request, ctx).acknowledge()
+    response = await ShareExchange(request, ctx.services.shares, ctx.check_partition).acknowledge()
+    add_share_leaders(response, NodeEndpoint, ctx)
+    return response

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.requests.share_checks import refuse_without_message
+from kbroker.requests.leaders import add_share_leaders
+from kbroker.requests.refusal import refuse_without_message
+from kbroker.wire.messages.share_fetch import NodeEndpoint
 
 if TYPE_CHECKING:
     from kbroker.requests.services import RequestContext
@@ -17,6 +19,16 @@ refuse = refuse_without_message
 
 
 async def handle(request: ShareFetchRequest, ctx: RequestContext) -> ShareFetchResponse:
-    from kbroker.requests.share_exchange import ShareExchange
+    from kbroker.share_delivery.exchange import ShareExchange
 
-    return await ShareExchange(request, ctx).fetch(request)
+    services, usage = ctx.services, ctx.usage
+    exchange = ShareExchange(request, services.shares, ctx.check_partition)
+    bytes_max = min(request.max_bytes, services.config.fetch_max_bytes)
+    if usage is not None:
+        bytes_max = usage.fetch_bytes_max(bytes_max)
+    response = await exchange.fetch(request, ctx.connection, bytes_max, services.stopping)
+    add_share_leaders(response, NodeEndpoint, ctx)
+    if usage is not None:
+        # The records are locked by now. Holding them back would use up one of their deliveries.
+        usage.charge_fetched(response)
+    return response

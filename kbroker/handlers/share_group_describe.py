@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.coordinators.group.types import SHARE
 from kbroker.requests.authorized_operations import set_group_operations
-from kbroker.requests.share_checks import check_enabled
+from kbroker.share_delivery.checks import check_enabled
 from kbroker.wire.messages.share_group_describe import (
     DescribedGroup,
     ShareGroupDescribeRequest,
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 async def handle(
     request: ShareGroupDescribeRequest, ctx: RequestContext
 ) -> ShareGroupDescribeResponse:
-    check_enabled(ctx.services)
+    check_enabled(ctx.services.image)
     groups = await ctx.services.groups.describe_modern(
         SHARE, request.group_ids, SHARE.rules_class.describe, DescribedGroup
     )

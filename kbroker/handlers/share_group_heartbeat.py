@@ -6,7 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from kbroker.coordinators.group.types import SHARE
-from kbroker.requests.share_checks import check_enabled, check_member_id
+from kbroker.share_delivery.checks import check_enabled, check_member_id
 from kbroker.wire.errors import RequestError
 from kbroker.wire.messages.share_group_heartbeat import (
     ShareGroupHeartbeatRequest,
@@ -26,7 +26,7 @@ def handle(
 ) -> ShareGroupHeartbeatResponse | Coroutine[Any, Any, ShareGroupHeartbeatResponse]:
     services = ctx.services
     try:
-        check_enabled(services)
+        check_enabled(services.image)
         check_member_id(request.member_id)
     except RequestError as error:
         return ShareGroupHeartbeatResponse(error_code=error.code)

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from kbroker.controller.model import NO_LEADER
+from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
     from kbroker.partitions.partition import Partition
+    from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeResponse
+    from kbroker.wire.messages.share_fetch import ShareFetchResponse
 
-    from .services import Services
+    from .services import RequestContext, Services
+
+_MOVED: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
 
 class Leader(NamedTuple):
@@ -28,3 +33,27 @@ def current_leader(
     known = services.image.topics.get(topic)
     state = None if known is None else known.partitions.get(index)
     return Leader(NO_LEADER, -1) if state is None else Leader(state.leader, state.leader_epoch)
+
+
+def add_share_leaders(
+    response: ShareFetchResponse | ShareAcknowledgeResponse,
+    endpoint_class: type[Any],
+    ctx: RequestContext,
+) -> None:
+    """Name the leader of each partition that has moved, and say where those leaders are."""
+    services = ctx.services
+    endpoints = {}
+    for answered in response.responses:
+        topic = services.image.topics_by_id.get(answered.topic_id)
+        for each in answered.partitions:
+            if topic is None or each.error_code not in _MOVED:
+                continue
+            replica = services.partitions.get_by_id(topic.topic_id, each.partition_index)
+            node_id, epoch = current_leader(replica, topic.name, each.partition_index, services)
+            each.current_leader.leader_id, each.current_leader.leader_epoch = node_id, epoch
+            if endpoint := services.endpoint(node_id, ctx.connection):
+                host, port, rack = endpoint
+                endpoints[node_id] = endpoint_class(
+                    node_id=node_id, host=host, port=port, rack=rack
+                )
+    response.node_endpoints = list(endpoints.values())

@@ -24,3 +24,17 @@ def refuse(request: Message, version: int, code: ErrorCode, message: str | None)
     if message is not None and "error_message" in response.__slots__:
         response.error_message = message  # type: ignore[attr-defined]
     return response
+
+
+def refuse_without_message(
+    request: Message, version: int, code: ErrorCode, message: str | None
+) -> Message:
+    """Refuse a whole request with the error code alone."""
+    return refuse(request, version, code, None)
+
+
+def refuse_with_message(
+    request: Message, version: int, code: ErrorCode, message: str | None
+) -> Message:
+    """Refuse a whole request with a message, which defaults to that of the error code."""
+    return refuse(request, version, code, message or code.message)

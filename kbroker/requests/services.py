@@ -129,6 +129,7 @@ class RequestContext:
         "client_id",
         "connection",
         "correlation_id",
+        "partition_checks",
         "services",
         "started_s",
         "usage",
@@ -151,6 +152,19 @@ class RequestContext:
         self.correlation_id = correlation_id
         self.client_id = client_id
         self.usage: Usage | None = None  # set while quotas exist
+        self.partition_checks: tuple[Callable[[str, int], None], ...] = ()
+
+    def add_partition_check(self, check: Callable[[str, int], None]) -> None:
+        """Let `check(topic, index)` refuse partitions, by raising RequestError.
+
+        A wrapper of a handler cannot take a partition out of a request if a session remembers it.
+        The check that was added last runs first.
+        """
+        self.partition_checks = (check, *self.partition_checks)
+
+    def check_partition(self, topic: str, index: int) -> None:
+        for check in self.partition_checks:
+            check(topic, index)
 
 
 class NodeContext(Protocol):

@@ -19,7 +19,9 @@ class ShareService:
     """The parts that handlers use."""
 
     def __init__(self, host: ShareHost) -> None:
-        self.coordinator = ShareCoordinator(host)
+        self.coordinator = ShareCoordinator(
+            host.config, host.image, host.clock, host.table, host.create_topic
+        )
         persister = Persister(host, self.coordinator)
         self.group_state = GroupState(host, persister)
         self.offsets = ShareOffsets(host, persister, self.group_state)

@@ -82,7 +82,9 @@ class Refusals:
                 request.max_wait_ms = 0  # Kafka responds at once if a partition has an error
                 return self._amend_fetch(await _completed(proceed(request, ctx)))
             case ShareFetchRequest() | ShareAcknowledgeRequest():
-                return await self._serve_share(request)
+                self._refuse_in_share_session()
+                served: Message = await _completed(proceed(request, ctx))
+                return served
             case MetadataRequest():
                 return self._amend_metadata(await _completed(proceed(request, ctx)))
             case OffsetFetchRequest() if self._is_by_topic:
@@ -117,19 +119,19 @@ class Refusals:
             ]
         return named
 
-    async def _serve_share(self, request: ShareFetchRequest | ShareAcknowledgeRequest) -> Message:
-        """Advance the share session, but neither acquire nor acknowledge in refused partitions."""
-        from kbroker.requests.share_exchange import ShareExchange
-
-        injected: dict[tuple[str, int], ErrorCode] = {}
+    def _refuse_in_share_session(self) -> None:
+        """Let the session advance, but neither acquire nor acknowledge in refused partitions."""
+        errors: dict[tuple[str, int], ErrorCode] = {}
         for (_, name, index), code in self._errors.items():
             if name is None or index is None or code is ErrorCode.GROUP_AUTHORIZATION_FAILED:
                 raise RequestError(code)
-            injected[name, index] = code
-        exchange = ShareExchange(request, self._ctx, injected)
-        if isinstance(request, ShareFetchRequest):
-            return await exchange.fetch(request)
-        return await exchange.acknowledge()
+            errors[name, index] = code
+
+        def check(topic: str, index: int) -> None:
+            if code := errors.get((topic, index)):
+                raise RequestError(code)
+
+        self._ctx.add_partition_check(check)
 
     async def _split(self, api: Api, proceed: Handler) -> Message:
         responses: list[Message | None] = []

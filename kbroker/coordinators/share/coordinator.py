@@ -25,10 +25,14 @@ from .replay import StateReplay
 from .shard import StateShard
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Awaitable, Callable, Iterable
 
+    from kbroker.clock import Clock
+    from kbroker.config import BrokerConfig
+    from kbroker.controller.image import MetadataImage
     from kbroker.coordinators.runtime.partition import CoordinatedPartition
-    from kbroker.share_delivery.host import ShareHost
+    from kbroker.partitions.table import PartitionTable
+    from kbroker.wire.messages.create_topics import CreatableTopic
 
     from .apis import Parts, StateApi
 
@@ -40,11 +44,17 @@ log = logging.getLogger("kbroker.share")
 class ShareCoordinator(Coordinator[StateShard]):
     """The share partitions whose state this broker keeps."""
 
-    def __init__(self, host: ShareHost) -> None:
-        config = host.config
+    def __init__(
+        self,
+        config: BrokerConfig,
+        image: MetadataImage,
+        clock: Clock,
+        table: PartitionTable,
+        create_topic: Callable[[CreatableTopic], Awaitable[None]],
+    ) -> None:
         topic = CoordinatedTopic(
             name=SHARE_GROUP_STATE,
-            new_shard=partial(StateShard, config, host.image),
+            new_shard=partial(StateShard, config, image),
             new_replay=StateReplay,
             encode=encode,
             codec=Codec(config.share_coordinator_state_topic_compression_codec),
@@ -54,13 +64,14 @@ class ShareCoordinator(Coordinator[StateShard]):
         )
         super().__init__(
             topic,
-            host.clock,
+            clock,
             partition_count=config.share_coordinator_state_topic_num_partitions,
             node_id=config.node_id,
-            image=host.image,
-            ensure_topic=lambda name: host.create_topic(internal_topic(name, config)),
+            image=image,
+            ensure_topic=lambda name: create_topic(internal_topic(name, config)),
         )
-        self._host = host
+        self._config = config
+        self._table = table
 
     def broker_for(self, key: ShareKey) -> int:
         """Return the broker that coordinates a share partition, or NO_LEADER."""
@@ -120,9 +131,7 @@ class ShareCoordinator(Coordinator[StateShard]):
     async def run_pruning(self) -> None:
         """Delete the records that later snapshots have replaced, at intervals until cancelled."""
         while True:
-            await trio.sleep(
-                self._host.config.share_coordinator_state_topic_prune_interval_ms / 1000
-            )
+            await trio.sleep(self._config.share_coordinator_state_topic_prune_interval_ms / 1000)
             for partition in self._runtime.loaded_partitions():
                 await self._prune(partition)
 
@@ -133,9 +142,7 @@ class ShareCoordinator(Coordinator[StateShard]):
         if await self._runtime.wait_committed(partition, partition.last_written):
             return  # the snapshots that replace these records may yet be lost
         try:
-            replica = self._host.table.leader(
-                partition.topic, partition.index, partition.leader_epoch
-            )
+            replica = self._table.leader(partition.topic, partition.index, partition.leader_epoch)
             replica.delete_records(offset)
         except (RequestError, StorageError) as error:
             log.warning("%s cannot be pruned: %s", partition, error)

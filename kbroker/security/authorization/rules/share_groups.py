@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.handlers.alter_share_group_offsets import topic_result
 from kbroker.requests.results import amended
-from kbroker.requests.share_checks import is_member_id
 from kbroker.security.model.acl import AclOperation
+from kbroker.share_delivery.checks import check_enabled, is_member_id
+from kbroker.wire.errors import RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages import delete_share_group_offsets as deletion
 from kbroker.wire.messages import describe_share_group_offsets as description
@@ -19,6 +20,8 @@ from .groups import describe_each
 if TYPE_CHECKING:
     from kbroker.requests.api import Result
     from kbroker.wire.messages.alter_share_group_offsets import AlterShareGroupOffsetsRequest
+    from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
+    from kbroker.wire.messages.share_fetch import ShareFetchRequest
     from kbroker.wire.messages.share_group_describe import (
         ShareGroupDescribeRequest,
         ShareGroupDescribeResponse,
@@ -37,6 +40,20 @@ def heartbeat(request: ShareGroupHeartbeatRequest, call: Call) -> Result:
         call.access.allows(DESCRIBE, TOPIC, name) for name in names
     ):
         return call.refuse(request, TOPIC)
+    return call.proceed(request)
+
+
+def exchange(request: ShareFetchRequest | ShareAcknowledgeRequest, call: Call) -> Result:
+    """Require Read on the group, and on the topic of each partition in the share session."""
+
+    def check(topic: str, _index: int) -> None:
+        if not call.access.allows(READ, TOPIC, topic):
+            raise RequestError(TOPIC_DENIED)
+
+    check_enabled(call.ctx.services.image)
+    if request.group_id is not None and not call.access.allows(READ, GROUP, request.group_id):
+        return call.refuse(request, GROUP)
+    call.ctx.add_partition_check(check)
     return call.proceed(request)
 
 

@@ -1,4 +1,4 @@
-"""Checks and refusals that several APIs of share groups have in common."""
+"""Checks that several APIs of share groups have in common."""
 
 from __future__ import annotations
 
@@ -7,19 +7,15 @@ from typing import TYPE_CHECKING, Final
 from kbroker.coordinators.group.types import SHARE
 from kbroker.wire.errors import ErrorCode, RequestError
 
-from .refusal import refuse
-
 if TYPE_CHECKING:
-    from kbroker.wire.message import Message
-
-    from .services import Services
+    from kbroker.controller.image import MetadataImage
 
 MEMBER_ID_LENGTH_MAX: Final = 36
 
 
-def check_enabled(services: Services) -> None:
+def check_enabled(image: MetadataImage) -> None:
     """Raise RequestError if share.version is 0. No broker setting turns share groups off."""
-    if not services.image.features.get(SHARE.feature):
+    if not image.features.get(SHARE.feature):
         raise RequestError(ErrorCode.UNSUPPORTED_VERSION)
 
 
@@ -33,17 +29,3 @@ def check_member_id(member_id: str | None) -> str:
     if member_id is None or not is_member_id(member_id):
         raise RequestError(ErrorCode.INVALID_REQUEST)
     return member_id
-
-
-def refuse_without_message(
-    request: Message, version: int, code: ErrorCode, message: str | None
-) -> Message:
-    """Refuse a whole request with the error code alone."""
-    return refuse(request, version, code, None)
-
-
-def refuse_with_message(
-    request: Message, version: int, code: ErrorCode, message: str | None
-) -> Message:
-    """Refuse a whole request with a message, which defaults to that of the error code."""
-    return refuse(request, version, code, message or code.message)

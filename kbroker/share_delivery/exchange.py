@@ -1,36 +1,39 @@
-"""Serves a ShareFetch or a ShareAcknowledge: its session, acknowledgements and records.
-
-Rights are checked here, because a session remembers partitions that a request does not name.
-"""
+"""Serves a ShareFetch or a ShareAcknowledge: its session, acknowledgements and records."""
 
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Protocol
 
 import trio
 
 from kbroker.coordinators.share.apis import nested
 from kbroker.errors import refusal
-from kbroker.security.model.acl import AclOperation, AclResource
-from kbroker.share_delivery.acknowledgements import check_form
-from kbroker.share_delivery.fetch import RECORD_LIMIT_MODE, Fetch
-from kbroker.share_delivery.sessions import CLOSE_EPOCH, OPEN_EPOCH, PARTITIONS_MAX
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import share_acknowledge, share_fetch
 
-from .leaders import current_leader
-from .share_checks import check_enabled, check_member_id
+from .acknowledgements import check_form
+from .checks import check_enabled, check_member_id
+from .fetch import RECORD_LIMIT_MODE, Fetch
+from .sessions import CLOSE_EPOCH, OPEN_EPOCH, PARTITIONS_MAX
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from kbroker.coordinators.group.share.group import PartitionId
-    from kbroker.share_delivery.acknowledgements import Acknowledgement
-    from kbroker.share_delivery.partition import Save
-    from kbroker.share_delivery.sessions import Session
 
-    from .services import RequestContext
+    from .acknowledgements import Acknowledgement
+    from .host import ShareHost
+    from .partition import Save
+    from .sessions import Session
 
-_MOVED: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
+
+class Connection(Protocol):
+    """The connection of a member, whose end closes the member's session."""
+
+    connection_id: str
+
+    def when_lost(self, name: str, action: Callable[[], object]) -> None: ...
 
 
 class ShareExchange:
@@ -39,24 +42,20 @@ class ShareExchange:
     def __init__(
         self,
         request: share_fetch.ShareFetchRequest | share_acknowledge.ShareAcknowledgeRequest,
-        ctx: RequestContext,
-        injected: dict[tuple[str, int], ErrorCode] | None = None,
+        host: ShareHost,
+        check_partition: Callable[[str, int], None],
     ) -> None:
-        """Check the sender. `injected` has the errors of a test's faults, by topic and index."""
-        services = ctx.services
-        check_enabled(services)
+        """Check the request. `check_partition(topic, index)` raises RequestError to refuse one."""
+        check_enabled(host.image)
         if request.group_id is None:
             raise RequestError(ErrorCode.INVALID_REQUEST)
-        self._access = services.authorizer.access(ctx.connection) if services.authorizer else None
-        if not self._may_read(AclResource.GROUP, request.group_id):
-            raise RequestError(ErrorCode.GROUP_AUTHORIZATION_FAILED)
         self._member_id = check_member_id(request.member_id)
         self._group_id = request.group_id
         self._epoch = request.share_session_epoch
-        self._injected = injected or {}
+        self._check_partition = check_partition
         self._is_renewal = request.is_renew_ack
-        self._ctx = ctx
-        self._delivery = services.shares.service.delivery
+        self._image = host.image
+        self._delivery = host.service.delivery
         self._batches: dict[PartitionId, list[Acknowledgement]] = {
             (topic.topic_id, each.partition_index): [*each.acknowledgement_batches]
             for topic in request.topics
@@ -79,28 +78,33 @@ class ShareExchange:
         return share_acknowledge.ShareAcknowledgeResponse(
             acquisition_lock_timeout_ms=self._delivery.settings.of(self._group_id).lock_duration_ms,
             responses=nested(results, share_acknowledge.ShareAcknowledgeTopicResponse),
-            node_endpoints=self._name_leaders(results, share_acknowledge.NodeEndpoint),
         )
 
-    async def fetch(self, request: share_fetch.ShareFetchRequest) -> share_fetch.ShareFetchResponse:
+    async def fetch(
+        self,
+        request: share_fetch.ShareFetchRequest,
+        connection: Connection,
+        bytes_max: int,
+        stopping: trio.Event,
+    ) -> share_fetch.ShareFetchResponse:
         limits = (request.max_bytes, request.min_bytes, request.max_records, request.max_wait_ms)
         if (
             self._is_renewal and any(limits)
         ) or not 0 <= request.share_acquire_mode <= RECORD_LIMIT_MODE:
             raise RequestError(ErrorCode.INVALID_REQUEST)
         try:
-            session = self._fetch_session(request)
+            session = self._fetch_session(request, connection)
         except RequestError as error:
             if error.code is ErrorCode.SHARE_SESSION_LIMIT_REACHED:
                 with trio.move_on_after(max(request.max_wait_ms, 0) / 1000):
-                    await self._ctx.services.stopping.wait()  # clients would retry at once
+                    await stopping.wait()  # clients would retry at once
             raise
         self._apply_acknowledgements()
         results: dict[PartitionId, share_fetch.PartitionData] = {}
         if self._epoch == CLOSE_EPOCH:
             self._delivery.close_session(session)
         elif not self._is_renewal:
-            fetch = self._new_fetch(session, request)
+            fetch = self._new_fetch(session, request, bytes_max)
             await fetch.run()
             results = _fetch_results(session, fetch)
         await self._wait_saved()
@@ -109,18 +113,15 @@ class ShareExchange:
             if outcome is not None:
                 result.acknowledge_error_code = outcome.code
                 result.acknowledge_error_message = outcome.message or None
-        response = share_fetch.ShareFetchResponse(
+        return share_fetch.ShareFetchResponse(
             acquisition_lock_timeout_ms=self._delivery.settings.of(self._group_id).lock_duration_ms,
             responses=nested(results, share_fetch.ShareFetchableTopicResponse),
-            node_endpoints=self._name_leaders(results, share_fetch.NodeEndpoint),
         )
-        if self._ctx.usage is not None:
-            # The records are locked by now. Holding them back would use up one of their deliveries.
-            self._ctx.usage.charge_fetched(response)
-        return response
 
-    def _fetch_session(self, request: share_fetch.ShareFetchRequest) -> Session:
-        delivery, connection = self._delivery, self._ctx.connection
+    def _fetch_session(
+        self, request: share_fetch.ShareFetchRequest, connection: Connection
+    ) -> Session:
+        delivery = self._delivery
         if self._epoch != OPEN_EPOCH:
             session = delivery.sessions.resume(self._group_id, self._member_id, self._epoch)
         elif any(self._batches.values()):
@@ -142,11 +143,9 @@ class ShareExchange:
             raise RequestError(ErrorCode.INVALID_REQUEST)
         return session
 
-    def _new_fetch(self, session: Session, request: share_fetch.ShareFetchRequest) -> Fetch:
-        ctx = self._ctx
-        bytes_max = min(request.max_bytes, ctx.services.config.fetch_max_bytes)
-        if ctx.usage is not None:
-            bytes_max = ctx.usage.fetch_bytes_max(bytes_max)
+    def _new_fetch(
+        self, session: Session, request: share_fetch.ShareFetchRequest, bytes_max: int
+    ) -> Fetch:
         fetch = Fetch(self._delivery, session, request, bytes_max)
         for place in session.partitions:
             try:
@@ -170,7 +169,7 @@ class ShareExchange:
 
     def _acknowledge(self, place: PartitionId, batches: list[Acknowledgement]) -> Save | None:
         try:
-            if place[0] in self._ctx.services.image.topics_by_id:
+            if place[0] in self._image.topics_by_id:
                 check_form(batches, is_renewal=self._is_renewal)
             self._topic(place)
         except RequestError as error:
@@ -186,39 +185,15 @@ class ShareExchange:
                 await save.done.wait()
             self._outcomes[place] = save.error
 
-    def _may_read(self, resource: AclResource, name: str) -> bool:
-        return self._access is None or self._access.allows(AclOperation.READ, resource, name)
-
     def _topic(self, place: PartitionId) -> str:
         """Return the topic's name. Raises RequestError if the partition is unknown or denied."""
-        topic = self._ctx.services.image.topics_by_id.get(place[0])
+        topic = self._image.topics_by_id.get(place[0])
         if topic is None:
             raise RequestError(ErrorCode.UNKNOWN_TOPIC_ID)
-        if not self._may_read(AclResource.TOPIC, topic.name):
-            raise RequestError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+        self._check_partition(topic.name, place[1])
         if place[1] not in topic.partitions:
             raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-        if code := self._injected.get((topic.name, place[1])):
-            raise RequestError(code)
         return topic.name
-
-    def _name_leaders(
-        self, results: dict[PartitionId, Any], endpoint_class: type[Any]
-    ) -> list[Any]:
-        """Set the leader of each partition that has moved, and return where the leaders are."""
-        services = self._ctx.services
-        endpoints = {}
-        for (topic_id, index), result in results.items():
-            if result.error_code in _MOVED and (topic := services.image.topics_by_id.get(topic_id)):
-                replica = services.partitions.get_by_id(topic_id, index)
-                node_id, epoch = current_leader(replica, topic.name, index, services)
-                result.current_leader.leader_id, result.current_leader.leader_epoch = node_id, epoch
-                if endpoint := services.endpoint(node_id, self._ctx.connection):
-                    host, port, rack = endpoint
-                    endpoints[node_id] = endpoint_class(
-                        node_id=node_id, host=host, port=port, rack=rack
-                    )
-        return list(endpoints.values())
 
 
 def _fetch_results(session: Session, fetch: Fetch) -> dict[PartitionId, share_fetch.PartitionData]:
