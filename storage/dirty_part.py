@@ -84,6 +84,6 @@ def _is_overdue(log: Log, dirty: list[LogSegment], now_ms: int) -> bool:
     """Return True if records have waited for longer than `max.compaction.lag.ms`."""
     oldest_ms = now_ms - log.config.max_compaction_lag_ms
     return oldest_ms > 0 and any(
-        0 < (segment.first_timestamp() or 0) < oldest_ms + log.aged_ms(segment.base_offset)
+        0 < (segment.first_timestamp() or 0) < oldest_ms + log.ages.added_ms(segment.base_offset)
         for segment in dirty
     )

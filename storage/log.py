@@ -35,10 +35,11 @@ from .origin import Origin
 from .producer_checks import Duplicate
 from .producer_replay import replay_producers
 from .producer_state import ProducerState
+from .record_ages import BY_TIMESTAMPS
 from .validation import prepare
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterator
 
     from .disk import Disk
     from .durability import Durability
@@ -61,7 +62,7 @@ class Log:
 
     __slots__ = (
         "_disk",
-        "ageing",
+        "ages",
         "checkpoint_queue",
         "cleaned_to",
         "config",
@@ -132,8 +133,7 @@ class Log:
         self.swapped_in: LogSegment | None = None
         # Makes other logs close descriptors, and returns True if any did.
         self.free_descriptors: Callable[[], bool] = lambda: False
-        # (end offset, ms): a test advanced the clock by so much while the log ended there.
-        self.ageing: Sequence[tuple[int, int]] = ()
+        self.ages = BY_TIMESTAMPS
         self._disk = disk
 
     def __repr__(self) -> str:
@@ -176,14 +176,9 @@ class Log:
             )
             producers.snapshots.delete_stray(segment.base_offset for segment in self.segments)
             self.with_descriptors(partial(self.replay, producers))
-            if self.ageing:
-                producers.remove_aged(self.now_ms, self.aged_ms)
+            self.ages.expire_producers(producers, self.now_ms)
             self.loaded_producers = producers
         return self.loaded_producers
-
-    def aged_ms(self, offset: int) -> int:
-        """Return how much older the record at `offset` is than its timestamp says."""
-        return sum(by_ms for end_offset, by_ms in self.ageing if offset < end_offset)
 
     def end_of(self, segment: LogSegment) -> int:
         """Return the offset at which the next segment begins, or the log ends."""
@@ -192,8 +187,7 @@ class Log:
 
     def age_ms(self, segment: LogSegment, now_ms: int) -> int:
         """Return the age of the newest record of a segment."""
-        aged_ms = self.aged_ms(self.end_of(segment) - 1) if self.ageing else 0
-        return now_ms + aged_ms - segment.largest_timestamp()
+        return now_ms + self.ages.added_ms(self.end_of(segment) - 1) - segment.largest_timestamp()
 
     def update_config(self, config: LogConfig) -> None:
         """Replace the configuration. An open segment keeps its index settings."""
@@ -427,9 +421,10 @@ class Log:
 
     def remove_expired_producers(self, now_ms: int) -> int:
         """Expire producers by `producer.id.expiration.ms` and return the count. Cheap."""
-        if self.ageing and self.loaded_producers is not None:
-            self.loaded_producers.remove_aged(now_ms, self.aged_ms)
-        return 0 if self.loaded_producers is None else self.loaded_producers.remove_expired(now_ms)
+        if self.loaded_producers is None:
+            return 0
+        self.ages.expire_producers(self.loaded_producers, now_ms)
+        return self.loaded_producers.remove_expired(now_ms)
 
     def roll(self, now_ms: int, *, first_offset: int = 0) -> bool:
         """Start a segment at the log end, or at `first_offset` if that is higher.

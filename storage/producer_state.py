@@ -30,7 +30,7 @@ from .txn_index import AbortedTransaction
 from .verification import HAS_BEGUN, Verification, Verifications, has_begun
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
 
     from .batch import BatchHeader
     from .disk import Disk
@@ -365,13 +365,10 @@ class ProducerState:
         )
         return len(expired)
 
-    def remove_aged(self, now_ms: int, aged_ms: Callable[[int], int]) -> None:
-        """Forget the producers that have expired if `Log.aged_ms` is counted too."""
-        for producer_id, entry in list(self._producers.items()):
-            if entry.batches and self._expired(
-                entry, now_ms + aged_ms(entry.batches[-1].last_offset)
-            ):
-                del self._producers[producer_id]
+    def expire(self, producer_id: int, now_ms: int) -> None:
+        """Forget one producer if it has expired at `now_ms`."""
+        if self._expired(self._producers[producer_id], now_ms):
+            del self._producers[producer_id]
 
     def _expired(self, entry: ProducerStateEntry, now_ms: int) -> bool:
         return (

@@ -41,24 +41,16 @@ def offset_for_timestamp(
     return None
 
 
-def offset_for_aged_timestamp(log: Log, timestamp: int, end_offset: int) -> int:
-    """Find the first record at or after `timestamp`, with records as old as `Log.ageing` says.
-
-    Returns its offset, or `end_offset` if there is no such record below that.
-    """
+def first_offset_between(log: Log, timestamp: int, start_offset: int, end_offset: int) -> int:
+    """Return the first offset of a range with a record at or after `timestamp`, or `end_offset`."""
     log.verify_tail()
-    start = log.log_start_offset
-    steps = sorted(step for step in log.ageing if start < step[0] < end_offset)
-    timestamp += log.aged_ms(start)
-    for end, by_ms in (*steps, (end_offset, 0)):
-        for segment in log.segments:
-            if segment.base_offset >= end:
-                break
-            if segment.largest_timestamp() >= timestamp and log.end_of(segment) > start:
-                found = _find_in_segment(segment, timestamp, log, start)
-                if found is not None and found.offset < end:
-                    return found.offset
-        start, timestamp = end, timestamp - by_ms
+    for segment in log.segments:
+        if segment.base_offset >= end_offset:
+            break
+        if segment.largest_timestamp() >= timestamp and log.end_of(segment) > start_offset:
+            found = _find_in_segment(segment, timestamp, log, start_offset)
+            if found is not None and found.offset < end_offset:
+                return found.offset
     return end_offset
 
 

@@ -56,7 +56,7 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class Clock:
-    """How far the clock was advanced, and `Log.ageing` by topic id and partition."""
+    """How far the clock was advanced, and the steps of `AgedRecords` for each partition."""
 
     advanced_ms: int = 0
     ageing: dict[tuple[bytes, int], list[tuple[int, int]]] = field(default_factory=dict)

@@ -19,7 +19,6 @@ from kbroker.coordinators.share.batches import ARCHIVING, from_wire, to_wire
 from kbroker.coordinators.share.shard import UNSET
 from kbroker.errors import refusal
 from kbroker.storage.batch import INT32_MAX
-from kbroker.storage.timestamp_search import offset_for_aged_timestamp
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import read_share_group_state as read
 from kbroker.wire.messages import write_share_group_state as write
@@ -267,7 +266,9 @@ class SharePartition:
             return replica.log_start_offset
         if strategy == "by_duration":
             since_ms = max(self._delivery.host.clock.wall_ms() - (duration_ms(duration) or 0), 0)
-            return offset_for_aged_timestamp(replica.log, since_ms, replica.high_watermark)
+            return replica.log.ages.first_offset_since(
+                replica.log, since_ms, replica.high_watermark
+            )
         return replica.high_watermark
 
     async def _write(self) -> None:

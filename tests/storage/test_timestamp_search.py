@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.control.agent.aged_records import AgedRecords
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec
 from kbroker.storage.errors import InvalidRecord
 from kbroker.storage.timestamp_search import (
     TimestampOffset,
-    offset_for_aged_timestamp,
     offset_for_timestamp,
     offset_of_max_timestamp,
 )
@@ -99,7 +99,7 @@ def test_a_search_can_allow_for_the_steps_of_a_test_clock():
     for stamp in stamps:
         batch = memoryview(build_batch([NewRecord(stamp, None, b"v" * 100)]))
         log.append(batch, leader_epoch=0, now_ms=NOW_MS)
-    log.ageing = [(2, 15), (6, 20)]
+    ages = AgedRecords([(2, 15), (6, 20)])
     for wanted in range(60, 145):
-        newer = (i for i, stamp in enumerate(stamps[:7]) if stamp - log.aged_ms(i) >= wanted)
-        assert offset_for_aged_timestamp(log, wanted, 7) == next(newer, 7)
+        newer = (i for i, stamp in enumerate(stamps[:7]) if stamp - ages.added_ms(i) >= wanted)
+        assert ages.first_offset_since(log, wanted, 7) == next(newer, 7)

@@ -2,7 +2,7 @@
 
 No timer of the quorum, of replication or of a connection moves, and neither does the time that the
 timestamps of new records are compared with. Instead, the records that exist are made older
-(`Log.ageing`), and the coordinators and the cleaner add an offset to their wall clock.
+(`AgedRecords`), and the coordinators and the cleaner add an offset to their wall clock.
 """
 
 from __future__ import annotations
@@ -15,6 +15,9 @@ from kbroker.control.errors import ControlError
 from kbroker.coordinators.group.deadlines import CleanupDue, SessionDue
 from kbroker.coordinators.transaction.state import PREPARED
 from kbroker.storage.errors import StorageError
+from kbroker.storage.record_ages import BY_TIMESTAMPS
+
+from .aged_records import AgedRecords
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -35,7 +38,8 @@ def set_clock(parts: Parts, clock: Fields) -> None:
     for part in (parts.groups.get().runtime, parts.transactions.get().runtime, parts.cleaner):
         part.advanced_ms = clock["advanced_ms"]
     for partition in parts.table:
-        partition.log.ageing = clock["ageing"].get((partition.topic_id, partition.index), ())
+        steps = clock["ageing"].get((partition.topic_id, partition.index))
+        partition.log.ages = AgedRecords(steps) if steps else BY_TIMESTAMPS
 
 
 async def expire_sessions(parts: Parts, members: Members, by_ms: int) -> None:
@@ -137,7 +141,7 @@ async def _wait_replicated(parts: Parts) -> None:
 
 def _is_roll_due(log: Log, now_ms: int) -> bool:
     active = log.segments.active
-    aged_ms = log.aged_ms(active.base_offset)
+    aged_ms = log.ages.added_ms(active.base_offset)
     return bool(active.size) and active.waited_ms(now_ms, now_ms) + aged_ms > log.config.segment_ms
 
 

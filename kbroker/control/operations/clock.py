@@ -1,4 +1,4 @@
-"""Advances the clock, and compacts topics. `node/ageing.py` does the work on each broker."""
+"""Advances the clock, and compacts topics. `agent/ageing.py` does the work on each broker."""
 
 from dataclasses import replace
 from typing import Annotated, Final

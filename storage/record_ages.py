@@ -1,0 +1,35 @@
+"""Tells how old the records of a log are.
+
+Retention, compaction, producer expiry and searches by age ask the log's `ages`. This is the one
+seam through which a test's clock makes existing records older than their timestamps say.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from .timestamp_search import first_offset_between
+
+if TYPE_CHECKING:
+    from .log import Log
+    from .producer_state import ProducerState
+
+
+class RecordAges:
+    """Ages that follow from the timestamps alone."""
+
+    __slots__ = ()
+
+    def added_ms(self, offset: int) -> int:
+        """Return how much older the record at `offset` is than its timestamp says."""
+        return 0
+
+    def first_offset_since(self, log: Log, timestamp: int, end_offset: int) -> int:
+        """Return the first offset whose record is not older than `timestamp`, or `end_offset`."""
+        return first_offset_between(log, timestamp, log.log_start_offset, end_offset)
+
+    def expire_producers(self, producers: ProducerState, now_ms: int) -> None:
+        """Forget the producers that have expired only because of `added_ms`."""
+
+
+BY_TIMESTAMPS: Final = RecordAges()
