@@ -14,6 +14,7 @@ import trio
 
 from kbroker.controller.topic_names import INTERNAL_TOPICS
 from kbroker.errors import refusal
+from kbroker.partitions.deletion import delete_records
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.delete_records import (
     DeleteRecordsPartitionResult,
@@ -84,7 +85,7 @@ def _answer(
     """Delete one partition's records, adding it to `waiting` if replicas still have them."""
     answer = DeleteRecordsPartitionResult(partition_index=index)
     try:
-        wait = _partition(topic, index, ctx).delete_records(offset)
+        wait = delete_records(_partition(topic, index, ctx), offset)
         answer.low_watermark = wait.watermark
         if not wait.has_succeeded:
             waiting.append((wait, answer))

@@ -19,6 +19,7 @@ import trio
 
 from kbroker.errors import code_of, refusal
 from kbroker.partitions.fetch_sessions import FetchContext, FetchPartition
+from kbroker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.partitions.partition import NO_LEADER_EPOCH
 from kbroker.requests.leaders import current_leader
 from kbroker.requests.nearest_replica import nearest_replica
@@ -423,7 +424,8 @@ class _Reader:
         log = partition.log
         if not log.log_start_offset <= want.fetch_offset <= log.log_end_offset:
             raise OffsetOutOfRange(want.fetch_offset, log.log_start_offset, log.log_end_offset)
-        partition.followed(
+        note_follower_fetch(
+            partition,
             self.replica_id,
             self.replica_epoch,
             end_offset=want.fetch_offset,

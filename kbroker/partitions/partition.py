@@ -3,9 +3,12 @@
 A leader's high watermark follows its own log end, or the flushed part of the log if
 `flush.messages` is set, and the slowest follower that counts (`followers.py`). It stands still
 while the ISR is smaller than `min.insync.replicas`. A follower's high watermark is what its leader
-says. It moves up only in `_advance`.
+says. It moves up only in `advance`.
 
 Each write returns its own wait (`commit_queue.py`). There is no way to wait for a bare offset.
+
+Three jobs are functions of other modules: `isr_upkeep` tracks a leader's followers, `following`
+writes a follower's log, and `deletion` serves DeleteRecords.
 """
 
 from __future__ import annotations
@@ -13,21 +16,20 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
-from kbroker.storage.assigned_batches import append_assigned
 from kbroker.storage.batch import INT64_MAX
 from kbroker.storage.errors import (
     DecompressedBatchTooLarge,
     DiskError,
     DiskFull,
-    OffsetOutOfRange,
     OutOfDescriptors,
 )
 from kbroker.storage.origin import Origin
-from kbroker.storage.truncation import increment_log_start_offset
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .commit_queue import CommitQueue, Wait
+from .deletion import note_low_watermark
 from .followers import Followers
+from .isr_upkeep import note_isr
 from .pending_flush import PendingFlush
 
 if TYPE_CHECKING:
@@ -43,7 +45,6 @@ if TYPE_CHECKING:
     from kbroker.storage.verification import Verification
 
     from .counts import TopicCounts
-    from .followers import IsrChange
     from .surroundings import IsrKeeper, PartitionStore, Waiter
 
 ISOLATION_READ_COMMITTED = 1
@@ -51,7 +52,6 @@ ACKS_ALL, ACKS_LEADER, ACKS_NONE = -1, 1, 0
 
 logger = logging.getLogger("kbroker.partition")
 NO_LEADER_EPOCH = -1
-UP_TO_HIGH_WATERMARK = -1  # an offset to delete records before
 UNCOUNTED_BYTES = INT64_MAX  # makes waiters count the bytes themselves
 
 
@@ -60,20 +60,18 @@ class Partition:
 
     __slots__ = (
         "_commits",
-        "_deletions",
         "_end_waiters",
         "_isr",
-        "_isr_keeper",
-        "_request_flush",
         "_store",
-        "_unsaved_high_watermarks",
         "_waiters",
         "counts",
+        "deletions",
         "epoch_start",
         "flushing",
         "followers",
         "high_watermark",
         "index",
+        "isr_keeper",
         "leader_epoch",
         "leader_id",
         "log",
@@ -83,8 +81,10 @@ class Partition:
         "on_start_moved",
         "removed",
         "replicas",
+        "request_flush",
         "topic",
         "topic_id",
+        "unsaved_high_watermarks",
     )
 
     def __init__(
@@ -112,16 +112,16 @@ class Partition:
         self.on_start_moved: Callable[[Partition], None] | None = None
         self.removed = False
         self.counts: TopicCounts | None = None  # while metrics are on
-        self._request_flush = request_flush
+        self.request_flush = request_flush
         self._store = store
-        self._unsaved_high_watermarks = store.unsaved_high_watermarks
-        self._isr_keeper = isr_keeper
+        self.unsaved_high_watermarks = store.unsaved_high_watermarks
+        self.isr_keeper = isr_keeper
         self.flushing: PendingFlush | None = None
         self._waiters: dict[Waiter, None] = {}  # for the high watermark
         self._end_waiters: dict[Waiter, None] = {}  # for the log end: followers
         self._commits = CommitQueue(self.high_watermark)  # open only while this broker leads
         self._commits.close(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-        self._deletions: CommitQueue | None = None  # waiters for the low watermark
+        self.deletions: CommitQueue | None = None  # waiters for the low watermark
         self.leader_id = self.leader_epoch = -1
         self.epoch_start = 0  # log end offset when this leader's epoch began
         self.followers: Followers | None = None  # only on a leader with followers
@@ -151,7 +151,7 @@ class Partition:
             # As an ISR member it is assumed to have all committed records, and may lead again.
             self.log.lacks_from = None
         if epochs_on and leads and not self.offline:
-            self._unsaved_high_watermarks[self] = None
+            self.unsaved_high_watermarks[self] = None
             self.epoch_start = self.log.log_end_offset
             self.log.assign_epoch(self.leader_epoch)
         if not leads or len(state.replicas) == 1:
@@ -159,15 +159,15 @@ class Partition:
         elif self.followers is None or not keeps_leading:
             # Follower state is stale if another broker may have led meanwhile.
             self.followers = Followers(
-                self.node_id, self._isr_keeper, state, self.epoch_start, self._isr_keeper.now_ms()
+                self.node_id, self.isr_keeper, state, self.epoch_start, self.isr_keeper.now_ms()
             )
         else:
             isr = self.followers.isr
-            self.followers.apply(state, self.epoch_start, self._isr_keeper.now_ms())
-            self._note_isr(isr)
+            self.followers.apply(state, self.epoch_start, self.isr_keeper.now_ms())
+            note_isr(self, isr)
         if leads and not self.offline:
-            self._settle()
-            self._note_low_watermark()
+            self.settle()
+            note_low_watermark(self)
         if epochs_on:
             self.wake(None)
 
@@ -175,7 +175,7 @@ class Partition:
         """Apply a changed topic configuration."""
         self.log.update_config(config)
         if self.is_leader and not self.offline:
-            self._settle()  # with a smaller min.insync.replicas, more may be committed
+            self.settle()  # with a smaller min.insync.replicas, more may be committed
 
     @property
     def is_leader(self) -> bool:
@@ -251,7 +251,7 @@ class Partition:
                 verification=verification,
             )
         except DiskError as error:
-            self._note_failure(error)
+            self.note_failure(error)
             raise
         except DecompressedBatchTooLarge as error:
             # librdkafka does not show the message in the response.
@@ -263,13 +263,13 @@ class Partition:
                 counts.records_in += info.last_offset - info.first_offset + 1
             flush_messages = log.config.flush_messages
             if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
-                self._begin_flush(info.first_offset)
+                self.begin_flush(info.first_offset)
             elif self.followers is not None:
-                self._settle()
+                self.settle()
             elif self.flushing is None:
-                self._advance(log.log_end_offset)
+                self.advance(log.log_end_offset)
             if info.rolled:
-                self._request_flush(self)  # the finished segment, in the background
+                self.request_flush(self)  # the finished segment, in the background
             if self._end_waiters:
                 _tell(self._end_waiters, log.last_append_bytes)
         if acks == ACKS_ALL:
@@ -279,11 +279,11 @@ class Partition:
             return info, self.flushing.add_write(info.last_offset)
         return info, None
 
-    def _begin_flush(self, written_end: int) -> None:
+    def begin_flush(self, written_end: int) -> None:
         """Hold back the records from `written_end` on until they are flushed."""
         if self.flushing is None:
             self.flushing = PendingFlush(written_end)
-        self._request_flush(self)
+        self.request_flush(self)
 
     def log_end_wait(self) -> Wait:
         """Return the wait for the commit of all that the log holds now."""
@@ -329,61 +329,20 @@ class Partition:
             producer_id, epoch, sequence, bumps_epoch=bumps_epoch, now_ms=now_ms
         )
 
-    def delete_records(self, offset: int) -> Wait:
-        """Delete the records below `offset`, or below the high watermark for -1 (KIP-107).
-
-        Returns the wait for the low watermark to reach that offset. Raises RequestError or
-        StorageError if nothing was deleted.
-        """
-        self.check_leader(-1)
-        log = self.log
-        if log.config.compacts and not log.config.deletes:
-            raise RequestError(ErrorCode.POLICY_VIOLATION)
-        if offset == UP_TO_HIGH_WATERMARK:
-            offset = self.high_watermark
-        if not 0 <= offset <= self.high_watermark:
-            raise OffsetOutOfRange(offset, log.log_start_offset, self.high_watermark)
-        try:
-            has_moved = increment_log_start_offset(log, offset)
-        except DiskError as error:
-            self._note_failure(error)
-            raise
-        if has_moved:
-            _tell(self._waiters, 0)
-            _tell(self._end_waiters, None)  # the caller waits for the followers
-        if self._deletions is None:
-            self._deletions = CommitQueue(self.low_watermark)
-        wait = Wait(self._deletions, offset - 1)
-        self._note_low_watermark()
-        return wait
-
-    @property
-    def low_watermark(self) -> int:
-        """The lowest log start offset among the live replicas."""
-        start = self.log.log_start_offset
-        return start if self.followers is None else self.followers.lowest_start(start)
-
-    def _note_low_watermark(self) -> None:
-        """Release the waiters whose offset the low watermark has reached."""
-        if self._deletions is not None:
-            self._deletions.release(self.low_watermark)
-            if self._deletions.watermark >= self.log.log_start_offset:
-                self._deletions = None
-
     def flushed(self, end_offset: int) -> None:
         """Count the records below `end_offset` as on disk, unless they were truncated since."""
         flushing, log = self.flushing, self.log
         if flushing is None:
             return
         if log.unflushed_records >= log.config.flush_messages:
-            self._request_flush(self)
+            self.request_flush(self)
             flushing.advance(min(end_offset, log.recovery_point))
         else:
             self.flushing = None
             flushing.advance(log.log_end_offset)
             flushing.ended.set()
         if self.is_leader:
-            self._settle()
+            self.settle()
             self.wake(UNCOUNTED_BYTES)  # may cover several appends
 
     async def wait_flushed(self) -> None:
@@ -391,20 +350,21 @@ class Partition:
         while self.flushing is not None and not self.offline and not self.removed:
             await self.flushing.ended.wait()
 
-    def _settle(self) -> None:
+    def settle(self) -> None:
         """Advance the leader's high watermark as far as allowed."""
         end = self.log.log_end_offset if self.flushing is None else self.flushing.written_end
         if self.followers is not None:
             if self._lacks_replicas(self.followers):
                 return
-            end = self.followers.committed_end(end, self._isr_keeper.now_ms())
+            end = self.followers.committed_end(end, self.isr_keeper.now_ms())
         if end > self.high_watermark:
-            self._advance(end)
+            self.advance(end)
 
-    def _advance(self, high_watermark: int) -> None:
+    def advance(self, high_watermark: int) -> None:
+        """Raise the high watermark, and complete the writes and fetches that waited for it."""
         appended = high_watermark - self.high_watermark
         self.high_watermark = high_watermark
-        self._unsaved_high_watermarks[self] = None
+        self.unsaved_high_watermarks[self] = None
         self._commits.release(high_watermark)
         if appended > 0 and self._waiters:
             # Where there are other replicas, one step may take in several appends.
@@ -413,117 +373,6 @@ class Partition:
             _tell(self._waiters, appended_bytes)
         if self._end_waiters:
             _tell(self._end_waiters, 0)  # followers hear of it with the next records
-
-    # --- followers
-
-    def followed(
-        self, broker_id: int, broker_epoch: int, *, end_offset: int, start_offset: int
-    ) -> None:
-        """Record a follower's fetch at `end_offset`. Raises RequestError if its epoch is stale."""
-        followers = self.followers
-        assert followers is not None, f"{broker_id} is no follower of {self.topic}-{self.index}"
-        is_news = followers.fetched(
-            broker_id,
-            broker_epoch,
-            end_offset=end_offset,
-            start_offset=start_offset,
-            leader_end=self.log.log_end_offset,
-            now_ms=self._isr_keeper.now_ms(),
-        )
-        self._ask(followers.expand(self.high_watermark))
-        if is_news:
-            self._settle()
-        self._note_low_watermark()
-
-    def check_followers(self) -> None:
-        """Ask the controller to add caught-up followers to the ISR, or remove lagging ones.
-
-        A caught-up follower does not report its offset again by itself.
-        """
-        followers = self.followers
-        if followers is not None and not self.offline:
-            self._ask(
-                followers.expand(self.high_watermark)
-                or followers.shrink(self.log.log_end_offset, self._isr_keeper.now_ms())
-            )
-            self._settle()
-            self._note_low_watermark()  # dead replicas no longer count
-
-    def _ask(self, change: IsrChange | None) -> None:
-        if change is not None:
-            self._isr_keeper.ask(self, change)
-
-    def isr_decided(
-        self, change: IsrChange, isr: list[int], leader_epoch: int, partition_epoch: int
-    ) -> None:
-        """Apply the ISR that the controller committed for `change`."""
-        if self.followers is not None:
-            before = self.followers.isr
-            self.followers.decided(change, isr, leader_epoch, partition_epoch)
-            self._note_isr(before)
-            self._settle()
-
-    def _note_isr(self, before: list[int]) -> None:
-        """Wake fetches after an ISR shrink, since followers must fetch again to rejoin."""
-        assert self.followers is not None
-        self._ask(self.followers.expand(self.high_watermark))
-        old, new = set(before), set(self.followers.isr)
-        if self.counts is not None:
-            self.counts.isr_shrinks += bool(old - new)
-            self.counts.isr_expands += bool(new - old)
-        if old - new:
-            _tell(self._end_waiters, None)
-
-    def isr_refused(self, change: IsrChange, code: ErrorCode) -> None:
-        """Handle the controller's rejection of `change`."""
-        if self.followers is not None:
-            self.followers.refused(change, code)
-
-    # --- following
-
-    def append_fetched(
-        self, records: memoryview, high_watermark: int, log_start_offset: int, now_ms: int
-    ) -> None:
-        """Append fetched records, and follow the leader's high watermark and log start offset.
-
-        Raises the same errors as `append_assigned`.
-        """
-        log = self.log
-        if records:
-            try:
-                info = append_assigned(
-                    log,
-                    records,
-                    leader_epoch=self.leader_epoch,
-                    now_ms=now_ms,
-                    origin=Origin.REPLICATION,
-                )
-            except DiskError as error:
-                self._note_failure(error)
-                raise
-            flush_messages = log.config.flush_messages
-            if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
-                self._begin_flush(info.first_offset)
-            elif info.rolled:
-                self._request_flush(self)
-        high_watermark = min(high_watermark, log.log_end_offset)
-        if high_watermark > self.high_watermark:
-            self._advance(high_watermark)
-            if log.loaded_producers is not None:
-                log.loaded_producers.on_high_watermark(high_watermark)
-        if log_start_offset > log.log_start_offset:
-            increment_log_start_offset(log, min(log_start_offset, self.high_watermark))
-            self.wake(0)
-
-    def truncated(self) -> None:
-        """Adjust the high watermark and the flushed offset after the log was truncated."""
-        if self.flushing is not None:
-            self.flushing.truncate(self.log.log_end_offset)
-        self.high_watermark = max(
-            min(self.high_watermark, self.log.log_end_offset), self.log.log_start_offset
-        )
-        self._unsaved_high_watermarks[self] = None
-        self.wake(None)
 
     # --- reading
 
@@ -584,6 +433,10 @@ class Partition:
         _tell(self._waiters, appended_bytes)
         _tell(self._end_waiters, appended_bytes)
 
+    def wake_followers(self) -> None:
+        """Make the waiting fetches of followers respond."""
+        _tell(self._end_waiters, None)
+
     def start_moved(self) -> None:
         """Notify waiters and the fetcher that retention has advanced the log start offset."""
         self.wake(0)
@@ -607,7 +460,7 @@ class Partition:
             self._store.release_descriptors()
         self._store.report_trouble(f"{self.topic}-{self.index} cannot be synced", error)
 
-    def _note_failure(self, error: DiskError) -> None:
+    def note_failure(self, error: DiskError) -> None:
         """Report a failed append, and go offline if the log has failed."""
         if self.log.is_offline:
             logger.error("%s-%d is offline: %s", self.topic, self.index, error)
@@ -632,9 +485,9 @@ class Partition:
         self.log = log
         if self.is_leader:
             log.assign_epoch(self.leader_epoch)
-        self._unsaved_high_watermarks[self] = None
+        self.unsaved_high_watermarks[self] = None
         if self.flushing:
-            self._request_flush(self)
+            self.request_flush(self)
 
     def remove(self) -> None:
         """Mark the replica as deleted and fail its waiters."""
@@ -646,9 +499,9 @@ class Partition:
         self._commits.close(why)
         if self.flushing is not None:
             self.flushing.fail_writes(why)
-        if self._deletions is not None:
-            self._deletions.close(why)
-            self._deletions = None
+        if self.deletions is not None:
+            self.deletions.close(why)
+            self.deletions = None
 
     def _release(self, why: ErrorCode) -> None:
         self._fail_waiting(why)

@@ -39,7 +39,7 @@ class IsrKeeper(ReplicaRules, Protocol):
     """Gives leaders the state of other brokers, and sends ISR changes to the controller."""
 
     def ask(self, partition: Partition, change: IsrChange) -> None:
-        """Submit a change. The response goes to the partition's `isr_decided` or `isr_refused`."""
+        """Submit a change. The response goes to `isr_decided` or `isr_refused` in `isr_upkeep`."""
         ...
 
 

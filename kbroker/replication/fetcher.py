@@ -17,6 +17,7 @@ import trio
 from kbroker.client.connection import Connection
 from kbroker.client.errors import ClientError, check, error_code
 from kbroker.complaints import Complaints
+from kbroker.partitions.following import append_fetched
 from kbroker.partitions.turns import TimedTurn
 from kbroker.storage.errors import DiskError, DiskFull, StorageError
 from kbroker.storage.formats import first_offset
@@ -409,7 +410,7 @@ class Fetcher:
                 await self._save_in_the_end()
                 if self._following.get(key) is not following:
                     return False  # others may write to it now
-        partition.append_fetched(records, data.high_watermark, data.log_start_offset, now_ms)
+        append_fetched(partition, records, data.high_watermark, data.log_start_offset, now_ms)
         return before != (partition.log_start_offset, partition.log_end_offset)
 
     async def _cut(self, key: Key, following: Following, data: PartitionData) -> bool:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.complaints import Complaints
+from kbroker.partitions.isr_upkeep import check_followers, isr_decided, isr_refused
 from kbroker.partitions.turns import Turn
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_partition import (
@@ -116,7 +117,7 @@ class IsrChanges:
         turn = Turn(LOOKED_AT_A_TURN)
         for partition in self._table:
             await turn.next()
-            partition.check_followers()
+            check_followers(partition)
 
     async def _tell(self) -> None:
         while True:
@@ -124,7 +125,7 @@ class IsrChanges:
                 await self._is_wanted.wait()
             refused, self._refused = self._refused, {}
             for partition in refused:
-                partition.check_followers()
+                check_followers(partition)
             self._is_wanted = trio.Event()
             while self._wanted:
                 some = dict(islice(self._wanted.items(), CHANGES_A_REQUEST_MAX))
@@ -160,10 +161,10 @@ class IsrChanges:
                 del self._wanted[partition]
             if code or answer is None:
                 self._refused[partition] = None
-                partition.isr_refused(change, ErrorCode(code))
+                isr_refused(partition, change, ErrorCode(code))
             else:
-                partition.isr_decided(
-                    change, answer.isr, answer.leader_epoch, answer.partition_epoch
+                isr_decided(
+                    partition, change, answer.isr, answer.leader_epoch, answer.partition_epoch
                 )
         return is_done
 

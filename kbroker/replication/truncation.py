@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.partitions.following import note_truncation
 from kbroker.storage.errors import DiskError, DiskFull
 from kbroker.storage.truncation import restart, truncation
 
@@ -67,7 +68,7 @@ class Cut:
                 self._partition.go_offline()
                 self.ended.set()
                 raise
-        self._partition.truncated()
+        note_truncation(self._partition)
         self.ended.set()
 
     async def finish(self, full: DiskFull, pause_s: float) -> None:

@@ -144,8 +144,8 @@ MUTANTS = [
     Mutant(
         "the high watermark is above what is flushed",
         "kbroker/partitions/partition.py",
-        "elif self.flushing is None:\n                self._advance(log.log_end_offset)",
-        "self._advance(log.log_end_offset)",
+        "elif self.flushing is None:\n                self.advance(log.log_end_offset)",
+        "self.advance(log.log_end_offset)",
     ),
     Mutant(
         "a fetch reads above the high watermark",
@@ -197,9 +197,10 @@ MUTANTS = [
         "            following.is_asked = True\n",
         "            if not following.is_asked:\n"
         "                from kbroker.storage.truncation import truncate_to\n"
+        "                from kbroker.partitions.following import note_truncation\n"
         "                partition = following.partition\n"
         "                truncate_to(partition.log, partition.high_watermark, 0)\n"
-        "                partition.truncated()\n"
+        "                note_truncation(partition)\n"
         "            following.is_asked = True\n",
         nodes=3,
     ),

@@ -14,6 +14,7 @@ from kbroker.coordinators.runtime.coordinator import Coordinator
 from kbroker.coordinators.runtime.internal_topics import internal_topic
 from kbroker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.errors import refusal
+from kbroker.partitions.deletion import delete_records
 from kbroker.partitions.turns import Turn
 from kbroker.storage.compression import Codec
 from kbroker.storage.errors import StorageError
@@ -143,7 +144,7 @@ class ShareCoordinator(Coordinator[StateShard]):
             return  # the snapshots that replace these records may yet be lost
         try:
             replica = self._table.leader(partition.topic, partition.index, partition.leader_epoch)
-            replica.delete_records(offset)
+            delete_records(replica, offset)
         except (RequestError, StorageError) as error:
             log.warning("%s cannot be pruned: %s", partition, error)
 

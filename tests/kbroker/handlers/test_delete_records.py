@@ -9,6 +9,7 @@ import pytest
 import trio
 
 from kbroker.handlers import delete_records, list_offsets
+from kbroker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.storage.errors import OffsetOutOfRange
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.origin import Origin
@@ -197,7 +198,7 @@ def replicated(path: DataPath) -> Partition:
 
 
 def follow(partition: Partition, follower: int, start_offset: int) -> None:
-    partition.followed(follower, 1, end_offset=4, start_offset=start_offset)
+    note_follower_fetch(partition, follower, 1, end_offset=4, start_offset=start_offset)
 
 
 class Asked:

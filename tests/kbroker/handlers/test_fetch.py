@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.partitions.deletion import delete_records
 from kbroker.partitions.fetch_sessions import FetchContext
 from kbroker.partitions.fetch_sessions import FetchPartition as Wanted
 from kbroker.storage.batch import ControlType, control_key, end_transaction_value
@@ -345,7 +346,7 @@ def test_a_session_hears_of_a_log_that_starts_later(path: DataPath) -> None:
     fill(partition, 5)
     session = send(path, request(wanted(5), session=(0, 0))).session_id
     assert send(path, request(session=(session, 1))).responses == []
-    partition.delete_records(3)
+    delete_records(partition, 3)
     answer = only(send(path, request(session=(session, 2))))
     assert (answer.log_start_offset, answer.high_watermark) == (3, 5)
     assert send(path, request(session=(session, 3))).responses == []

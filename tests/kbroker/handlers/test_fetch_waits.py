@@ -10,6 +10,7 @@ import trio
 import trio.testing
 
 from kbroker.handlers import fetch
+from kbroker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.storage.flush import flush
 from kbroker.storage.log_config import LogConfig
 from kbroker.wire.errors import ErrorCode
@@ -161,7 +162,7 @@ async def test_a_long_poll_counts_all_that_followers_make_readable(
 
     async def follow_later() -> None:
         await trio.sleep(1)
-        partition.followed(2, -1, end_offset=3, start_offset=0)
+        note_follower_fetch(partition, 2, -1, end_offset=3, start_offset=0)
 
     started = trio.current_time()
     async with trio.open_nursery() as nursery:

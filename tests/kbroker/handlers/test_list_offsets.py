@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.handlers import list_offsets, offset_for_leader_epoch
+from kbroker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec
 from kbroker.storage.log_config import LogConfig
@@ -141,7 +142,7 @@ def test_a_new_leader_tells_consumers_no_end_before_it_knows_what_is_committed(
     partition = path.add("u", replicas=replicas)
 
     def follow(end_offset: int) -> None:
-        partition.followed(2, -1, end_offset=end_offset, start_offset=0)
+        note_follower_fetch(partition, 2, -1, end_offset=end_offset, start_offset=0)
 
     def told(timestamp: int, replica_id: int = -1) -> tuple[int, int]:
         wanted = ListOffsetsPartition(timestamp=timestamp)

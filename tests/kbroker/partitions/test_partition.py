@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.partitions.deletion import delete_records
+from kbroker.partitions.following import append_fetched, note_truncation
 from kbroker.partitions.partition import Partition
 from kbroker.storage import names
 from kbroker.storage.errors import OutOfDescriptors
@@ -59,9 +61,9 @@ async def test_transactions_that_nobody_reads_do_not_gather() -> None:
     await other.add_topic(1)
     follower = other.partition
     follower.apply(partition_state(NODE_ID + 1, leader_epoch=follower.leader_epoch + 1))
-    follower.append_fetched(memoryview(content.read()), 1, 0, NOW_MS)
+    append_fetched(follower, memoryview(content.read()), 1, 0, NOW_MS)
     assert follower.log.producers.first_unstable_offset == 0
-    follower.append_fetched(memoryview(b""), 2, 0, NOW_MS)
+    append_fetched(follower, memoryview(b""), 2, 0, NOW_MS)
     assert follower.log.producers.first_unstable_offset is None
 
 
@@ -73,8 +75,8 @@ async def test_a_flush_from_before_a_truncation_commits_nothing_after_it() -> No
     slow = begin_flush(log)
     partition.apply(partition_state(NODE_ID + 1, (NODE_ID, NODE_ID + 1), leader_epoch=8))
     truncate_to(log, 2, NOW_MS)
-    partition.truncated()
-    partition.append_fetched(memoryview(assigned((2, 1, 8))), 0, 0, NOW_MS)
+    note_truncation(partition)
+    append_fetched(partition, memoryview(assigned((2, 1, 8))), 0, 0, NOW_MS)
     slow.run()
     finish_flush(log, slow)
     partition.flushed(slow.end_offset)
@@ -137,7 +139,7 @@ async def test_a_follower_takes_the_descriptor_that_another_log_gives_back(
     follower.log.segments.active.release()
     rig.disk.fail_next(operation, errno.EMFILE, file)
     fetched = batch_of(producer_id=7, sequence=0, is_transactional=True), abort_of(7, base_offset=1)
-    follower.append_fetched(memoryview(b"".join(fetched)), 1, 0, NOW_MS)
+    append_fetched(follower, memoryview(b"".join(fetched)), 1, 0, NOW_MS)
     assert follower.log_end_offset == 2
     assert len(follower.log.segments.active.txn_index.records()) == 1
     assert not other.log.segments.active.is_open
@@ -180,7 +182,7 @@ async def test_records_are_deleted_once_there_is_a_descriptor_for_it() -> None:
     log.loaded_producers = None
     rig.disk.fail_next("open", errno.EMFILE, "/t-0/")
     with pytest.raises(OutOfDescriptors):
-        rig.partition.delete_records(1)
+        delete_records(rig.partition, 1)
     assert (rig.partition.offline, log.log_start_offset) == (False, 0)
-    assert rig.partition.delete_records(1).watermark == 1
+    assert delete_records(rig.partition, 1).watermark == 1
     assert log.log_start_offset == 1

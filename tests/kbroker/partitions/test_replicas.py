@@ -25,6 +25,8 @@ from kbroker.controller.image import MetadataImage
 from kbroker.controller.state.alter_partition import decide_alter_partition
 from kbroker.controller.state.elect_leaders import decide_elect_leaders
 from kbroker.handlers import fetch
+from kbroker.partitions.following import append_fetched, note_truncation
+from kbroker.partitions.isr_upkeep import check_followers, isr_decided, isr_refused
 from kbroker.partitions.partition import Partition
 from kbroker.replication.fetcher import position
 from kbroker.replication.isr_changes import FINAL, isr_request
@@ -267,11 +269,11 @@ class Replicas(RuleBasedStateMachine):
         else:
             found = answer.records
             content = memoryview(b"" if not found else found.read())  # type: ignore[attr-defined]
-            partition.append_fetched(content, answer.high_watermark, 0, NOW_MS)
+            append_fetched(partition, content, answer.high_watermark, 0, NOW_MS)
             return
         self.seen_in_all["truncated"] += 1
         truncate_to(log, offset, NOW_MS)
-        partition.truncated()
+        note_truncation(partition)
 
     @rule(node_id=NODES)
     def follow(self, node_id: int) -> None:
@@ -310,10 +312,10 @@ class Replicas(RuleBasedStateMachine):
             return
         node.change = None
         if answer.error_code:
-            partition.isr_refused(change, ErrorCode(answer.error_code))
+            isr_refused(partition, change, ErrorCode(answer.error_code))
         else:
             self.seen_in_all[f"ISR of {len(answer.isr)}"] += 1
-            partition.isr_decided(change, answer.isr, answer.leader_epoch, answer.partition_epoch)
+            isr_decided(partition, change, answer.isr, answer.leader_epoch, answer.partition_epoch)
 
     @rule(seconds=st.integers(1, 40))
     def wait(self, seconds: int) -> None:
@@ -321,7 +323,7 @@ class Replicas(RuleBasedStateMachine):
         for node in self.nodes.values():
             if node.leads:
                 assert node.partition is not None
-                node.partition.check_followers()
+                check_followers(node.partition)
 
     @rule(node_id=NODES)
     def fence(self, node_id: int) -> None:

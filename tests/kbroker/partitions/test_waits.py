@@ -8,6 +8,9 @@ import pytest
 import trio
 
 from kbroker.partitions.commit_queue import CommitQueue, Wait
+from kbroker.partitions.deletion import delete_records
+from kbroker.partitions.following import append_fetched
+from kbroker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.partitions.partition import ACKS_LEADER
 from kbroker.storage.builder import build_marker
 from kbroker.storage.errors import InvalidRecord
@@ -29,7 +32,7 @@ WRITES = {
     "marker": lambda to: to.append_marker(
         build_marker(7, 0, is_commit=True, coordinator_epoch=0, timestamp=NOW_MS), NOW_MS, 1
     ),
-    "deletion": lambda to: to.delete_records(1),
+    "deletion": lambda to: delete_records(to, 1),
 }
 each_write = pytest.mark.parametrize("write", WRITES.values(), ids=WRITES.keys())
 
@@ -43,7 +46,7 @@ def catch_up(partition):
     end = partition.log_end_offset
     flush(partition.log)
     partition.flushed(end)
-    partition.followed(2, 1, end_offset=end, start_offset=partition.log_start_offset)
+    note_follower_fetch(partition, 2, 1, end_offset=end, start_offset=partition.log_start_offset)
     assert partition.high_watermark == end
 
 
@@ -51,7 +54,7 @@ def catch_up(partition):
 async def partition():
     """Return a leader with one committed record."""
     rig = await new_topic_logs({"flush.messages": "1"})
-    rig.partition._isr_keeper.epochs = {2: 1}
+    rig.partition.isr_keeper.epochs = {2: 1}
     elect(rig.partition, 1, EPOCH)
     rig.append(1)
     catch_up(rig.partition)
@@ -92,7 +95,7 @@ async def test_a_completed_write_stays_completed_after_an_election(partition, wr
 async def test_the_high_watermark_of_a_follower_commits_no_earlier_write(partition):
     wait = partition.append_local(batch(b"x"), NOW_MS)
     elect(partition, 2, EPOCH + 1)
-    partition.append_fetched(memoryview(b""), 2, 0, NOW_MS)
+    append_fetched(partition, memoryview(b""), 2, 0, NOW_MS)
     assert partition.high_watermark > wait.last_offset
     assert (wait.has_succeeded, wait.outcome) == (False, LOST)
 
@@ -112,6 +115,6 @@ async def test_a_follower_refuses_batches_from_after_the_epoch_of_its_fetch(part
     """A deposed leader sends them if it truncates and refills its log under a pending response."""
     elect(partition, 2, EPOCH + 1)
     with pytest.raises(InvalidRecord, match="was fetched in epoch"):
-        partition.append_fetched(assigned((1, 1, EPOCH + 2)), 1, 0, NOW_MS)
-    partition.append_fetched(assigned((1, 1, EPOCH + 1)), 1, 0, NOW_MS)
+        append_fetched(partition, assigned((1, 1, EPOCH + 2)), 1, 0, NOW_MS)
+    append_fetched(partition, assigned((1, 1, EPOCH + 1)), 1, 0, NOW_MS)
     assert partition.log_end_offset == 2

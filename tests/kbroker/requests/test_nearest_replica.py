@@ -8,6 +8,7 @@ import pytest
 
 from kbroker.config import BrokerConfig
 from kbroker.config.broker import RACK_AWARE_SELECTOR
+from kbroker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.storage.origin import Origin
 from tests.kbroker.broker_parts import NOW_MS
 from tests.kbroker.handlers.data_path import DataPath, batch, partition_state
@@ -38,7 +39,7 @@ def path(tmp_path: Path) -> DataPath:
 def follow(path: DataPath, follower: int, end_offset: int = 4, start_offset: int = 0) -> None:
     partition = path.table.get("t", 0)
     assert partition is not None
-    partition.followed(follower, 1, end_offset=end_offset, start_offset=start_offset)
+    note_follower_fetch(partition, follower, 1, end_offset=end_offset, start_offset=start_offset)
 
 
 def sent_to(path: DataPath, rack: str, offset: int = 0, version: int = LATEST) -> int:

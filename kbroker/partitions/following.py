@@ -1,0 +1,65 @@
+"""Applies what a follower learns from its leader: records, offsets and truncations."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.storage.assigned_batches import append_assigned
+from kbroker.storage.batch import INT64_MAX
+from kbroker.storage.errors import DiskError
+from kbroker.storage.origin import Origin
+from kbroker.storage.truncation import increment_log_start_offset
+
+if TYPE_CHECKING:
+    from .partition import Partition
+
+
+def append_fetched(
+    partition: Partition,
+    records: memoryview,
+    high_watermark: int,
+    log_start_offset: int,
+    now_ms: int,
+) -> None:
+    """Append fetched records, and follow the leader's high watermark and log start offset.
+
+    Raises the same errors as `append_assigned`.
+    """
+    log = partition.log
+    if records:
+        try:
+            info = append_assigned(
+                log,
+                records,
+                leader_epoch=partition.leader_epoch,
+                now_ms=now_ms,
+                origin=Origin.REPLICATION,
+            )
+        except DiskError as error:
+            partition.note_failure(error)
+            raise
+        flush_messages = log.config.flush_messages
+        if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
+            partition.begin_flush(info.first_offset)
+        elif info.rolled:
+            partition.request_flush(partition)
+    high_watermark = min(high_watermark, log.log_end_offset)
+    if high_watermark > partition.high_watermark:
+        partition.advance(high_watermark)
+        if log.loaded_producers is not None:
+            log.loaded_producers.on_high_watermark(high_watermark)
+    if log_start_offset > log.log_start_offset:
+        increment_log_start_offset(log, min(log_start_offset, partition.high_watermark))
+        partition.wake(0)
+
+
+def note_truncation(partition: Partition) -> None:
+    """Adjust the high watermark and the flushed offset after the log was truncated."""
+    if partition.flushing is not None:
+        partition.flushing.truncate(partition.log.log_end_offset)
+    log = partition.log
+    partition.high_watermark = max(
+        min(partition.high_watermark, log.log_end_offset), log.log_start_offset
+    )
+    partition.unsaved_high_watermarks[partition] = None
+    partition.wake(None)

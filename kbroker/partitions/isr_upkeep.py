@@ -1,0 +1,89 @@
+"""Keeps a leader's ISR and high watermark in step with its followers.
+
+`Followers` decides which change is due. These functions send it to the controller and apply
+the result.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from .deletion import note_low_watermark
+
+if TYPE_CHECKING:
+    from kbroker.wire.errors import ErrorCode
+
+    from .followers import IsrChange
+    from .partition import Partition
+
+
+def note_follower_fetch(
+    partition: Partition, broker_id: int, broker_epoch: int, *, end_offset: int, start_offset: int
+) -> None:
+    """Record a follower's fetch at `end_offset`. Raises RequestError if its epoch is stale."""
+    followers = partition.followers
+    assert followers is not None, (
+        f"{broker_id} is no follower of {partition.topic}-{partition.index}"
+    )
+    is_news = followers.fetched(
+        broker_id,
+        broker_epoch,
+        end_offset=end_offset,
+        start_offset=start_offset,
+        leader_end=partition.log.log_end_offset,
+        now_ms=partition.isr_keeper.now_ms(),
+    )
+    _ask(partition, followers.expand(partition.high_watermark))
+    if is_news:
+        partition.settle()
+    note_low_watermark(partition)
+
+
+def check_followers(partition: Partition) -> None:
+    """Ask the controller to add caught-up followers to the ISR, or remove lagging ones.
+
+    A caught-up follower does not report its offset again by itself.
+    """
+    followers = partition.followers
+    if followers is not None and not partition.offline:
+        _ask(
+            partition,
+            followers.expand(partition.high_watermark)
+            or followers.shrink(partition.log.log_end_offset, partition.isr_keeper.now_ms()),
+        )
+        partition.settle()
+        note_low_watermark(partition)  # dead replicas no longer count
+
+
+def _ask(partition: Partition, change: IsrChange | None) -> None:
+    if change is not None:
+        partition.isr_keeper.ask(partition, change)
+
+
+def isr_decided(
+    partition: Partition, change: IsrChange, isr: list[int], leader_epoch: int, partition_epoch: int
+) -> None:
+    """Apply the ISR that the controller committed for `change`."""
+    if partition.followers is not None:
+        before = partition.followers.isr
+        partition.followers.decided(change, isr, leader_epoch, partition_epoch)
+        note_isr(partition, before)
+        partition.settle()
+
+
+def note_isr(partition: Partition, before: list[int]) -> None:
+    """Wake fetches after an ISR shrink, since followers must fetch again to rejoin."""
+    assert partition.followers is not None
+    _ask(partition, partition.followers.expand(partition.high_watermark))
+    old, new = set(before), set(partition.followers.isr)
+    if partition.counts is not None:
+        partition.counts.isr_shrinks += bool(old - new)
+        partition.counts.isr_expands += bool(new - old)
+    if old - new:
+        partition.wake_followers()
+
+
+def isr_refused(partition: Partition, change: IsrChange, code: ErrorCode) -> None:
+    """Handle the controller's rejection of `change`."""
+    if partition.followers is not None:
+        partition.followers.refused(change, code)
