@@ -36,8 +36,8 @@ def delete_records(partition: Partition, offset: int) -> Wait:
         partition.note_failure(error)
         raise
     if has_moved:
+        partition.wake_consumers(0)
         partition.wake_followers()  # the caller waits for them
-        partition.wake(0)
     if partition.deletions is None:
         partition.deletions = CommitQueue(low_watermark(partition))
     wait = Wait(partition.deletions, offset - 1)

@@ -63,3 +63,9 @@ def note_truncation(partition: Partition) -> None:
     )
     partition.unsaved_high_watermarks[partition] = None
     partition.wake(None)
+
+
+async def wait_flushed(partition: Partition) -> None:
+    """Wait until the log is flushed as far as `flush.messages` demands."""
+    while partition.flushing is not None and not partition.offline and not partition.removed:
+        await partition.flushing.ended.wait()

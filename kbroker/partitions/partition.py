@@ -313,7 +313,7 @@ class Partition:
         self.log.producers.on_high_watermark(self.high_watermark)
         if self.followers is None:
             # A read_committed consumer may have gained more than this batch.
-            _tell(self._waiters, UNCOUNTED_BYTES)
+            self.wake_consumers(UNCOUNTED_BYTES)
         return wait or Wait(self._commits, info.last_offset)
 
     def begin_verification(
@@ -344,11 +344,6 @@ class Partition:
         if self.is_leader:
             self.settle()
             self.wake(UNCOUNTED_BYTES)  # may cover several appends
-
-    async def wait_flushed(self) -> None:
-        """Wait until the log is flushed as far as `flush.messages` demands."""
-        while self.flushing is not None and not self.offline and not self.removed:
-            await self.flushing.ended.wait()
 
     def settle(self) -> None:
         """Advance the leader's high watermark as far as allowed."""
@@ -432,6 +427,10 @@ class Partition:
         """Wake waiting fetches. None makes them respond, and 0 only signals a new log start."""
         _tell(self._waiters, appended_bytes)
         _tell(self._end_waiters, appended_bytes)
+
+    def wake_consumers(self, appended_bytes: int) -> None:
+        """Tell the waiting fetches of consumers how many bytes they have gained."""
+        _tell(self._waiters, appended_bytes)
 
     def wake_followers(self) -> None:
         """Make the waiting fetches of followers respond."""

@@ -17,7 +17,7 @@ import trio
 from kbroker.client.connection import Connection
 from kbroker.client.errors import ClientError, check, error_code
 from kbroker.complaints import Complaints
-from kbroker.partitions.following import append_fetched
+from kbroker.partitions.following import append_fetched, wait_flushed
 from kbroker.partitions.turns import TimedTurn
 from kbroker.storage.errors import DiskError, DiskFull, StorageError
 from kbroker.storage.formats import first_offset
@@ -342,7 +342,7 @@ class Fetcher:
             return
         with trio.move_on_after(FLUSHED_WITHIN_S):
             for following in flushing.values():
-                await following.partition.wait_flushed()
+                await wait_flushed(following.partition)
         for key, following in flushing.items():
             if following.partition.flushing and self._following.get(key) is following:
                 # A slow disk must not delay other partitions.
