@@ -26,7 +26,7 @@ SOURCES = (
 )
 # The first test fails if the command line has a command that these do not run.
 EVERY_COMMAND = (
-    "tests/kbroker/cli/test_standard_streams.py::test_every_command_works",
+    "tests/kbroker/cli/test_standard_streams.py::test_every_command_exits_with_the_expected_status_and_no_traceback",
     "tests/kbroker/cli/test_standard_streams.py::test_every_control_command_works",
 )
 SYSTEM_TESTS = ("tests/kbroker/server", "tests/storage/test_disk.py")

@@ -1,4 +1,4 @@
-"""A broker in another thread, and the commands run as a person would."""
+"""Fixtures that start a broker and run commands in this process."""
 
 from __future__ import annotations
 
@@ -37,12 +37,12 @@ class Terminal:
         monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", bootstrap)
 
     def run(self, *words: str, typed: str | bytes = "", status: int = 0) -> str:
-        """Standard output, or standard error where the status is not 0."""
+        """Run a command and return its stdout, or its stderr if `status` is not 0."""
         captured = self._run(words, typed, status)
         return captured[1] if status else captured[0]
 
     def run_json(self, *words: str) -> Any:
-        """What `--json` prints."""
+        """Run a command with `--json` and return the parsed output."""
         return json.loads(self._run((*words, "--json"), "", 0)[0])
 
     def _run(self, words: tuple[str, ...], typed: str | bytes, status: int) -> tuple[str, str]:
@@ -65,6 +65,6 @@ def terminal(
 
 @pytest.fixture
 def shell(capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Terminal:
-    """No broker is there."""
+    """Return a Terminal whose bootstrap address has no broker."""
     capfd.readouterr()
     return Terminal(capfd, monkeypatch, "127.0.0.1:1")

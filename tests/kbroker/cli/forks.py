@@ -1,8 +1,8 @@
-"""Runs command lines, each in a process of its own with the standard streams that it is to have.
+"""Runs command lines, each in its own process with the given standard streams.
 
-Reads cases from standard input and prints the statuses. The processes are forked from this one,
-which has the commands imported, and end without being taken apart: hundreds of them take seconds.
-What the interpreter does with the streams at its start and its end is done again in each.
+Reads cases from standard input and prints the exit statuses. The processes are forked from this
+one, which has imported the commands, and skip interpreter teardown, so hundreds take only seconds.
+Each one repeats the interpreter's handling of the streams at startup and exit.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from typing import NoReturn, TypedDict
 
 from kbroker.cli import COMMANDS, main
 
-CLOSED, FULL, UNREAD = "closed", "full", "unread"  # else the name of a file
+CLOSED, FULL, UNREAD = "closed", "full", "unread"  # any other value is a file name
 NAMES = ("stdin", "stdout", "stderr")
-UNFLUSHED = 120  # what the interpreter ends with
+UNFLUSHED = 120  # the interpreter's exit status if it cannot flush a stream
 AT_ONCE = 4
 TIMEOUT_S = 60
 
@@ -31,13 +31,13 @@ class Case(TypedDict):
 
 
 def redirect(number: int, how: str) -> None:
-    """As a shell would: `>&-`, `>/dev/full`, `| true`, `>FILE`."""
+    """Redirect a stream as a shell does for `>&-`, `>/dev/full`, `| true` or `>FILE`."""
     if how == CLOSED:
         os.close(number)
         return
     if how == UNREAD:
         ends = os.pipe()
-        # Of standard input it is the other end that nobody has: it is empty.
+        # For standard input, the write end is the closed one, so the input is empty.
         os.dup2(ends[0 if number == 0 else 1], number)
         for end in ends:
             os.close(end)
@@ -50,7 +50,7 @@ def redirect(number: int, how: str) -> None:
 
 
 def become(case: Case) -> NoReturn:
-    """The rest of this process is the command."""
+    """Run the command in this process and exit with its status."""
     for number, how in enumerate(case["streams"]):
         redirect(number, how)
         if how == CLOSED:
@@ -72,7 +72,10 @@ def become(case: Case) -> NoReturn:
 
 
 def fork_each(cases: list[Case]) -> Case | None:
-    """None in this process, which prints the statuses; its case in each other one."""
+    """Fork a child for each case and return the case in it.
+
+    The parent prints the exit statuses and returns None.
+    """
     running: dict[int, int] = {}
     statuses: dict[int, int] = {}
     for index, case in enumerate(cases):
@@ -96,7 +99,7 @@ def reap(running: dict[int, int], statuses: dict[int, int]) -> None:
 if __name__ == "__main__":
     for name in COMMANDS:
         import_module(f"kbroker.commands.{name.replace('-', '_')}")
-    for name in ("compile_decoder", "compile_encoder"):  # else the first message imports them
+    for name in ("compile_decoder", "compile_encoder"):  # otherwise the first message imports them
         import_module(f"kbroker.wire.{name}")
     gc.freeze()
     mine = fork_each(json.load(sys.stdin))

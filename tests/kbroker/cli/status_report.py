@@ -8,7 +8,7 @@ from kbroker.commands.shared.output import table_lines
 
 
 async def status(client: Cluster) -> tuple[dict[str, Any], str]:
-    """As programs and as people see it."""
+    """Return the status report as JSON data and as text."""
     report = await look(client)
     lines: list[str] = []
     for section in report.sections:

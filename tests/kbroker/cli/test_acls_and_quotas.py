@@ -54,5 +54,5 @@ def test_quotas_are_set_listed_and_removed(terminal):
         ("quotas remove --default-ip producer_byte_rate", "Use connection_creation_rate"),
     ],
 )
-def test_mistakes_are_explained(terminal, line, message):
+def test_invalid_acls_and_quotas_arguments_are_explained(terminal, line, message):
     assert message in terminal.run(*line.split(), status=1)

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from .conftest import Terminal
 
 
-def test_topics(terminal: Terminal) -> None:
+def test_topics_are_created_described_altered_and_deleted(terminal: Terminal) -> None:
     assert "orders" in terminal.run("topics", "list")
     out = terminal.run("topics", "create", "new", "--partitions", "2", "--config", "retention.ms=5")
     assert out == "Created new: 2 partitions, 1 replica each.\n"
@@ -49,7 +49,7 @@ def test_topics(terminal: Terminal) -> None:
     assert terminal.run("topics", "delete", "new", "--if-exists") == "There is no topic 'new'.\n"
 
 
-async def test_two_who_create_or_delete_a_topic_at_once(
+async def test_concurrent_topic_creates_and_deletes_succeed_with_the_if_exists_options(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     tasks: list[Callable[[Cluster], Awaitable[None]]] = []
@@ -66,13 +66,15 @@ async def test_two_who_create_or_delete_a_topic_at_once(
             assert len(capsys.readouterr().out.splitlines()) == 2
 
 
-def test_a_topic_that_is_only_tried(terminal: Terminal) -> None:
+def test_topics_create_with_validate_only_creates_nothing(terminal: Terminal) -> None:
     out = terminal.run("topics", "create", "tried:2", "--validate-only")
     assert out == "Can create tried: 2 partitions, 1 replica each.\n"
     assert "tried" not in terminal.run("topics", "list")
 
 
-def test_several_topics_of_which_some_cannot_be(terminal: Terminal) -> None:
+def test_an_invalid_topic_name_does_not_prevent_creating_the_other_topics(
+    terminal: Terminal,
+) -> None:
     error = terminal.run("topics", "create", "good:1:retention.ms=7", "bad name", status=1)
     assert error.count("\n") == 1
     assert "'bad name' could not be created" in error
@@ -80,7 +82,7 @@ def test_several_topics_of_which_some_cannot_be(terminal: Terminal) -> None:
     assert good["configs"] == {"retention.ms": "7"}
 
 
-def test_topics_as_json(terminal: Terminal) -> None:
+def test_topics_list_and_describe_print_json(terminal: Terminal) -> None:
     terminal.run("topics", "create", "shaped:2")
     (listed,) = terminal.run_json("topics", "list", "shap*")
     assert len(listed.pop("topic_id")) == 22
@@ -105,7 +107,7 @@ def test_topics_as_json(terminal: Terminal) -> None:
     }
 
 
-def test_topics_are_filtered(terminal: Terminal) -> None:
+def test_topics_describe_filters_by_overrides_and_replication_state(terminal: Terminal) -> None:
     names = [topic["name"] for topic in terminal.run_json("topics", "describe", "--overrides")]
     assert "orders" in names
     for option in ("--under-replicated", "--under-min-isr", "--unavailable"):
@@ -120,7 +122,9 @@ def test_topics_are_filtered(terminal: Terminal) -> None:
     assert terminal.run("topics", "list", "no*") == "There are no topics.\n"
 
 
-def test_offsets_and_records_that_go(terminal: Terminal, tmp_path: Path) -> None:
+def test_delete_records_advances_the_start_offset_that_topics_offsets_shows(
+    terminal: Terminal, tmp_path: Path
+) -> None:
     terminal.run("topics", "create", "aged:2")
     for minutes in ("30m", "20m", "10m"):
         words = ("--partition", "0", "--timestamp", minutes)
@@ -164,7 +168,9 @@ def test_offsets_and_records_that_go(terminal: Terminal, tmp_path: Path) -> None
     )
 
 
-def test_a_group_that_takes_no_offsets_costs_the_others_nothing(terminal: Terminal) -> None:
+def test_a_failed_offset_reset_for_one_group_does_not_affect_the_other_groups(
+    terminal: Terminal,
+) -> None:
     reset = ("groups", "reset-offsets", "x" * 40_000, "beside", "--topic", "orders")
     error = terminal.run(*reset, "--to-earliest", "--execute", status=1)
     assert "request cannot be encoded" in error
@@ -173,7 +179,7 @@ def test_a_group_that_takes_no_offsets_costs_the_others_nothing(terminal: Termin
     assert [p["committed_offset"] for p in group["partitions"]] == [0, 0, 0]
 
 
-def test_configs_of_a_topic(terminal: Terminal) -> None:
+def test_topic_configs_are_set_appended_to_subtracted_from_and_unset(terminal: Terminal) -> None:
     terminal.run("topics", "create", "configured:1")
     of = ("--topic", "configured")
     assert "No values differ from the defaults" in terminal.run("configs", "describe", *of)
@@ -203,7 +209,7 @@ def test_configs_of_a_topic(terminal: Terminal) -> None:
     assert "There is no topic 'x'." in terminal.run("configs", "describe", "--topic", "x", status=1)
 
 
-def test_configs_of_all_kinds(terminal: Terminal) -> None:
+def test_broker_group_and_client_metrics_configs_are_set_and_unset(terminal: Terminal) -> None:
     for of, setting in (
         (("--broker-defaults",), "log.retention.ms=86400000"),
         (("--broker", "1"), "log.segment.bytes=1048577"),
@@ -229,7 +235,9 @@ def committed(terminal: Terminal, group: str) -> dict[tuple[str, int], int]:
     return {(p["topic"], p["partition"]): p["committed_offset"] for p in found["partitions"]}
 
 
-def test_offsets_are_reset_in_every_way(terminal: Terminal, tmp_path: Path) -> None:
+def test_reset_offsets_supports_every_reset_strategy_and_csv_files(
+    terminal: Terminal, tmp_path: Path
+) -> None:
     terminal.run("topics", "create", "reset:2")
     for minutes in ("40m", "30m", "20m", "10m"):
         for partition in ("0", "1"):
@@ -315,7 +323,7 @@ def test_groups_and_their_offsets_are_deleted(terminal: Terminal) -> None:
     assert "There is no group 'doomed'." in terminal.run("groups", "delete", "doomed", status=1)
 
 
-def test_groups_are_listed_and_summed_up(terminal: Terminal) -> None:
+def test_groups_are_listed_by_state_and_type_and_summarized(terminal: Terminal) -> None:
     reset = ("groups", "reset-offsets", "listed", "--topic", "orders", "--to-latest", "--execute")
     terminal.run(*reset)
     listed = terminal.run_json("groups", "list", "--state", "empty", "--type", "classic")
@@ -327,7 +335,9 @@ def test_groups_are_listed_and_summed_up(terminal: Terminal) -> None:
     assert "listed" in [group["group"] for group in everything]
 
 
-def test_log_directories(terminal: Terminal, served: Kafka) -> None:
+def test_the_log_dirs_command_shows_directories_and_replica_sizes(
+    terminal: Terminal, served: Kafka
+) -> None:
     terminal.run("topics", "create", "stored:2")
     terminal.run("produce", "stored", "--partition", "1", typed="x" * 1000 + "\n")
     (directory,) = terminal.run_json("log-dirs", "describe", "stored")
@@ -342,7 +352,9 @@ def test_log_directories(terminal: Terminal, served: Kafka) -> None:
     assert "There is no broker 7." in terminal.run("log-dirs", "list", "--broker", "7", status=1)
 
 
-def test_the_cluster(terminal: Terminal) -> None:
+def test_the_cluster_commands_report_status_quorum_features_and_api_versions(
+    terminal: Terminal,
+) -> None:
     status = terminal.run_json("cluster", "status")
     (node,) = status["brokers"]
     assert (node["id"], node["fenced"], status["controller"]) == (1, False, 1)
@@ -368,7 +380,9 @@ def test_the_cluster(terminal: Terminal) -> None:
     )
 
 
-def test_levels_of_features(terminal: Terminal, empty: Kafka) -> None:
+def test_a_feature_is_disabled_and_upgraded_from_the_command_line(
+    terminal: Terminal, empty: Kafka
+) -> None:
     at = ("--bootstrap", empty.bootstrap)
     name = "group.version"
 
@@ -390,7 +404,9 @@ def test_levels_of_features(terminal: Terminal, empty: Kafka) -> None:
     assert "INVALID_UPDATE_VERSION" in error
 
 
-def test_metadata_version_goes_by_releases_and_names(terminal: Terminal, empty: Kafka) -> None:
+def test_metadata_version_is_accepted_as_a_level_a_release_or_a_level_name(
+    terminal: Terminal, empty: Kafka
+) -> None:
     at = ("--bootstrap", empty.bootstrap)
     change = ("cluster", "features")
     for text in ("33", "4.4", "4.4.0", "4.4-IV2"):
@@ -413,7 +429,9 @@ def test_metadata_version_goes_by_releases_and_names(terminal: Terminal, empty: 
     }
 
 
-def test_a_release_has_levels_of_all_features(terminal: Terminal, empty: Kafka) -> None:
+def test_an_upgrade_with_release_version_covers_all_features(
+    terminal: Terminal, empty: Kafka
+) -> None:
     at = ("--bootstrap", empty.bootstrap)
     change = ("cluster", "features")
     could = terminal.run(*change, "upgrade", "--release-version", "4.4", "--dry-run", *at)
@@ -452,7 +470,9 @@ def test_a_release_has_levels_of_all_features(terminal: Terminal, empty: Kafka) 
         ),
     ],
 )
-def test_what_is_no_level(terminal: Terminal, words: tuple[str, ...], sentence: str) -> None:
+def test_an_invalid_feature_level_argument_is_explained(
+    terminal: Terminal, words: tuple[str, ...], sentence: str
+) -> None:
     assert sentence in terminal.run("cluster", "features", *words, status=1)
 
 
@@ -462,7 +482,9 @@ def empty() -> Iterator[Kafka]:
         yield kafka
 
 
-def test_an_empty_cluster(terminal: Terminal, empty: Kafka) -> None:
+def test_commands_on_an_empty_cluster_say_that_there_is_nothing_to_show(
+    terminal: Terminal, empty: Kafka
+) -> None:
     at = ("--bootstrap", empty.bootstrap)
     assert terminal.run("topics", "list", *at) == "There are no topics.\n"
     assert terminal.run("topics", "describe", *at) == "There are no topics.\n"

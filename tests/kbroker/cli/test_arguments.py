@@ -1,4 +1,4 @@
-"""The forms of arguments, and the one sentence of each mistake."""
+"""Parsing of command-line arguments, and the error message for each invalid one."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from kbroker.commands.shared.arguments import PartitionsArgument, parse_partitio
 from kbroker.commands.shared.times import parse_duration_ms, parse_time_ms, time_text
 from kbroker.local.inputs import TopicArgument, UserError, address_text, parse_address, parse_topic
 
-DIGITS = "9" * 5000  # more than int() takes
+DIGITS = "9" * 5000  # more digits than int() accepts
 
 
 @pytest.mark.parametrize(
@@ -28,7 +28,9 @@ DIGITS = "9" * 5000  # more than int() takes
         ),
     ],
 )
-def test_topics(text: str, expected: TopicArgument) -> None:
+def test_a_topic_argument_is_parsed_into_name_partition_count_and_configs(
+    text: str, expected: TopicArgument
+) -> None:
     assert parse_topic(text) == expected
 
 
@@ -45,7 +47,7 @@ def test_topics(text: str, expected: TopicArgument) -> None:
         ("a:1:=x", "'=x' is not of the form KEY=VALUE"),
     ],
 )
-def test_topics_that_cannot_be(text: str, sentence: str) -> None:
+def test_an_invalid_topic_argument_is_rejected(text: str, sentence: str) -> None:
     with pytest.raises(UserError) as raised:
         parse_topic(text)
     assert sentence in str(raised.value)
@@ -60,7 +62,9 @@ def test_topics_that_cannot_be(text: str, sentence: str) -> None:
         ("kafka.example:65535", "kafka.example", 65535),
     ],
 )
-def test_addresses(text: str, host: str, port: int) -> None:
+def test_an_address_is_parsed_into_host_and_port_and_formatted_back(
+    text: str, host: str, port: int
+) -> None:
     assert parse_address(text, "--listen") == (host, port)
     assert address_text(host, port) == text
 
@@ -68,26 +72,26 @@ def test_addresses(text: str, host: str, port: int) -> None:
 @pytest.mark.parametrize(
     "text", ["", "a", "a:", "a:x", "a:65536", "a:-1", "::1:9092", f"a:{DIGITS}"]
 )
-def test_addresses_that_cannot_be(text: str) -> None:
+def test_an_invalid_address_is_rejected(text: str) -> None:
     with pytest.raises(UserError, match="--listen"):
         parse_address(text, "--listen")
 
 
 def serve_keys(*words: str) -> dict[str, str]:
-    """What `kbroker serve` makes of its options, as the broker's static configuration."""
+    """Return the static broker config that `kbroker serve` builds from these options."""
     parser = argparse.ArgumentParser()
     serve.add_arguments(parser)
     settings = serve._settings(parser.parse_args(words))
     return settings.config.static
 
 
-def test_serve_listens_on_loopback_unless_told() -> None:
+def test_serve_listens_on_loopback_by_default() -> None:
     assert serve_keys()["listeners"] == "PLAINTEXT://127.0.0.1:9092"
     assert serve_keys("--listen", "[::1]:0")["listeners"] == "PLAINTEXT://[::1]:0"
     assert serve_keys("--set", "listeners=PLAINTEXT://:1")["listeners"] == "PLAINTEXT://:1"
 
 
-def test_serve_reads_the_file_then_set_then_its_own_options(tmp_path: object) -> None:
+def test_serve_options_override_set_which_overrides_the_config_file(tmp_path: object) -> None:
     path = f"{tmp_path}/server.properties"
     with open(path, "w") as file:
         file.write("listeners=PLAINTEXT://:1\nnum.partitions=2\nlog.retention.hours=5\n")
@@ -100,7 +104,7 @@ def test_serve_reads_the_file_then_set_then_its_own_options(tmp_path: object) ->
     assert keys["log.dirs"] == "/d"
 
 
-def test_advertise() -> None:
+def test_the_advertise_option_sets_or_clears_advertised_listeners() -> None:
     assert "advertised.listeners" not in serve_keys()
     assert serve_keys("--advertise", "a:1")["advertised.listeners"] == "PLAINTEXT://a:1"
     keys = serve_keys("--set", "advertised.listeners=PLAINTEXT://a:1", "--advertise", "auto")
@@ -216,7 +220,7 @@ def test_advertise() -> None:
         (["dump", "/usr"], "/usr: the directory contains none of Kafka's files."),
     ],
 )
-def test_a_mistake_is_one_sentence_and_status_1(
+def test_invalid_arguments_print_one_error_line_and_exit_with_status_1(
     words: list[str], sentence: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(words) == 1
@@ -259,7 +263,9 @@ NOW_MS = 1_700_000_000_000
         ("-PT1S", NOW_MS + 1000),
     ],
 )
-def test_times(text: str, expected: int) -> None:
+def test_a_time_is_parsed_from_epoch_ms_iso_8601_or_a_duration_ago(
+    text: str, expected: int
+) -> None:
     assert parse_time_ms(text, "--since", NOW_MS) == expected
 
 
@@ -274,7 +280,7 @@ def test_times(text: str, expected: int) -> None:
         ("1969-12-31T00:00:00Z", "the time must not be before 1970"),
     ],
 )
-def test_times_that_cannot_be(text: str, sentence: str) -> None:
+def test_an_invalid_or_out_of_range_time_is_rejected(text: str, sentence: str) -> None:
     with pytest.raises(UserError, match=sentence):
         parse_time_ms(text, "--since", NOW_MS)
 
@@ -282,7 +288,7 @@ def test_times_that_cannot_be(text: str, sentence: str) -> None:
 @pytest.mark.parametrize(
     "text", ["", "10", "10x", "P", "PT", "P1", "1h30m", "-10m", "9" * 400 + "d"]
 )
-def test_durations_that_cannot_be(text: str) -> None:
+def test_an_invalid_duration_is_rejected(text: str) -> None:
     with pytest.raises(UserError, match="expected a duration"):
         parse_duration_ms(text, "--by-duration")
 
@@ -295,7 +301,9 @@ def test_durations_that_cannot_be(text: str) -> None:
         ((1 << 63) - 1, "9223372036854775807"),
     ],
 )
-def test_times_as_text(timestamp: int, text: str) -> None:
+def test_a_timestamp_is_printed_as_iso_8601_or_as_a_number_if_out_of_range(
+    timestamp: int, text: str
+) -> None:
     assert time_text(timestamp) == text
 
 
@@ -307,5 +315,7 @@ def test_times_as_text(timestamp: int, text: str) -> None:
         ("t:0,2-4,2", PartitionsArgument("t", (0, 2, 3, 4))),
     ],
 )
-def test_partitions(text: str, expected: PartitionsArgument) -> None:
+def test_a_partitions_argument_is_parsed_from_numbers_and_ranges(
+    text: str, expected: PartitionsArgument
+) -> None:
     assert parse_partitions(text, "--topic") == expected

@@ -24,7 +24,7 @@ KBROKER = [sys.executable, "-m", "kbroker"]
 
 
 class Launcher:
-    """The command, and the nodes that it runs on `folder`."""
+    """A running `kbroker cluster start` command with its nodes' data in `folder`."""
 
     def __init__(self, folder: Path, *words: str, nodes: int = 3) -> None:
         self.folder = folder
@@ -56,19 +56,19 @@ class Launcher:
         raise AssertionError(f"it ended and did not say: {set(sentences) - lines.keys()}")
 
     def ask(self, *words: str) -> Any:
-        """What another command says of the cluster, as JSON."""
+        """Run another command against the cluster and return its parsed JSON output."""
         command = [*KBROKER, *words, "--json", f"--bootstrap={self.bootstrap}"]
         return json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout)
 
     def end(self) -> tuple[int, str]:
-        """The status, and what else it said."""
+        """Stop the launcher and return its exit status and remaining stderr."""
         self.process.send_signal(signal.SIGTERM)
         _, errors = self.process.communicate(timeout=TIMEOUT_S)
         return self.process.returncode, errors
 
 
 def run(*words: str, env: dict[str, str] | None = None) -> subprocess.CompletedProcess[str]:
-    """A command that ends by itself."""
+    """Run a command until it exits."""
     return subprocess.run(
         [*KBROKER, *words], capture_output=True, text=True, timeout=TIMEOUT_S, env=env
     )
@@ -80,7 +80,7 @@ def running(folder: Path) -> list[str]:
 
 @pytest.fixture
 def folder(tmp_path: Path) -> Iterator[Path]:
-    """Whatever a failed test has left there ends with it."""
+    """Yield a cluster directory, and kill the processes that a failed test left running in it."""
     yield tmp_path / "cluster"
     for each in processes():
         if str(tmp_path / "cluster") in each.command:
@@ -88,7 +88,7 @@ def folder(tmp_path: Path) -> Iterator[Path]:
 
 
 @pytest.mark.slow
-def test_a_cluster_goes_on_without_a_node_until_somebody_starts_it_again(folder: Path) -> None:
+def test_cluster_start_reports_a_killed_node_and_its_return_and_keeps_serving(folder: Path) -> None:
     cluster = Launcher(folder, "--rack=a,b", "--topic=orders:6", "--set=num.partitions=2")
     status = cluster.ask("cluster", "status")
     assert [(each["rack"], each["fenced"]) for each in status["brokers"]] == [
@@ -97,7 +97,7 @@ def test_a_cluster_goes_on_without_a_node_until_somebody_starts_it_again(folder:
     assert sum(each["leaders"] for each in status["brokers"]) == 6
     assert [each["replicas"] for each in status["brokers"]] == [6, 6, 6]
     assert [each["lag"] for each in status["controllers"]] == [0, 0, 0]
-    # Some partitions on each node, more where a rack has but one.
+    # Each node gets some partitions, and the only node of a rack gets more.
     alone = run("topics", "create", "alone:12", "--replicas=1", f"--bootstrap={cluster.bootstrap}")
     assert alone.returncode == 0, alone.stderr
     gone = status["controller"]
@@ -130,14 +130,14 @@ def test_a_cluster_goes_on_without_a_node_until_somebody_starts_it_again(folder:
 
 
 @pytest.mark.slow
-def test_a_cluster_starts_again_where_it_was_with_other_settings(folder: Path) -> None:
+def test_a_restarted_cluster_keeps_its_id_and_topics_and_applies_new_settings(folder: Path) -> None:
     cluster = Launcher(folder, "--topic=orders", nodes=2)
     first = cluster.ask("cluster", "status")
     assert cluster.end()[0] == 0
     cluster = Launcher(folder, "--topic=orders", "--topic=new", "--set=num.partitions=5", nodes=2)
     second = cluster.ask("cluster", "status")
     topics = {each["name"]: each["partitions"] for each in cluster.ask("topics", "list")}
-    # Another one in its place would take its files away.
+    # A second launcher on the same directory would remove the files of the first.
     other = run("cluster", "start", "--nodes=2", "--port=0", f"--data={folder}")
     assert other.returncode == 1
     assert other.stderr.endswith(f"{folder} is in use by another process.\n")
@@ -150,7 +150,9 @@ def test_a_cluster_starts_again_where_it_was_with_other_settings(folder: Path) -
 
 
 @pytest.mark.slow
-def test_a_node_that_cannot_start_is_one_sentence_and_leaves_nothing_running(folder: Path) -> None:
+def test_a_node_that_cannot_start_fails_the_cluster_start_and_leaves_no_process(
+    folder: Path,
+) -> None:
     data = folder / "node2" / "data"
     data.parent.mkdir(parents=True)
     data.touch()
@@ -179,12 +181,12 @@ def test_no_node_outlives_a_launcher_that_was_killed(folder: Path) -> None:
     assert len(running(folder)) == 2
     cluster.process.kill()
     cluster.process.communicate()
-    # Its standard error is the launcher's alone, so the end of it says nothing of the node.
+    # Only the launcher holds that stderr pipe, so its end does not show that the node exited.
     wait_until_ended([node])
 
 
 @pytest.mark.slow
-def test_run_gives_the_command_a_cluster(tmp_path: Path) -> None:
+def test_kbroker_run_with_nodes_gives_its_command_a_cluster(tmp_path: Path) -> None:
     script = "echo $KAFKA_BOOTSTRAP_SERVERS; exec $0 -m kbroker topics describe t --json"
     done = run(
         *("run", "--nodes=2", "--topic=t:2", "--", "sh", "-c", script, sys.executable),

@@ -1,6 +1,4 @@
-"""What `kbroker cluster status` and `topics` find in a cluster that lacks a node, on simulated
-nodes.
-"""
+"""`kbroker cluster status` and `topics` on a simulated cluster with a node missing."""
 
 from __future__ import annotations
 
@@ -40,7 +38,7 @@ LIMIT_S = 100.0
 
 
 class TopicsCommand:
-    """`kbroker topics ... --json`, with a client that is there."""
+    """Runs `kbroker topics ... --json` with an existing client."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
         self._task: Any = None
@@ -65,7 +63,7 @@ def command(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str])
 
 
 async def reassign(client: Cluster, *replicas: int) -> None:
-    """The topic's only partition."""
+    """Reassign the topic's only partition."""
     partition = ReassignablePartition(partition_index=0, replicas=list(replicas))
     topic = ReassignableTopic(name=TOPIC, partitions=[partition])
     request = AlterPartitionReassignmentsRequest(timeout_ms=5000, topics=[topic])
@@ -73,7 +71,7 @@ async def reassign(client: Cluster, *replicas: int) -> None:
     assert response.responses[0].partitions[0].error_code == ErrorCode.NONE
 
 
-def test_a_partition_whose_follower_is_gone() -> None:
+def test_status_shows_a_partition_under_min_isr_after_a_follower_is_killed() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster, configs={"min.insync.replicas": "3"})
@@ -114,7 +112,7 @@ def test_a_partition_whose_follower_is_gone() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-def test_controllers_are_not_away_because_their_clocks_are_not_those_of_the_command() -> None:
+def test_status_does_not_report_live_controllers_as_away_when_clocks_differ() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         async with cluster.client(1) as client:
@@ -128,7 +126,7 @@ def test_controllers_are_not_away_because_their_clocks_are_not_those_of_the_comm
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-def test_what_a_node_that_is_cut_off_says_is_not_what_is_shown() -> None:
+def test_status_ignores_the_stale_metadata_of_an_isolated_bootstrap_node() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster)
@@ -146,7 +144,7 @@ def test_what_a_node_that_is_cut_off_says_is_not_what_is_shown() -> None:
 
 
 @pytest.mark.slow
-def test_log_directories_are_shown_though_a_broker_does_not_answer(
+def test_log_dirs_shows_the_other_brokers_when_one_does_not_respond(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     tasks: list[Any] = []
@@ -177,7 +175,7 @@ def test_log_directories_are_shown_though_a_broker_does_not_answer(
     simulate(story, nodes=NODES, settings=settings, limit_s=300)
 
 
-def test_a_list_says_that_groups_may_be_missing(
+def test_group_and_transaction_lists_warn_if_a_coordinator_partition_has_no_leader(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     tasks: list[Any] = []
@@ -212,7 +210,7 @@ def test_a_list_says_that_groups_may_be_missing(
     simulate(story, nodes=NODES, settings=few_logs, limit_s=LIMIT_S)
 
 
-def test_the_worst_of_many_partitions_are_shown() -> None:
+def test_status_shows_a_limited_number_of_partitions_with_the_worst_first() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         async with cluster.client(1, 2, 3) as client:
@@ -231,7 +229,9 @@ def test_the_worst_of_many_partitions_are_shown() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-def test_a_partition_that_moves_to_a_node_that_does_not_answer(command: TopicsCommand) -> None:
+def test_status_shows_a_reassignment_to_a_dead_node_until_it_completes(
+    command: TopicsCommand,
+) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         async with cluster.client(1, 2, 3) as client:
@@ -249,7 +249,7 @@ def test_a_partition_that_moves_to_a_node_that_does_not_answer(command: TopicsCo
             assert (move["adding"], move["copied_bytes"]) == ([other], 0)
             assert move["total_bytes"] > 3000
             assert "0 B of 3.0 KiB (0 %)" in text
-            # As kafka-topics: a replica that is being added does not count yet.
+            # As in kafka-topics, a replica that is being added does not count yet.
             (listed,) = await command.ask(client, "list")
             assert (listed["replication_factor"], listed["under_replicated"]) == (2, 0)
             assert await command.ask(client, "describe", "--under-replicated") == []
@@ -268,7 +268,7 @@ def test_a_partition_that_moves_to_a_node_that_does_not_answer(command: TopicsCo
 def test_a_partition_without_a_leader_is_under_min_isr_as_apache_kafka_counts(
     command: TopicsCommand,
 ) -> None:
-    """Also if its ISR is not empty, as without eligible leader replicas."""
+    """This holds even with a non-empty ISR, which occurs without eligible leader replicas."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

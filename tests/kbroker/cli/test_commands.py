@@ -1,4 +1,4 @@
-"""Records through the commands, against a broker in another thread; and what goes wrong."""
+"""`kbroker produce` and `consume` against a running broker, and their errors."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ if TYPE_CHECKING:
     from .conftest import Terminal
 
 
-def test_lines_go_through_a_topic(terminal: Terminal) -> None:
+def test_produced_lines_are_consumed_from_the_beginning_an_offset_or_a_time(
+    terminal: Terminal,
+) -> None:
     terminal.run("topics", "create", "lines", "--partitions", "1")
     terminal.run("produce", "lines", typed="one\ntwo\nthree")
     assert terminal.run("consume", "lines", "--from-beginning", "--max", "3") == "one\ntwo\nthree\n"
@@ -28,13 +30,17 @@ def test_lines_go_through_a_topic(terminal: Terminal) -> None:
 
 
 @pytest.mark.parametrize("codec", ["gzip", "snappy", "lz4", "zstd"])
-def test_codecs(terminal: Terminal, codec: str) -> None:
+def test_produce_and_consume_round_trip_with_each_compression_codec(
+    terminal: Terminal, codec: str
+) -> None:
     terminal.run("produce", f"codec-{codec}", "--compression", codec, typed="x" * 1000 + "\n")
     out = terminal.run("consume", f"codec-{codec}", "--from-beginning", "--max", "1")
     assert out == "x" * 1000 + "\n"
 
 
-def test_keys_headers_and_nulls(terminal: Terminal) -> None:
+def test_keys_headers_and_null_values_round_trip_through_produce_and_consume(
+    terminal: Terminal,
+) -> None:
     terminal.run(
         "produce",
         "keyed",
@@ -57,12 +63,12 @@ def test_keys_headers_and_nulls(terminal: Terminal) -> None:
     assert out == "k=v\n"
 
 
-def test_bytes_that_are_no_text_pass_unchanged(terminal: Terminal) -> None:
+def test_non_ascii_text_round_trips_through_produce_and_consume(terminal: Terminal) -> None:
     terminal.run("produce", "raw", typed="caf\u00e9 \u2713\n")
     assert terminal.run("consume", "raw", "--from-beginning", "--max", "1") == "café ✓\n"
 
 
-def test_a_group_goes_on_where_it_was(terminal: Terminal) -> None:
+def test_consume_with_a_group_resumes_at_the_committed_offset(terminal: Terminal) -> None:
     terminal.run("topics", "create", "shared", "--partitions", "2")
     terminal.run("produce", "shared", "--partition", "0", typed="1\n2\n3\n")
     words = ("consume", "shared", "--group", "g", "--from-beginning")
@@ -75,7 +81,9 @@ def test_a_group_goes_on_where_it_was(terminal: Terminal) -> None:
     assert terminal.run(*words, "--timeout", "0.1") == "3\n"
 
 
-def test_a_group_goes_on_though_its_offset_has_been_deleted(terminal: Terminal) -> None:
+def test_consume_resets_a_committed_offset_that_is_below_the_log_start_offset(
+    terminal: Terminal,
+) -> None:
     terminal.run("topics", "create", "trimmed", "--partitions", "1")
     terminal.run("produce", "trimmed", typed="1\n2\n3\n")
     words = ("consume", "trimmed", "--group", "late", "--from-beginning")
@@ -97,7 +105,7 @@ def test_a_group_goes_on_though_its_offset_has_been_deleted(terminal: Terminal) 
         (("topics", "list", "--bootstrap", "127.0.0.1:1"), "No broker answers at 127.0.0.1:1"),
     ],
 )
-def test_what_goes_wrong_is_one_sentence(
+def test_a_failed_command_prints_one_error_line(
     terminal: Terminal, words: tuple[str, ...], sentence: str
 ) -> None:
     error = terminal.run(*words, status=1)
@@ -126,7 +134,7 @@ def test_what_goes_wrong_is_one_sentence(
         ),
     ],
 )
-def test_what_stands_before_a_line_that_is_no_record_is_sent(
+def test_produce_sends_the_records_before_an_invalid_line(
     terminal: Terminal, words: tuple[str, ...], good: str, bad: str, sentence: str, tmp_path: Path
 ) -> None:
     (file := tmp_path / "lines").write_text(f"{good}\n{good}\n{bad}\n{good}\n")
@@ -138,14 +146,16 @@ def test_what_stands_before_a_line_that_is_no_record_is_sent(
     assert out.count("\n") == 2
 
 
-def test_what_was_read_before_reading_fails_is_sent(terminal: Terminal, tmp_path: Path) -> None:
+def test_produce_reports_a_read_error_with_the_number_of_records_sent(
+    terminal: Terminal, tmp_path: Path
+) -> None:
     error = terminal.run("produce", "unread", "--file", str(tmp_path), status=1)
     assert (
         error == f"kbroker: --file {tmp_path}: Is a directory. Before that, 0 records were sent.\n"
     )
 
 
-def test_records_of_other_partitions_are_sent_where_one_is_refused(
+def test_produce_still_writes_to_other_partitions_when_one_rejects_a_record(
     terminal: Terminal, tmp_path: Path
 ) -> None:
     terminal.run("topics", "create", "refusing:2:max.message.bytes=70000")
@@ -159,7 +169,7 @@ def test_records_of_other_partitions_are_sent_where_one_is_refused(
     assert terminal.run(*words, "1") == ""
 
 
-def test_until_the_end_a_time_and_between_times(terminal: Terminal) -> None:
+def test_consume_stops_at_the_log_end_or_at_a_given_time(terminal: Terminal) -> None:
     terminal.run("topics", "create", "times:2")
     for hour in range(4):
         time = f"2024-01-01T0{hour}:00:00Z"
@@ -183,7 +193,7 @@ def test_until_the_end_a_time_and_between_times(terminal: Terminal) -> None:
     )
 
 
-def test_a_group_reads_until_the_end_and_commits(terminal: Terminal) -> None:
+def test_consume_with_a_group_and_until_end_commits_its_offsets(terminal: Terminal) -> None:
     terminal.run("topics", "create", "ended:3")
     terminal.run("produce", "ended", typed="1\n2\n3\n")
     words = ("consume", "ended", "--group", "ending", "--from-beginning", "--until-end")
@@ -193,7 +203,9 @@ def test_a_group_reads_until_the_end_and_commits(terminal: Terminal) -> None:
     assert group["lag"] == 0
 
 
-def test_json_lines_go_back_unchanged(terminal: Terminal, tmp_path: Path) -> None:
+def test_the_json_output_of_consume_is_produced_back_unchanged(
+    terminal: Terminal, tmp_path: Path
+) -> None:
     terminal.run("topics", "create", "first:3")
     terminal.run("topics", "create", "second:3")
     raw = bytes(range(256)).replace(b"\n", b"").replace(b"\r", b"")
@@ -232,7 +244,7 @@ def test_json_lines_go_back_unchanged(terminal: Terminal, tmp_path: Path) -> Non
     )
 
 
-def test_json_lines_may_choose_partitions_anew(terminal: Terminal) -> None:
+def test_produce_with_repartition_ignores_the_partition_in_a_json_line(terminal: Terminal) -> None:
     terminal.run("topics", "create", "narrow:1")
     line = '{"value": "v", "partition": 5}\n'
     error = terminal.run("produce", "narrow", "--json", typed=line, status=1)
@@ -257,16 +269,20 @@ def test_json_lines_may_choose_partitions_anew(terminal: Terminal) -> None:
         ('{"value": null, "partition": true}', "Line 1: partition must be a whole number"),
     ],
 )
-def test_lines_that_are_no_records(terminal: Terminal, line: str, sentence: str) -> None:
+def test_produce_rejects_a_json_line_that_is_not_a_record(
+    terminal: Terminal, line: str, sentence: str
+) -> None:
     assert sentence in terminal.run("produce", "orders", "--json", typed=line + "\n", status=1)
 
 
-def test_without_idempotence(terminal: Terminal) -> None:
+def test_produce_works_without_idempotence(terminal: Terminal) -> None:
     terminal.run("produce", "plain", "--no-idempotence", "--acks", "all", typed="x\n")
     assert terminal.run("consume", "plain", "--from-beginning", "--until-end") == "x\n"
 
 
-def test_lines_longer_than_a_read(terminal: Terminal, tmp_path: Path) -> None:
+def test_produce_accepts_lines_longer_than_its_read_buffer(
+    terminal: Terminal, tmp_path: Path
+) -> None:
     file = tmp_path / "lines"
     lines = ["x" * 300_000, "", "y", "z" * 262_144]
     file.write_text("\n".join(lines))

@@ -1,4 +1,4 @@
-"""`kbroker dump`, on the files of a broker that has stopped, whole and damaged."""
+"""`kbroker dump` on the intact and damaged files of a stopped broker."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ LOG = "00000000000000000000.log"
 
 @pytest.fixture(scope="module")
 def data(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The directory of a broker with records of several kinds."""
+    """Return the log directory of a stopped broker with records of several kinds."""
     folder = tmp_path_factory.mktemp("dumped") / "data"
     settings = {"log.index.interval.bytes": "100", "log.dirs": str(folder)}
     old = "t:1:retention.ms=-1,segment.ms=9223372036854775807"  # its first record is old
@@ -42,7 +42,7 @@ def rows(shell: Terminal, *words: str) -> list[dict[str, Any]]:
     return [json.loads(line) for line in shell.run("dump", "--json", *words).splitlines()]
 
 
-def test_batches_and_records(shell: Terminal, data: Path) -> None:
+def test_dump_prints_the_batches_and_records_of_a_segment(shell: Terminal, data: Path) -> None:
     found = rows(shell, "--records", "--max", "1", str(data / "t-0" / LOG))
     batch, *records = found
     assert (batch["kind"], batch["base_offset"], batch["last_offset"]) == ("batch", 0, 2)
@@ -63,7 +63,7 @@ def test_batches_and_records(shell: Terminal, data: Path) -> None:
     assert '  1  2023-11-14T22:13:20.000Z  key "k2"  value null  headers [["h","1"]]' in out
 
 
-def test_a_directory_with_every_kind_of_file(shell: Terminal, data: Path) -> None:
+def test_dump_of_a_directory_prints_every_kind_of_file(shell: Terminal, data: Path) -> None:
     kinds = {row["kind"] for row in rows(shell, str(data / "t-0"))}
     assert kinds >= {"batch", "offset_index", "time_index", "producer", "leader_epoch", "property"}
     by_file = rows(shell, str(data))
@@ -75,7 +75,7 @@ def test_a_directory_with_every_kind_of_file(shell: Terminal, data: Path) -> Non
     assert {row["compression"] for row in packed} == {"zstd"}
 
 
-def test_kafkas_own_records_are_decoded(shell: Terminal, data: Path) -> None:
+def test_dump_decodes_consumer_offsets_and_metadata_records(shell: Terminal, data: Path) -> None:
     logs = [str(path) for path in sorted(data.glob("__consumer_offsets-*"))]
     found = [row for row in rows(shell, "--records", *logs) if row["kind"] == "record"]
     commit = next(row for row in found if row["key"]["type"] == 1)
@@ -94,7 +94,7 @@ def test_kafkas_own_records_are_decoded(shell: Terminal, data: Path) -> None:
     assert any(isinstance(row.get("value"), dict) and "base64" in row["value"] for row in raw)
 
 
-def test_whole_files_verify(shell: Terminal, data: Path) -> None:
+def test_dump_verify_passes_on_intact_files(shell: Terminal, data: Path) -> None:
     directories = [str(path) for path in sorted(data.iterdir()) if path.is_dir()]
     out = shell.run("dump", "--verify", *directories, str(data))
     assert f"{data}/t-0/{LOG}: " in out
@@ -102,7 +102,7 @@ def test_whole_files_verify(shell: Terminal, data: Path) -> None:
 
 
 def damaged(data: Path, into: Path, at: int, change: bytes) -> str:
-    """A copy of a log and its indexes with some bytes of the log changed; its path."""
+    """Copy a segment and its indexes, overwrite some of its bytes, and return its path."""
     for file in (data / "t-0").glob("0*"):
         (into / file.name).write_bytes(file.read_bytes())
     log = bytearray((into / LOG).read_bytes())
@@ -118,11 +118,12 @@ def damaged(data: Path, into: Path, at: int, change: bytes) -> str:
         (16, b"\x05", "damage", "invalid magic in a record batch: 5"),
         (8, b"\x7f\xff\xff\xff", "damage", "the batch has 2147483659 bytes, but only "),
         (8, b"\x00\x00\x00\x01", "damage", "record batch size 13 is smaller than"),
-        # The base offset is outside of the CRC: what tells is that the next batch lies before it.
+        # The CRC does not cover the base offset. The damage shows because the next batch starts
+        # lower.
         (0, b"\x00" * 7 + b"\x09", "batch", "the previous batch ends at offset 11"),
     ],
 )
-def test_damage_is_named(
+def test_dump_verify_describes_the_damage_in_a_corrupt_segment(
     shell: Terminal,
     capfd: pytest.CaptureFixture[str],
     data: Path,
@@ -141,7 +142,7 @@ def test_damage_is_named(
     assert "problem in 1 file." in out.err
 
 
-def test_a_cut_off_tail_and_room_that_was_set_aside(
+def test_dump_reports_a_truncated_tail_and_accepts_preallocated_zeros(
     shell: Terminal, data: Path, tmp_path: Path
 ) -> None:
     log = damaged(data, tmp_path, 0, b"")
@@ -152,11 +153,11 @@ def test_a_cut_off_tail_and_room_that_was_set_aside(
     assert rows(shell, log)[-1]["reason"] == "there are 3 extra bytes after the last batch"
     (tmp_path / LOG).write_bytes(whole + bytes(1000))
     assert rows(shell, log)[-1]["reason"] == "there are 1000 bytes of zeros"
-    shell.run("dump", "--verify", log)  # which is nothing wrong
+    shell.run("dump", "--verify", log)  # preallocated space is not an error
 
 
 @pytest.mark.parametrize("suffix", [".index", ".timeindex"])
-def test_an_index_that_points_elsewhere(
+def test_dump_verify_detects_a_wrong_or_truncated_index_entry(
     shell: Terminal, data: Path, tmp_path: Path, suffix: str
 ) -> None:
     damaged(data, tmp_path, 0, b"")
@@ -172,7 +173,9 @@ def test_an_index_that_points_elsewhere(
     assert "bytes after the last entry" in shell.run("dump", str(index), status=1)
 
 
-def test_files_that_break_their_format(shell: Terminal, tmp_path: Path) -> None:
+def test_dump_explains_malformed_checkpoints_snapshots_and_other_files(
+    shell: Terminal, tmp_path: Path
+) -> None:
     for name, content, sentence in (
         ("leader-epoch-checkpoint", b"0\n2\n0 0\n", "expected 2 entries in a checkpoint, found 1"),
         ("recovery-point-offset-checkpoint", b"7\n", "the checkpoint has version 7"),
@@ -194,7 +197,7 @@ def test_files_that_break_their_format(shell: Terminal, tmp_path: Path) -> None:
         ("--verify", "Found 1 problem in 2 files."),
     ],
 )
-def test_a_file_that_cannot_be_shown_costs_the_others_nothing(
+def test_dump_continues_with_the_other_files_after_an_unreadable_one(
     capfd: pytest.CaptureFixture[str], tmp_path: Path, option: str, sentence: str
 ) -> None:
     good, damaged, missing = (tmp_path / name for name in ("good", "damaged", "missing"))

@@ -1,4 +1,4 @@
-"""`kbroker format`: what the directories of a new cluster begin with."""
+"""`kbroker format`: the initial contents of a new cluster's directories."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ SNAPSHOT = f"__cluster_metadata-0/{0:020}-{0:010}.checkpoint"
 
 
 def levels(shell: Terminal, data: Path, release: str = "4.4") -> dict[str, int]:
-    """Those at which a broker runs the cluster in the directory. BrokerFailed."""
+    """Start a broker on the directory and return its feature levels. Raises BrokerFailed."""
     with broker(settings={"kbroker.release": release, "log.dirs": str(data)}) as kafka:
         found = shell.run_json("cluster", "features", "describe", "--bootstrap", kafka.bootstrap)
     return {each["name"]: each["level"] for each in found["features"] if each["level"]}
@@ -29,7 +29,9 @@ def formatted(shell: Terminal, data: Path, *options: str) -> str:
     return shell.run("format", "--data", str(data), *options)
 
 
-def test_a_new_directory_gets_the_levels_of_the_release(shell: Terminal, tmp_path: Path) -> None:
+def test_format_writes_the_default_feature_levels_of_the_release(
+    shell: Terminal, tmp_path: Path
+) -> None:
     data = tmp_path / "data"
     assert formatted(shell, data) == (
         f"Formatted the metadata directory {data} with metadata.version 4.4-IV2.\n"
@@ -45,7 +47,9 @@ def test_a_new_directory_gets_the_levels_of_the_release(shell: Terminal, tmp_pat
     }
 
 
-def test_as_an_older_release_it_is_as_that_one_formats_it(shell: Terminal, tmp_path: Path) -> None:
+def test_format_as_4_3_writes_a_bootstrap_checkpoint_with_that_releases_levels(
+    shell: Terminal, tmp_path: Path
+) -> None:
     data = tmp_path / "data"
     assert "4.3-IV0" in formatted(shell, data, "--as", "4.3")
     assert (data / "bootstrap.checkpoint").exists()
@@ -69,7 +73,7 @@ def test_as_an_older_release_it_is_as_that_one_formats_it(shell: Terminal, tmp_p
         ),
     ],
 )
-def test_levels_can_be_chosen(
+def test_format_sets_the_feature_levels_given_in_its_options(
     shell: Terminal, tmp_path: Path, options: list[str], expected: dict[str, int]
 ) -> None:
     formatted(shell, tmp_path / "data", *options)
@@ -86,7 +90,7 @@ def test_kraft_version_is_accepted_if_it_matches_the_quorum(shell, tmp_path, lev
     assert (b"127.0.0.1" in snapshot) == bool(level)  # the voter
 
 
-def test_levels_that_a_release_does_not_know_keep_it_from_starting(
+def test_a_broker_does_not_start_on_a_metadata_version_newer_than_its_release(
     shell: Terminal, tmp_path: Path
 ) -> None:
     formatted(shell, tmp_path / "data")
@@ -120,7 +124,7 @@ def test_levels_that_a_release_does_not_know_keep_it_from_starting(
         ),
     ],
 )
-def test_what_cannot_be_is_a_sentence_and_formats_nothing(
+def test_format_with_invalid_options_explains_the_error_and_writes_nothing(
     shell: Terminal, tmp_path: Path, options: list[str], sentence: str
 ) -> None:
     data = tmp_path / "data"
@@ -128,11 +132,13 @@ def test_what_cannot_be_is_a_sentence_and_formats_nothing(
     assert not data.exists()
 
 
-def test_without_a_directory_there_is_nothing_to_format(shell: Terminal) -> None:
+def test_format_fails_without_a_directory(shell: Terminal) -> None:
     assert "No directory was given. Use --data, or set log.dirs." in shell.run("format", status=1)
 
 
-def test_a_cluster_may_have_several_directories(shell: Terminal, tmp_path: Path) -> None:
+def test_format_gives_several_log_directories_one_cluster_id_and_distinct_directory_ids(
+    shell: Terminal, tmp_path: Path
+) -> None:
     a, b, metadata = tmp_path / "a", tmp_path / "b", tmp_path / "metadata"
     settings = tmp_path / "server.properties"
     settings.write_text(f"node.id=7\nlog.dirs={a},{b}\nmetadata.log.dir={metadata}\n")
@@ -146,7 +152,7 @@ def test_a_cluster_may_have_several_directories(shell: Terminal, tmp_path: Path)
     assert {(each.node_id, each.cluster_id) for each in found if each} == {(7, "mine")}
     assert len({each.directory_id for each in found if each}) == 3
     assert shell.run(*words) == "All of the log directories are formatted already.\n"
-    # One that is new goes to the cluster that the others are of.
+    # A new directory gets the cluster id of the others.
     (b / "meta.properties").unlink()
     refused = shell.run(*words, status=1)
     assert f"{a} is formatted already. Use --ignore-formatted" in refused

@@ -1,4 +1,4 @@
-"""What a start leaves for later, and that it can still be imported without a free descriptor."""
+"""Modules that are imported after startup, even if no file descriptor is free."""
 
 import subprocess
 import sys
@@ -102,14 +102,14 @@ def test_a_handler_is_imported_at_its_first_request_without_a_free_descriptor():
 
 
 @pytest.mark.slow
-def test_the_template_imports_all_handlers_and_messages():
+def test_the_fixture_warmup_imports_all_handlers_and_messages():
     script = "import sys, kbroker.testing.warmup as w; w.for_a_start(); print(*sys.modules)"
     needed = {each.__module__ for api in APIS for each in (api.handle, api.refuse, api.request)}
     assert {*needed, *LATE_MODULES} <= set(output_of(script).split())
 
 
 @pytest.mark.slow
-def test_a_start_imports_only_what_it_needs():
+def test_startup_does_not_import_optional_modules():
     imported = set(output_of(UNTIL_READY).split())
     assert "kbroker.node.broker" in imported
     assert imported & NOT_FOR_A_START == set()
@@ -117,16 +117,16 @@ def test_a_start_imports_only_what_it_needs():
 
 
 @pytest.mark.slow
-def test_a_fork_of_the_template_starts_without_an_import():
+def test_a_broker_starts_without_further_imports_after_the_fixture_warmup():
     assert output_of(AFTER_WARMUP) == "[]\n"
 
 
-def test_the_collector_runs_again_after_a_command_is_imported():
+def test_garbage_collection_is_enabled_again_after_a_command_is_imported():
     script = "import gc, kbroker.cli; kbroker.cli.main(['stop', '-h']); print(gc.isenabled())"
     assert output_of(script).endswith("True\n")
 
 
-def test_no_row_has_the_functions_of_another_api():
+def test_no_api_is_registered_with_the_handler_of_another_api():
     requests = {api.request.__name__ for api in APIS}
     for api in APIS:
         for function, count in ((api.handle, 2), (api.refuse, 4)):

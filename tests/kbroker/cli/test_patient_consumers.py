@@ -24,7 +24,7 @@ LIMIT_S = 200.0
 
 
 class Consume:
-    """`kbroker consume t`, with a client that is there."""
+    """Runs `kbroker consume t` with an existing client."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> None:
         self._task: Any = None
@@ -41,7 +41,7 @@ class Consume:
         await self._task(client)
 
     def printed(self) -> tuple[list[str], str]:
-        """The records, and what was said on standard error."""
+        """Return the printed records and the text on stderr."""
         out, err = self._capfd.readouterr()
         return out.split(), err
 
@@ -52,7 +52,9 @@ def command(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) 
 
 
 @pytest.mark.slow
-def test_a_leader_is_waited_for_as_apache_kafkas_console_consumer_does(command: Consume) -> None:
+def test_consume_waits_for_a_partition_without_a_leader_and_reads_the_others(
+    command: Consume,
+) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create_on(cluster, [3], [1])
@@ -82,7 +84,7 @@ def test_a_leader_is_waited_for_as_apache_kafkas_console_consumer_does(command: 
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-def test_a_member_of_a_group_goes_on_after_all_nodes_were_down(command: Consume) -> None:
+def test_consume_with_a_group_resumes_after_all_nodes_were_down(command: Consume) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create_on(cluster, [3], [1])
@@ -112,7 +114,7 @@ def test_a_member_of_a_group_goes_on_after_all_nodes_were_down(command: Consume)
 
 @pytest.mark.slow
 @pytest.mark.parametrize("group", [(), ("--group", "g")])
-def test_partitions_that_are_added_are_read_from_their_beginning(
+def test_consume_reads_added_partitions_from_their_beginning(
     command: Consume, group: tuple[str, ...]
 ) -> None:
     async def story(cluster: SimCluster) -> None:

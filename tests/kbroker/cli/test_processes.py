@@ -31,7 +31,9 @@ def kbroker(*words: str, temporary: Path) -> subprocess.Popen[str]:
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_serve_says_ready_once_and_stops_cleanly(number: signal.Signals, tmp_path: Path) -> None:
+def test_serve_prints_one_ready_line_and_stops_cleanly_on_a_signal(
+    number: signal.Signals, tmp_path: Path
+) -> None:
     process = kbroker("serve", "--listen", "127.0.0.1:0", "--topic", "t:2", temporary=tmp_path)
     assert process.stdout is not None
     try:
@@ -48,7 +50,7 @@ def test_serve_says_ready_once_and_stops_cleanly(number: signal.Signals, tmp_pat
         process.communicate()
 
 
-def test_a_second_signal_does_not_spoil_a_clean_stop(tmp_path: Path) -> None:
+def test_a_second_signal_does_not_prevent_a_clean_shutdown(tmp_path: Path) -> None:
     process = kbroker(
         "serve", "--listen", "127.0.0.1:0", "--data", str(tmp_path / "d"), temporary=tmp_path
     )
@@ -65,7 +67,7 @@ def test_a_second_signal_does_not_spoil_a_clean_stop(tmp_path: Path) -> None:
         process.communicate()
 
 
-def test_a_signal_reaches_the_command(tmp_path: Path) -> None:
+def test_kbroker_run_forwards_a_signal_to_its_command(tmp_path: Path) -> None:
     script = (
         "import os, signal, sys\n"
         "signal.signal(signal.SIGTERM, lambda *_: sys.exit(3))\n"
@@ -94,11 +96,11 @@ def test_a_signal_reaches_the_command(tmp_path: Path) -> None:
         (["/etc/passwd"], 126),
     ],
 )
-def test_run_passes_the_status_on(command: list[str], status: int) -> None:
+def test_kbroker_run_exits_with_the_status_of_its_command(command: list[str], status: int) -> None:
     assert main(["run", "--", *command]) == status
 
 
-def test_run_gives_the_command_its_topics(tmp_path: Path) -> None:
+def test_kbroker_run_creates_the_requested_topics_for_its_command(tmp_path: Path) -> None:
     out = tmp_path / "out"
     script = f"{sys.executable} -m kbroker topics list > {out}"
     assert main(["run", "--topic", "a:2", "--topic", "b", "--", "sh", "-c", script]) == 0
@@ -108,7 +110,7 @@ def test_run_gives_the_command_its_topics(tmp_path: Path) -> None:
     ]
 
 
-def test_run_listens_where_it_is_told(tmp_path: Path) -> None:
+def test_kbroker_run_listens_on_the_configured_listener(tmp_path: Path) -> None:
     out = tmp_path / "out"
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
@@ -118,7 +120,7 @@ def test_run_listens_where_it_is_told(tmp_path: Path) -> None:
     assert out.read_text() == f"127.0.0.1:{port}\n"
 
 
-def test_serve_imports_nothing_of_the_client() -> None:
+def test_serve_does_not_import_the_client_package() -> None:
     script = "import sys, kbroker.commands.serve; print(*sys.modules)"
     out = subprocess.run(
         [sys.executable, "-c", script], capture_output=True, text=True, check=True
@@ -130,7 +132,7 @@ def test_serve_imports_nothing_of_the_client() -> None:
 
 
 @pytest.mark.slow
-def test_a_reader_that_goes_away_ends_the_command_without_a_traceback(tmp_path: Path) -> None:
+def test_consume_exits_without_a_traceback_when_its_output_pipe_is_closed(tmp_path: Path) -> None:
     with broker(topics=("t:1",)) as kafka:
         lines = "".join(f"{number}\n" for number in range(50_000))
         words = [sys.executable, "-m", "kbroker"]
@@ -149,7 +151,7 @@ def test_a_reader_that_goes_away_ends_the_command_without_a_traceback(tmp_path: 
         assert process.stderr is not None
         assert process.stdout.readline() == "0\n"
         process.stdout.close()
-        assert process.wait(timeout=TIMEOUT_S) == 141  # as a shell says of SIGPIPE
+        assert process.wait(timeout=TIMEOUT_S) == 141  # the shell's status for SIGPIPE
         assert process.stderr.read() == ""
         process.stderr.close()
 
@@ -157,7 +159,7 @@ def test_a_reader_that_goes_away_ends_the_command_without_a_traceback(tmp_path: 
 @pytest.mark.slow
 @pytest.mark.skipif(not os.path.exists("/dev/full"), reason="no /dev/full on this system")
 @pytest.mark.parametrize("unbuffered", ["", "1"])
-def test_output_that_finds_no_room_is_one_sentence(unbuffered: str, tmp_path: Path) -> None:
+def test_output_to_a_full_disk_fails_with_one_error_line(unbuffered: str, tmp_path: Path) -> None:
     property_file = tmp_path / "meta.properties"
     property_file.write_text("version=1\n")
     commands = [

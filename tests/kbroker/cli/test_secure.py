@@ -32,7 +32,7 @@ def secure_config(directory, **keys):
     return broker_settings({SECURE_DIR: str(directory), **keys}, None, ()).config
 
 
-def test_secrets_are_private_random_and_kept(tmp_path):
+def test_generated_secrets_are_private_random_and_reused_at_the_next_start(tmp_path):
     first = secure_config(tmp_path / "a")
     assert {path.stat().st_mode & 0o077 for path in tmp_path.rglob("*")} == {0}
     (tmp_path / "a").rename(tmp_path / "moved")
@@ -41,7 +41,7 @@ def test_secrets_are_private_random_and_kept(tmp_path):
     assert secure_config(tmp_path / "a").kbroker_scram_users != first.kbroker_scram_users
 
 
-def test_an_unsuitable_directory_or_key_is_refused(tmp_path):
+def test_secure_mode_refuses_an_unsuitable_secrets_directory_or_setting(tmp_path):
     directory = tmp_path / "a"
     secure_config(directory)
     with pytest.raises(UserError, match="has other files"):
@@ -81,7 +81,7 @@ def test_run_gives_its_command_a_login_and_removes_the_secrets(tmp_path, options
 @pytest.mark.parametrize(
     "command", ["serve", pytest.param("cluster start", marks=pytest.mark.full)]
 )
-def test_a_secure_broker_needs_a_login_and_rights(shell, tmp_path, command):
+def test_a_secure_broker_requires_a_login_and_acls(shell, tmp_path, command):
     options = ("--secure", "--detach", "--listen=127.0.0.1:0", "--data=data", "--topic=a")
     started = run(*command.split(), *options, cwd=tmp_path)
     try:
@@ -102,7 +102,7 @@ def test_a_secure_broker_needs_a_login_and_rights(shell, tmp_path, command):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("release", ["4.3", "4.4"])
-def test_a_formatted_user_manages_other_users(shell, tmp_path, release):
+def test_a_scram_user_added_by_format_can_manage_other_users(shell, tmp_path, release):
     def as_user(user, password):
         path = tmp_path / user
         path.write_text(

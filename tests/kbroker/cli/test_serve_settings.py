@@ -1,4 +1,4 @@
-"""Where `kbroker serve` has its settings from, and what it says of them."""
+"""The sources of the settings of `kbroker serve`, and its messages about them."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ TYPO = {"KAFKA_LISTENRS": "PLAINTEXT://:9092"}
 def served(
     folder: Path, words: list[str], variables: dict[str, str], *, port: Sequence[str] = (PORT,)
 ) -> tuple[str, str]:
-    """Standard output and error of a broker that is stopped as soon as it is ready."""
+    """Start a broker, stop it as soon as it is ready, and return its stdout and stderr."""
     process = subprocess.Popen(
         [sys.executable, "-m", "kbroker", "serve", *port, "--topic=t", *words],
         stdout=subprocess.PIPE,
@@ -53,7 +53,7 @@ def served(
         ("", "3", [], 3),
     ],
 )
-def test_the_environment_is_over_the_file_and_under_the_options(
+def test_environment_variables_override_the_config_file_but_not_the_options(
     tmp_path: Path, file: str, variable: str | None, words: list[str], partitions: int
 ) -> None:
     config, data = tmp_path / "server.properties", tmp_path / "data"
@@ -65,7 +65,7 @@ def test_the_environment_is_over_the_file_and_under_the_options(
     assert ("keys set by the environment: KAFKA_NUM_PARTITIONS" in errors) is (variable is not None)
 
 
-def test_the_cluster_id_is_that_of_the_environment_while_the_directory_is_new(
+def test_the_cluster_id_variable_applies_only_to_a_new_data_directory(
     tmp_path: Path,
 ) -> None:
     data = tmp_path / "data"
@@ -76,7 +76,7 @@ def test_the_cluster_id_is_that_of_the_environment_while_the_directory_is_new(
     assert f"{data} belongs to cluster 4L6g3nShT-eMCtK--X86sw, not to cluster another" in errors
 
 
-def test_what_is_set_without_effect_is_one_warning(tmp_path: Path) -> None:
+def test_settings_without_effect_are_combined_in_one_warning(tmp_path: Path) -> None:
     words = ["--set=zookeeper.connect=a:1", "--set=num.io.threads=3", "--set=super.users=User:a"]
     out, errors = served(tmp_path, words, {"KAFKA_BROKERS": "a:1", "KAFKA_OPTS": "x", **TYPO})
     assert out.startswith("ready: ")
@@ -99,7 +99,7 @@ def free_ports(count: int) -> list[int]:
 
 
 def listed(port: int) -> str:
-    """The address that clients are told who dial that port."""
+    """Return the address that the broker advertises to clients of this port."""
     words = ["cluster", "status", "--json", f"--bootstrap=127.0.0.1:{port}"]
     done = subprocess.run(
         [sys.executable, "-m", "kbroker", *words],
@@ -113,8 +113,8 @@ def listed(port: int) -> str:
 
 
 @pytest.mark.slow
-def test_it_listens_where_the_environment_says_that_it_is(tmp_path: Path) -> None:
-    """The quickstart of the images: what is advertised is all there is."""
+def test_serve_listens_on_the_ports_of_the_advertised_listeners_variable(tmp_path: Path) -> None:
+    """The quickstart of the Docker images sets only the advertised listeners."""
     inside, outside = free_ports(2)
     variables = {
         "KAFKA_ADVERTISED_LISTENERS": f"IN://kafka.invalid:{inside},OUT://localhost:{outside}",
@@ -147,7 +147,7 @@ def test_it_listens_where_the_environment_says_that_it_is(tmp_path: Path) -> Non
         (["--set=listeners=PLAINTEXT://localhost:0"], "127.0.0.1"),
     ],
 )
-def test_what_says_where_to_listen_is_over_what_the_environment_advertises(
+def test_explicit_listeners_override_those_derived_from_advertised_listeners(
     tmp_path: Path, words: list[str], host: str
 ) -> None:
     (port,) = free_ports(1)
@@ -161,8 +161,10 @@ def test_what_says_where_to_listen_is_over_what_the_environment_advertises(
 @pytest.mark.parametrize(
     "word", ["--set=advertised.listeners=PLAINTEXT://localhost:1", "--advertise=localhost:1"]
 )
-def test_where_something_else_is_advertised_nothing_is_derived(tmp_path: Path, word: str) -> None:
-    """It would be IN, which has no protocol. The default's port may be taken on this machine."""
+def test_listeners_are_not_derived_from_an_overridden_advertised_listeners_variable(
+    tmp_path: Path, word: str
+) -> None:
+    """The derived listener would be IN, which has no protocol. The default port may be in use."""
     variables = {"KAFKA_ADVERTISED_LISTENERS": "IN://kafka.invalid:1"}
     out, errors = served(tmp_path, [word], variables, port=[])
     assert out.startswith("ready: 127.0.0.1:9092") or "cannot listen on 127.0.0.1:9092" in errors
@@ -191,7 +193,7 @@ def test_where_something_else_is_advertised_nothing_is_derived(tmp_path: Path, w
         ),
     ],
 )
-def test_a_mistake_ends_the_start_with_a_sentence(
+def test_an_invalid_setting_stops_serve_with_an_error_message(
     tmp_path: Path, words: list[str], variables: dict[str, str], sentence: str
 ) -> None:
     out, errors = served(tmp_path, words, variables)

@@ -11,7 +11,9 @@ if TYPE_CHECKING:
     from .conftest import Terminal
 
 
-def test_there_and_back(terminal: Terminal) -> None:
+def test_spread_copies_a_topic_to_more_partitions_and_back_returns_the_group(
+    terminal: Terminal,
+) -> None:
     terminal.run("topics", "create", "jobs:2")
     terminal.run("produce", "jobs", typed="".join(f"{number}\n" for number in range(100)))
     out = terminal.run("spread", "jobs", "jobs-wide", "--partitions", "5x", "--group", "workers")
@@ -22,7 +24,7 @@ def test_there_and_back(terminal: Terminal) -> None:
     assert wide["partition_count"] == 10
     assert wide["configs"]["retention.ms"] == "-1"
 
-    # Another number of partitions than it has; the same one goes on where it was.
+    # A different partition count is refused, and the same count resumes the copy.
     error = terminal.run("spread", "jobs", "jobs-wide", "--partitions", "9", status=1)
     assert "Topic 'jobs-wide' has 10 partitions, not 9." in error
     out = terminal.run("spread", "jobs", "jobs-wide", "--partitions", "10")
@@ -66,11 +68,13 @@ def test_there_and_back(terminal: Terminal) -> None:
         ),
     ],
 )
-def test_mistakes(terminal: Terminal, words: str, sentence: str) -> None:
+def test_invalid_spread_arguments_are_explained(
+    terminal: Terminal, words: str, sentence: str
+) -> None:
     assert terminal.run("spread", *words.split(), status=1) == f"kbroker: {sentence}\n"
 
 
-def test_a_group_without_offsets_is_refused_unless_it_is_meant(terminal):
+def test_spread_refuses_a_group_without_offsets_unless_from_beginning_is_given(terminal):
     terminal.run("topics", "create", "fresh:1")
     terminal.run("produce", "fresh", typed="a\nb\n")
     words = ("spread", "fresh", "fresh-wide", "--partitions=2", "--group=new", "--commit")
@@ -81,7 +85,7 @@ def test_a_group_without_offsets_is_refused_unless_it_is_meant(terminal):
     assert sorted(read.split()) == ["a", "b"]
 
 
-def test_a_resumed_run_must_have_the_options_of_the_first(terminal):
+def test_a_resumed_spread_must_use_the_options_of_the_first_run(terminal):
     terminal.run("topics", "create", "resumed:1")
     terminal.run("produce", "resumed", "--key=k", typed="a\n")
     words = ("spread", "resumed", "resumed-wide")

@@ -1,7 +1,7 @@
-"""Every command over standard streams that are closed, full, or pipes with nobody at the other end.
+"""Every command with standard streams that are closed, full, or broken pipes.
 
-The table runs each once as it should be, and then over each stream in each state; what it does and
-how it ends follows from the first run.
+Each command runs once with working streams, and then with each stream in each state. The expected
+output and exit status are derived from the first run.
 """
 
 from __future__ import annotations
@@ -38,9 +38,9 @@ STATES = (CLOSED, FULL, UNREAD)
 REASONS = {CLOSED: "Bad file descriptor", FULL: "No space left on device"}
 OK, ERROR, UNREAD_STATUS = 0, 1, 141
 
-SERVERS = ("serve", "cluster start", "console")  # which end only when they are told to
+SERVERS = ("serve", "cluster start", "console")  # these run until they are stopped
 
-# What each command can do again and again; {n} is a name that no other case has.
+# Repeatable arguments for each command. {n} is a name that is unique to the case.
 WORDS = {
     "topics create": "made.{n}",
     "topics list": "",
@@ -143,7 +143,7 @@ REFUSED = {
 
 
 class Streams(NamedTuple):
-    """The state of each; None: as it should be."""
+    """The state of each standard stream. None means that it works."""
 
     stdin: str | None = None
     stdout: str | None = None
@@ -165,7 +165,7 @@ MISTAKE, HELP = "--nonsense", "--help"
 
 
 def leaves(parser: argparse.ArgumentParser, name: str) -> Iterator[str]:
-    """The commands with their actions, as parsers know them."""
+    """Yield the full name of each subcommand that the parser has."""
     deeper = [a for a in parser._actions if isinstance(a, argparse._SubParsersAction)]
     if not deeper:
         yield name
@@ -184,7 +184,7 @@ def every_leaf() -> list[str]:
 
 
 class Table:
-    """Cases, and how they ended."""
+    """Cases and their results."""
 
     def __init__(self, folder: Path, places: Mapping[str, str]) -> None:
         self._folder = folder
@@ -210,7 +210,7 @@ class Table:
         )
 
     def prepare(self) -> None:
-        """What the cases change or delete."""
+        """Create the topics, groups and users that the cases change or delete."""
 
         def named(*prefixes: str) -> list[str]:
             return [w for case in self._cases for w in case["words"] if w.startswith(prefixes)]
@@ -236,7 +236,7 @@ class Table:
         self._statuses = json.loads(done.stdout)
 
     def ended(self, leaf: str, extra: str | None, streams: Streams) -> Ended:
-        """What was written to streams that are fine."""
+        """Return the exit status of a case and its output on the working streams."""
         number = self._found[leaf, extra, streams]
         files = self._files[number]
         out, err = (
@@ -253,7 +253,7 @@ def kbroker(*words: str, typed: str = "") -> None:
 
 @pytest.fixture(scope="module")
 def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
-    """A broker that has some records; the places that words name."""
+    """Start a broker with some records, and yield the paths that WORDS refers to."""
     folder = tmp_path_factory.mktemp("served")
     log_dir, file, seven = folder / "data", folder / "meta.properties", folder / "seven"
     file.write_text("version=1\n")
@@ -292,8 +292,10 @@ def table(served: dict[str, str], tmp_path_factory: pytest.TempPathFactory) -> T
     return made
 
 
-def test_every_command_works(served: dict[str, str], tmp_path: Path) -> None:
-    """The short form of the table."""
+def test_every_command_exits_with_the_expected_status_and_no_traceback(
+    served: dict[str, str], tmp_path: Path
+) -> None:
+    """Run only the cases with working streams."""
     assert set(every_leaf()) == {*WORDS, *CONTROL_WORDS, *SERVERS}
     short = Table(tmp_path, served)
     for leaf in WORDS:
@@ -327,7 +329,7 @@ def test_every_control_command_works(monkeypatch, capfd):
 
 
 def expected(fine: Ended, streams: Streams) -> Ended:
-    """How a run ends that would have ended so."""
+    """Derive the result with these streams from the result with working streams."""
     state = streams.stdout
     if state is None or not fine.out:
         status, out, err = fine
@@ -341,7 +343,9 @@ def expected(fine: Ended, streams: Streams) -> Ended:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("leaf", COMMON)
-def test_every_command_over_every_stream(leaf: str, table: Table) -> None:
+def test_every_command_handles_closed_full_and_broken_standard_streams(
+    leaf: str, table: Table
+) -> None:
     fine = table.ended(leaf, None, FINE)
     assert bool(fine.err) == (leaf in REFUSED), fine
     assert bool(fine.out) == (leaf not in SILENT | REFUSED), fine
@@ -357,7 +361,9 @@ def test_every_command_over_every_stream(leaf: str, table: Table) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("leaf", COMMON)
-def test_a_mistake_keeps_its_status_where_nobody_can_be_told(leaf: str, table: Table) -> None:
+def test_a_usage_error_exits_with_status_1_even_if_stderr_is_unusable(
+    leaf: str, table: Table
+) -> None:
     fine = table.ended(leaf, MISTAKE, FINE)
     assert fine.err.startswith("kbroker: ")
     assert (fine.status, fine.out) == (ERROR, "")
@@ -367,7 +373,7 @@ def test_a_mistake_keeps_its_status_where_nobody_can_be_told(leaf: str, table: T
 
 @pytest.mark.slow
 @pytest.mark.parametrize("leaf", [*COMMON, *SERVERS])
-def test_help_that_cannot_be_written(leaf: str, table: Table) -> None:
+def test_help_fails_cleanly_if_stdout_is_unwritable(leaf: str, table: Table) -> None:
     fine = table.ended(leaf, HELP, FINE)
     assert fine.out.startswith(f"usage: kbroker {leaf}")
     assert (fine.status, fine.err) == (OK, "")
@@ -375,11 +381,11 @@ def test_help_that_cannot_be_written(leaf: str, table: Table) -> None:
         assert table.ended(leaf, HELP, streams) == expected(fine, streams), streams
 
 
-def test_produce_over_standard_input_that_gives_nothing(table: Table) -> None:
+def test_produce_handles_closed_endless_and_empty_standard_input(table: Table) -> None:
     sent = "Before that, 0 records were sent.\n"
     wanted = {
         CLOSED: Ended(ERROR, "", f"kbroker: Standard input: Bad file descriptor. {sent}"),
-        # Zero bytes without an end.
+        # Reading /dev/full gives endless zero bytes.
         FULL: Ended(ERROR, "", f"kbroker: Line 1 is longer than 67108864 bytes. {sent}"),
         UNREAD: Ended(OK, "", ""),
     }
@@ -387,24 +393,24 @@ def test_produce_over_standard_input_that_gives_nothing(table: Table) -> None:
         assert table.ended("produce", None, streams) == wanted[str(streams.stdin)]
 
 
-def test_users_set_without_a_password_on_standard_input(table: Table) -> None:
+def test_users_set_fails_without_a_password_on_standard_input(table: Table) -> None:
     for streams in UNREADABLE:
         status, out, err = table.ended("users set", None, streams)
         assert (status, out, err.count("\n")) == (ERROR, "", 1), err
         assert "password" in err
 
 
-def test_run_has_the_status_of_its_command(table: Table) -> None:
+def test_kbroker_run_keeps_its_commands_status_with_unusable_standard_streams(table: Table) -> None:
     for streams in (FINE, *UNWRITABLE, *OTHERS):
         assert table.ended("run", None, streams) == Ended(7, "", ""), streams
 
 
-# The interpreter's own start and end, which the table's processes share
+# Interpreter startup and exit, which the forked cases above do not cover.
 
 
 @pytest.fixture(scope="module")
 def script(tmp_path_factory: pytest.TempPathFactory) -> str:
-    """As pip writes it for the `kbroker` command."""
+    """Write the launcher script that pip installs for the `kbroker` command."""
     path = tmp_path_factory.mktemp("bin") / "kbroker"
     path.write_text("import sys\nfrom kbroker.cli import main\nsys.exit(main())\n")
     return str(path)
@@ -412,7 +418,7 @@ def script(tmp_path_factory: pytest.TempPathFactory) -> str:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("program", "unbuffered"), [("python -m kbroker", ""), ("kbroker", "1")])
-def test_processes_of_their_own(
+def test_a_fresh_interpreter_exits_with_the_right_status_with_unusable_streams(
     program: str, unbuffered: str, script: str, served: dict[str, str]
 ) -> None:
     command = f"{sys.executable} {script if program == 'kbroker' else '-m kbroker'}"
@@ -432,7 +438,7 @@ def test_processes_of_their_own(
             "kbroker: Standard input: Bad file descriptor. Before that, 0 records were sent.\n1"
         ),
         f"{command} produce orders </dev/null >&- 2>&-": "0",
-        # A command finds the streams as they were.
+        # The command of `kbroker run` inherits the original streams.
         f"{command} run -- sh -c 'test ! -e /proc/self/fd/1; exit $?' >&-": "0",
         f"{command} run -- {sys.executable} -c 'print(1); exit(7)' >&-": "7",
     }
@@ -467,7 +473,7 @@ def free_port() -> int:
 
 
 class Serving:
-    """`kbroker serve` over such streams."""
+    """A `kbroker serve` process with the given stream states."""
 
     def __init__(self, streams: Streams, folder: Path) -> None:
         self.streams = streams
@@ -523,7 +529,7 @@ class Serving:
 
 @pytest.fixture
 def serving(tmp_path: Path) -> Iterator[list[Serving]]:
-    """One over each."""
+    """Start one broker for each combination of stream states."""
     started: list[Serving] = []
     try:
         for number, streams in enumerate(SERVED_OVER):
@@ -540,14 +546,16 @@ def serving(tmp_path: Path) -> Iterator[list[Serving]]:
 
 
 @pytest.mark.slow
-def test_a_broker_serves_whatever_its_streams_are(serving: list[Serving], tmp_path: Path) -> None:
+def test_a_broker_serves_with_closed_full_or_broken_standard_streams(
+    serving: list[Serving], tmp_path: Path
+) -> None:
     lines = tmp_path / "lines"
     lines.write_text("a record\n")
     for each in serving:
         bootstrap = f"127.0.0.1:{each.port}"
         assert main(["produce", "t", "--bootstrap", bootstrap, "--file", str(lines)]) == 0
         for number, state in enumerate(each.streams):
-            if state == CLOSED:  # else a segment or a socket may have got the number
+            if state == CLOSED:  # otherwise a segment or a socket could get the number
                 assert each.descriptors()[number] == os.devnull, each.streams
         each.process.send_signal(signal.SIGTERM)
     for each in serving:

@@ -1,4 +1,4 @@
-"""What a person sees: colours, tables that fit, a live table, progress; on a pseudo-terminal."""
+"""Output on a pseudo-terminal: colours, wrapped tables, live tables and progress."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ class Screen:
         self.text = ""
 
     def read_until(self, is_there: Callable[[str], bool]) -> str:
-        """All that was drawn so far, once it satisfies."""
+        """Read until the output satisfies `is_there`, and return all of it."""
         deadline = time.monotonic() + TIMEOUT_S
         while not is_there(self.text):
             assert time.monotonic() < deadline, self.text
@@ -66,19 +66,19 @@ class Screen:
         return self.text
 
     def finish(self) -> str:
-        """All that was drawn, once the process has ended with status 0."""
+        """Wait for the process to exit with status 0, and return all its output."""
         while self.read_some():
             pass
         assert self.process.wait(TIMEOUT_S) == 0, self.text
         return self.text
 
     def read_some(self, wait_s: float = TIMEOUT_S) -> bool:
-        """False once no process has the terminal open any more."""
+        """Read the available output. Return False once no process has the terminal open."""
         if not select.select([self._controller], [], [], wait_s)[0]:
             return True
         try:
             data = os.read(self._controller, 65536)
-        except OSError:  # what Linux says when the other side is closed
+        except OSError:  # Linux raises this when the other side is closed
             return False
         self.text += data.decode(errors="replace")
         return bool(data)
@@ -106,7 +106,7 @@ def lines_of(text: str) -> list[str]:
     return [line.rstrip() for line in STYLE.sub("", text).splitlines()]
 
 
-def test_a_table_has_colours_and_the_same_cells(
+def test_a_table_on_a_terminal_is_styled_and_has_the_same_cells_as_in_a_pipe(
     terminal: Terminal, screen: Callable[..., Screen]
 ) -> None:
     drawn = screen("topics", "describe", "orders").finish()
@@ -118,14 +118,16 @@ def test_a_table_has_colours_and_the_same_cells(
     assert "\x1b" not in plain
 
 
-def test_no_color_is_obeyed(screen: Callable[..., Screen]) -> None:
+def test_the_no_color_variable_disables_colours(screen: Callable[..., Screen]) -> None:
     words = ("topics", "describe", "orders")
     assert COLOUR.search(screen(*words).finish())
     assert not COLOUR.search(screen(*words, NO_COLOR="1").finish())
 
 
 @pytest.mark.slow
-def test_what_does_not_fit_goes_on_in_the_next_line(screen: Callable[..., Screen]) -> None:
+def test_a_table_wider_than_the_terminal_wraps_instead_of_being_truncated(
+    screen: Callable[..., Screen],
+) -> None:
     words = ("configs", "describe", "--topic", "orders", "--all")
     for columns in (40, 100, 250):
         drawn = lines_of(screen(*words, columns=columns).finish())
@@ -136,7 +138,9 @@ def test_what_does_not_fit_goes_on_in_the_next_line(screen: Callable[..., Screen
             assert any(line.split()[:2] == ["retention.ms", "100000"] for line in drawn)
 
 
-def test_a_live_table_until_ctrl_c(terminal: Terminal, screen: Callable[..., Screen]) -> None:
+def test_watch_updates_a_table_until_ctrl_c_and_restores_the_cursor(
+    terminal: Terminal, screen: Callable[..., Screen]
+) -> None:
     terminal.run("topics", "create", "watched:1")
     terminal.run("produce", "watched", typed="1\n2\n3\n")
     reset = ("groups", "reset-offsets", "watchers", "--topic", "watched", "--to-offset")
@@ -146,7 +150,7 @@ def test_a_live_table_until_ctrl_c(terminal: Terminal, screen: Callable[..., Scr
     terminal.run(*reset, "3", "--execute")
     watching.read_until(lambda text: "lag 0" in text)
     watching.process.send_signal(signal.SIGINT)
-    # Before the wait: a terminal that nobody reads holds the writer up.
+    # Read before the wait, because an unread terminal blocks the writer.
     end = time.monotonic() + TIMEOUT_S
     while watching.read_some(1) and time.monotonic() < end:
         pass
@@ -157,7 +161,7 @@ def test_a_live_table_until_ctrl_c(terminal: Terminal, screen: Callable[..., Scr
     )  # the cursor is back
 
 
-def test_watching_into_a_pipe_is_plain_and_ends_with_its_reader(
+def test_watch_into_a_pipe_prints_plain_text_and_exits_when_the_pipe_closes(
     terminal: Terminal, served: Kafka
 ) -> None:
     terminal.run(
@@ -195,14 +199,16 @@ def test_watching_into_a_pipe_is_plain_and_ends_with_its_reader(
         process.stderr.close()
 
 
-def test_records_cannot_move_the_cursor(terminal: Terminal, screen: Callable[..., Screen]) -> None:
+def test_consume_escapes_terminal_control_characters_in_records(
+    terminal: Terminal, screen: Callable[..., Screen]
+) -> None:
     terminal.run("produce", "hostile", "--key", "k", typed=b"a\x1b[2Jb\xff\x07\n")
     words = ("consume", "hostile", "--from-beginning", "--until-end")
     assert "a\\x1b[2Jb\\xff\\x07" in screen(*words).finish()
     assert "\x1b[2J" not in screen(*words, "--verbose").finish()
 
 
-def test_progress_of_long_work(
+def test_a_long_produce_shows_progress_on_a_terminal(
     tmp_path: Path, terminal: Terminal, screen: Callable[..., Screen]
 ) -> None:
     terminal.run("topics", "create", "much:1")

@@ -32,7 +32,7 @@ def play(served: Kafka, story: Callable[[Caller], Awaitable[None]]) -> None:
     trio.run(run)
 
 
-def test_transactions(terminal: Terminal, served: Kafka) -> None:
+def test_transactions_are_listed_and_described(terminal: Terminal, served: Kafka) -> None:
     terminal.run("topics", "create", "ledger:2")
 
     async def begin(caller: Caller) -> None:
@@ -57,19 +57,19 @@ def test_transactions(terminal: Terminal, served: Kafka) -> None:
     assert "idle: Empty\n" in out
     error = terminal.run("transactions", "describe", "nobody", status=1)
     assert "There is no transactional id 'nobody'." in error
-    # It is as it should be, however old it is.
+    # A transaction that its coordinator knows is not hanging, however old it is.
     hanging = ("transactions", "find-hanging", "ledger", "--older-than", "0s")
     assert terminal.run(*hanging) == "No transaction hangs.\n"
 
 
-def test_one_that_hangs_is_found_and_aborted(terminal: Terminal, served: Kafka) -> None:
+def test_a_hanging_transaction_is_found_and_aborted(terminal: Terminal, served: Kafka) -> None:
     terminal.run("topics", "create", "stuck")
     terminal.run(
         "configs", "set", "--broker-defaults", "transaction.partition.verification.enable=false"
     )
 
     async def leave_behind(caller: Caller) -> None:
-        """Records of a transaction that its coordinator does not know of."""
+        """Write transactional records that the coordinator does not know about."""
         producer = Producer(caller, "lost")
         await producer.init()
         assert (await producer.send("stuck", b"1", version=11)).error_code == 0
@@ -78,7 +78,7 @@ def test_one_that_hangs_is_found_and_aborted(terminal: Terminal, served: Kafka) 
     terminal.run(
         "configs", "unset", "--broker-defaults", "transaction.partition.verification.enable"
     )
-    # Its record says that it is of 1970.
+    # The record's timestamp is in 1970.
     hanging = ("transactions", "find-hanging", "stuck", "--older-than")
     assert terminal.run(*hanging, "30000d") == "No transaction hangs.\n"
     (found,) = terminal.run_json(*hanging, "0s")

@@ -38,7 +38,7 @@ def records(terminal, topic):
     return [(each["key"], each["value"]) for each in map(json.loads, out.splitlines())]
 
 
-def test_options_as_kafkas_tools_spell_them(terminal, served, topic, monkeypatch):
+def test_options_are_accepted_in_the_spelling_of_kafkas_tools(terminal, served, topic, monkeypatch):
     monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", "invalid")
     for address in (f"PLAINTEXT://{served.bootstrap}", f"PLAINTEXT_HOST://{served.bootstrap}, "):
         assert topic in terminal.run("topics", "list", "--bootstrap-server", address)
@@ -48,7 +48,7 @@ def test_options_as_kafkas_tools_spell_them(terminal, served, topic, monkeypatch
     assert "expected a name" in terminal.run("topics", "describe", "--topic", status=1)
 
 
-def test_a_listener_does_not_drop_its_protocol():
+def test_the_listen_option_rejects_an_ssl_prefix_instead_of_ignoring_it():
     assert parse_address("PLAINTEXT://[::1]:9092", "--listen") == ("::1", 9092)
     with pytest.raises(UserError, match="without SSL://"):
         parse_address("SSL://localhost:9092", "--listen")
@@ -66,19 +66,21 @@ def test_a_listener_does_not_drop_its_protocol():
         ([], b"\xff", [(None, {"base64": "/w=="})]),
     ],
 )
-def test_lines_become_records(terminal, topic, options, typed, expected):
+def test_produce_handles_blank_lines_binary_input_and_encodings(
+    terminal, topic, options, typed, expected
+):
     terminal.run("produce", topic, *options, typed=typed)
     assert records(terminal, topic) == expected
 
 
-def test_an_error_counts_blank_lines_and_one_record(terminal, topic):
+def test_a_produce_error_counts_blank_lines_in_its_line_number(terminal, topic):
     error = terminal.run("produce", topic, "--key-separator=:", typed="k:v\n\nx\n", status=1)
     assert "Line 3 " in error
     assert error.endswith("Before that, 1 record was sent.\n")
 
 
 @pytest.mark.parametrize("encoding", MARKED)
-def test_files_as_windows_saves_them(terminal, topic, saved, encoding):
+def test_input_files_with_a_byte_order_mark_and_crlf_are_accepted(terminal, topic, saved, encoding):
     path = saved("\ufeffk:josé\r\nl:上", encoding)
     terminal.run("produce", topic, "--key-separator=:", "--file", path)
     assert records(terminal, topic) == [("k", "josé"), ("l", "上")]
@@ -90,7 +92,7 @@ def test_files_as_windows_saves_them(terminal, topic, saved, encoding):
 
 
 @pytest.mark.parametrize("encoding", MARKED)
-def test_a_stream_may_arrive_byte_by_byte(encoding):
+def test_input_with_a_byte_order_mark_is_transcoded_when_it_arrives_byte_by_byte(encoding):
     chunks = [bytes([byte]) for byte in "\ufeffé😀\n".encode(encoding)]
     assert b"".join(map(Transcoder(None).convert, [*chunks, b""])) == "é😀\n".encode()
 
@@ -111,12 +113,12 @@ def test_a_file_in_an_unknown_encoding_causes_one_warning(terminal, topic, saved
         "# before the release\nNEW-OFFSET,Topic,Partition\r1200,orders,0\r",
     ],
 )
-def test_spellings_of_an_offsets_file(saved, text):
+def test_an_offsets_file_may_have_a_header_comments_and_other_delimiters(saved, text):
     assert read_offsets_file(saved(text)) == {None: {("orders", 0): 1200}}
 
 
 @pytest.mark.parametrize("group", ["a;b;c", "#a"])
-def test_a_group_name_is_not_taken_for_syntax(saved, group):
+def test_a_group_name_in_an_offsets_file_is_not_read_as_a_delimiter_or_comment(saved, group):
     assert read_offsets_file(saved(f"{group},t,0,1\n")) == {group: {("t", 0): 1}}
 
 
@@ -135,7 +137,7 @@ def test_an_ambiguous_offsets_file_is_refused(saved, text, message):
         read_offsets_file(saved(text))
 
 
-def test_utf8_properties_keep_kafkas_meaning_with_a_warning(saved, caplog):
+def test_a_utf8_properties_file_is_read_as_latin_1_with_a_warning(saved, caplog):
     assert load_properties(saved("log.dirs=josé", "latin-1")) == {"log.dirs": "josé"}
     assert load_properties(saved("# josé\nlog.dirs=jos\\u00e9")) == {"log.dirs": "josé"}
     assert not caplog.messages
@@ -149,7 +151,7 @@ def test_quotes_in_properties_are_kept_with_a_warning(saved, caplog):
     assert "quotes are part of the value of log.dirs" in caplog.text
 
 
-def test_accents_in_an_ascii_locale(topic):
+def test_non_ascii_arguments_work_in_an_ascii_locale(topic):
     words = ["groups", "reset-offsets", "josé😀", "--topic", topic, "--to-latest", "--json"]
     environment = {**os.environ, "LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONIOENCODING": "ascii"}
     out = subprocess.check_output([sys.executable, "-m", "kbroker", *words], env=environment)

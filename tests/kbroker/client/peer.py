@@ -1,4 +1,4 @@
-"""The other end of a client's connection: a broker that says what a test wants."""
+"""A fake broker with scripted responses, for the other end of a client's connection."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class Peer:
-    """A broker's end: answers frame by frame with what `answer(key, version, id)` returns."""
+    """A fake broker that responds to each request with `answer(key, version, id)`."""
 
     def __init__(self, answer: Callable[[int, int, int], bytes]) -> None:
         self._answer = answer

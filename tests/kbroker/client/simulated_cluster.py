@@ -18,7 +18,7 @@ ADDRESS = ("broker", 9092)
 
 
 class Links:
-    """Opens connections and remembers them, so that a test can cut them."""
+    """Opens connections and keeps them, so that a test can close them."""
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine

@@ -1,4 +1,4 @@
-"""Retries: what is tried again, how often, and the sentence at the end."""
+"""Client retries: which errors are retried, how often, and the final error message."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ SERVED = {ApiKey.METADATA.value: (0, 13), ApiKey.DELETE_TOPICS.value: (0, 6)}
 
 
 class Asked(Peer):
-    """Keeps the request that it was sent last."""
+    """A Peer that keeps the last request."""
 
     request = b""
 
@@ -42,15 +42,16 @@ class Asked(Peer):
 
 
 class Brokers:
-    """One broker that says `topics`, one after the other; the last of them for ever. It says
-    nothing of those that it is not asked for.
+    """A fake broker that returns `topics` in successive Metadata responses.
+
+    It repeats the last one, and omits a topic that the request does not name.
     """
 
     def __init__(self, *topics: MetadataResponseTopic) -> None:
         self._topics = list(topics)
-        self.hosts = ["broker"]  # of node 1 and those after it
+        self.hosts = ["broker"]  # the hosts of nodes 1, 2 and so on
         self.metadata_count = 0
-        self.deletions: list[int] = []  # what comes of each attempt to delete the topic
+        self.deletions: list[int] = []  # the error code of each attempt to delete the topic
 
     async def connect(self, host: str, port: int) -> Peer:
         self._peer = Asked(self._answer)
@@ -101,20 +102,24 @@ def cluster_of(brokers: Brokers) -> Cluster:
     return Cluster([("broker", 9092)], brokers.connect)
 
 
-async def test_a_topic_that_is_being_created_is_waited_for(autojump_clock: object) -> None:
+async def test_the_client_waits_until_an_auto_created_topic_has_a_leader(
+    autojump_clock: object,
+) -> None:
     brokers = Brokers(unknown(), unknown(), known(-1), known(1))
     topic = await cluster_of(brokers).topic("t", create=True)
     assert topic.partitions[0].leader == 1
 
 
-async def test_a_topic_that_nobody_creates(autojump_clock: object) -> None:
+async def test_the_client_gives_up_if_the_broker_does_not_auto_create_the_topic(
+    autojump_clock: object,
+) -> None:
     brokers = Brokers(unknown())
     with pytest.raises(ClientError, match="no topic 't', and the broker did not create it"):
         await cluster_of(brokers).topic("t", create=True)
     assert ATTEMPTS_MAX <= brokers.metadata_count <= 2 * ATTEMPTS_MAX
 
 
-async def test_a_topic_that_may_not_be_seen_is_not_called_missing() -> None:
+async def test_an_unauthorized_topic_is_not_reported_as_missing() -> None:
     assert await cluster_of(Brokers(known(1))).has_topic("t")
     assert not await cluster_of(Brokers(unknown())).has_topic("t")
     hidden = MetadataResponseTopic(name="t", error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED)
@@ -123,7 +128,7 @@ async def test_a_topic_that_may_not_be_seen_is_not_called_missing() -> None:
             await ask(cluster_of(Brokers(hidden)))
 
 
-async def test_a_topic_that_a_broker_does_not_know_yet_is_asked_for_again(
+async def test_the_client_retries_metadata_for_a_topic_that_a_broker_does_not_know_yet(
     autojump_clock: object,
 ) -> None:
     """The broker may just have started."""
@@ -141,7 +146,7 @@ async def test_a_topic_that_a_broker_does_not_know_yet_is_asked_for_again(
     assert await cluster.retry(write) == 1
 
 
-async def test_a_topic_is_not_said_to_be_deleted_because_a_broker_does_not_know_it_yet(
+async def test_a_topic_deletion_is_retried_even_if_stale_metadata_lacks_the_topic(
     autojump_clock: object,
 ) -> None:
     brokers = Brokers(known(1), unknown(), known(1))
@@ -150,7 +155,7 @@ async def test_a_topic_is_not_said_to_be_deleted_because_a_broker_does_not_know_
     assert brokers.deletions == []
 
 
-async def test_a_topic_that_is_gone_at_the_second_attempt_is_deleted(
+async def test_a_retried_deletion_succeeds_if_the_first_attempt_deleted_the_topic(
     autojump_clock: object,
 ) -> None:
     brokers = Brokers(known(1))
@@ -159,7 +164,7 @@ async def test_a_topic_that_is_gone_at_the_second_attempt_is_deleted(
     assert brokers.deletions == []
 
 
-async def test_an_error_that_does_not_pass_is_not_tried_again() -> None:
+async def test_a_non_retriable_error_is_not_retried() -> None:
     calls = 0
 
     async def refused() -> None:
@@ -172,7 +177,7 @@ async def test_an_error_that_does_not_pass_is_not_tried_again() -> None:
     assert calls == 1
 
 
-async def test_tries_have_an_end(autojump_clock: object) -> None:
+async def test_retries_stop_after_the_maximum_number_of_attempts(autojump_clock: object) -> None:
     calls = 0
 
     async def lost() -> None:
@@ -185,10 +190,10 @@ async def test_tries_have_an_end(autojump_clock: object) -> None:
     assert calls == ATTEMPTS_MAX
 
 
-async def test_a_broker_that_died_is_waited_for_until_it_has_a_successor(
+async def test_retries_last_long_enough_for_a_dead_broker_to_be_replaced(
     autojump_clock: object,
 ) -> None:
-    """Apache Kafka elects one when the session is over (broker.session.timeout.ms, 9 s)."""
+    """Kafka elects a new leader after broker.session.timeout.ms, which is 9 s."""
     elected_at = trio.current_time() + 10
 
     async def write() -> None:
@@ -198,7 +203,7 @@ async def test_a_broker_that_died_is_waited_for_until_it_has_a_successor(
     await cluster_of(Brokers(known(1))).retry(write)
 
 
-async def test_a_coordinator_that_loads_is_given_as_long_as_apache_kafkas_client_gives_it(
+async def test_a_loading_coordinator_is_retried_for_up_to_60_seconds(
     autojump_clock: object,
 ) -> None:
     ends = 40.0
@@ -219,8 +224,10 @@ async def test_a_coordinator_that_loads_is_given_as_long_as_apache_kafkas_client
     assert 60 <= trio.current_time() - began < 62
 
 
-async def test_slow_refusals_are_not_waited_for_ten_times(autojump_clock: object) -> None:
-    """A broker looks half a minute for a controller, and there may be none."""
+async def test_requests_that_time_out_slowly_are_retried_for_only_60_seconds(
+    autojump_clock: object,
+) -> None:
+    """A broker waits 30 s for a controller, and there may be none."""
 
     async def look() -> None:
         await trio.sleep(30)
@@ -232,7 +239,7 @@ async def test_slow_refusals_are_not_waited_for_ten_times(autojump_clock: object
     assert 60 <= trio.current_time() - began < 62
 
 
-async def test_the_second_bootstrap_address_is_tried_too() -> None:
+async def test_the_next_bootstrap_address_is_tried_if_the_first_refuses() -> None:
     brokers = Brokers(known(1))
 
     async def connect(host: str, port: int) -> Peer:
@@ -245,10 +252,10 @@ async def test_the_second_bootstrap_address_is_tried_too() -> None:
     assert cluster.node_ids == [1]
 
 
-async def test_a_host_without_power_costs_no_more_than_it_costs_apache_kafkas_clients(
+async def test_an_unreachable_host_delays_the_client_by_only_one_connection_timeout(
     autojump_clock: object,
 ) -> None:
-    """They wait 10 s for a connection (socket.connection.setup.timeout.ms), then ask others."""
+    """Kafka's clients wait 10 s (socket.connection.setup.timeout.ms), then try another broker."""
     brokers = Brokers(known(1))
     brokers.hosts = ["off", "broker"]
 
@@ -268,12 +275,12 @@ async def test_a_host_without_power_costs_no_more_than_it_costs_apache_kafkas_cl
     assert trio.current_time() - began < 21
 
 
-async def test_a_broker_that_nobody_knows_is_a_passing_error() -> None:
+async def test_an_unknown_broker_id_is_a_retriable_error() -> None:
     with pytest.raises(Disconnected, match=r"Broker 7 is not in the cluster\."):
         await cluster_of(Brokers(known(1))).connection(7)
 
 
-async def test_tasks_that_need_a_broker_at_once_share_one_connection() -> None:
+async def test_concurrent_requests_to_one_broker_share_a_connection() -> None:
     brokers = Brokers(known(1))
     peers: list[Peer] = []
 

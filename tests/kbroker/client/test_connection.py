@@ -1,4 +1,4 @@
-"""A connection negotiates versions and turns what goes wrong into sentences."""
+"""Version negotiation and error messages of a client connection."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ async def open_to(peer: Peer) -> Connection:
     return await Connection.open("broker", 9092, connect)
 
 
-async def test_the_highest_common_version_is_used() -> None:
+async def test_the_highest_api_version_that_both_sides_support_is_used() -> None:
     def answer(key: int, version: int, correlation_id: int) -> bytes:
         if key == ApiKey.API_VERSIONS:
             return api_versions(correlation_id, version, {ApiKey.HEARTBEAT: (0, 2)})
@@ -43,7 +43,7 @@ async def test_the_highest_common_version_is_used() -> None:
     assert peer.versions == [(ApiKey.API_VERSIONS, 3), (ApiKey.HEARTBEAT, 2)]
 
 
-async def test_an_older_broker_is_asked_again_with_version_0() -> None:
+async def test_api_versions_is_retried_with_version_0_on_an_older_broker() -> None:
     def answer(key: int, version: int, correlation_id: int) -> bytes:
         if version:
             return api_versions(correlation_id, 0, {}, ErrorCode.UNSUPPORTED_VERSION)
@@ -54,7 +54,7 @@ async def test_an_older_broker_is_asked_again_with_version_0() -> None:
     assert not connection.serves(ApiKey.HEARTBEAT)
 
 
-async def test_an_api_that_the_broker_lacks_is_named() -> None:
+async def test_a_request_that_the_broker_does_not_support_fails_with_the_api_name() -> None:
     peer = Peer(lambda key, version, id_: api_versions(id_, version, {ApiKey.METADATA: (99, 99)}))
     connection = await open_to(peer)
     with pytest.raises(ClientError, match="does not support Metadata in any version from 4 to 12"):
@@ -71,7 +71,7 @@ async def test_an_api_that_the_broker_lacks_is_named() -> None:
         (framed(b"\0\0\0\7"), ClientError, "a different request than the one it was sent"),
     ],
 )
-async def test_what_is_no_answer_is_one_sentence(
+async def test_a_malformed_response_raises_an_error_and_closes_the_connection(
     bytes_: bytes, error: type[ClientError], sentence: str
 ) -> None:
     peer = Peer(lambda key, version, correlation_id: bytes_)
@@ -80,14 +80,14 @@ async def test_what_is_no_answer_is_one_sentence(
     assert peer.is_closed
 
 
-async def test_a_refused_negotiation_closes_the_connection() -> None:
+async def test_an_api_versions_error_closes_the_connection() -> None:
     peer = Peer(lambda key, version, id_: api_versions(id_, version, {}, ErrorCode.INVALID_REQUEST))
     with pytest.raises(BrokerError, match="refused to negotiate versions"):
         await open_to(peer)
     assert peer.is_closed
 
 
-async def test_what_a_request_cannot_hold_is_one_sentence_and_costs_no_connection() -> None:
+async def test_an_unencodable_request_raises_an_error_and_keeps_the_connection_open() -> None:
     peer = Peer(lambda key, version, id_: api_versions(id_, version, {ApiKey.HEARTBEAT: (0, 2)}))
     connection = await open_to(peer)
     with pytest.raises(ClientError, match="The Heartbeat request cannot be encoded: "):
@@ -99,7 +99,7 @@ async def test_what_a_request_cannot_hold_is_one_sentence_and_costs_no_connectio
 
 
 class Stuck(Peer):
-    """Takes no request but the first, for which it says what it serves."""
+    """A Peer that responds to ApiVersions and then stops reading."""
 
     async def send_all(self, data: bytes) -> None:
         if self.versions:
@@ -111,7 +111,7 @@ def serving_heartbeats(key: int, version: int, correlation_id: int) -> bytes:
     return api_versions(correlation_id, version, {ApiKey.HEARTBEAT: (0, 2)})
 
 
-async def test_a_request_without_answer_that_is_not_taken_is_given_up(
+async def test_a_one_way_request_times_out_if_the_broker_does_not_read_it(
     autojump_clock: object,
 ) -> None:
     peer = Stuck(serving_heartbeats)
@@ -122,7 +122,7 @@ async def test_a_request_without_answer_that_is_not_taken_is_given_up(
     assert peer.is_closed
 
 
-async def test_half_a_request_without_answer_spoils_the_connection(
+async def test_cancelling_a_partly_sent_one_way_request_closes_the_connection(
     autojump_clock: object,
 ) -> None:
     peer = Stuck(serving_heartbeats)
@@ -133,7 +133,7 @@ async def test_half_a_request_without_answer_spoils_the_connection(
     assert peer.is_closed
 
 
-async def test_a_broker_that_says_nothing_is_given_up(autojump_clock: object) -> None:
+async def test_a_request_times_out_if_the_broker_does_not_respond(autojump_clock: object) -> None:
     class Silent(Peer):
         async def receive_some(self, max_bytes: int | None = None) -> bytes:
             await trio.sleep_forever()
@@ -152,7 +152,9 @@ async def test_a_broker_that_says_nothing_is_given_up(autojump_clock: object) ->
         (OSError("all attempts failed"), "broker:9092: all attempts failed."),
     ],
 )
-async def test_why_nobody_answers(failure: OSError, sentence: str) -> None:
+async def test_a_failed_connection_attempt_reports_the_address_and_the_cause(
+    failure: OSError, sentence: str
+) -> None:
     async def connect(host: str, port: int) -> Stream:
         await trio.lowlevel.checkpoint()
         raise failure
@@ -162,7 +164,7 @@ async def test_why_nobody_answers(failure: OSError, sentence: str) -> None:
     assert str(raised.value) == f"No broker answers at {sentence}"
 
 
-def test_error_codes_become_sentences() -> None:
+def test_an_error_code_becomes_a_broker_error_with_a_message() -> None:
     check(0, "x")
     with pytest.raises(BrokerError) as raised:
         check(ErrorCode.NOT_LEADER_OR_FOLLOWER, "Partition t-0")

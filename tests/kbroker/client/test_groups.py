@@ -1,4 +1,4 @@
-"""Groups: members that share a topic, commits, and what an onlooker sees."""
+"""The client's group consumer, its commits, and group descriptions."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ async def write(cluster: Cluster, partition: int, count: int) -> None:
     await producer.flush()
 
 
-async def test_a_member_reads_commits_and_goes_on_where_it_was() -> None:
+async def test_a_new_member_resumes_at_the_groups_committed_offsets() -> None:
     async with cluster_of(TopicSpec("t", 2)) as (cluster, _):
         await write(cluster, 0, 5)
         async with joined(cluster, "g", "t", BEGINNING) as member:
@@ -48,7 +48,7 @@ async def test_a_member_reads_commits_and_goes_on_where_it_was() -> None:
             assert await member.join() == {("t", 0): 5, ("t", 1): 0}
 
 
-async def test_what_an_onlooker_sees() -> None:
+async def test_describing_a_group_shows_its_state_members_offsets_and_lag() -> None:
     async with cluster_of(TopicSpec("t", 2)) as (cluster, _):
         await write(cluster, 0, 5)
         async with joined(cluster, "g", "t", BEGINNING) as member:
@@ -68,7 +68,7 @@ async def test_what_an_onlooker_sees() -> None:
         assert [(p.partition, p.lag) for p in group.partitions] == [(0, 3)]
 
 
-async def test_a_second_member_takes_its_share() -> None:
+async def test_a_second_member_gets_half_of_the_partitions() -> None:
     async with (
         cluster_of(TopicSpec("t", 4)) as (cluster, links),
         joined(cluster, "g", "t", BEGINNING, heartbeat_s=0.1) as first,
@@ -95,7 +95,7 @@ async def test_a_second_member_takes_its_share() -> None:
         assert [len(share) for share in shares] == [2, 2]
 
 
-async def test_a_leader_gives_each_member_only_topics_that_it_subscribes_to() -> None:
+async def test_the_group_leader_assigns_each_member_only_its_subscribed_topics() -> None:
     async with (
         cluster_of(TopicSpec("t", 2), TopicSpec("u", 3)) as (cluster, links),
         joined(cluster, "g", "t", BEGINNING, heartbeat_s=0.1) as leader,
@@ -119,10 +119,10 @@ async def test_a_leader_gives_each_member_only_topics_that_it_subscribes_to() ->
         assert found == [{("u", 0): 0, ("u", 1): 0, ("u", 2): 0}]
 
 
-async def test_a_member_that_is_busy_with_records_is_waited_for(
+async def test_a_joining_member_waits_for_a_busy_member_to_rejoin(
     autojump_clock: object, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(group_member, "REBALANCE_TIMEOUT_MS", 300_000)  # as Java's consumers
+    monkeypatch.setattr(group_member, "REBALANCE_TIMEOUT_MS", 300_000)  # as in Java consumers
     monkeypatch.setattr(group_member, "SESSION_TIMEOUT_MS", 300_000)
     async with (
         cluster_of(TopicSpec("t", 2)) as (cluster, links),
@@ -142,7 +142,7 @@ async def busy_for(seconds: float, member: GroupConsumer) -> None:
     await member.join()
 
 
-async def test_a_group_that_is_not_there() -> None:
+async def test_looking_up_an_unknown_group_raises_an_error() -> None:
     async with cluster_of() as (cluster, _):
         assert await list_groups(cluster) == []
         with pytest.raises(ClientError, match=r"There is no group 'nope'\."):
@@ -150,12 +150,12 @@ async def test_a_group_that_is_not_there() -> None:
 
 
 @pytest.mark.parametrize("assignment", [b"", b"\0", b"\0\0\0\0\0\1", b"nonsense"])
-def test_an_assignment_that_is_not_to_be_read_is_empty(assignment: bytes) -> None:
+def test_an_unparseable_member_assignment_is_treated_as_empty(assignment: bytes) -> None:
     assert assigned_partitions(assignment) == []
 
 
 @given(st.integers(0, 50), st.integers(1, 10))
-def test_range_shares_are_consecutive_and_even(partitions: int, members: int) -> None:
+def test_range_assignments_are_consecutive_and_even(partitions: int, members: int) -> None:
     names = [f"m{number}" for number in range(members)]
     shares = range_shares(partitions, names)
     assert [index for name in names for index in shares[name]] == list(range(partitions))

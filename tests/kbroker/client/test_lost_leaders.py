@@ -1,4 +1,4 @@
-"""What the client finds while partitions of a topic have no leader, on simulated nodes."""
+"""The client on simulated nodes while some partitions have no leader."""
 
 from __future__ import annotations
 
@@ -44,13 +44,13 @@ def run(story: Callable[[SimCluster], Awaitable[None]]) -> None:
 
 
 async def lose(cluster: SimCluster, node_id: int) -> None:
-    """Its partitions have other leaders afterwards, or none."""
+    """Kill a node and wait until its partitions have another leader, or none."""
     cluster.node(node_id).kill()
     await trio.sleep(1)
 
 
-def test_offsets_are_found_where_there_is_a_leader() -> None:
-    """Also if it is a new one, and if the old one had other partitions too."""
+def test_offsets_are_listed_for_the_partitions_that_still_have_a_leader() -> None:
+    """This includes a new leader whose predecessor also led a partition that is now offline."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -61,7 +61,7 @@ def test_offsets_are_found_where_there_is_a_leader() -> None:
             await client.refresh(None)
             wanted = {(TOPIC, 0): END, (TOPIC, 1): END, ("lone", 0): END}
             await lose(cluster, 2)
-            for _ in range(2):  # by what was known before, and by what is known now
+            for _ in range(2):  # first with stale metadata, then with fresh metadata
                 found = await leaders_offsets(client, wanted)
                 assert {where: at.offset for where, at in found.items()} == {
                     (TOPIC, 0): 0,
@@ -105,14 +105,14 @@ def test_groups_and_transactions_are_listed_though_a_broker_goes_away_meanwhile(
     run(story)
 
 
-def test_a_partition_that_has_moved_does_not_wait_until_others_have_no_more_records() -> None:
+def test_a_reader_finds_a_moved_partition_while_other_partitions_still_have_records() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create_on(cluster, [1], [1])
         async with cluster.client(1) as client:
             producer = Producer(client, TOPIC, cluster.world.rng("producer"))
             await producer.start()
-            for _ in range(8):  # a fetch brings two of them
+            for _ in range(8):  # one fetch returns two of them
                 producer.send(0, None, bytes(900_000), partition=0)
             producer.send(0, None, b"moved", partition=1)
             await producer.flush()
@@ -166,7 +166,7 @@ def test_records_are_written_though_another_partition_has_no_leader() -> None:
 
 
 async def open_transaction(cluster: SimCluster) -> int:
-    """In a partition on each node, the first on node 1; the node of its coordinator."""
+    """Open a transaction with a partition on each node, and return its coordinator's id."""
     await cluster.ready()
     await create_on(cluster, [1], [2], [3])
     async with cluster.client(1) as client:
@@ -194,7 +194,7 @@ def test_open_transactions_are_found_though_another_partition_has_no_leader() ->
     simulate(story, nodes=NODES, settings=few_logs, limit_s=LIMIT_S)
 
 
-def test_a_transaction_does_not_hang_because_its_coordinator_is_gone_for_now() -> None:
+def test_a_transaction_is_not_reported_as_hanging_while_its_coordinator_is_down() -> None:
     async def story(cluster: SimCluster) -> None:
         gone = await open_transaction(cluster)
         await lose(cluster, gone)
@@ -211,7 +211,7 @@ def test_a_transaction_does_not_hang_because_its_coordinator_is_gone_for_now() -
 
 
 async def coordinator_of_g(cluster: SimCluster) -> int:
-    """Of a group that has committed something."""
+    """Commit an offset for group "g" and return its coordinator's id."""
     await cluster.ready()
     await create_on(cluster, [1])
     async with cluster.client(1) as client:
@@ -219,7 +219,7 @@ async def coordinator_of_g(cluster: SimCluster) -> int:
         return await client.coordinator("g")
 
 
-def test_a_group_is_not_said_to_be_missing_because_its_coordinator_is() -> None:
+def test_a_group_is_not_reported_as_missing_while_its_coordinator_is_down() -> None:
     async def story(cluster: SimCluster) -> None:
         gone = await coordinator_of_g(cluster)
         await lose(cluster, gone)
@@ -241,8 +241,8 @@ def test_a_group_is_found_though_another_broker_cannot_be_reached() -> None:
 
 
 @pytest.mark.slow
-def test_a_broker_that_is_cut_off_from_the_others_does_not_hide_what_they_know() -> None:
-    """It goes on to say that it leads, and that there is no topic that is newer."""
+def test_the_client_gets_past_the_stale_metadata_of_an_isolated_broker() -> None:
+    """The isolated broker still claims to lead, and does not know newer topics."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -263,8 +263,8 @@ def test_a_broker_that_is_cut_off_from_the_others_does_not_hide_what_they_know()
     run(story)
 
 
-def test_a_reader_skips_nothing_because_the_former_leader_has_lost_its_log() -> None:
-    """That broker follows now, and would say that the reader's offset is out of range."""
+def test_a_reader_skips_no_records_when_the_former_leader_has_lost_its_log() -> None:
+    """That broker is now a follower, and would respond with OFFSET_OUT_OF_RANGE."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

@@ -1,4 +1,4 @@
-"""Where offsets would go, decided without a broker; and planned with one."""
+"""Offset resets: computing the new offset, and planning a reset against a broker."""
 
 from __future__ import annotations
 
@@ -50,13 +50,13 @@ P = ("t", 0)
         (ToGiven({P: 11}), 15, -1, 11, ""),
     ],
 )
-def test_where_an_offset_goes(
+def test_each_reset_strategy_gives_the_expected_offset(
     way: Way, committed: int | None, at_time: int, new: int, note: str
 ) -> None:
     assert decide(P, way, committed, 10, 20, at_time) == PlannedOffset("t", 0, committed, new, note)
 
 
-def test_what_is_not_committed_cannot_be_shifted() -> None:
+def test_shifting_fails_for_a_partition_without_a_committed_offset() -> None:
     with pytest.raises(ClientError, match=r"Partition t-0 cannot be shifted"):
         decide(P, ShiftBy(1), None, 10, 20, -1)
 
@@ -72,12 +72,14 @@ def test_what_is_not_committed_cannot_be_shifted() -> None:
     st.integers(0, 1 << 40),
     st.integers(0, 1 << 40),
 )
-def test_it_is_always_inside_of_the_log(way: Way, committed: int, start: int, size: int) -> None:
+def test_a_reset_offset_is_always_between_the_log_start_and_end(
+    way: Way, committed: int, start: int, size: int
+) -> None:
     planned = decide(P, way, committed, start, start + size, -1)
     assert start <= planned.new <= start + size
 
 
-async def test_a_plan_changes_nothing() -> None:
+async def test_a_reset_plan_lists_the_committed_and_new_offsets_in_partition_order() -> None:
     async with cluster_of(TopicSpec("t", 2)) as (cluster, _):
         producer = Producer(cluster, "t", random.Random(1))
         await producer.start()

@@ -1,4 +1,4 @@
-"""Keys go where Java's clients put them."""
+"""Keys are assigned to the same partitions as by the Java client."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from kbroker.client.partitioner import murmur2, partition_for_key
         ("é", 186971271),
     ],
 )
-def test_murmur2_is_javas(key: str, expected: int) -> None:
+def test_murmur2_matches_the_java_client(key: str, expected: int) -> None:
     assert murmur2(key.encode()) == expected
 
 

@@ -47,7 +47,7 @@ async def read_all(cluster: Cluster, topic: str, count: int) -> list[ConsumedRec
 
 
 @pytest.mark.parametrize("codec", list(Codec))
-async def test_what_is_written_is_read(codec: Codec) -> None:
+async def test_produced_records_are_read_back_with_each_codec(codec: Codec) -> None:
     async with cluster_of(TopicSpec("t", 3)) as (cluster, _):
         producer = await written(cluster, 500, codec=codec)
         assert (producer.sent_count, producer.buffered_bytes) == (500, 0)
@@ -60,7 +60,7 @@ async def test_what_is_written_is_read(codec: Codec) -> None:
             assert record.partition == partition_for_key(record.key, 3)
 
 
-async def test_order_within_a_partition() -> None:
+async def test_records_keep_their_order_within_a_partition() -> None:
     async with cluster_of(TopicSpec("t", 1)) as (cluster, _):
         await written(cluster, 300)
         records = await read_all(cluster, "t", 300)
@@ -68,7 +68,7 @@ async def test_order_within_a_partition() -> None:
         assert [int(record.key or b"") for record in records] == list(range(300))
 
 
-async def test_nulls_headers_and_a_chosen_partition() -> None:
+async def test_null_keys_and_values_headers_and_an_explicit_partition_round_trip() -> None:
     async with cluster_of(TopicSpec("t", 3)) as (cluster, _):
         producer = Producer(cluster, "t", random.Random(1))
         await producer.start()
@@ -79,7 +79,7 @@ async def test_nulls_headers_and_a_chosen_partition() -> None:
         assert record.headers == (("a", b"1"), ("b", None))
 
 
-async def test_records_larger_than_a_batch_and_many_batches() -> None:
+async def test_records_larger_than_the_batch_size_round_trip() -> None:
     async with cluster_of(TopicSpec("t", 2)) as (cluster, _):
         producer = Producer(cluster, "t", random.Random(1))
         await producer.start()
@@ -90,7 +90,7 @@ async def test_records_larger_than_a_batch_and_many_batches() -> None:
         assert [len(record.value or b"") for record in records] == [200_000] * 5
 
 
-async def test_keyless_records_share_batches() -> None:
+async def test_keyless_records_stick_to_one_partition_within_a_batch() -> None:
     async with cluster_of(TopicSpec("t", 8)) as (cluster, _):
         producer = Producer(cluster, "t", random.Random(1))
         await producer.start()
@@ -101,7 +101,7 @@ async def test_keyless_records_share_batches() -> None:
         assert len({record.partition for record in records}) == 1
 
 
-async def test_offsets_by_time_beginning_and_end() -> None:
+async def test_offsets_are_found_by_timestamp_and_at_the_log_start_and_end() -> None:
     async with cluster_of(TopicSpec("t", 1)) as (cluster, _):
         await written(cluster, 10)
         where = ("t", 0)
@@ -115,20 +115,20 @@ async def test_offsets_by_time_beginning_and_end() -> None:
             assert await offsets_for(cluster, {where: timestamp}) == {where: offset}
 
 
-async def test_reading_at_the_end_waits_and_then_returns_nothing() -> None:
+async def test_reading_at_the_log_end_returns_no_records() -> None:
     async with cluster_of(TopicSpec("t", 1)) as (cluster, _):
         await cluster.topic("t")
         assert list(await Reader(cluster, {("t", 0): 0}).read(0.05)) == []
 
 
-async def test_an_offset_that_does_not_exist_is_one_sentence() -> None:
+async def test_reading_beyond_the_log_end_raises_offset_out_of_range() -> None:
     async with cluster_of(TopicSpec("t", 1)) as (cluster, _):
         await cluster.topic("t")
         with pytest.raises(BrokerError, match=r"Partition t-0 at offset 99: .*OFFSET_OUT_OF_RANGE"):
             await Reader(cluster, {("t", 0): 99}).read(0.05)
 
 
-async def test_a_cut_connection_is_made_again_and_nothing_is_written_twice() -> None:
+async def test_the_producer_reconnects_after_a_disconnect_without_writing_duplicates() -> None:
     async with cluster_of(TopicSpec("t", 1)) as (cluster, links):
         producer = Producer(cluster, "t", random.Random(1))
         await producer.start()
@@ -141,19 +141,19 @@ async def test_a_cut_connection_is_made_again_and_nothing_is_written_twice() -> 
         assert (await offsets_for(cluster, {("t", 0): END})) == {("t", 0): 5}
 
 
-async def test_a_topic_that_the_broker_creates() -> None:
+async def test_producing_to_an_unknown_topic_auto_creates_it() -> None:
     async with cluster_of(settings={"num.partitions": "2"}) as (cluster, _):
         await written(cluster, 10, topic="new")
         assert len(cluster.topics["new"].partitions) == 2
 
 
-async def test_a_topic_that_is_not_there() -> None:
+async def test_looking_up_an_unknown_topic_raises_an_error() -> None:
     async with cluster_of() as (cluster, _):
         with pytest.raises(ClientError, match=r"There is no topic 'nope'\."):
             await cluster.topic("nope")
 
 
-async def test_a_record_that_is_too_large_is_one_sentence() -> None:
+async def test_an_oversized_record_raises_message_too_large() -> None:
     async with cluster_of(TopicSpec("t", 1, {"max.message.bytes": "1000"})) as (cluster, _):
         producer = Producer(cluster, "t", random.Random(1))
         await producer.start()
@@ -163,7 +163,7 @@ async def test_a_record_that_is_too_large_is_one_sentence() -> None:
 
 
 @pytest.mark.parametrize("acks", [1, 0])
-async def test_weaker_acknowledgements(acks: int) -> None:
+async def test_records_produced_with_acks_0_or_1_are_read_back(acks: int) -> None:
     async with cluster_of(TopicSpec("t", 1)) as (cluster, _):
         producer = Producer(cluster, "t", random.Random(1), acks=acks)
         await producer.start()

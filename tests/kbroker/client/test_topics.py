@@ -34,7 +34,7 @@ async def test_a_topic_is_created_described_and_deleted() -> None:
         assert cluster.topics == {}
 
 
-async def test_the_brokers_defaults() -> None:
+async def test_a_topic_created_without_counts_gets_the_brokers_defaults() -> None:
     async with cluster_of(settings={"num.partitions": "4"}) as (cluster, _):
         assert await create_topic(cluster, "t", None, None, {}) == CreatedTopic(4, 1)
 
@@ -49,7 +49,7 @@ async def test_the_brokers_defaults() -> None:
         ("u", 1, None, {"retention.ms": "x"}, "Not a number of type LONG"),
     ],
 )
-async def test_what_the_broker_refuses_is_one_sentence(
+async def test_a_rejected_topic_creation_raises_an_error_with_the_brokers_reason(
     name: str, partitions: int, replicas: int | None, configs: dict[str, str], sentence: str
 ) -> None:
     async with cluster_of(TopicSpec("t")) as (cluster, _):
@@ -59,13 +59,13 @@ async def test_what_the_broker_refuses_is_one_sentence(
         assert sentence in str(raised.value)
 
 
-async def test_a_topic_that_is_not_there_cannot_be_deleted() -> None:
+async def test_deleting_an_unknown_topic_raises_an_error() -> None:
     async with cluster_of() as (cluster, _):
         with pytest.raises(ClientError, match=r"There is no topic 'nope'\."):
             await delete_topic(cluster, "nope")
 
 
-async def test_a_partition_that_refuses_costs_the_others_nothing() -> None:
+async def test_delete_records_succeeds_for_the_other_partitions_if_one_fails() -> None:
     async with cluster_of(TopicSpec("t", 3)) as (cluster, _):
         await cluster.topic("t")
         outcomes = await delete_records(cluster, {("t", 0): 0, ("t", 1): 7, ("t", 2): 0})
@@ -75,7 +75,7 @@ async def test_a_partition_that_refuses_costs_the_others_nothing() -> None:
 
 
 @pytest.mark.parametrize("names", [("t", "nope", "nor this"), ("nope", "t", "nor this")])
-async def test_what_is_tried_again_in_vain_costs_the_others_nothing(
+async def test_moving_replicas_succeeds_for_the_other_partitions_if_some_exhaust_their_retries(
     names: tuple[str, ...], autojump_clock: MockClock
 ) -> None:
     async with cluster_of(TopicSpec("t")) as (cluster, _):

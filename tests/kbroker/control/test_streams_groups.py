@@ -25,7 +25,7 @@ def join(kafka, **fields):
     return ask(kafka, join_request("one", topology=topology, **fields))
 
 
-def test_waits_and_eviction_see_the_members_and_their_partitions(kafka):
+def test_wait_and_evict_work_with_the_members_of_a_streams_group(kafka):
     assert join(kafka, instance_id="i").active_tasks  # without an initial delay
     kafka.wait.group("g", members=1, lag=0)
     assert kafka.groups()["g"].members[0].partitions == [("in", 0), ("in", 1), ("small", 0)]
@@ -36,13 +36,13 @@ def test_waits_and_eviction_see_the_members_and_their_partitions(kafka):
     assert kafka.groups()["g"].state == "Empty"
 
 
-def test_the_clock_expires_a_dead_member_and_then_its_group(kafka):
+def test_advancing_the_clock_expires_a_dead_streams_member_and_then_its_group(kafka):
     join(kafka)
     kafka.clock.advance(60)
     assert kafka.groups() == {}
 
 
-def test_faults_refuse_the_requests_of_one_group(kafka):
+def test_a_fault_rule_for_one_streams_group_does_not_affect_another(kafka):
     for api in ("StreamsGroupHeartbeat", "StreamsGroupDescribe"):
         kafka.faults.add(api=api, group="g", error="NOT_COORDINATOR", count=1)
     assert not join(kafka, group_id="h").error_code

@@ -1,4 +1,4 @@
-"""The metadata log's files: what a start makes of what it finds."""
+"""The files of the metadata log, and their recovery at startup."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ ONE = VoterSet.of(ReplicaKey(1))
 
 @pytest.fixture
 def machine() -> Machine:
-    """With nothing in the log and no snapshot before it."""
+    """Return a machine with an empty metadata log and no snapshot."""
     made = Machine(release=RELEASES["4.3"], levels={"metadata.version": 30})
     made.open()
     return made
@@ -42,7 +42,7 @@ def reopened(machine: Machine) -> MetadataLog:
 
 
 def freeze(disk: SimDisk, snapshot: SnapshotId) -> None:
-    """One of a cluster that has nothing."""
+    """Write a snapshot of an empty cluster."""
     file = SnapshotFile(disk, METADATA, snapshot, 0)
     for batch in snapshot_batches(
         [], metadata_version=30, epoch=snapshot.epoch, last_contained_timestamp_ms=0
@@ -60,7 +60,7 @@ def freeze(disk: SimDisk, snapshot: SnapshotId) -> None:
         ElectionState(epoch=3, voted=ReplicaKey(2, bytes(15) + b"\x07")),
     ],
 )
-def test_the_quorum_state_comes_back_as_it_was_written(
+def test_the_quorum_state_survives_a_restart(
     machine: Machine, state: ElectionState, kraft_version: int
 ) -> None:
     machine.log.write_election_state(state, ONE, kraft_version)
@@ -87,14 +87,18 @@ def test_the_quorum_state_comes_back_as_it_was_written(
         (b"\xff{}", "not UTF-8 text"),
     ],
 )
-def test_a_broken_quorum_state_is_named(machine: Machine, content: bytes, reason: str) -> None:
+def test_a_corrupt_quorum_state_file_is_reported_with_the_reason(
+    machine: Machine, content: bytes, reason: str
+) -> None:
     machine.disk.write_file_atomic(f"{METADATA}/quorum-state", content)
     with pytest.raises(CorruptFile, match=f"quorum-state: not a valid quorum state: .*{reason}"):
         machine.log.read_election_state()
 
 
-def test_a_metadata_log_of_another_topic_id_is_not_begun_anew(machine: Machine) -> None:
-    """A partition's log would be set aside; without the metadata all partitions would."""
+def test_a_metadata_log_with_the_wrong_topic_id_fails_the_start_and_is_kept(
+    machine: Machine,
+) -> None:
+    """A partition's log would be set aside, but losing the metadata would affect all of them."""
     machine.directory.close()
     content = b"version: 0\ntopic_id: 4L6g3nShT-eMCtK--X86sw"
     machine.disk.write_file_atomic(f"{METADATA}/partition.metadata", content)
@@ -104,8 +108,8 @@ def test_a_metadata_log_of_another_topic_id_is_not_begun_anew(machine: Machine) 
 
 
 @pytest.mark.parametrize("keep", [0, 83])
-def test_a_snapshot_that_was_cut_off_is_no_state(machine: Machine, keep: int) -> None:
-    """At the end of a batch too: the rest would pass for a cluster that has less."""
+def test_a_truncated_snapshot_fails_the_start(machine: Machine, keep: int) -> None:
+    """Even at a batch boundary, where the remainder would look like a smaller cluster."""
     snapshot = SnapshotId(0, 1)
     freeze(machine.disk, snapshot)
     path = f"{METADATA}/{snapshot_name(snapshot)}"
@@ -117,7 +121,7 @@ def test_a_snapshot_that_was_cut_off_is_no_state(machine: Machine, keep: int) ->
         machine.open()
 
 
-def test_what_was_begun_and_never_finished_is_taken_away(machine: Machine) -> None:
+def test_partial_and_deleted_snapshot_files_are_removed_at_startup(machine: Machine) -> None:
     for name in (
         "00000000000000000009-0000000001.checkpoint.part",
         "00000000000000000005-0000000001.checkpoint.deleted",
@@ -128,7 +132,9 @@ def test_what_was_begun_and_never_finished_is_taken_away(machine: Machine) -> No
     assert not [name for name in machine.disk.list_dir(METADATA) if "checkpoint." in name]
 
 
-def test_a_log_that_ends_before_the_latest_snapshot_begins_behind_it(machine: Machine) -> None:
+def test_a_log_that_ends_before_the_latest_snapshot_restarts_at_the_snapshots_end(
+    machine: Machine,
+) -> None:
     freeze(machine.disk, SnapshotId(40, 3))
     machine.directory.close()
     log = machine.reopened_log()
@@ -153,7 +159,7 @@ def test_batches_are_read_back_as_they_were_appended(machine: Machine) -> None:
     assert log.epochs() == [(1, 0), (2, 3)]
 
 
-def test_truncation_takes_epochs_along_and_is_durable(machine: Machine) -> None:
+def test_truncation_removes_leader_epochs_and_is_durable(machine: Machine) -> None:
     log = machine.log
     log.append(NewBatch(base_offset=0, epoch=1, values=[b"a", b"b"]), 1)
     log.append(NewBatch(base_offset=2, epoch=2, values=[b"c"]), 1)
@@ -163,7 +169,7 @@ def test_truncation_takes_epochs_along_and_is_durable(machine: Machine) -> None:
     assert reopened(machine).epochs() == [(1, 0), (3, 2)]
 
 
-def test_a_directory_without_a_bootstrap_file_begins_with_kafkas_defaults(
+def test_a_directory_without_a_bootstrap_file_gets_the_releases_metadata_version(
     machine: Machine,
 ) -> None:
     machine.disk.unlink(f"{DATA}/bootstrap.checkpoint")
@@ -173,14 +179,14 @@ def test_a_directory_without_a_bootstrap_file_begins_with_kafkas_defaults(
         ]
 
 
-def test_a_snapshots_name_says_where_it_ends() -> None:
+def test_a_snapshot_file_name_has_its_end_offset_and_epoch() -> None:
     assert snapshot_name(SnapshotId(42, 7)) == "00000000000000000042-0000000007.checkpoint"
 
 
-def test_a_log_with_other_records_than_the_latest_snapshot_begins_behind_it(
+def test_a_log_that_diverges_from_the_latest_snapshot_restarts_at_the_snapshots_end(
     machine: Machine,
 ) -> None:
-    """A leader sent the snapshot, and the power went before the log had begun anew."""
+    """The leader sent the snapshot, and the power failed before the log was truncated."""
     machine.log.append(NewBatch(base_offset=0, epoch=1, values=[b"a"] * 10), 1)
     machine.log.append(NewBatch(base_offset=10, epoch=4, values=[b"b"] * 50), 1)
     for epoch in (1, 4):
@@ -191,7 +197,7 @@ def test_a_log_with_other_records_than_the_latest_snapshot_begins_behind_it(
     assert (log.start, log.end_offset) == (LogPosition(3, 40), 40)
 
 
-def test_a_follower_takes_a_leaders_bytes_as_they_are(machine: Machine) -> None:
+def test_a_follower_appends_the_leaders_batches_byte_for_byte(machine: Machine) -> None:
     leader, follower = machine.log, Machine()
     follower.open()
     for offset, epoch in ((0, 1), (1, 1), (2, 3)):
@@ -210,7 +216,7 @@ def test_a_follower_takes_a_leaders_bytes_as_they_are(machine: Machine) -> None:
     assert leader.read_raw(3, 1 << 20) == b""
 
 
-def test_records_end_before_the_first_damage(machine: Machine) -> None:
+def test_fetched_batches_are_accepted_only_up_to_the_first_corrupt_one(machine: Machine) -> None:
     for offset in range(3):
         machine.log.append(NewBatch(base_offset=offset, epoch=1, values=[b"x"]), 1)
     raw = bytearray(machine.log.read_raw(0, 1 << 20))
@@ -219,7 +225,9 @@ def test_records_end_before_the_first_damage(machine: Machine) -> None:
     assert ([each.base_offset for each in found], size) == ([0], len(raw) // 3)
 
 
-def test_a_fetched_snapshot_counts_once_the_log_begins_with_it(machine: Machine) -> None:
+def test_a_fetched_snapshot_becomes_the_latest_only_when_the_log_restarts_at_it(
+    machine: Machine,
+) -> None:
     snapshot = SnapshotId(40, 3)
     source = Machine()
     source.open()

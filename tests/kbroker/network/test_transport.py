@@ -1,4 +1,4 @@
-"""Which addresses a listener takes, on real sockets."""
+"""Listeners and connections on real sockets."""
 
 from __future__ import annotations
 
@@ -27,12 +27,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
 HERE, HERE_TOO = "127.0.0.1", "127.0.0.2"
-ELSEWHERE = "192.0.2.1"  # a network of documentation, which no machine has
+ELSEWHERE = "192.0.2.1"  # reserved for documentation, so no machine has it
 
 
 @pytest.fixture
 def means(monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
-    """`means(*addresses)`: what the name "several" stands for."""
+    """Return a function that sets the addresses to which the name "several" resolves."""
     genuine = socket.getaddrinfo
 
     def mean(*addresses: str) -> None:
@@ -45,7 +45,7 @@ def means(monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
     return mean
 
 
-async def test_a_listener_is_known_by_the_first_of_its_addresses(
+async def test_a_listener_with_several_addresses_reports_the_first_as_its_host(
     means: Callable[..., None],
 ) -> None:
     means(HERE, HERE_TOO)
@@ -58,7 +58,9 @@ async def test_a_listener_is_known_by_the_first_of_its_addresses(
         bound.close()
 
 
-async def test_a_name_is_listened_on_at_each_of_its_addresses(means: Callable[..., None]) -> None:
+async def test_a_host_name_is_bound_on_each_of_its_local_addresses(
+    means: Callable[..., None],
+) -> None:
     means(HERE, ELSEWHERE, HERE_TOO, HERE)
     listeners = SocketNetwork().bind("several", 0)
     port = listeners[0].address[1]
@@ -70,7 +72,9 @@ async def test_a_name_is_listened_on_at_each_of_its_addresses(means: Callable[..
                 (await listener.accept()).close()
 
 
-async def test_a_name_without_an_address_here_is_refused(means: Callable[..., None]) -> None:
+async def test_binding_a_host_name_without_a_local_address_fails(
+    means: Callable[..., None],
+) -> None:
     means(ELSEWHERE)
     with pytest.raises(OSError, match="assign") as caught:
         SocketNetwork().bind("several", 0)
@@ -78,7 +82,7 @@ async def test_a_name_without_an_address_here_is_refused(means: Callable[..., No
 
 
 @pytest.mark.parametrize("name", ["a..b", "x" * 64])
-async def test_a_name_that_no_host_can_have_is_one_that_is_not_found(name: str) -> None:
+async def test_an_invalid_host_name_raises_a_lookup_error(name: str) -> None:
     network = SocketNetwork()
     with pytest.raises(socket.gaierror):
         network.look_up(name)
@@ -88,7 +92,7 @@ async def test_a_name_that_no_host_can_have_is_one_that_is_not_found(name: str) 
         await network.open_stream(name, 9092)
 
 
-async def test_a_port_that_is_taken_at_one_address_is_not_taken_at_another(
+async def test_a_port_in_use_on_one_address_fails_the_bind_and_releases_the_others(
     means: Callable[..., None],
 ) -> None:
     means(HERE, HERE_TOO)
@@ -97,11 +101,11 @@ async def test_a_port_that_is_taken_at_one_address_is_not_taken_at_another(
         with pytest.raises(OSError, match="in use"):
             SocketNetwork().bind("several", port)
         with socket.create_server((HERE, port)):
-            pass  # given back
+            pass  # the port was released
 
 
 def link_local() -> str:
-    """An address of this machine that means nothing without its interface."""
+    """Return a link-local address of this machine, with its interface."""
     with suppress(FileNotFoundError):
         for line in Path("/proc/net/if_inet6").read_text().splitlines():
             digits, _, _, scope, _, interface = line.split()
@@ -110,7 +114,7 @@ def link_local() -> str:
     pytest.skip("no interface here has a link-local address")
 
 
-async def test_an_address_of_one_interface_is_listened_on_there() -> None:
+async def test_a_link_local_address_can_be_bound_with_its_interface() -> None:
     (listener,) = SocketNetwork().bind(link_local(), 0)
     with closing(listener):
         listener.start(1)
@@ -121,7 +125,7 @@ async def test_an_address_of_one_interface_is_listened_on_there() -> None:
 
 @pytest.fixture
 def racing(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[int], None]]:
-    """`racing(times)`: so often another takes the port at HERE_TOO just before we would."""
+    """Return a function that makes the next `times` binds on HERE_TOO find their port in use."""
     genuine = socket.socket
     times_left = 0
     others: list[socket.socket] = []
@@ -148,7 +152,7 @@ def racing(monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[int], None]]:
 
 
 @pytest.mark.parametrize("times", [1, PORT_ATTEMPTS - 1])
-async def test_a_port_that_another_takes_at_the_second_address_is_given_up_for_the_next(
+async def test_binding_port_0_retries_if_the_port_is_in_use_on_the_second_address(
     means: Callable[..., None], racing: Callable[[int], None], times: int
 ) -> None:
     means(HERE, HERE_TOO)
@@ -160,7 +164,7 @@ async def test_a_port_that_another_takes_at_the_second_address_is_given_up_for_t
         listener.close()
 
 
-async def test_after_some_such_ports_it_gives_up(
+async def test_binding_port_0_fails_after_the_maximum_number_of_attempts(
     means: Callable[..., None], racing: Callable[[int], None]
 ) -> None:
     means(HERE, HERE_TOO)
@@ -169,7 +173,7 @@ async def test_after_some_such_ports_it_gives_up(
         SocketNetwork().bind("several", 0)
 
 
-async def test_where_there_is_no_ipv6_all_addresses_are_those_of_ipv4(
+async def test_without_ipv6_the_wildcard_listener_binds_ipv4_only(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     genuine = socket.getaddrinfo
@@ -183,12 +187,12 @@ async def test_where_there_is_no_ipv6_all_addresses_are_those_of_ipv4(
         assert listener.address[0] == "0.0.0.0"
 
 
-SMALL = 1  # of which the system makes the least that it knows
+SMALL = 1  # the OS rounds this up to its minimum
 SENT_BYTES_MAX = 4 << 20
 
 
 async def taken_bytes(network: SocketNetwork, *, by_client: bool) -> int:
-    """What one side sends before it has to wait for the other, which reads nothing."""
+    """Return how many bytes one side can send before it blocks, while the other reads nothing."""
     (listener,) = network.bind(HERE, 0)
     with closing(listener), socket.socket() as client:
         listener.start(1)
@@ -208,7 +212,7 @@ async def taken_bytes(network: SocketNetwork, *, by_client: bool) -> int:
 
 
 @pytest.mark.parametrize("name", ["send_buffer", "receive_buffer"])
-async def test_buffers_are_as_large_as_is_asked_or_as_the_system_has_them(name: str) -> None:
+async def test_socket_buffers_have_the_configured_size_or_the_os_default(name: str) -> None:
     by_client = name == "receive_buffer"
     theirs = await taken_bytes(SocketNetwork(), by_client=by_client)
     least = await taken_bytes(SocketNetwork(**{name: SMALL}), by_client=by_client)
@@ -216,7 +220,7 @@ async def test_buffers_are_as_large_as_is_asked_or_as_the_system_has_them(name: 
     assert 4 * least < theirs
 
 
-async def test_a_connection_to_another_node_has_the_receive_buffer_that_is_asked() -> None:
+async def test_an_outgoing_connection_has_the_requested_receive_buffer_size() -> None:
     network = SocketNetwork()
     (listener,) = network.bind(HERE, 0)
     sizes = []
@@ -231,10 +235,10 @@ async def test_a_connection_to_another_node_has_the_receive_buffer_that_is_asked
     assert 4 * sizes[0] < sizes[1]
 
 
-async def test_a_connection_that_is_reset_at_once_leaves_no_socket(
+async def test_a_connection_that_is_reset_at_once_does_not_leak_its_socket(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """Python would complain of a socket that nobody has closed."""
+    """An unclosed socket would raise a ResourceWarning."""
     connect = trio.open_tcp_stream
 
     async def connect_and_reset(host: str, port: int) -> trio.SocketStream:
@@ -255,7 +259,9 @@ async def test_a_connection_that_is_reset_at_once_leaves_no_socket(
 
 
 @pytest.mark.parametrize("is_reset", [False, True])
-async def test_the_end_of_a_connection_shows_before_it_is_received(is_reset: bool) -> None:
+async def test_a_closed_or_reset_connection_is_detected_without_consuming_data(
+    is_reset: bool,
+) -> None:
     with socket.create_server((HERE, 0)) as listener:
         client = socket.create_connection(listener.getsockname())
         accepted, _ = listener.accept()
@@ -265,7 +271,8 @@ async def test_the_end_of_a_connection_shows_before_it_is_received(is_reset: boo
         client.send(b"x")
         await transport.wait_readable()
         assert not transport.is_at_end()
-        assert transport.receive_nowait(memoryview(bytearray(10))) == 1  # nothing was taken
+        # the check consumed nothing
+        assert transport.receive_nowait(memoryview(bytearray(10))) == 1
         if is_reset:
             client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         client.close()
@@ -273,7 +280,7 @@ async def test_the_end_of_a_connection_shows_before_it_is_received(is_reset: boo
         assert transport.is_at_end()
 
 
-async def test_nobody_waits_for_a_transport_that_is_closed() -> None:
+async def test_waiting_on_a_closed_transport_raises_an_error() -> None:
     with (
         socket.create_server((HERE, 0)) as listener,
         socket.create_connection(listener.getsockname()) as client,

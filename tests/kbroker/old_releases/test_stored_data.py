@@ -15,7 +15,9 @@ from .record import SETTINGS, TIMEOUT_S, observe
 @pytest.mark.slow
 @pytest.mark.parametrize("ending", ["stopped", "killed"])
 @pytest.mark.parametrize("release", ["987d2f2", "845df91"])
-def test_a_client_sees_what_it_saw_of_the_old_release_and_can_write(tmp_path, release, ending):
+def test_data_of_an_old_release_reads_back_unchanged_and_accepts_new_records(
+    tmp_path, release, ending
+):
     with tarfile.open(Path(__file__).with_name(f"{release}.tar.xz")) as tar:
         tar.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
         tar.extractall(tmp_path)

@@ -51,7 +51,7 @@ def test_a_schema_has_one_id_under_all_subjects_and_spellings(api):
         ("DELETE /subjects/s/versions/1?permanent=true", {}, 40407),
     ],
 )
-def test_error_codes(api, request_line, body, code):
+def test_an_invalid_registry_request_gets_the_expected_error_code(api, request_line, body, code):
     api.register("s", V1)
     assert api(request_line, **body) == code
 
@@ -84,7 +84,7 @@ def test_an_invalid_schema_is_refused(api, kind, text):
         ("FULL_TRANSITIVE", "a"),
     ],
 )
-def test_compatibility_levels(api, level, accepted):
+def test_each_compatibility_level_accepts_only_the_matching_avro_changes(api, level, accepted):
     optional = ("int", 0)
     api.register("s", record(n="int", old="int"))
     api.register("s", record(n="int", old=optional, new=optional))
@@ -107,14 +107,14 @@ def test_an_unknown_logical_type_is_valid(api):
 
 
 @pytest.mark.slow
-def test_a_comparison_that_would_take_too_long_is_refused(api):
+def test_a_compatibility_check_that_would_take_too_long_is_refused(api):
     fields = {f"f{number}": "int" for number in range(6500)}
     api.register("s", record(last="int", **fields))
     assert api.register("s", record(**fields)) == 409
     assert "cannot be decided" in api.message
 
 
-def test_soft_and_hard_delete(api):
+def test_soft_deleted_schemas_stay_readable_by_id_until_they_are_permanently_deleted(api):
     api.register("s", V1)
     api.register("s", V2)
     api("PUT /config/s", compatibility="FULL")
@@ -132,7 +132,7 @@ def test_soft_and_hard_delete(api):
     assert api.register("s", V1) == 3
 
 
-def test_a_referenced_version_stays(api):
+def test_a_schema_version_that_another_references_cannot_be_deleted(api):
     outer = record("Outer", inner="R")
     assert api.register("outer", outer, references=reference("R", "s")) == 42201
     api.register("s", V1)
@@ -145,7 +145,7 @@ def test_a_referenced_version_stays(api):
     assert api("DELETE /subjects/s?permanent=true") == 42206
 
 
-def test_modes(api):
+def test_import_mode_accepts_explicit_ids_and_readonly_mode_refuses_changes(api):
     api("PUT /mode", mode="IMPORT")
     assert api.register("s", V1, id=50, version=4) == 50
     assert api.register("s", V2, id=50) == 42205

@@ -51,7 +51,7 @@ def test_schemas_survive_a_restart_and_decode_records(tmp_path):
 
 
 @pytest.mark.parametrize("nodes", [(), pytest.param(("--nodes=3",), marks=pytest.mark.full)])
-def test_run_exports_the_url(nodes):
+def test_kbroker_run_passes_the_registry_url_to_its_command(nodes):
     program = (
         "import os; from tests.kbroker.registry.clients import Http;"
         "print(Http(os.environ['SCHEMA_REGISTRY_URL']).register('s', ['null']))"

@@ -51,13 +51,13 @@ def test_a_schema_may_widen_but_not_narrow(api, narrow, wide):
 @pytest.mark.parametrize(
     "new", [{"if": STRING, "then": {"minLength": 1}}, {"unevaluatedItems": False}, {"$ref": "#"}]
 )
-def test_what_cannot_be_decided_is_refused(api, new):
+def test_a_json_schema_change_whose_compatibility_is_undecidable_is_refused(api, new):
     api.register("s", STRING, "JSON")
     assert api.register("s", new, "JSON") == 409
     assert "cannot be decided" in api.message
 
 
-def test_a_change_behind_a_reference_is_seen(api):
+def test_an_incompatible_change_in_a_referenced_schema_is_detected(api):
     outer = closed(n={"$ref": "n.json"}) | {"$id": "schemas/outer.json"}
     api.register("n", INTEGER, "JSON")
     api.register("n", NUMBER, "JSON")
@@ -73,13 +73,13 @@ def test_a_change_behind_a_reference_is_seen(api):
         "https://json-schema.org/draft/2020-12/schema",
     ],
 )
-def test_drafts(api, draft):
+def test_each_json_schema_draft_is_validated_and_checked_for_compatibility(api, draft):
     base = closed(a={"$ref": "#/$defs/a"}) | {"dependencies": {"a": {}, "b": ["a"]}}
     targets = INTEGER, NUMBER, STRING, {"items": {"type": 1}}
     versions = (base | {"$schema": draft, "$defs": {"a": each}} for each in targets)
     assert [api.register("s", each, "JSON") for each in versions] == [1, 2, 409, 42201]
 
 
-def test_a_file_is_no_reference(api, tmp_path):
+def test_a_ref_to_a_local_file_is_refused(api, tmp_path):
     (tmp_path / "s.json").write_text("{}")
     assert api.register("s", {"$ref": (tmp_path / "s.json").as_uri()}, "JSON") == 42201

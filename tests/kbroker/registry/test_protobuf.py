@@ -35,20 +35,20 @@ EDITION = 'edition = "2023"; message M { int32 a = 1 [features.field_presence = 
 
 
 @pytest.mark.parametrize("text", [PROTO3, PROTO2, EDITION], ids=["proto3", "proto2", "edition"])
-def test_the_stored_text_has_the_descriptor_of_the_given_text(api, text):
+def test_a_stored_protobuf_schema_has_the_same_descriptor_as_the_submitted_text(api, text):
     assert api.register("s", text, "PROTOBUF") == 1, api.message
     given = parse(api.state.schema(1)._replace(text=text), api.state.resolve)
     assert api("GET /schemas/ids/1/schema?format=serialized") == given.serialized
     assert api.register("t", given.serialized, "PROTOBUF") == 1
 
 
-def test_a_map_may_be_spelled_out(api):
+def test_a_map_field_and_its_explicit_entry_message_are_the_same_schema(api):
     entry = "message AEntry { option map_entry = true; string key = 1; int32 value = 2; }"
     for body in (f"repeated AEntry a = 1; {entry}", "map<string, int32> a = 1;"):
         assert api.register("s", f'syntax = "proto3"; message M {{ {body} }}', "PROTOBUF") == 1
 
 
-def test_compatibility(api):
+def test_only_incompatible_protobuf_changes_are_reported_with_their_reasons(api):
     a, b = "int32 a = 1;", "int32 b = 2;"
     changes = [
         (f"optional {a}", "optional uint64 renamed = 1; optional string new = 2;", None),
@@ -80,13 +80,13 @@ def test_compatibility(api):
         assert f"{reason}{name}" in api.message if reason else name not in api.message
 
 
-def test_the_package_may_not_change(api):
+def test_changing_the_protobuf_package_is_incompatible(api):
     api.register("s", "package old; message M {}", "PROTOBUF")
     assert api.register("s", "package new; message M {}", "PROTOBUF") == 409
     assert "PACKAGE_CHANGED" in api.message
 
 
-def test_imports_come_only_from_the_registry(api, tmp_path):
+def test_protobuf_imports_resolve_to_registry_references_and_never_to_files(api, tmp_path):
     file = tmp_path / "a.proto"
     file.write_text("message A {}")
     api.register("a", file.read_text(), "PROTOBUF")

@@ -43,7 +43,7 @@ def test_snapshots_and_resets_include_schemas(api, shared):
     assert (api("GET /subjects"), api("GET /config")) == (["a"], {"compatibilityLevel": "FULL"})
 
 
-def test_an_id_is_not_given_again_after_compaction(api, shared):
+def test_the_id_of_a_deleted_schema_is_not_reused_after_compaction(api, shared):
     api.register("a", record("A"))
     api("DELETE /subjects/a")
     api("DELETE /subjects/a?permanent=true")
@@ -53,7 +53,7 @@ def test_an_id_is_not_given_again_after_compaction(api, shared):
     assert api.register("b", record("B")) == 2
 
 
-def test_without_a_broker_only_changes_fail(api, shared):
+def test_the_registry_serves_reads_but_fails_writes_while_the_broker_is_down(api, shared):
     api.register("a", record("A"))
     shared.kill()
     assert (api("GET /subjects"), api.register("a", record("A"))) == (["a"], 1)
@@ -73,7 +73,9 @@ def test_a_second_registry_fences_the_first(api, shared):
 
 
 @pytest.mark.parametrize(("is_own", "subjects"), [(True, ["a", "b", "late"]), (False, ["a", "b"])])
-def test_a_late_write_counts_unless_its_writer_was_replaced(api, shared, is_own, subjects):
+def test_a_late_record_in_the_schemas_topic_counts_unless_its_writer_was_fenced(
+    api, shared, is_own, subjects
+):
     api.register("a", record("A"))
     headers = dict(shared.records("_schemas")[-1].headers) if is_own else {"writer": "replaced"}
     key, value = map(json.dumps, Version("late", 1, 2, Schema("AVRO", '"int"')).record())
@@ -82,20 +84,20 @@ def test_a_late_write_counts_unless_its_writer_was_replaced(api, shared, is_own,
     assert api("GET /subjects") == subjects
 
 
-def test_a_topic_that_would_lose_schemas_is_refused(api, shared):
+def test_the_registry_refuses_a_schemas_topic_that_is_not_compacted(api, shared):
     shared.create_topics(["_schemas:1"])
     assert api.register("a", record()) == 50001
     assert "cleanup.policy=compact" in api.message
 
 
-def test_http_errors(api):
+def test_invalid_http_requests_to_the_registry_get_http_errors(api):
     assert (api("GET /nothing"), api("PUT /subjects"), api("GET /")) == (404, 405, {})
     assert api.send("PUT", "/config", b"{")["error_code"] == 400
     assert api.send("PUT", "/config", bytes(3 << 20))["error"] == "ContentTooLarge"
     assert api.send("GET", "/", b"", Origin="null")["error"] == "Forbidden"
 
 
-def test_decoding(api, shared):
+def test_avro_values_are_decoded_with_their_registered_schemas(api, shared):
     api.register("a%2Fb", record("Day", day={"type": "int", "logicalType": "date"}))
     outer = record(at="Day", raw=["null", "bytes"])
     api.register("outer", outer, references=reference("Day", "a/b"))
@@ -109,7 +111,7 @@ def test_decoding(api, shared):
 
 
 @pytest.mark.full
-def test_the_registry_outlives_the_leader_of_its_topic():
+def test_the_registry_keeps_working_when_the_leader_of_its_topic_stops():
     with testing.cluster(registry=True) as kafka:
         api = Http(kafka.registry_url)
         assert api.register("a", record("A")) == 1, api.message
@@ -117,6 +119,6 @@ def test_the_registry_outlives_the_leader_of_its_topic():
         assert api.register("b", record("B")) == 2, api.message
 
 
-def test_in_process():
+def test_the_registry_works_with_an_in_process_broker():
     with testing.broker(registry=True, in_process=True) as kafka:
         assert Http(kafka.registry_url).register("a", record()) == 1

@@ -1,4 +1,4 @@
-"""How long the parts of a request may be, as a client of each release meets it."""
+"""Limits on array lengths and tagged fields in a request, for each release."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ GROUPS = 32
 
 
 def tags(count: int) -> bytes:
-    """A section of so many fields that no version knows."""
+    """Encode `count` tagged fields that no version knows."""
     return encode_unsigned(count) + b"".join(encode_unsigned(50 + i) + b"\0" for i in range(count))
 
 
 def asked(types: int = 1, *, in_header: int = 0, in_body: int = 0) -> bytes:
-    """A frame: so many resource types, so many tagged fields."""
+    """Build a request frame with the given numbers of resource types and tagged fields."""
     head = frame.request_header(ApiKey.LIST_CONFIG_RESOURCES, 1, 1, "c")
     body = codec.encode(ListConfigResourcesRequest(resource_types=[GROUPS] * types), 1)
     content = head[:-1] + tags(in_header) + body[:-1] + tags(in_body)
@@ -38,7 +38,7 @@ def asked(types: int = 1, *, in_header: int = 0, in_body: int = 0) -> bytes:
     ids=["elements", "tagged fields of a header", "tagged fields of a body"],
 )
 @pytest.mark.parametrize(("release", "has_limits"), [("4.3", False), ("4.4", True)])
-async def test_one_more_closes_the_connection_since_4_4(
+async def test_a_request_over_the_array_or_tagged_field_limit_closes_the_connection_since_4_4(
     release: str, has_limits: bool, most: bytes, one_more: bytes
 ) -> None:
     async with Machine().broker(settings={"kbroker.release": release}) as client:

@@ -1,4 +1,4 @@
-"""What is known of each release, by what users and handlers ask of it."""
+"""The APIs, feature levels, limits and errors of each supported Kafka release."""
 
 from __future__ import annotations
 
@@ -20,17 +20,17 @@ OLD, NEW = RELEASES["4.3"], RELEASES["4.4"]
 @pytest.mark.parametrize(
     ("text", "name"), [("4.3", "4.3"), ("4.3.0", "4.3"), ("4.3.2", "4.3"), ("4.4", "4.4")]
 )
-def test_a_release_is_found_by_itself_or_by_a_patch(text: str, name: str) -> None:
+def test_a_release_is_found_by_its_minor_or_patch_version(text: str, name: str) -> None:
     assert find_release(text) is RELEASES[name]
 
 
 @pytest.mark.parametrize("text", ["", "4", "4.2", "5.0", "4.4-IV2", "4.4.x", "newest", "4.4."])
-def test_an_unknown_release_says_which_there_are(text: str) -> None:
+def test_an_unknown_release_is_rejected_with_the_list_of_known_ones(text: str) -> None:
     with pytest.raises(UnknownRelease, match=r"it knows 4\.3 and 4\.4"):
         find_release(text)
 
 
-def test_the_newest_has_all_that_others_have() -> None:
+def test_the_newest_release_has_all_apis_and_config_keys_of_the_older_ones() -> None:
     assert NEWEST is NEW
     for release in RELEASES.values():
         for key in range(100):
@@ -47,17 +47,19 @@ def test_the_newest_has_all_that_others_have() -> None:
     ("key", "old", "new"),
     [(0, (3, 13), (3, 13)), (18, (0, 4), (0, 5)), (42, (0, 2), (0, 3)), (94, None, (0, 0))],
 )
-def test_apis(key: int, old: tuple[int, int] | None, new: tuple[int, int] | None) -> None:
+def test_each_release_has_its_own_api_version_ranges(
+    key: int, old: tuple[int, int] | None, new: tuple[int, int] | None
+) -> None:
     assert (OLD.api_versions(key), NEW.api_versions(key)) == (old, new)
 
 
 @pytest.mark.parametrize("key", [4, 5, 52, 62])
-def test_apis_that_no_broker_serves_its_clients(key: int) -> None:
+def test_zookeeper_and_controller_only_apis_are_in_no_release(key: int) -> None:
     assert OLD.api_versions(key) is None
     assert NEW.api_versions(key) is None
 
 
-def test_levels() -> None:
+def test_each_release_has_its_own_feature_levels_and_defaults() -> None:
     assert max(OLD.metadata_level_names.items()) == (30, "4.3-IV0")
     assert max(NEW.metadata_level_names.items()) == (33, "4.4-IV2")
     assert NEW.metadata_changes - OLD.metadata_changes == {32, 33}
@@ -77,18 +79,18 @@ def test_levels() -> None:
     assert NEW.dependencies("share.version", 2) == {}
 
 
-def test_limits_of_the_decoder() -> None:
+def test_only_release_4_4_limits_array_lengths_and_tagged_fields() -> None:
     assert (OLD.limits.elements_max, OLD.limits.tagged_fields_max) == (None, None)
     assert (NEW.limits.elements_max, NEW.limits.tagged_fields_max) == (1_000_000, 10_000)
 
 
-def test_errors_with_another_text_are_those_of_apis_that_are_not_served() -> None:
-    """An API that answers one of these has to ask the release for the text."""
+def test_only_the_fenced_state_epoch_message_differs_between_releases() -> None:
+    """A handler that returns such an error must take its message from the release."""
     newest = {code: text for code, _, _, text in NEW.errors}
     reworded = {code for code, _, _, text in OLD.errors if text != newest[code]}
-    assert reworded == {ErrorCode.FENCED_STATE_EPOCH}  # of the state of share groups
+    assert reworded == {ErrorCode.FENCED_STATE_EPOCH}  # a share state error
 
 
-def test_error_codes_are_those_of_the_newest() -> None:
+def test_the_error_code_enum_matches_the_newest_release() -> None:
     theirs = [(code, name, retriable, text) for code, name, retriable, text in NEW.errors]
     assert theirs == [(int(e), e.name, e.retriable, e.message) for e in ErrorCode]

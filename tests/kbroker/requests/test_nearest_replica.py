@@ -1,4 +1,4 @@
-"""Which replica consumers are sent to."""
+"""The preferred read replica that a leader gives to consumers (KIP-392)."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ RACKS = {1: "a", 2: "b", 3: "b", 4: "c"}
 
 @pytest.fixture
 def path(tmp_path: Path) -> DataPath:
-    """The leader of a partition of four records, which all replicas have."""
+    """Set up the leader of a partition with four fully replicated records."""
     path = DataPath(tmp_path)
     path.services.config = BrokerConfig({"replica.selector.class": RACK_AWARE_SELECTOR})
     for node_id, rack in RACKS.items():
@@ -58,7 +58,7 @@ def test_a_consumer_is_sent_to_a_replica_in_its_rack(
     assert sent_to(path, rack) == node_id
 
 
-def test_of_several_the_one_that_has_most_is_preferred(path: DataPath) -> None:
+def test_the_most_caught_up_replica_in_the_rack_is_preferred(path: DataPath) -> None:
     partition = path.table.get("t", 0)
     assert partition is not None
     partition.append(batch(b"e"), NOW_MS, Origin.CLIENT)
@@ -69,7 +69,7 @@ def test_of_several_the_one_that_has_most_is_preferred(path: DataPath) -> None:
     assert sent_to(path, "b") == 3
 
 
-def test_who_does_not_have_the_offset_is_not_preferred(path: DataPath) -> None:
+def test_a_replica_that_does_not_have_the_fetch_offset_is_not_preferred(path: DataPath) -> None:
     follow(path, 4, end_offset=4, start_offset=2)
     assert sent_to(path, "c", offset=1) == HERE
     assert sent_to(path, "c", offset=2) == 4
@@ -77,7 +77,7 @@ def test_who_does_not_have_the_offset_is_not_preferred(path: DataPath) -> None:
     assert sent_to(path, "c", offset=2) == HERE
 
 
-def test_who_is_not_in_sync_or_not_alive_is_not_preferred(path: DataPath) -> None:
+def test_an_out_of_sync_fenced_or_unreachable_replica_is_not_preferred(path: DataPath) -> None:
     partition = path.table.get("t", 0)
     assert partition is not None
     state = partition_state(1, tuple(RACKS))
@@ -90,7 +90,7 @@ def test_who_is_not_in_sync_or_not_alive_is_not_preferred(path: DataPath) -> Non
     assert sent_to(path, "b") == HERE
 
 
-def test_consumers_stay_with_the_leader_without_a_selector_or_with_an_old_version(
+def test_a_read_replica_is_preferred_from_fetch_v11_and_only_with_a_replica_selector(
     path: DataPath,
 ) -> None:
     assert sent_to(path, "b", version=11) == 3
@@ -98,7 +98,7 @@ def test_consumers_stay_with_the_leader_without_a_selector_or_with_an_old_versio
     assert sent_to(path, "b") == HERE
 
 
-def test_in_a_session_the_consumer_is_told_again(path: DataPath) -> None:
+def test_an_incremental_fetch_repeats_the_preferred_read_replica(path: DataPath) -> None:
     asked = request(wanted(4), session=(0, 0))
     asked.rack_id = "b"
     first = send(path, asked)
@@ -108,7 +108,7 @@ def test_in_a_session_the_consumer_is_told_again(path: DataPath) -> None:
     assert only(send(path, again)).preferred_read_replica == 3
 
 
-def test_a_follower_sends_nobody_elsewhere(path: DataPath) -> None:
+def test_a_follower_returns_no_preferred_read_replica(path: DataPath) -> None:
     partition = path.table.get("t", 0)
     assert partition is not None
     partition.apply(partition_state(2, tuple(RACKS), leader_epoch=6))

@@ -1,4 +1,4 @@
-"""What handlers of requests with several parts do alike."""
+"""Functions shared by the handlers of requests with several topics or partitions."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def topic(name: str, topic_id: bytes, *indexes: int) -> OffsetCommitResponseTopi
     return OffsetCommitResponseTopic(name=name, topic_id=topic_id, partitions=partitions)
 
 
-def test_a_topic_is_where_it_was_first_named_with_all_its_partitions() -> None:
+def test_repeated_topics_are_merged_at_their_first_position() -> None:
     topics = [topic("a", b"1", 0), topic("b", b"2", 1), topic("a", b"3", 2, 0), topic("c", b"1")]
     merged = each_once(topics, NAME)
     assert [(each.name, [p.partition_index for p in each.partitions]) for each in merged] == [
@@ -31,13 +31,13 @@ def test_a_topic_is_where_it_was_first_named_with_all_its_partitions() -> None:
     ("answers", "others", "all_of_them"),
     [([], [], []), ([1, None, 2, None], [3, 4], [1, 3, 2, 4]), ([None], [0], [0]), ([5], [], [5])],
 )
-def test_others_answer_where_there_is_no_answer(
+def test_missing_results_are_filled_in_order_from_a_second_list(
     answers: list[int | None], others: list[int], all_of_them: list[int]
 ) -> None:
     assert completed(answers, others) == all_of_them
 
 
 @pytest.mark.parametrize("others", [[], [1], [1, 2, 3]])
-def test_there_are_as_many_others_as_places(others: list[int]) -> None:
+def test_filling_in_missing_results_fails_if_their_number_is_wrong(others: list[int]) -> None:
     with pytest.raises(AssertionError, match="each place gets an answer"):
         completed([None, 0, None], others)

@@ -1,4 +1,4 @@
-"""One connection before handlers that a test holds back or lets go."""
+"""One server connection with handlers that a test can block and release."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ IMAGE_OFFSET = 7
 
 
 class Gate:
-    """Lets those through who wait for it, once it is set."""
+    """An event that wakes its waiters and runs its callbacks when it is set."""
 
     def __init__(self) -> None:
         self._is_open = trio.Event()
@@ -66,7 +66,7 @@ class Gate:
 
 
 class Held(Later[ProduceResponse]):
-    """The answer to a Produce that waits for a gate."""
+    """A Produce response that is delayed until a gate is set."""
 
     def __init__(self, harness: Harness, name: str, response: ProduceResponse) -> None:
         super().__init__(harness.held_for_s)
@@ -85,15 +85,15 @@ class Held(Later[ProduceResponse]):
 
 
 class Harness:
-    """One connection with handlers that a test holds back or lets go."""
+    """One connection with handlers that a test can block and release."""
 
     def __init__(self, buffers: BufferPool | None = None) -> None:
         self.seen: list[object] = []
         self.gates: dict[str, Gate] = {}
-        self.held_for_s = math.inf  # at most: answers to Produce
-        self.left: list[str] = []  # who of them was wanted no more
+        self.held_for_s = math.inf  # the timeout of delayed Produce responses
+        self.left: list[str] = []  # the delayed responses that were abandoned
         self.fetch_records: FileRange | None = None
-        self.produced_topic = ""  # makes answers to Produce as large as one likes
+        self.produced_topic = ""  # sets the size of Produce responses
         cluster = ClusterImage()
         level = FeatureLevelRecord(name="group.version", feature_level=1)
         cluster.image.apply([level], IMAGE_OFFSET, 1)
@@ -105,7 +105,7 @@ class Harness:
         self.stream = MemoryStream(client)
         self._transport = server
         self._buffers = buffers or BufferPool()
-        self.connection: Connection  # once it runs
+        self.connection: Connection  # set by run()
 
     async def run(self) -> None:
         """Serve the connection until it ends."""
@@ -166,7 +166,7 @@ class Harness:
         await self.stream.send_all(framed(request, version, correlation_id))
 
     async def receive(self) -> bytes:
-        """The next answer, without its size."""
+        """Return the next response, without its size prefix."""
         (size,) = struct.unpack(">i", await self.receive_exactly(4))
         return await self.receive_exactly(size)
 

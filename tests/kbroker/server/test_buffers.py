@@ -1,4 +1,4 @@
-"""Buffers that go from hand to hand."""
+"""The pool of receive buffers."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from kbroker.server.buffers import (
 )
 
 
-def test_what_is_given_back_is_lent_again_and_no_more_than_a_few_are_kept() -> None:
+def test_returned_buffers_are_reused_up_to_the_pool_size() -> None:
     pool = BufferPool()
     lent = [pool.take() for _ in range(POOLED_BUFFERS_MAX + 2)]
     assert {len(each) for each in lent} == {POOLED_BUFFER_BYTES}
@@ -22,7 +22,7 @@ def test_what_is_given_back_is_lent_again_and_no_more_than_a_few_are_kept() -> N
     assert len({id(each) for each in again} & {id(each) for each in lent}) == POOLED_BUFFERS_MAX
 
 
-def test_a_buffer_of_another_size_is_not_the_pools() -> None:
+def test_a_buffer_of_another_size_is_not_pooled() -> None:
     pool = BufferPool()
     pool.take()
     other = bytearray(POOLED_BUFFER_BYTES - 1)
@@ -31,7 +31,7 @@ def test_a_buffer_of_another_size_is_not_the_pools() -> None:
     assert pool.take() is not other
 
 
-def test_buffers_are_scarce_when_many_are_lent() -> None:
+def test_the_pool_reports_scarcity_above_its_limit_of_buffers_in_use() -> None:
     pool = BufferPool()
     lent = [pool.take() for _ in range(LENT_BUFFERS_MAX)]
     assert not pool.is_scarce

@@ -1,6 +1,4 @@
-"""A connection's promises: whole frames only, answers in the order of requests, nothing unbounded,
-a clean end.
-"""
+"""A server connection: whole frames, responses in request order, bounds, and a clean close."""
 
 from __future__ import annotations
 
@@ -64,7 +62,7 @@ async def harness(nursery: trio.Nursery) -> Harness:
     return harness
 
 
-async def test_frames_split_at_every_byte_are_answered(harness: Harness) -> None:
+async def test_requests_that_arrive_byte_by_byte_get_responses(harness: Harness) -> None:
     for byte in framed(produce(), 9, 1) + framed(produce(), 9, 2):
         await harness.stream.send_all(bytes([byte]))
         await trio.testing.wait_all_tasks_blocked()
@@ -76,7 +74,7 @@ async def test_many_requests_in_one_packet_are_answered_in_order(harness: Harnes
     assert [await harness.next_correlation_id() for _ in range(50)] == list(range(50))
 
 
-async def test_a_request_larger_than_the_pooled_buffer_is_taken_whole(harness: Harness) -> None:
+async def test_requests_that_span_pooled_buffers_are_received_whole(harness: Harness) -> None:
     request = produce("x" * 30_000)
     harness.gate("x" * 30_000).set()
     big = HeartbeatRequest(group_id="g", member_id="m" * 32_000)
@@ -96,7 +94,7 @@ async def test_a_waiting_request_mutes_the_connection(harness: Harness) -> None:
     assert [await harness.next_correlation_id(), await harness.next_correlation_id()] == [1, 2]
 
 
-async def test_a_waiting_produce_lets_the_next_requests_in_and_their_answers_wait(
+async def test_requests_behind_a_delayed_produce_are_handled_but_their_responses_stay_in_order(
     harness: Harness,
 ) -> None:
     await harness.send(produce("first"), 9, 1)
@@ -112,10 +110,10 @@ async def test_a_waiting_produce_lets_the_next_requests_in_and_their_answers_wai
     assert [await harness.next_correlation_id() for _ in range(3)] == [1, 2, 3]
 
 
-async def test_behind_a_waiting_produce_another_request_is_handled_in_its_turn(
+async def test_a_non_produce_request_is_not_handled_until_a_delayed_produce_completes(
     harness: Harness,
 ) -> None:
-    """Else Metadata would name a leader, and ListOffsets an end, of before the Produce."""
+    """Otherwise Metadata and ListOffsets would return the state from before the Produce."""
     harness.gate("group").set()
     await harness.send(produce("held"), 9, 1)
     await harness.send(HeartbeatRequest(group_id="group"), 4, 2)
@@ -130,7 +128,7 @@ async def test_behind_a_waiting_produce_another_request_is_handled_in_its_turn(
     assert await harness.next_correlation_id() == 3
 
 
-async def test_answers_that_are_there_together_are_sent_together(harness: Harness) -> None:
+async def test_responses_that_are_ready_together_are_sent_in_one_write(harness: Harness) -> None:
     for number in range(3):
         await harness.send(produce("held"), 9, number)
     await trio.testing.wait_all_tasks_blocked()
@@ -140,7 +138,7 @@ async def test_answers_that_are_there_together_are_sent_together(harness: Harnes
     assert len(sent) == 3 * (4 + size)
 
 
-async def test_who_waits_for_too_long_is_answered_all_the_same(
+async def test_delayed_produce_responses_are_sent_in_order_when_they_time_out(
     harness: Harness, autojump_clock: trio.testing.MockClock
 ) -> None:
     began = trio.current_time()
@@ -156,7 +154,7 @@ async def test_who_waits_for_too_long_is_answered_all_the_same(
     assert trio.current_time() - began == pytest.approx(5)
 
 
-async def test_an_answer_that_a_task_sees_to_holds_the_next_request(harness: Harness) -> None:
+async def test_a_produce_held_by_an_interceptor_blocks_the_next_request(harness: Harness) -> None:
     async def delay(request: Message, ctx: RequestContext, proceed: Callable[..., Any]) -> Message:
         await harness.gate("delay").wait()
         response: Message = await proceed(request, ctx)
@@ -177,7 +175,7 @@ async def test_an_answer_that_a_task_sees_to_holds_the_next_request(harness: Har
     assert harness.seen == ["held", ""]
 
 
-async def test_waiting_answers_are_bounded(harness: Harness) -> None:
+async def test_the_number_of_pending_responses_per_connection_is_bounded(harness: Harness) -> None:
     async with trio.open_nursery() as nursery:
         packet = b"".join(framed(produce("held"), 9, i) for i in range(PENDING_MAX + 50))
         nursery.start_soon(harness.stream.send_all, packet)
@@ -188,13 +186,15 @@ async def test_waiting_answers_are_bounded(harness: Harness) -> None:
         assert got == list(range(PENDING_MAX + 50))
 
 
-async def test_acks_0_has_no_answer(harness: Harness) -> None:
+async def test_a_produce_with_acks_0_gets_no_response(harness: Harness) -> None:
     await harness.send(produce(acks=0), 9, 1)
     await harness.send(produce(), 9, 2)
     assert await harness.next_correlation_id() == 2
 
 
-async def test_records_are_sent_from_the_file(harness: Harness, tmp_path: Path) -> None:
+async def test_fetched_records_are_sent_from_the_segment_file(
+    harness: Harness, tmp_path: Path
+) -> None:
     file = OsDisk().open(str(tmp_path / "segment"), create=True)
     file.append(bytes(range(256)) * 1000)
     harness.fetch_records = FileRange(file, 100, 200_000)
@@ -232,7 +232,7 @@ async def test_records_are_sent_from_the_file(harness: Harness, tmp_path: Path) 
         "not Kafka",
     ],
 )
-async def test_what_is_no_request_closes_the_connection(
+async def test_a_malformed_frame_closes_the_connection(
     harness: Harness, frame_bytes: bytes
 ) -> None:
     await harness.send(produce(), 9, 1)
@@ -246,10 +246,10 @@ async def test_what_is_no_request_closes_the_connection(
     [struct.pack(">i", REQUEST_BYTES_MAX + 1), framed(produce(), 9, 2)[:-1] + b"\xff"],
     ids=["too large", "malformed"],
 )
-async def test_what_is_no_request_costs_no_answer_before_it(
+async def test_a_malformed_frame_does_not_drop_the_pending_responses_before_it(
     harness: Harness, frame_bytes: bytes
 ) -> None:
-    """A producer would send records again that are written."""
+    """Otherwise a producer would resend records that were already written."""
     await harness.send(produce("held"), 9, 1)
     await harness.stream.send_all(frame_bytes)
     await trio.testing.wait_all_tasks_blocked()
@@ -258,7 +258,9 @@ async def test_what_is_no_request_costs_no_answer_before_it(
     assert await harness.stream.receive_some(1) == b""
 
 
-async def test_api_versions_of_the_future_is_answered_in_the_shape_of_v0(harness: Harness) -> None:
+async def test_an_unsupported_api_versions_version_gets_a_v0_error_response(
+    harness: Harness,
+) -> None:
     body = struct.pack(">hhihb", ApiKey.API_VERSIONS, 99, 77, -1, 0)
     await harness.stream.send_all(struct.pack(">i", len(body)) + body)
     answer = await harness.receive()
@@ -274,7 +276,7 @@ async def test_api_versions_of_the_future_is_answered_in_the_shape_of_v0(harness
     ("version", "supported"),
     [(3, ["metadata.version"]), (4, ["group.version", "metadata.version"])],
 )
-async def test_api_versions_leaves_out_what_v3_cannot_say(
+async def test_api_versions_v3_omits_features_with_minimum_level_0(
     harness: Harness, version: int, supported: list[str]
 ) -> None:
     request = ApiVersionsRequest(client_software_name="test", client_software_version="1.0")
@@ -288,7 +290,7 @@ async def test_api_versions_leaves_out_what_v3_cannot_say(
     assert response.finalized_features_epoch == 7
 
 
-async def test_a_bug_in_a_handler_is_answered_and_the_connection_goes_on(
+async def test_a_handler_exception_returns_unknown_server_error_and_keeps_the_connection(
     harness: Harness, caplog: pytest.LogCaptureFixture
 ) -> None:
     harness.gate("g").set()
@@ -300,7 +302,9 @@ async def test_a_bug_in_a_handler_is_answered_and_the_connection_goes_on(
     assert await harness.next_correlation_id() == 2
 
 
-async def test_an_intercept_answers_delays_or_drops(harness: Harness) -> None:
+async def test_an_interceptor_can_replace_the_response_or_close_the_connection(
+    harness: Harness,
+) -> None:
     def drop(request: Message, ctx: RequestContext, proceed: Callable[..., Any]) -> None:
         raise CloseConnection("on purpose")
 
@@ -316,7 +320,7 @@ async def test_an_intercept_answers_delays_or_drops(harness: Harness) -> None:
     assert await harness.stream.receive_some(1) == b""
 
 
-async def test_a_client_that_does_not_read_is_not_read_from(
+async def test_the_server_stops_reading_from_a_client_that_does_not_read_its_responses(
     harness: Harness, autojump_clock: trio.testing.MockClock
 ) -> None:
     harness.fetch_records = None
@@ -332,7 +336,7 @@ async def test_a_client_that_does_not_read_is_not_read_from(
     [(produce("held"), 9), (HeartbeatRequest(group_id="held"), 4)],
     ids=["others may overtake it", "the next waits for it"],
 )
-async def test_stop_answers_what_is_in_flight_and_takes_nothing_more(
+async def test_stopping_a_connection_completes_in_flight_requests_and_reads_no_more(
     held: Message, version: int
 ) -> None:
     harness = Harness()
@@ -349,7 +353,7 @@ async def test_stop_answers_what_is_in_flight_and_takes_nothing_more(
     assert harness.seen == ["held"]
 
 
-async def test_a_client_that_goes_away_ends_its_connection_with_all_that_waits() -> None:
+async def test_a_client_disconnect_abandons_its_delayed_responses() -> None:
     harness = Harness()
     with trio.fail_after(5):
         async with trio.open_nursery() as nursery:
@@ -360,8 +364,8 @@ async def test_a_client_that_goes_away_ends_its_connection_with_all_that_waits()
     assert harness.left == ["held"]
 
 
-async def test_a_client_that_goes_away_before_a_waiting_request_begins_to_wait() -> None:
-    """It begins to, and is cancelled: Python would complain of a coroutine that never ran."""
+async def test_a_request_whose_client_disconnects_at_once_is_started_and_then_cancelled() -> None:
+    """Otherwise Python would warn about a coroutine that was never awaited."""
     harness = Harness()
     async with trio.open_nursery() as nursery:
         nursery.start_soon(harness.run)
@@ -373,10 +377,10 @@ async def test_a_client_that_goes_away_before_a_waiting_request_begins_to_wait()
     gc.collect()
 
 
-async def test_whoever_stops_within_a_request_is_lent_no_more_than_it_has_sent(
+async def test_connections_with_partial_requests_hold_a_bounded_number_of_buffers(
     nursery: trio.Nursery,
 ) -> None:
-    """Of many. The first few keep a buffer: they are likely to go on at once."""
+    """The first few keep their buffers, because the rest of the request usually follows at once."""
     buffers = BufferPool()
     harnesses = [Harness(buffers) for _ in range(LENT_BUFFERS_MAX * 3)]
     request = framed(produce("x" * 500), 9, 1)
@@ -393,8 +397,10 @@ async def test_whoever_stops_within_a_request_is_lent_no_more_than_it_has_sent(
     assert buffers.lent == 0
 
 
-async def test_whoever_waits_for_an_answer_is_lent_nothing(nursery: trio.Nursery) -> None:
-    """Of many: a thousand consumers in a long poll. What they have sent beyond it is kept."""
+async def test_connections_waiting_for_a_response_hold_a_bounded_number_of_buffers(
+    nursery: trio.Nursery,
+) -> None:
+    """Think of many consumers in a long poll. The bytes that they sent ahead must be kept."""
     buffers = BufferPool()
     harnesses = [Harness(buffers) for _ in range(LENT_BUFFERS_MAX * 3)]
     packet = framed(HeartbeatRequest(group_id="slow"), 4, 1) + framed(produce(), 9, 2)
@@ -411,7 +417,9 @@ async def test_whoever_waits_for_an_answer_is_lent_nothing(nursery: trio.Nursery
     assert buffers.lent == 0
 
 
-async def test_whoever_does_not_read_is_lent_nothing(nursery: trio.Nursery) -> None:
+async def test_connections_that_do_not_read_hold_a_bounded_number_of_buffers(
+    nursery: trio.Nursery,
+) -> None:
     buffers = BufferPool()
     harnesses = [Harness(buffers) for _ in range(LENT_BUFFERS_MAX * 2)]
     for harness in harnesses:
@@ -426,7 +434,7 @@ async def test_whoever_does_not_read_is_lent_nothing(nursery: trio.Nursery) -> N
 
 @pytest.mark.parametrize("lent", [0, LENT_BUFFERS_MAX], ids=["alone", "among many"])
 @pytest.mark.parametrize("more", [-1, 0, 1, 2 * POOLED_BUFFER_BYTES])
-async def test_a_request_about_as_large_as_a_buffer_is_taken_whole(
+async def test_a_request_around_the_buffer_size_is_received_whole(
     more: int, lent: int, nursery: trio.Nursery
 ) -> None:
     buffers = BufferPool()
@@ -434,7 +442,7 @@ async def test_a_request_about_as_large_as_a_buffer_is_taken_whole(
         buffers.take()
     harness = Harness(buffers)
     nursery.start_soon(harness.run)
-    sent = 3  # the next frame begins before this one has been asked for
+    sent = 3  # the next frame starts arriving before this one is handled
     for i in range(sent):
         await harness.stream.send_all(_framed_to(POOLED_BUFFER_BYTES + more, i))
     assert [await harness.next_correlation_id() for _ in range(sent)] == list(range(sent))
@@ -443,7 +451,7 @@ async def test_a_request_about_as_large_as_a_buffer_is_taken_whole(
 
 
 def _framed_to(size: int, correlation_id: int) -> bytes:
-    """A request whose frame has `size` bytes."""
+    """Build a request whose frame has `size` bytes."""
 
     def of(records: int) -> bytes:
         data = [PartitionProduceData(records=bytes(records))]
@@ -453,8 +461,10 @@ def _framed_to(size: int, correlation_id: int) -> bytes:
     return of(size - len(of(0)))
 
 
-async def test_answers_to_one_packet_are_sent_as_they_grow(harness: Harness) -> None:
-    """Requests of a few bytes can have answers of megabytes: only some are made ahead."""
+async def test_only_a_few_large_responses_are_built_ahead_for_pipelined_requests(
+    harness: Harness,
+) -> None:
+    """A request of a few bytes can have a response of megabytes."""
     harness.produced_topic = "x" * 30_000
     packet = b"".join(framed(produce(), 9, i) for i in range(100))
     await harness.stream.send_all(packet)
@@ -464,10 +474,10 @@ async def test_answers_to_one_packet_are_sent_as_they_grow(harness: Harness) -> 
         assert await harness.next_correlation_id() == i
 
 
-async def test_a_large_answer_from_a_file_lets_others_run(
+async def test_sending_a_large_response_from_a_file_yields_to_other_tasks(
     harness: Harness, nursery: trio.Nursery, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("tests.sim.network.WINDOW_BYTES", 1 << 30)  # the socket takes it all
+    monkeypatch.setattr("tests.sim.network.WINDOW_BYTES", 1 << 30)  # the socket accepts everything
     pieces = 8
     size = pieces * FILE_SEND_BYTES_MAX
     file = OsDisk().open(str(tmp_path / "segment"), create=True)
@@ -491,7 +501,7 @@ async def test_a_large_answer_from_a_file_lets_others_run(
 
 
 @pytest.mark.parametrize("size", [1, READ_AHEAD_BYTES_MAX, 3 * READ_AHEAD_BYTES_MAX + 5])
-async def test_what_is_on_the_disk_alone_is_read_in_threads_before_it_is_sent(
+async def test_records_not_in_the_page_cache_are_read_in_a_thread_before_they_are_sent(
     harness: Harness, size: int
 ) -> None:
     # The simulated network refuses to send what is not resident.
@@ -506,8 +516,9 @@ async def test_what_is_on_the_disk_alone_is_read_in_threads_before_it_is_sent(
     assert threading.main_thread() not in file.threads
 
 
-async def test_records_that_have_been_read_are_sent_with_the_rest(harness: Harness) -> None:
-    """Without a look at their file, which would have to be read first."""
+async def test_records_that_are_already_in_memory_are_sent_without_reading_the_file(
+    harness: Harness,
+) -> None:
     file = _Evicted(10)
     harness.fetch_records = FileRange(file, 5, 3, b"abc")
     await harness.send(FetchRequest(), 12, 5)
@@ -526,7 +537,7 @@ async def test_records_that_have_been_read_are_sent_with_the_rest(harness: Harne
         (1, False, False),
     ],
 )
-async def test_a_small_answer_is_one_piece_unless_it_has_to_wait_for_the_disk(
+async def test_a_small_fetch_response_is_one_buffer_unless_it_needs_a_disk_read(
     size: int, is_resident: bool, is_one: bool
 ) -> None:
     harness = Harness()
@@ -540,7 +551,7 @@ async def test_a_small_answer_is_one_piece_unless_it_has_to_wait_for_the_disk(
     assert isinstance(answer, list) is not is_one
 
 
-async def test_what_went_from_memory_while_nobody_read_is_read_again(
+async def test_records_evicted_from_the_page_cache_during_a_slow_send_are_read_again(
     harness: Harness, autojump_clock: trio.testing.MockClock
 ) -> None:
     size = READ_AHEAD_BYTES_MAX
@@ -555,7 +566,7 @@ async def test_what_went_from_memory_while_nobody_read_is_read_again(
     assert len(file.reads) == 2
 
 
-async def test_a_read_that_fails_ends_the_connection(harness: Harness) -> None:
+async def test_a_disk_read_error_during_a_response_closes_the_connection(harness: Harness) -> None:
     file = _Evicted(10)
     file.disk.fail_next("read_at")
     harness.fetch_records = FileRange(file, 0, 10)
@@ -566,7 +577,7 @@ async def test_a_read_that_fails_ends_the_connection(harness: Harness) -> None:
     assert len(content) < int.from_bytes(content[:4], "big")
 
 
-async def test_who_reads_from_a_slow_disk_holds_up_nobody_else(
+async def test_a_fetch_from_a_slow_disk_does_not_block_other_connections(
     harness: Harness, nursery: trio.Nursery
 ) -> None:
     file = _Evicted(10)
@@ -586,7 +597,7 @@ async def test_who_reads_from_a_slow_disk_holds_up_nobody_else(
 
 
 class _Evicted(SimFile):
-    """A file that is on the disk alone, which may be held up."""
+    """A file that is not in the page cache, and whose reads a test can block."""
 
     def __init__(self, size: int) -> None:
         self.disk = SimDisk(Random(1))
@@ -609,7 +620,7 @@ class _Evicted(SimFile):
         super().warm(position, size)
 
 
-async def test_a_packet_of_many_requests_lets_others_run(
+async def test_a_packet_of_many_requests_yields_to_other_tasks(
     harness: Harness, nursery: trio.Nursery
 ) -> None:
     turns = 0
@@ -629,7 +640,9 @@ async def test_a_packet_of_many_requests_lets_others_run(
     nursery.cancel_scope.cancel()
 
 
-async def test_an_answer_that_finds_no_room_at_all_waits_for_some(harness: Harness) -> None:
+async def test_a_response_waits_while_the_socket_buffer_is_completely_full(
+    harness: Harness,
+) -> None:
     harness.produced_topic = "x" * 30_000
     await harness.send(produce(), 9, 0)
     missing = WINDOW_BYTES // 2 - 4 - len(await harness.receive())

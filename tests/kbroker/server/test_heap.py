@@ -1,4 +1,4 @@
-"""When memory goes back to the system."""
+"""When the heap is trimmed to return memory to the OS."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ def counting(done: list[None]) -> Callable[[], Awaitable[None]]:
     [
         ([0, FEWER_MIN - 1, 0], 0),
         ([0, FEWER_MIN, 0], 1),
-        ([FEWER_MIN * 2, FEWER_MIN, FEWER_MIN // 2], 1),  # what is left is too few for another
+        ([FEWER_MIN * 2, FEWER_MIN, FEWER_MIN // 2], 1),  # too few are left for a second trim
         ([FEWER_MIN, 0, FEWER_MIN, 0], 2),
     ],
 )
-async def test_it_goes_back_when_many_connections_have_gone(
+async def test_the_heap_is_trimmed_after_many_connections_have_closed(
     counts: list[int], trims: int, nursery: trio.Nursery, autojump_clock: trio.testing.MockClock
 ) -> None:
     done: list[None] = []
@@ -44,7 +44,7 @@ async def test_it_goes_back_when_many_connections_have_gone(
     nursery.cancel_scope.cancel()
 
 
-async def test_it_waits_while_they_still_go(
+async def test_the_heap_is_not_trimmed_while_connections_are_still_closing(
     nursery: trio.Nursery, autojump_clock: trio.testing.MockClock
 ) -> None:
     done: list[None] = []

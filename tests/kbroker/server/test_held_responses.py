@@ -1,4 +1,4 @@
-"""What may happen to a connection between handling a request and sending its response."""
+"""A stop or close between handling a request and sending its response."""
 
 import pytest
 import trio.testing
@@ -9,7 +9,7 @@ from .harness import Harness, produce
 
 
 @pytest.mark.parametrize(("event", "is_answered"), [("stop", True), ("close", False)])
-async def test_a_stop_lets_a_held_response_out_and_a_close_drops_it(
+async def test_a_stopped_connection_sends_its_ready_response_and_a_closed_one_drops_it(
     event, is_answered, nursery, monkeypatch
 ):
     def interrupted(connection):

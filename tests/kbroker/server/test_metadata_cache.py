@@ -115,7 +115,9 @@ def fail_always(request, ctx, proceed):
     has_authorizer=st.booleans(),
 )
 @pytest.mark.slow
-def test_the_bytes_are_the_same_across_changes(changes, node_id, versions, has_authorizer):
+def test_cached_metadata_responses_equal_uncached_ones_across_cluster_changes(
+    changes, node_id, versions, has_authorizer
+):
     cluster = three_brokers()
     cached, uncached = Broker(cluster, has_authorizer), Broker(cluster, has_authorizer)
     for what in ["nothing", *changes]:
@@ -129,7 +131,7 @@ def test_the_bytes_are_the_same_across_changes(changes, node_id, versions, has_a
     assert cached.handled < uncached.handled
 
 
-def test_each_version_names_the_same_random_controllers_as_the_handler():
+def test_cached_metadata_responses_pick_the_same_random_controller_as_uncached_ones():
     cluster = three_brokers()
     cached, uncached = Broker(cluster), Broker(cluster)
     uncached.dispatcher.intercept(ApiKey.METADATA, proceed_always)
@@ -141,7 +143,9 @@ def test_each_version_names_the_same_random_controllers_as_the_handler():
 
 
 @pytest.mark.parametrize("reason", ["error", "metrics", "quota", "size", "no brokers"])
-async def test_some_requests_always_reach_the_handler(reason, monkeypatch):
+async def test_metadata_is_not_cached_with_errors_metrics_quotas_large_size_or_no_brokers(
+    reason, monkeypatch
+):
     cluster = ClusterImage() if reason == "no brokers" else three_brokers()
     broker = Broker(cluster)
     if reason == "metrics":
@@ -157,7 +161,7 @@ async def test_some_requests_always_reach_the_handler(reason, monkeypatch):
 
 
 @pytest.mark.parametrize(("limit", "value"), [("ENTRIES_MAX", 2), ("BYTES_MAX", 600)])
-def test_a_full_cache_starts_again(limit, value, monkeypatch):
+def test_a_full_metadata_cache_is_cleared(limit, value, monkeypatch):
     monkeypatch.setattr(metadata_cache, limit, value)
     broker = Broker(three_brokers())
     handled = []

@@ -1,4 +1,4 @@
-"""Who is told that there is something to read, on real sockets."""
+"""Notification of readers when their sockets are readable, on real sockets."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class Reader:
-    """Notes what it reads, and has itself removed at the end, which is b""."""
+    """Records the bytes that it reads, and unregisters itself at EOF, which is b""."""
 
     def __init__(
         self, transport: Transport, readiness: Readiness, told: Callable[[], None]
@@ -52,7 +52,7 @@ class Links:
         self._stack.enter_context(closing(self._listener))
 
     async def link(self, told: Callable[[], None] = lambda: None) -> tuple[socket, Reader]:
-        """A client, and who reads what it sends once it is added."""
+        """Return a client socket and an unregistered reader for the server's end."""
         client = self._stack.enter_context(create_connection(self._listener.address))
         transport = self._stack.enter_context(closing(await self._listener.accept()))
         return client, Reader(transport, self.readiness, told)
@@ -79,7 +79,7 @@ async def links(
         nursery.cancel_scope.cancel()
 
 
-async def test_a_reader_is_told_of_what_comes_and_of_the_end(links: Links) -> None:
+async def test_a_reader_is_notified_of_data_and_of_eof(links: Links) -> None:
     client, reader = await links.link()
     client.send(b"before")
     links.readiness.add(reader.transport, reader)
@@ -107,14 +107,14 @@ async def test_connections_that_are_closed_do_not_disturb_the_others(links: Link
     assert (closed_in_read.read_bytes, reader.read_bytes) == ([b""], [b"still here"])
 
 
-async def test_whoever_is_removed_is_told_nothing_until_it_is_added_again(links: Links) -> None:
+async def test_a_removed_reader_is_not_notified_until_it_is_added_again(links: Links) -> None:
     client, reader = await links.link()
     links.readiness.add(reader.transport, reader)
     await trio.testing.wait_all_tasks_blocked(0.01)
     links.readiness.remove(reader.transport)
     client.send(b"late")
     client.close()
-    with trio.fail_after(30):  # somebody who is told of the end over and over never waits
+    with trio.fail_after(30):  # repeated EOF notifications would never let the tasks block
         await trio.testing.wait_all_tasks_blocked(0.01)
     assert not reader.read_bytes
     links.readiness.add(reader.transport, reader)
@@ -122,7 +122,7 @@ async def test_whoever_is_removed_is_told_nothing_until_it_is_added_again(links:
     assert reader.read_bytes == [b"late", b""]
 
 
-async def test_whoever_is_removed_in_a_turn_is_not_told_in_it(links: Links) -> None:
+async def test_a_reader_removed_by_another_is_not_notified_in_the_same_poll(links: Links) -> None:
     readers: list[Reader] = []
 
     def remove_others() -> None:
@@ -141,7 +141,7 @@ async def test_whoever_is_removed_in_a_turn_is_not_told_in_it(links: Links) -> N
 
 
 @pytest.mark.skipif(not hasattr(select, "epoll"), reason="there is no epoll here")
-async def test_readers_that_take_long_let_others_run(
+async def test_slow_readers_yield_to_other_tasks(
     nursery: trio.Nursery, mock_clock: trio.testing.MockClock
 ) -> None:
     events: list[str] = []
@@ -171,7 +171,7 @@ async def test_readers_that_take_long_let_others_run(
 @pytest.mark.parametrize(
     ("read_s", "groups"), [(0, [HELD_MAX, 2]), (0.4 * TURN_S, [3] * (HELD_MAX // 3 + 1))]
 )
-async def test_responses_are_sent_in_groups_and_before_a_turn_ends(
+async def test_responses_are_flushed_in_bounded_groups_and_before_yielding(
     read_s, groups, nursery, mock_clock
 ):
     events = []

@@ -1,4 +1,4 @@
-"""Who may stay connected, and for how long."""
+"""Connection limits and idle timeouts."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class Service:
         self.trims += 1
 
     def change(self, **settings: object) -> None:
-        """Dynamic values for the whole cluster, in place of earlier ones."""
+        """Replace the cluster-wide dynamic configs."""
         names = {name.replace("_", "."): str(value) for name, value in settings.items()}
         self.server.limits_changed(self.config.update_dynamic(names, {}))
 
@@ -77,7 +77,7 @@ class Service:
         return await self.network.connect(*address, client)
 
     async def served(self, *streams: MemoryStream) -> int:
-        """How many of them get an answer at once."""
+        """Return how many of the streams get a response at once."""
         count = 0
         for stream in streams:
             with suppress(trio.BrokenResourceError), trio.move_on_after(0.001):
@@ -87,13 +87,13 @@ class Service:
 
 
 async def is_open(stream: MemoryStream) -> bool:
-    """Whether the server has closed it, or it has something to read."""
+    """Return False if the server has closed the stream and nothing is left to read."""
     with trio.move_on_after(0.001):
         return await stream.receive_some(1) != b""
     return True
 
 
-async def test_a_silent_connection_is_closed(autojump_clock: trio.testing.MockClock) -> None:
+async def test_an_idle_connection_is_closed(autojump_clock: trio.testing.MockClock) -> None:
     service = Service(connections_max_idle_ms=1000)
     async with service.running():
         stream, active = await service.connect(), await service.connect()
@@ -104,10 +104,10 @@ async def test_a_silent_connection_is_closed(autojump_clock: trio.testing.MockCl
         assert await is_open(active)
 
 
-async def test_a_request_that_waits_is_no_reason_to_stay_connected_for_ever(
+async def test_the_idle_timeout_also_closes_a_connection_with_a_waiting_request(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """A client may ask to wait for weeks, and vanish without a word."""
+    """A client may ask to wait for weeks, and vanish without closing its socket."""
     service = Service(connections_max_idle_ms=1000)
     async with service.running():
         waiting = await service.connect()
@@ -119,7 +119,7 @@ async def test_a_request_that_waits_is_no_reason_to_stay_connected_for_ever(
         assert not await is_open(waiting)
 
 
-async def test_a_client_that_reads_nothing_is_given_up(
+async def test_a_client_that_does_not_read_is_disconnected_at_the_idle_timeout(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     service = Service(connections_max_idle_ms=1000)
@@ -132,7 +132,9 @@ async def test_a_client_that_reads_nothing_is_given_up(
     assert 0 < len(received) < 10 * 30_000
 
 
-async def test_a_slow_reader_is_served_to_the_end(autojump_clock: trio.testing.MockClock) -> None:
+async def test_a_slow_reader_is_not_disconnected_as_idle(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
     service = Service(connections_max_idle_ms=1000)
     service.harness.produced_topic = "x" * 30_000
     async with service.running():
@@ -151,7 +153,7 @@ async def test_a_slow_reader_is_served_to_the_end(autojump_clock: trio.testing.M
     [(HeartbeatRequest(group_id="held"), 4), (produce("held"), 9)],
     ids=["the next waits for it", "others may overtake it"],
 )
-async def test_a_connection_is_silent_from_its_last_answer_on(
+async def test_the_idle_timeout_counts_from_the_last_response(
     request_: Message, version: int, autojump_clock: trio.testing.MockClock
 ) -> None:
     service = Service(connections_max_idle_ms=1000)
@@ -168,7 +170,7 @@ async def test_a_connection_is_silent_from_its_last_answer_on(
 
 
 @pytest.mark.parametrize("limit", ["max.connections", "max.connections.per.ip"])
-async def test_no_more_connections_than_allowed(
+async def test_connections_over_the_connection_limit_are_not_served(
     limit: str, autojump_clock: trio.testing.MockClock
 ) -> None:
     service = Service(**{limit: 2})
@@ -185,10 +187,10 @@ async def test_no_more_connections_than_allowed(
         assert len(service.harness.seen) == (3 if limit == "max.connections" else 2)
 
 
-async def test_a_process_without_descriptors_serves_whom_it_has(
+async def test_running_out_of_file_descriptors_does_not_affect_existing_connections(
     autojump_clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """And others again when there are some; without a log line for every attempt."""
+    """Accepting resumes when descriptors are free again, and the error is logged only once."""
     service = Service()
     async with service.running():
         known = await service.connect()
@@ -208,10 +210,10 @@ async def test_a_process_without_descriptors_serves_whom_it_has(
     assert "ulimit -n" in line
 
 
-async def test_an_error_of_the_network_ends_no_listener(
+async def test_a_listener_survives_an_accept_error(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """accept(2) gives those of the new connection, and says when a rule forbids it."""
+    """accept(2) reports errors of the new connection, and EPERM for a firewall rule."""
     service = Service()
     async with service.running():
         for number in (errno.EHOSTUNREACH, errno.EPERM):
@@ -223,7 +225,7 @@ async def test_an_error_of_the_network_ends_no_listener(
             assert await service.served(late)
 
 
-async def test_a_host_that_has_its_connections_is_told_of_once(
+async def test_refusals_over_the_per_ip_limit_are_logged_once_per_host(
     autojump_clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO, "kbroker.server")
@@ -237,7 +239,7 @@ async def test_a_host_that_has_its_connections_is_told_of_once(
     ]
 
 
-async def test_connections_that_are_closed_together_are_one_line(
+async def test_connections_that_are_closed_together_are_logged_in_one_line(
     autojump_clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO, "kbroker.server")
@@ -255,20 +257,22 @@ async def test_connections_that_are_closed_together_are_one_line(
         ]
 
 
-async def test_a_listener_has_limits_of_its_own(autojump_clock: trio.testing.MockClock) -> None:
+async def test_a_listener_connection_limit_applies_in_addition_to_the_broker_limit(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
     limits = {"listener.name.external.max.connections": 1, "max.connections": 3}
     service = Service("INTERNAL", "EXTERNAL", **limits)
     async with service.running():
         outside = [await service.connect("EXTERNAL") for _ in range(2)]
         assert await service.served(*outside) == 1
         inside = [await service.connect("INTERNAL") for _ in range(3)]
-        assert await service.served(*inside) == 2  # with that one outside there are three
+        assert await service.served(*inside) == 2  # with the external one, that makes three
         await outside[0].aclose()
         await trio.sleep(0.1)
         assert await service.served(outside[1], *inside) == 3
 
 
-async def test_who_waits_at_another_listener_has_its_turn_too(
+async def test_a_freed_connection_slot_also_serves_connections_waiting_on_another_listener(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     service = Service("INTERNAL", "EXTERNAL", max_connections=1)
@@ -282,10 +286,10 @@ async def test_who_waits_at_another_listener_has_its_turn_too(
             await trio.sleep(0.1)
 
 
-async def test_the_listener_of_brokers_is_not_kept_out_by_clients(
+async def test_the_inter_broker_listener_accepts_connections_at_max_connections(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """One more than the broker may have: the client that was silent for longest goes."""
+    """The longest idle client connection is closed to stay within the limit."""
     limits = {"inter.broker.listener.name": "INTERNAL", "max.connections": 2}
     service = Service("INTERNAL", "EXTERNAL", **limits)
     async with service.running():
@@ -299,7 +303,7 @@ async def test_the_listener_of_brokers_is_not_kept_out_by_clients(
         assert await is_open(clients[1])
 
 
-async def test_limits_change_while_the_broker_runs(
+async def test_connection_limits_can_be_changed_at_run_time(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     service = Service(max_connections=1)
@@ -319,7 +323,7 @@ async def test_limits_change_while_the_broker_runs(
         assert await service.served(*streams) == 1
 
 
-async def test_a_listener_over_a_lower_limit_takes_no_more_until_it_is_below(
+async def test_a_listener_over_a_lowered_limit_accepts_no_connection_until_it_is_below_it(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     service = Service()
@@ -348,7 +352,7 @@ async def test_a_listener_over_a_lower_limit_takes_no_more_until_it_is_below(
         ({"max.connections.per.ip.overrides": "a.example:0,10.0.0.1:1"}, "aab", 2),
     ],
 )
-async def test_an_address_has_as_many_connections_as_its_limit_says(
+async def test_per_ip_connection_limits_and_their_overrides_are_enforced(
     settings: dict[str, object],
     hosts: str,
     served: int,
@@ -362,7 +366,7 @@ async def test_an_address_has_as_many_connections_as_its_limit_says(
 
 
 class SlowNames:
-    """Look-ups of names that take until they are answered, in the thread that makes them."""
+    """DNS lookups that block their thread until the test gives the result."""
 
     def __init__(self, network: MemoryNetwork, *names: str) -> None:
         self._answers = {name: queue.SimpleQueue[list[str] | OSError]() for name in names}
@@ -379,7 +383,7 @@ class SlowNames:
         return answer
 
     async def answer(self, name: str, *addresses: str, error: OSError | None = None) -> None:
-        """Returns when the broker has the answer, be it that it has asked once more."""
+        """Complete a lookup and wait until the broker has the result, even if it asks again."""
         answered = self._answered + 1
         self._answers[name].put(error or list(addresses))
         while not self._is_settled(answered):  # noqa: ASYNC110 (in a thread)
@@ -387,13 +391,13 @@ class SlowNames:
         await trio.testing.wait_all_tasks_blocked()
 
     def _is_settled(self, answered: int) -> bool:
-        """So many have an answer, and the threads that there are wait for theirs."""
+        """Return True if `answered` lookups are complete and all other threads are blocked."""
         in_threads = trio.testing.active_thread_count()
         return self._answered >= answered and in_threads == self._asked - self._answered
 
 
 async def overridden(service: Service, hosts: str) -> list[int]:
-    """How many of three connections of each are served."""
+    """Return how many of three connections from each host are served."""
     counts = []
     for host in hosts:
         streams = [await service.connect(client=f"10.0.0.{host}") for _ in range(3)]
@@ -407,7 +411,7 @@ async def overridden(service: Service, hosts: str) -> list[int]:
 KEY = "max.connections.per.ip.overrides"
 
 
-async def test_while_a_name_is_looked_up_others_are_served(
+async def test_connections_are_served_while_the_host_name_of_an_ip_override_is_resolved(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     service = Service()
@@ -417,7 +421,7 @@ async def test_while_a_name_is_looked_up_others_are_served(
         assert await overridden(service, "12") == [1, 3]
         await names.answer("slow.example", "10.0.0.2", "10.0.0.3")
         assert await overridden(service, "1234") == [1, 2, 2, 3]
-        # Until it is known where the name is now, it is where it was.
+        # The old addresses apply until the new lookup completes.
         service.change(**{KEY: "slow.example:1"})
         assert await overridden(service, "1234") == [3, 1, 1, 3]
         await names.answer("slow.example", "10.0.0.4")
@@ -427,7 +431,7 @@ async def test_while_a_name_is_looked_up_others_are_served(
         assert await overridden(service, "4") == [2]
 
 
-async def test_a_look_up_that_comes_late_does_not_bring_an_old_value_back(
+async def test_a_late_dns_result_does_not_restore_a_replaced_ip_override(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     service = Service()
@@ -441,7 +445,7 @@ async def test_a_look_up_that_comes_late_does_not_bring_an_old_value_back(
         assert await overridden(service, "12") == [3, 2]
 
 
-async def test_no_one_is_served_before_the_names_of_the_start_are_known(
+async def test_no_connection_is_accepted_until_the_initial_ip_overrides_are_resolved(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     service = Service(**{KEY: "slow.example:1"})
@@ -456,7 +460,7 @@ async def test_no_one_is_served_before_the_names_of_the_start_are_known(
         service.server.stop()
 
 
-async def test_a_start_that_is_given_up_waits_for_no_name() -> None:
+async def test_a_cancelled_start_does_not_wait_for_a_dns_lookup() -> None:
     service = Service(**{KEY: "slow.example:1"})
     names = SlowNames(service.network, "slow.example")
     with trio.move_on_after(0.01) as scope:
@@ -468,10 +472,10 @@ async def test_a_start_that_is_given_up_waits_for_no_name() -> None:
 @pytest.mark.parametrize(
     "key", ["max.connection.creation.rate", "listener.name.plaintext.max.connection.creation.rate"]
 )
-async def test_connections_come_no_faster_than_their_rate(
+async def test_connections_are_accepted_no_faster_than_the_creation_rate(
     key: str, autojump_clock: trio.testing.MockClock
 ) -> None:
-    """Ten seconds of it may come at once: the rate is that of the last ten."""
+    """The rate is measured over ten seconds, so a burst of that size is accepted at once."""
     service = Service(**{key: 2})
     async with service.running():
         streams = [await service.connect() for _ in range(24)]
@@ -482,8 +486,10 @@ async def test_connections_come_no_faster_than_their_rate(
         assert await service.served(*streams) == 23  # the first second still counts
 
 
-async def test_half_received_requests_are_bounded(autojump_clock: trio.testing.MockClock) -> None:
-    """Whoever began goes on to the end; a request that comes in one go needs no room."""
+async def test_partly_received_requests_are_bounded_by_queued_max_request_bytes(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    """An admitted request can always finish. One that arrives whole needs no reservation."""
     size = 20_000
     service = Service(queued_max_request_bytes=30_000, socket_request_max_bytes=30_000)
     name = "x" * size
@@ -500,7 +506,8 @@ async def test_half_received_requests_are_bounded(autojump_clock: trio.testing.M
         assert service.harness.seen == [""]
         await second.send_all(request[1000:])
         await trio.sleep(0.1)
-        assert service.harness.seen == ["", name, name]  # the second's, and so the third's
+        # the second completes and frees memory for the third
+        assert service.harness.seen == ["", name, name]
         await first.aclose()
         await trio.sleep(0.1)
         for stream in (second, third):
@@ -510,7 +517,8 @@ async def test_half_received_requests_are_bounded(autojump_clock: trio.testing.M
             await stream.send_all(request[1000:])
         await trio.sleep(0.1)
         assert service.harness.seen == ["", name, name, name, name]
-        for stream in (second, third, whole):  # as the first three did, by those who had room once
+        # the same again, on connections that held memory before
+        for stream in (second, third, whole):
             await stream.send_all(request[:1000])
             await trio.sleep(0.1)
         await whole.send_all(request[1000:])
@@ -521,10 +529,10 @@ async def test_half_received_requests_are_bounded(autojump_clock: trio.testing.M
         assert service.harness.seen == ["", *[name] * 6]
 
 
-async def test_a_stop_waits_for_no_request_that_is_half_received(
+async def test_a_shutdown_does_not_wait_for_partly_received_requests(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """Neither for more of it, nor for room for it."""
+    """It waits neither for their remaining bytes nor for memory to hold them."""
     service = Service(queued_max_request_bytes=20_000, socket_request_max_bytes=20_000)
     begun = framed(produce("x" * 10_000), 9, 1)[:1000]
     async with service.running():
@@ -536,7 +544,7 @@ async def test_a_stop_waits_for_no_request_that_is_half_received(
     assert trio.current_time() - stopped_at < 0.1
 
 
-async def test_a_storm_of_connections_leaves_others_their_turn(
+async def test_a_burst_of_new_connections_does_not_starve_an_existing_one(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     service = Service()
@@ -548,7 +556,7 @@ async def test_a_storm_of_connections_leaves_others_their_turn(
         assert await service.served(known) == 1
 
 
-async def test_who_waits_for_the_rate_is_let_go_when_the_broker_stops(
+async def test_a_connection_throttled_by_the_creation_rate_is_closed_at_shutdown(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     service = Service(max_connection_creation_rate=2)
@@ -558,7 +566,7 @@ async def test_who_waits_for_the_rate_is_let_go_when_the_broker_stops(
     assert [await is_open(each) for each in streams] == [False] * 21
 
 
-async def test_memory_goes_back_when_many_connections_have_gone(
+async def test_the_server_trims_the_heap_after_many_connections_have_closed(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     service = Service()

@@ -1,4 +1,4 @@
-"""Tasks that go from one piece of work to the next."""
+"""The pool of reusable worker tasks."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class Employer:
-    """Notes the tasks that are at work for it, and how each piece of work ended."""
+    """Records the worker tasks that it runs in, and how each job ended."""
 
     def __init__(self) -> None:
         self.tasks: list[trio.lowlevel.Task] = []
@@ -44,7 +44,7 @@ def employer() -> Employer:
     return Employer()
 
 
-async def test_a_task_that_is_idle_gets_the_next_work(
+async def test_an_idle_worker_task_is_reused_for_the_next_job(
     employer: Employer, nursery: trio.Nursery
 ) -> None:
     workers = Workers(nursery)
@@ -55,7 +55,7 @@ async def test_a_task_that_is_idle_gets_the_next_work(
     assert employer.ends == ["done"] * 3
 
 
-async def test_work_that_begins_together_has_a_task_each(
+async def test_concurrent_jobs_get_a_task_each_and_idle_tasks_are_bounded(
     employer: Employer, nursery: trio.Nursery
 ) -> None:
     workers = Workers(nursery)
@@ -74,7 +74,7 @@ async def test_work_that_begins_together_has_a_task_each(
 
 @pytest.mark.parametrize("is_idle_before", [False, True])
 @pytest.mark.parametrize("has_begun", [False, True])
-async def test_work_that_is_cancelled_begins_and_takes_its_task_with_it(
+async def test_a_cancelled_job_still_starts_and_ends_its_worker_task(
     is_idle_before: bool, has_begun: bool, employer: Employer, nursery: trio.Nursery
 ) -> None:
     workers = Workers(nursery)
@@ -93,7 +93,7 @@ async def test_work_that_is_cancelled_begins_and_takes_its_task_with_it(
     assert employer.ends[-1] == "done"
 
 
-async def test_idle_tasks_end_with_their_nursery(employer: Employer) -> None:
+async def test_idle_worker_tasks_end_with_their_nursery(employer: Employer) -> None:
     async with trio.open_nursery() as nursery:
         workers = Workers(nursery)
         workers.begin(employer, moment())

@@ -29,7 +29,9 @@ async def reject(rig, *sizes):
     await trio.sleep(1)
 
 
-async def test_copies_are_split_into_batches_and_an_oversized_one_keeps_its_headers(autojump_clock):
+async def test_dead_letters_are_split_into_batches_and_an_oversized_one_keeps_its_headers(
+    autojump_clock,
+):
     async with running(config=CONFIG, topics=[QUEUE]) as rig:
         await reject(rig, 400, 400, 2000, 1)
         letters = await rig.records("dlq.t")
@@ -41,7 +43,9 @@ async def test_copies_are_split_into_batches_and_an_oversized_one_keeps_its_head
 @pytest.mark.parametrize(
     ("limit", "copied"), [(400, None), (500, bytes(400))], ids=["over", "within"]
 )
-async def test_a_copy_keeps_to_the_decompression_limit(autojump_clock, limit, copied):
+async def test_a_dead_letter_omits_a_value_that_exceeds_the_decompression_limit(
+    autojump_clock, limit, copied
+):
     settings = {"kbroker.max.decompressed.batch.bytes": str(limit)}
     async with running(settings, CONFIG, topics=[QUEUE]) as rig:
         batch = build_batch([NewRecord(NOW_MS, None, bytes(400))], codec=Codec.GZIP)
@@ -53,7 +57,7 @@ async def test_a_copy_keeps_to_the_decompression_limit(autojump_clock, limit, co
         assert [each.value for each in await rig.records("dlq.t")] == [copied]
 
 
-async def test_the_broker_creates_the_queue_if_it_may(autojump_clock):
+async def test_the_dead_letter_topic_is_created_if_auto_creation_is_enabled(autojump_clock):
     async with running(config={KEY + "topic.name": "bad-t"}) as rig:
         await rig.configure(
             {KEY + "auto.create.topics.enable": "true", KEY + "topic.name.prefix": "bad-"},
@@ -68,7 +72,9 @@ async def test_the_broker_creates_the_queue_if_it_may(autojump_clock):
     ("name", "problem"),
     [("dlq.plain", "does not have"), ("dlq.absent", "does not exist"), ("t", "must begin")],
 )
-async def test_an_unusable_queue_does_not_stall_the_group(autojump_clock, caplog, name, problem):
+async def test_an_unusable_dead_letter_topic_does_not_stall_the_share_group(
+    autojump_clock, caplog, name, problem
+):
     async with running(
         config={KEY + "topic.name": name}, topics=[TopicSpec("dlq.plain", 1)]
     ) as rig:
@@ -77,7 +83,7 @@ async def test_an_unusable_queue_does_not_stall_the_group(autojump_clock, caplog
         assert f"without a dead letter: topic {name!r} {problem}" in caplog.text
 
 
-async def test_share_version_1_has_no_queue(autojump_clock):
+async def test_no_dead_letters_are_written_at_share_version_1(autojump_clock):
     async with running(config=CONFIG, topics=[QUEUE]) as rig:
         update = FeatureUpdateKey(feature="share.version", max_version_level=1, upgrade_type=2)
         await rig.call(UpdateFeaturesRequest(feature_updates=[update]))
@@ -85,7 +91,7 @@ async def test_share_version_1_has_no_queue(autojump_clock):
         assert (await rig.lag(), await rig.records("dlq.t")) == (0, [])
 
 
-async def test_the_next_leader_sends_the_letters_that_were_pending(autojump_clock, monkeypatch):
+async def test_pending_dead_letters_are_written_after_a_restart(autojump_clock, monkeypatch):
     async def hang(*_):
         await trio.sleep_forever()
 

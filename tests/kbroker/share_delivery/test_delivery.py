@@ -39,7 +39,9 @@ async def stored_count(rig):
     return ends[0] - ends[1]
 
 
-async def test_locks_expire_unless_renewed_and_deliveries_run_out(autojump_clock):
+async def test_record_locks_expire_unless_renewed_and_the_delivery_limit_archives_a_record(
+    autojump_clock,
+):
     async with running(SHORT_LOCKS | {"group.share.delivery.count.limit": "2"}) as rig:
         one, two = await rig.session("one"), await rig.session("two")
         await rig.produce(2)
@@ -54,7 +56,9 @@ async def test_locks_expire_unless_renewed_and_deliveries_run_out(autojump_clock
         assert await rig.lag() == 0
 
 
-async def test_a_waiting_fetch_wakes_for_new_records_and_for_room(autojump_clock):
+async def test_a_waiting_share_fetch_returns_on_new_records_and_on_freed_record_locks(
+    autojump_clock,
+):
     async with running({"group.share.partition.max.record.locks": "100"}) as rig:
         one, two = await rig.session("one"), await rig.session("two")
 
@@ -73,7 +77,7 @@ async def test_a_waiting_fetch_wakes_for_new_records_and_for_room(autojump_clock
                 assert await two.fetch(max_wait_ms=60_000) == [(100, 100, 1)]
 
 
-async def test_partitions_take_turns(autojump_clock):
+async def test_share_fetches_rotate_between_partitions(autojump_clock):
     async with running() as rig:
         session = await rig.session(indexes=(0, 1))
         await session.fetch()
@@ -101,7 +105,7 @@ async def test_a_restart_keeps_acknowledgements_and_delivery_counts(autojump_clo
         assert await (await rig.session()).fetch() == [(1, 1, 1), (3, 3, 2), (5, 5, 1)]
 
 
-async def test_the_state_of_a_deleted_topic_is_deleted(autojump_clock):
+async def test_deleting_a_topic_deletes_its_share_group_state(autojump_clock):
     async with running(PRUNING) as rig:
         await rig.call(DeleteTopicsRequest(topics=[DeleteTopicState(name="t")], timeout_ms=1000))
         await trio.sleep(2)
@@ -109,7 +113,7 @@ async def test_the_state_of_a_deleted_topic_is_deleted(autojump_clock):
         assert (await rig.beat()).assignment.topic_partitions == []
 
 
-async def test_deleted_records_do_not_stall_a_full_window(autojump_clock):
+async def test_deleting_locked_records_does_not_stall_a_partition_at_its_lock_limit(autojump_clock):
     async with running(config={"share.partition.max.record.locks": "100"}) as rig:
         session = await rig.session()
         await rig.produce(100)
@@ -124,7 +128,7 @@ async def test_deleted_records_do_not_stall_a_full_window(autojump_clock):
         assert await rig.lag() == 0
 
 
-async def test_one_fetch_skips_any_number_of_aborted_batches(autojump_clock):
+async def test_one_share_fetch_skips_any_number_of_aborted_batches(autojump_clock):
     config = {"share.isolation.level": "read_committed"}
     async with running({"transaction.state.log.num.partitions": "1"}, config) as rig:
         session, producer = await rig.session(), Producer(rig.client, "p")
@@ -141,7 +145,7 @@ async def test_one_fetch_skips_any_number_of_aborted_batches(autojump_clock):
         assert await session.fetch() == [(6, 8, 1)]  # with two markers
 
 
-async def test_a_group_can_begin_a_duration_ago(autojump_clock):
+async def test_by_duration_starts_a_share_group_at_the_records_within_that_duration(autojump_clock):
     async with running(config={"share.auto.offset.reset": "by_duration:PT1.5S"}) as rig:
         for _ in range(3):
             await rig.produce(1)
@@ -149,7 +153,7 @@ async def test_a_group_can_begin_a_duration_ago(autojump_clock):
         assert await (await rig.session()).fetch() == [(2, 2, 1)]
 
 
-async def test_members_and_sessions_are_limited_and_an_empty_group_stays(autojump_clock):
+async def test_share_members_and_sessions_are_limited_and_an_empty_group_is_kept(autojump_clock):
     settings = {
         "group.share.max.size": "1",
         "group.share.max.share.sessions": "1",
@@ -174,7 +178,7 @@ async def test_members_and_sessions_are_limited_and_an_empty_group_stays(autojum
         ]
 
 
-async def test_the_feature_level_turns_share_groups_off(autojump_clock):
+async def test_share_version_0_disables_share_groups(autojump_clock):
     async with running() as rig:
         update = FeatureUpdateKey(feature="share.version", upgrade_type=2)
         await rig.call(UpdateFeaturesRequest(feature_updates=[update]))
@@ -183,7 +187,7 @@ async def test_the_feature_level_turns_share_groups_off(autojump_clock):
             await (await rig.session()).fetch()
 
 
-async def test_the_state_topic_follows_its_settings(autojump_clock):
+async def test_the_share_state_topic_is_created_with_the_configured_settings(autojump_clock):
     values = {"compression.codec": "1", "min.isr": "3", "segment.bytes": "2000000"}
     async with running({f"share.coordinator.state.topic.{k}": v for k, v in values.items()}) as rig:
         resource = describe_configs.DescribeConfigsResource(

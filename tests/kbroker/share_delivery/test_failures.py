@@ -28,7 +28,9 @@ async def test_an_acknowledgement_fails_while_it_cannot_be_stored(autojump_clock
         await session.acknowledge((0, 0, ACCEPT))  # its lock has survived
 
 
-async def test_a_reset_fences_the_leader_which_then_loads_the_new_state(autojump_clock):
+async def test_reinitializing_share_state_fences_the_leader_which_then_loads_the_new_state(
+    autojump_clock,
+):
     async with running() as rig:
         session = await rig.session()
         await rig.produce(3)
@@ -47,7 +49,7 @@ async def test_a_reset_fences_the_leader_which_then_loads_the_new_state(autojump
     ("owner", "method"),
     [(SharePartition, "acquire"), (SharePartition, "_reset_offset"), (StateShard, "_check_exists")],
 )
-async def test_an_unexpected_failure_costs_one_partition(
+async def test_an_unexpected_exception_fails_only_one_partition_of_a_share_fetch(
     autojump_clock, monkeypatch, owner, method
 ):
     original = getattr(owner, method)

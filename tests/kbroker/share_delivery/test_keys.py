@@ -67,7 +67,7 @@ ELSEWHERE = {
 }
 
 
-def test_every_key_with_an_effect_is_tested():
+def test_every_share_group_config_with_an_effect_has_a_test():
     documented = {
         name
         for name, key in (*BROKER_KEYS.items(), *TOPIC_KEYS.items())
@@ -77,7 +77,7 @@ def test_every_key_with_an_effect_is_tested():
     assert documented == here | ELSEWHERE
 
 
-async def test_the_bounds_limit_the_values_of_a_group(autojump_clock):
+async def test_broker_minimums_and_maximums_bound_the_configs_of_a_share_group(autojump_clock):
     async def accepts(name, value):
         resource = configs.AlterConfigsResource(
             resource_type=ResourceType.GROUP,
@@ -93,7 +93,7 @@ async def test_the_bounds_limit_the_values_of_a_group(autojump_clock):
             assert found == [False, True, True, False], name
 
 
-async def test_the_assignment_interval_changes_at_run_time(autojump_clock):
+async def test_the_share_assignment_interval_can_be_changed_at_run_time(autojump_clock):
     async with running() as rig:
         assert (await rig.beat("second")).assignment.topic_partitions
         await rig.configure({INTERVAL: "10000"}, ResourceType.BROKER, "")
@@ -104,7 +104,9 @@ async def test_the_assignment_interval_changes_at_run_time(autojump_clock):
 
 
 @pytest.mark.parametrize("key", [None, *SNAPSHOTS])
-async def test_when_snapshots_are_written(autojump_clock, key):
+async def test_the_update_count_or_the_cold_partition_interval_triggers_a_share_snapshot(
+    autojump_clock, key
+):
     async with running({key: SNAPSHOTS[key]} if key else {}) as rig:
         await rig.produce(1)
         session = await rig.session()
@@ -115,7 +117,7 @@ async def test_when_snapshots_are_written(autojump_clock, key):
         assert int.from_bytes(last.key[:2]) == (SNAPSHOT if key else UPDATE)
 
 
-async def test_the_state_is_loaded_in_pieces_of_the_buffer_size(autojump_clock, monkeypatch):
+async def test_share_state_is_loaded_in_reads_of_the_load_buffer_size(autojump_clock, monkeypatch):
     machine, sizes, read_local = Machine(), [], Partition.read_local
 
     def read(partition, offset, size):
@@ -132,7 +134,7 @@ async def test_the_state_is_loaded_in_pieces_of_the_buffer_size(autojump_clock, 
 
 
 @pytest.mark.slow
-def test_the_state_is_replicated_and_a_write_times_out():
+def test_a_share_state_write_times_out_while_a_follower_is_paused():
     async def story(cluster):
         await cluster.ready()
         await create_on(cluster, [1])

@@ -45,7 +45,7 @@ def produce(kafka, *keys):
         kafka.produce("t", [{"key": key, "value": "v"}])
 
 
-def test_the_clock_expires_locks_and_faults_leave_the_session_intact(served):
+def test_advancing_the_clock_expires_record_locks_and_faults_keep_the_share_session(served):
     async def story(session):
         produce(served, "a", "b")
         served.wait.group("g", members=1)
@@ -69,7 +69,7 @@ def test_the_clock_expires_locks_and_faults_leave_the_session_intact(served):
     served.wait.group("g", members=0)
 
 
-def test_compaction_does_not_stall_a_group(served):
+def test_compaction_does_not_stall_a_share_group(served):
     async def story(session):
         for _ in range(4):
             await ShareGroup(session.caller, None).produce(1)
@@ -83,7 +83,7 @@ def test_compaction_does_not_stall_a_group(served):
     play(served, story)
 
 
-def test_the_groups_command(served, capsys):
+def test_the_groups_command_describes_resets_and_deletes_a_share_group(served, capsys):
     def groups(*words, status=0):
         assert main(["groups", *words, "--bootstrap", served.bootstrap]) == status
         return capsys.readouterr()[status]

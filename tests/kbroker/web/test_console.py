@@ -71,29 +71,29 @@ def read_all(call, topic="numbers", **fields):
         ({"search": "N4"}, [*range(49, 39, -1), 4]),
     ],
 )
-def test_pages_have_each_record_once_in_the_order_of_time(call, fields, numbers):
+def test_record_pages_contain_each_record_once_in_timestamp_order(call, fields, numbers):
     assert read_all(call, **fields) == [f"n{n}" for n in numbers]
 
 
 @pytest.mark.parametrize("start", ["newest", "oldest"])
 @pytest.mark.parametrize("limit", [("SCAN_S", 0), ("MERGED_MAX", 2), ("WINDOW_MIN", 100)])
-def test_no_record_is_lost_at_the_limits_of_a_scan(call, monkeypatch, start, limit):
+def test_paging_loses_no_record_when_a_scan_hits_its_limits(call, monkeypatch, start, limit):
     monkeypatch.setattr(scan, *limit)
     assert sorted(read_all(call, start=start)) == sorted(f"n{n}" for n in range(COUNT))
 
 
-def test_a_window_with_more_records_than_a_page_is_read_again(call, monkeypatch):
+def test_paging_loses_no_record_when_a_scan_window_is_larger_than_a_page(call, monkeypatch):
     monkeypatch.setattr(scan, "WINDOW_MIN", 100)
     assert read_all(call, partition=2) == [f"n{n}" for n in range(COUNT)[::-1] if n % 7 >= 2]
 
 
-def test_a_page_that_leaves_partitions_out_says_so(call, monkeypatch):
+def test_a_record_page_warns_if_it_omits_partitions(call, monkeypatch):
     assert call("records", topic="numbers")["warnings"] == []
     monkeypatch.setattr(scan, "MERGED_MAX", 2)
     assert "only some partitions" in call("records", topic="numbers")["warnings"][0]
 
 
-def test_a_tail_skips_to_the_newest_records_and_says_so(call, kafka):
+def test_tailing_a_topic_skips_to_the_newest_records_and_reports_how_many_it_skipped(call, kafka):
     kafka.produce("tailed", ["old"])
     ends = call("records", topic="tailed")["ends"]
     kafka.produce("tailed", [str(n) for n in range(1000)])
@@ -107,7 +107,7 @@ def test_a_tail_skips_to_the_newest_records_and_says_so(call, kafka):
     assert values(call("records.tail", topic="tailed", ends=page["ends"])) == ["again"]
 
 
-def test_a_list_truncates_a_record_and_searches_all_of_it(call):
+def test_the_record_list_truncates_a_large_value_but_searches_all_of_it(call):
     call("topics.create", topic="large")
     value = "x" * 20_000 + "end"
     call("records.produce", topic="large", record=[None, value], headers="a=b=c\n\n")
@@ -145,7 +145,7 @@ def test_an_open_transaction_is_listed_and_its_records_are_hidden(call, kafka):
     assert read_all(call, "paid", uncommitted=True) == ["open", "plain"]
 
 
-def test_a_plan_changes_no_offset_and_a_reset_does(call, kafka):
+def test_planning_an_offset_reset_commits_nothing_and_executing_it_does(call, kafka):
     consumer = Consumer(Clients(kafka).consumer_config("g"))
     consumer.commit(offsets=[TopicPartition("numbers", 0, 40)], asynchronous=False)
     consumer.close()
@@ -158,13 +158,13 @@ def test_a_plan_changes_no_offset_and_a_reset_does(call, kafka):
     assert call("groups.describe", group="g")["lag"] == 33
 
 
-def test_a_page_after_the_last_shows_the_last(call):
+def test_a_page_number_beyond_the_end_shows_the_last_page(call):
     call("topics.create", topic="wide", partitions=52)
     page = call("topics.partitions", topic="wide", page=9)
     assert (page["page"], [row["index"] for row in page["rows"]]) == (2, [50, 51])
 
 
-def test_a_part_that_fails_becomes_a_warning(call, kafka):
+def test_a_failed_describe_log_dirs_is_only_a_warning_on_the_topics_page(call, kafka):
     with kafka.faults.add(api="DescribeLogDirs", error="CLUSTER_AUTHORIZATION_FAILED"):
         page = call("topics", search="NUM")
     assert [(row["name"], row["size"]) for row in page["rows"]] == [("numbers", None)]
@@ -190,7 +190,7 @@ def test_bad_input_is_refused_with_the_reason(call, name, fields, message):
 
 
 @pytest.mark.slow
-def test_the_command_serves_data_only_with_the_token_and_to_its_own_origin(kafka):
+def test_the_console_serves_data_only_with_its_token_and_to_its_own_origin(kafka):
     with started("console", f"--bootstrap={kafka.bootstrap}", ready="url") as found:
         url = found["url"]
         token = {"Authorization": f"Bearer {url.partition('#token=')[2]}"}

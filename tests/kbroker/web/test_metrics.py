@@ -1,4 +1,4 @@
-"""What a broker counts, and its probes. compat/web has Prometheus and a cluster."""
+"""A broker's metrics and health probes. compat/web covers Prometheus and a cluster."""
 
 from pathlib import Path
 
@@ -26,7 +26,7 @@ def served(data):
         yield Served(variables)
 
 
-def test_bytes_records_and_lag_are_exact(served, data):
+def test_the_byte_record_and_lag_metrics_are_exact(served, data):
     group = 'a "group"\\\nname'
     served.control("produce", topic="t", records=["a", "b", "c"])
     consumer = Consumer(served.config | {"group.id": group})
@@ -41,7 +41,8 @@ def test_bytes_records_and_lag_are_exact(served, data):
     assert served.total("messagesin_total", topic="t") == 3
     assert served.total("lag", consumergroup=group, topic="t", partition="0") == 2
     assert served.total("totaltimems", request="FetchConsumer", quantile="0.50") > 0
-    assert served.total("requests_total", request="ListGroups") == 0  # the scrapes' own
+    # requests made by the scrapes are not counted
+    assert served.total("requests_total", request="ListGroups") == 0
 
 
 def test_errors_and_requests_without_a_response_are_counted(served):
@@ -59,7 +60,7 @@ def test_errors_and_requests_without_a_response_are_counted(served):
     assert served.total("errors_total", request="Metadata", error="INVALID_TOPIC_EXCEPTION") > 0
 
 
-def test_counts_stay_exact_when_only_a_sample_is_timed(served):
+def test_request_counts_stay_exact_when_only_a_sample_of_requests_is_timed(served):
     served.control("create_topics", topics=["many"])
     before = served.total("totaltimems_count", request="Produce")
     producer = Producer(served.config | {"batch.num.messages": 1})
@@ -69,7 +70,7 @@ def test_counts_stay_exact_when_only_a_sample_is_timed(served):
     assert served.total("totaltimems_count", request="Produce") == before + 1500
 
 
-def test_a_deleted_topic_loses_its_series_and_stays_in_the_total(served):
+def test_a_deleted_topic_loses_its_metrics_but_stays_in_the_broker_total(served):
     served.control("produce", topic="gone", records=["a"] * 100)
     before = served.total("messagesin_total", topic=None)
     admin = AdminClient(served.config)
@@ -79,7 +80,7 @@ def test_a_deleted_topic_loses_its_series_and_stays_in_the_total(served):
     assert served.total("messagesin_total", topic=None) >= before >= 100
 
 
-def test_a_damaged_log_is_uncleanable(served, data):
+def test_a_corrupt_log_is_counted_as_an_uncleanable_partition(served, data):
     served.control("create_topics", topics=["c:1:cleanup.policy=compact,segment.bytes=1048576"])
     records = [{"key": "k", "value": "x" * 600_000}]
     served.control("produce", topic="c", records=records)
@@ -91,7 +92,7 @@ def test_a_damaged_log_is_uncleanable(served, data):
     until(lambda: served.total("uncleanable_partitions_count") == 1)
 
 
-def test_a_stopped_broker_is_healthy_and_not_ready(served):
+def test_a_stopped_broker_passes_the_health_probe_but_fails_the_readiness_probe(served):
     served.control("stop")
     assert fetch(served.url, "/ready")[:2] == (503, "node 1 is not running\n")
     assert fetch(served.url, "/health")[0] == 200

@@ -62,7 +62,7 @@ def node_settings(node_id, controller_protocol, password=PASSWORD):
 
 
 @pytest.mark.parametrize("controller_protocol", ["SSL", "SASL_PLAINTEXT"])
-def test_nodes_replicate_and_forward_over_renewed_sessions(controller_protocol, caplog):
+def test_nodes_replicate_and_forward_requests_across_reauthentication(controller_protocol, caplog):
     async def story(cluster):
         def connecting(credentials):
             properties = {"security.protocol": "SASL_SSL", **TRUST, **credentials}
@@ -86,7 +86,7 @@ def test_nodes_replicate_and_forward_over_renewed_sessions(controller_protocol, 
     assert "session has expired" not in caplog.text
 
 
-def test_a_node_with_a_wrong_password_stays_out_and_says_why_once(caplog):
+def test_a_node_with_a_wrong_password_does_not_become_ready_and_logs_one_error(caplog):
     async def story(cluster):
         await cluster.ready(1)
         await trio.sleep(2)
@@ -97,7 +97,7 @@ def test_a_node_with_a_wrong_password_stays_out_and_says_why_once(caplog):
     assert "node1:9093: Authentication failed: Invalid username or password" in error
 
 
-def test_the_self_check_refuses_untrusted_stores_and_keeps_host_names_verified():
+def test_the_startup_tls_check_refuses_untrusted_stores_and_keeps_hostname_verification():
     settings = SecuritySettings(identity("CN=a") | TRUST)
     client = client_tls(settings, "SSL")
     server_tls(settings, "SSL").check_client(client)

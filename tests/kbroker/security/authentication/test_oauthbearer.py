@@ -72,7 +72,7 @@ async def test_only_a_valid_signed_token_is_accepted(tmp_path):
             assert not await is_accepted(rig, tmp_path, token)
 
 
-async def test_keys_are_refreshed_and_kept_while_the_provider_fails(
+async def test_jwks_keys_are_refreshed_and_kept_while_the_provider_fails(
     tmp_path, autojump_clock, monkeypatch, caplog
 ):
     # Virtual time must not run ahead of the thread that reads a file.
@@ -99,7 +99,7 @@ async def read_at_once(endpoint):
 
 
 @pytest.mark.parametrize("content", ["sesame", '{"keys": [{"kty": "oct", "k": "sesame"}]}'])
-async def test_a_broker_does_not_start_without_keys(tmp_path, content):
+async def test_a_broker_does_not_start_with_an_unusable_jwks_file(tmp_path, content):
     (tmp_path / "jwks").write_text(content)
     with pytest.raises(StartupError, match=r"jwks\.endpoint\.url") as raised:
         async with running("SASL_PLAINTEXT", validating((tmp_path / "jwks").as_uri())):
@@ -157,7 +157,7 @@ def provider():
         yield server
 
 
-async def test_keys_and_tokens_come_over_http_without_redirects(provider):
+async def test_jwks_and_tokens_are_fetched_over_http_without_following_redirects(provider):
     url = f"http://127.0.0.1:{provider.server_port}"
     provider.responses = [(302, ""), (200, jwks())]
     async with running("SASL_PLAINTEXT", validating(f"{url}/keys")) as rig:
@@ -174,7 +174,7 @@ async def test_keys_and_tokens_come_over_http_without_redirects(provider):
     ]
 
 
-async def test_the_claim_of_the_name_and_the_clock_skew_can_be_set(tmp_path):
+async def test_the_subject_claim_and_the_clock_skew_are_configurable(tmp_path):
     (tmp_path / "jwks").write_text(jwks())
     settings = validating((tmp_path / "jwks").as_uri()) | {
         "sasl.oauthbearer.sub.claim.name": "login",
@@ -192,7 +192,9 @@ async def test_the_claim_of_the_name_and_the_clock_skew_can_be_set(tmp_path):
     ("host", "is_trusted", "problem"),
     [("127.0.0.1", True, None), ("127.0.0.1", False, "verify failed"), ("other", True, "mismatch")],
 )
-async def test_keys_come_over_https_only_from_a_verified_host(tmp_path, host, is_trusted, problem):
+async def test_jwks_is_fetched_over_https_only_from_a_verified_host(
+    tmp_path, host, is_trusted, problem
+):
     (tmp_path / "provider.pem").write_text(CA.issue("CN=provider", [host]))
     (tmp_path / "ca.pem").write_text(CA.certificate)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

@@ -52,7 +52,7 @@ def mutations(request):
     return mutated
 
 
-def test_jaas_has_words_quotes_escapes_and_comments():
+def test_the_jaas_parser_handles_words_quotes_escapes_and_comments():
     text = r"""a.B /* c */ Required user_a-b.c = word1 b='"' c="\"\\\n\101//" "d@e"=""; // end"""
     options = {"user_a-b.c": "word1", "b": '"', "c": '"\\\nA//', "d@e": ""}
     assert parse_module(text) == LoginModule("a.B", options)
@@ -67,7 +67,7 @@ def test_malformed_jaas_is_refused(text):
         parse_module(text)
 
 
-def test_mutated_jaas_round_trips_or_is_refused_without_a_quote(mutations):
+def test_mutated_jaas_round_trips_or_is_refused_without_quoting_the_password(mutations):
     errors = set()
     for content in mutations(b"S { M required a=\"sesame\" /* c */ b='\\12' c=d; }; // e\nT {};"):
         try:
@@ -119,7 +119,7 @@ def test_no_mutated_scram_message_logs_in(mutations):
         exchange.send(b"v=" + final[-44:])
 
 
-def test_no_mutated_oauthbearer_message_without_a_valid_time_logs_in(mutations):
+def test_no_mutated_oauthbearer_message_without_a_valid_expiry_logs_in(mutations):
     validator = UnsecuredValidator(Jaas("test", [parse_module(jaas("OAUTHBEARER"))]), SystemClock())
     serve = partial(serve_oauthbearer, validator.validate)
 
@@ -132,7 +132,7 @@ def test_no_mutated_oauthbearer_message_without_a_valid_time_logs_in(mutations):
         assert not isinstance(outcome(serve, token), Success)
 
 
-def test_names_are_written_as_java_writes_them():
+def test_distinguished_names_are_formatted_as_in_java():
     name = x509.Name.from_rfc4514_string(r"1.2.840.113549.1.9.1=a@b.c,CN=a\=b#\,c\ ,O=Ü")
     assert distinguished_name(name) == r"1.2.840.113549.1.9.1=#16056140622e63,CN=a\=b\#\,c\ ,O=Ü"
 
@@ -145,5 +145,5 @@ def test_names_are_written_as_java_writes_them():
         (r"RULE:CN=(?<name>\w+)(?=,).*a\/b/${name}\/$10$7/L", "al/al0$7"),
     ],
 )
-def test_principal_rules(rules, expected):
+def test_principal_mapping_rules_rewrite_a_distinguished_name(rules, expected):
     assert PrincipalRules(rules).apply("CN=Al,OU=a/b") == expected

@@ -81,7 +81,9 @@ async def alter(rig, **changes):
 
 
 @pytest.mark.parametrize("protocol", ["SASL_PLAINTEXT", "SASL_SSL"])
-async def test_each_mechanism_sets_the_principal_or_refuses(autojump_clock, protocol):
+async def test_each_sasl_mechanism_accepts_valid_credentials_and_refuses_invalid_ones(
+    autojump_clock, protocol
+):
     async with running(protocol) as rig:
         await alter(
             rig, upsertions=[upsertion(SCRAM_BY_NAME["SCRAM-SHA-512"], "alice", PASSWORD, 4096)]
@@ -105,7 +107,9 @@ async def test_no_api_is_served_before_or_during_a_login(autojump_clock):
 
 
 @pytest.mark.parametrize("token", [ALICE, ALICE + b"!"], ids=["right", "wrong"])
-async def test_a_request_in_the_packet_of_the_login_depends_on_it(autojump_clock, token):
+async def test_a_request_pipelined_behind_a_login_is_served_only_if_the_login_succeeds(
+    autojump_clock, token
+):
     async with running("SASL_SSL", {"connection.failed.authentication.delay.ms": "700"}) as rig:
         caller = await begun(rig, "PLAIN")
         packet, send_all = bytearray(), caller.stream.send_all
@@ -127,7 +131,9 @@ async def test_a_request_in_the_packet_of_the_login_depends_on_it(autojump_clock
             assert await caller.stream.receive_some() == b""
 
 
-async def test_claimed_sizes_cost_nothing_before_the_login(autojump_clock):
+async def test_an_oversized_frame_before_login_closes_the_connection_without_allocating(
+    autojump_clock,
+):
     """CVE-2022-34917."""
     huge = b"\xff\xff\xff\xff\x07"
     header = b"\x00\x24\x00\x02" + bytes(6)
@@ -200,7 +206,7 @@ async def test_a_user_deleted_during_a_login_is_refused(autojump_clock):
         assert (await send(caller, exchange.send(bytes(challenge.auth_bytes)))).error_code == FAILED
 
 
-async def test_a_session_ends_unless_the_same_user_renews_it(autojump_clock):
+async def test_a_sasl_session_expires_unless_the_same_user_reauthenticates(autojump_clock):
     settings = {"listener.name.in.plain.connections.max.reauth.ms": "5000"}
     async with running("SASL_PLAINTEXT", settings) as rig:
         late, renewing, other = callers = [await begun(rig, "PLAIN") for _ in range(3)]
@@ -248,7 +254,7 @@ async def test_a_delegation_token_works_until_it_expires_and_is_then_removed(aut
 
 
 @pytest.mark.parametrize("snapshot_bytes", ["1", "1000000"])
-async def test_users_and_tokens_survive_a_restart(autojump_clock, snapshot_bytes):
+async def test_scram_users_and_delegation_tokens_survive_a_restart(autojump_clock, snapshot_bytes):
     settings = {"metadata.log.max.record.bytes.between.snapshots": snapshot_bytes}
     name, password = "a,b=2C", "sesame \N{SNOWMAN}"
     async with running("SASL_PLAINTEXT", settings) as rig:
@@ -286,7 +292,7 @@ def test_the_repr_of_a_message_hides_secrets():
     assert "'5'" in repr(AlterableConfig(name="retention.ms", value="5"))
 
 
-async def test_a_token_logs_in_only_as_a_user(autojump_clock):
+async def test_a_delegation_token_whose_owner_is_not_of_type_user_cannot_log_in(autojump_clock):
     """Another type could be that of kbroker's internal super user."""
     request = CreateDelegationTokenRequest(owner_principal_type="Other", owner_principal_name="a")
     async with running("SASL_PLAINTEXT") as rig:

@@ -66,7 +66,7 @@ async def start_error(settings):
         ("kbroker.scram.users", "SCRAM-SHA-256=[name=a,password=open,sesame]"),
     ],
 )
-async def test_a_wrong_value_names_its_key(key, value):
+async def test_an_invalid_security_setting_fails_the_start_and_names_its_key(key, value):
     """CVE-2025-27818 and CVE-2025-27819: modules and classes come from fixed tables."""
     assert key in await start_error({key: value})
 
@@ -83,16 +83,16 @@ async def test_a_wrong_value_names_its_key(key, value):
         (ALLOWED | {"sasl.oauthbearer.allow.unverified.issuer": "true"}, "expected.audience"),
     ],
 )
-async def test_incomplete_settings_end_the_start(settings, expected):
+async def test_incomplete_security_settings_fail_the_start(settings, expected):
     assert expected in await start_error(settings)
 
 
-async def test_a_missing_extra_gives_the_install_command(monkeypatch):
+async def test_without_the_cryptography_package_the_error_gives_the_install_command(monkeypatch):
     monkeypatch.setitem(sys.modules, "cryptography", None)
     assert "pip install 'kbroker[security]'" in await start_error({})
 
 
-async def test_an_encrypted_pem_key_on_one_line():
+async def test_an_encrypted_pem_key_on_one_line_is_accepted():
     settings = {
         "ssl.keystore.key": " ".join(ENCRYPTED.split()),
         "ssl.keystore.certificate.chain": " ".join(PEM.decode().split()),
@@ -102,7 +102,9 @@ async def test_an_encrypted_pem_key_on_one_line():
         assert await rig.name() == "ANONYMOUS"
 
 
-async def test_the_variables_of_apaches_image(tmp_path, monkeypatch, autojump_clock):
+async def test_the_ssl_and_jaas_variables_of_the_apache_docker_image_are_honored(
+    tmp_path, monkeypatch, autojump_clock
+):
     issuer = x509.load_pem_x509_certificate(CA.certificate.encode())
     store = tmp_path / "store.jks"
     store.write_bytes(

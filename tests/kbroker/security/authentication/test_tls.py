@@ -28,7 +28,7 @@ NO_INLINE_KEY = {"ssl.keystore.key": None, "ssl.keystore.certificate.chain": Non
 
 
 @pytest.mark.parametrize("version", ["TLSv1.2", "TLSv1.3"])
-async def test_large_records_come_back_intact_through_a_full_window(autojump_clock, version):
+async def test_a_record_larger_than_the_socket_buffer_round_trips_over_tls(autojump_clock, version):
     value = random.Random(1).randbytes(700_000)
     async with running("SSL", {"ssl.enabled.protocols": version}) as rig:
         caller = await rig.raw()
@@ -39,7 +39,7 @@ async def test_large_records_come_back_intact_through_a_full_window(autojump_clo
         assert value in bytes(await caller.fetch("t", 0))
 
 
-async def test_a_request_that_only_tls_has_buffered_is_served(autojump_clock):
+async def test_a_request_that_is_already_in_the_tls_buffer_is_served(autojump_clock):
     """The first request fills its buffer, and the second is in the same TLS record."""
     body = codec.encode(ApiVersionsRequest(), 0)
     frames = [
@@ -62,7 +62,9 @@ async def test_a_request_that_only_tls_has_buffered_is_served(autojump_clock):
         ("required", [None, "alice", None, None]),
     ],
 )
-async def test_client_certificates(autojump_clock, client_auth, expected):
+async def test_ssl_client_auth_decides_which_client_certificates_are_accepted(
+    autojump_clock, client_auth, expected
+):
     clients = [
         {},
         identity("CN=Alice,O=Us"),
@@ -82,7 +84,9 @@ async def test_client_certificates(autojump_clock, client_auth, expected):
                 assert await rig.name(client) == name
 
 
-async def test_sasl_ssl_asks_for_certificates_only_with_the_listeners_prefix(autojump_clock):
+async def test_sasl_ssl_requires_client_certificates_only_if_set_with_the_listener_prefix(
+    autojump_clock,
+):
     async with running("SASL_SSL", {"ssl.client.auth": "required"}) as rig:
         assert await rig.name(login("PLAIN")) == "alice"
     async with running("SASL_SSL", {"listener.name.in.ssl.client.auth": "required"}) as rig:
@@ -91,7 +95,7 @@ async def test_sasl_ssl_asks_for_certificates_only_with_the_listeners_prefix(aut
             await rig.open(login("PLAIN"))
 
 
-async def test_our_client_verifies_the_broker(autojump_clock):
+async def test_the_built_in_client_verifies_the_brokers_certificate_and_host_name(autojump_clock):
     unnamed = {"ssl.endpoint.identification.algorithm": ""}
     async with running("SSL", identity("CN=broker", ["elsewhere"])) as rig:
         assert await rig.name(unnamed) == "ANONYMOUS"
@@ -102,7 +106,7 @@ async def test_our_client_verifies_the_broker(autojump_clock):
             await rig.open({"security.protocol": "PLAINTEXT"})
 
 
-async def test_only_the_listed_suites_are_negotiated(autojump_clock, monkeypatch):
+async def test_only_the_configured_cipher_suites_are_negotiated(autojump_clock, monkeypatch):
     monkeypatch.delattr(os, "memfd_create", raising=False)  # as on macOS
     prefix = "TLS_ECDHE_ECDSA_WITH_"
     listed = [f"{prefix}AES_256_GCM_SHA384", f"{prefix}CHACHA20_POLY1305_SHA256"]
@@ -117,7 +121,7 @@ async def test_only_the_listed_suites_are_negotiated(autojump_clock, monkeypatch
                 await rig.open(client)
 
 
-async def test_a_stalled_handshake_blocks_nobody_and_gives_its_slot_back(autojump_clock):
+async def test_a_stalled_tls_handshake_does_not_block_other_clients_and_times_out(autojump_clock):
     async with running("SSL", {"max.connections.per.ip": "2"}) as rig:
         await trio.sleep(1)
         stalled = await rig.machine.network.connect(*ADDRESS)

@@ -44,18 +44,18 @@ def test_an_allowed_operation_implies_describe_and_a_denied_one_does_not_deny_it
     assert not may(authorizer(acl("READ")), "DESCRIBE_CONFIGS")
 
 
-def test_no_denial_holds_for_super_users():
+def test_deny_acls_do_not_apply_to_super_users():
     deciding = authorizer(acl("ALL", "*", principal="User:*", **DENY), acl("READ"))
     principals = (ROOT, CONTROL, ALICE, Principal("control"), Principal("root", "Group"))
     assert [each for each in principals if may(deciding, principal=each)] == [ROOT, CONTROL]
 
 
-def test_a_resource_is_open_to_everyone_only_until_it_has_an_acl():
+def test_allow_everyone_if_no_acl_found_applies_only_to_resources_without_acls():
     deciding = authorizer(acl("WRITE", principal="User:bob"), allows_without_acl=True)
     assert [may(deciding, name=name) for name in "tu"] == [False, True]
 
 
-def test_only_super_users_pass_until_the_acls_are_loaded():
+def test_only_super_users_are_authorized_until_the_acls_are_loaded():
     is_loaded = False
     deciding = authorizer(allows_without_acl=True, has_loaded=lambda: is_loaded)
     assert (may(deciding), may(deciding, principal=ROOT)) == (False, True)
@@ -63,7 +63,7 @@ def test_only_super_users_pass_until_the_acls_are_loaded():
     assert may(deciding)
 
 
-def test_the_cache_is_bounded_and_tells_hosts_apart(monkeypatch):
+def test_the_authorizer_cache_is_bounded_and_distinguishes_hosts(monkeypatch):
     monkeypatch.setattr(module, "CACHED_MAX", 10)
     deciding = authorizer(acl("READ", host="10.0.0.0/30"))
     assert [n for n in range(100) if may(deciding, host=f"10.0.0.{n}")] == [0, 1, 2, 3]
@@ -80,11 +80,11 @@ def test_the_cache_is_bounded_and_tells_hosts_apart(monkeypatch):
         ("localhost", "127.0.0.1", False),
     ],
 )
-def test_hosts(pattern, host, expected):
+def test_an_acl_host_matches_by_ip_address_or_cidr_range(pattern, host, expected):
     assert matches_host(pattern, host) is expected
 
 
 @pytest.mark.parametrize("key", ["super.users", "allow.everyone.if.no.acl.found"])
-def test_an_invalid_setting_is_named(key):
+def test_an_invalid_authorizer_setting_is_rejected_and_names_its_key(key):
     with pytest.raises(ConfigError, match=key):
         BrokerConfig({"authorizer.class.name": STANDARD_AUTHORIZER, key: "alice"})

@@ -38,7 +38,7 @@ def settings(node_id):
     return {**keys, "listeners": listeners, "authorizer.class.name": ""}
 
 
-def test_the_controller_applies_the_rights_and_the_quota_of_the_client():
+def test_the_controller_applies_the_clients_acls_and_quota_to_a_forwarded_request():
     async def story(cluster):
         await cluster.ready()
         admin = Client(await cluster.here.open_stream("node2", 9092))
@@ -52,7 +52,7 @@ def test_the_controller_applies_the_rights_and_the_quota_of_the_client():
     simulate(story, nodes=2, settings=settings)
 
 
-def test_only_a_broker_may_speak_for_another_principal():
+def test_an_envelope_needs_cluster_action_and_a_valid_principal():
     async def story(cluster):
         await cluster.ready()
         alice = await log_in(await cluster.here.open_stream("node1", LOGIN_PORT))
@@ -87,7 +87,7 @@ def with_arrays(struct, version, depth):
 
 
 @pytest.mark.slow
-def test_empty_arrays_never_stop_a_controller():
+def test_requests_with_empty_arrays_do_not_crash_a_controller():
     """CVE-2026-83525."""
 
     async def story(cluster):

@@ -36,7 +36,9 @@ async def delay_s(client):
 
 
 @pytest.mark.parametrize("acks", [0, 1, -1])
-async def test_a_producer_is_answered_at_once_and_then_muted(autojump_clock, acks):
+async def test_a_producer_over_its_quota_gets_a_response_at_once_and_is_then_muted(
+    autojump_clock, acks
+):
     async with running(settings=WINDOWS) as (admin, alice):
         await add(admin, acl("WRITE"))
         await set_quota(admin, {"user": "alice"}, producer_byte_rate=4000)
@@ -50,7 +52,9 @@ async def test_a_producer_is_answered_at_once_and_then_muted(autojump_clock, ack
         assert await admin.fetch("t", 1)
 
 
-async def test_a_stop_closes_a_muted_connection_without_serving_it(autojump_clock):
+async def test_a_shutdown_closes_a_throttled_connection_without_serving_its_next_request(
+    autojump_clock,
+):
     async with running(settings=WINDOWS) as (admin, _):
         await set_quota(admin, CLIENT, producer_byte_rate=1)
         await admin.produce("t", batch(20_000))
@@ -74,7 +78,7 @@ async def test_a_throttled_fetch_is_empty_and_its_session_loses_nothing(autojump
         assert (await admin.call(request, FetchResponse, 12)).responses[0].partitions[0].records
 
 
-async def test_a_fetch_is_limited_to_the_windows_so_that_it_can_pass(autojump_clock):
+async def test_a_fetch_response_is_capped_at_the_bytes_that_the_quota_windows_allow(autojump_clock):
     async with running(settings=WINDOWS) as (admin, _):
         for _ in range(10):
             await admin.produce("t", batch(1000))
@@ -84,7 +88,7 @@ async def test_a_fetch_is_limited_to_the_windows_so_that_it_can_pass(autojump_cl
         assert 2000 < max(sizes) <= 3000
 
 
-async def test_only_real_followers_are_exempt(autojump_clock):
+async def test_only_authorized_followers_are_exempt_from_fetch_quotas(autojump_clock):
     async with running(settings=WINDOWS) as (admin, alice):
         await set_quota(admin, CLIENT, consumer_byte_rate=1)
         assert not (await admin.call(fetching(replica_id=2), FetchResponse, 12)).throttle_time_ms
@@ -104,7 +108,7 @@ async def test_only_real_followers_are_exempt(autojump_clock):
     ],
     ids=["function", "coroutine"],
 )
-async def test_request_time_counts_work_but_not_waiting(
+async def test_the_request_quota_counts_processing_time_but_not_waiting(
     autojump_clock, monkeypatch, module, name, asked, response
 ):
     def slowly(**fields):
@@ -120,7 +124,7 @@ async def test_request_time_counts_work_but_not_waiting(
         assert await delay_s(admin) == 1
 
 
-async def test_mutations_may_overdraw_once(autojump_clock):
+async def test_the_controller_mutation_quota_allows_one_burst_and_then_throttles(autojump_clock):
     burst = {"controller.quota.window.num": "2", "controller.quota.window.size.seconds": "500"}
     async with running(settings=burst) as (admin, _):
         await set_quota(admin, CLIENT, controller_mutation_rate=0.001)
@@ -130,7 +134,7 @@ async def test_mutations_may_overdraw_once(autojump_clock):
         assert 900_000 < throttle_ms <= 1_000_000
 
 
-async def test_connections_above_the_rate_of_their_address_are_closed(autojump_clock):
+async def test_connections_above_the_per_ip_creation_rate_are_closed(autojump_clock):
     machine = Machine()
 
     async def connect():

@@ -54,7 +54,7 @@ from tests.kbroker.security.authorization.authorizing_broker import (
 from tests.sim.broker import DATA, ConnectionEnded, Machine
 
 
-def test_every_row_of_both_tables_has_a_rule():
+def test_every_broker_and_controller_api_has_an_authorization_rule():
     rows = (*APIS, *CONTROLLER_APIS)
     for api in rows:
         assert api.rule in (OPEN, IN_HANDLER) or guarded(api, None).handle is not api.handle
@@ -65,7 +65,7 @@ def test_every_row_of_both_tables_has_a_rule():
     }
 
 
-async def test_a_user_cannot_grant_itself_rights(caplog):
+async def test_a_user_cannot_create_acls_for_itself(caplog):
     caplog.set_level(logging.INFO, "kbroker.authorizer")
     async with running() as (_, alice):
         response = await alice.call(creation_request([acl("ALL")]), CreateAclsResponse)
@@ -97,7 +97,7 @@ async def test_a_fetch_that_names_a_replica_needs_cluster_action():
             assert response.responses[0].partitions[0].error_code == DENIED
 
 
-async def test_an_idle_partition_of_a_fetch_session_loses_its_right():
+async def test_removing_a_read_acl_applies_to_an_idle_partition_of_a_fetch_session():
     async with running() as (admin, alice):
         await add(admin, acl("READ"))
         session_id = (await alice.call(fetching(session_epoch=0), FetchResponse, 12)).session_id
@@ -109,7 +109,7 @@ async def test_an_idle_partition_of_a_fetch_session_loses_its_right():
         assert response.responses[0].partitions[0].error_code == DENIED
 
 
-async def test_a_transactional_batch_needs_write_on_its_id():
+async def test_a_transactional_batch_needs_write_on_its_transactional_id():
     """CVE-2018-17196."""
     records = batch(producer_id=1, producer_epoch=0, base_sequence=0, is_transactional=True)
     async with running() as (admin, alice):
@@ -124,7 +124,7 @@ async def test_a_transactional_batch_needs_write_on_its_id():
 
 
 @pytest.mark.parametrize("snapshots", [False, True])
-async def test_the_other_acls_hold_after_a_deletion_and_a_restart(snapshots):
+async def test_deleting_one_acl_keeps_the_others_in_force_even_after_a_restart(snapshots):
     """CVE-2024-27309."""
     machine = Machine()
     settings = {"metadata.log.max.record.bytes.between.snapshots": "1"} if snapshots else {}
@@ -184,7 +184,9 @@ async def test_consumer_group_describe_needs_describe_on_the_group_and_its_topic
         assert await described() == (0, 1)
 
 
-async def test_values_are_authorized_before_validation_and_never_resolved(monkeypatch):
+async def test_altered_configs_are_authorized_first_and_provider_variables_are_not_resolved(
+    monkeypatch,
+):
     """CVE-2026-112375, CVE-2024-31141."""
     monkeypatch.setenv("PLANTED", "sesame")
     values = {

@@ -22,7 +22,7 @@ async def describe(client):
     return (await client.call(request, StreamsGroupDescribeResponse)).groups[0]
 
 
-async def test_each_right_is_needed(autojump_clock):
+async def test_a_streams_member_needs_acls_on_its_group_and_on_each_topology_topic(autojump_clock):
     async with running(settings={"offsets.topic.num.partitions": "1"}) as (admin, alice):
         await create(admin, "in")
         await admin.call(FindCoordinatorRequest(key="g"), FindCoordinatorResponse, 3)
