@@ -23,7 +23,9 @@ def verdict() -> Verdict:
     return made
 
 
-def test_one_failure_fails_an_item_and_the_rest_is_not_judged(verdict: Verdict) -> None:
+def test_one_failed_test_fails_its_item_and_an_untested_item_has_no_verdict(
+    verdict: Verdict,
+) -> None:
     rows = {row["item"]: row for row in verdict.document()["items"]}
     assert {item: row["verdict"] for item, row in rows.items() if item in (5, 9, 10, 12, 13)} == {
         5: PASSED,
@@ -40,7 +42,9 @@ def test_one_failure_fails_an_item_and_the_rest_is_not_judged(verdict: Verdict) 
     assert apis == {("Fetch", 12): FAILED, ("Produce", 9): PASSED}
 
 
-def test_what_judges_no_item_is_told_too(verdict: Verdict, tmp_path: Path) -> None:
+def test_failures_that_belong_to_no_checklist_item_are_also_reported(
+    verdict: Verdict, tmp_path: Path
+) -> None:
     verdict.add(FAILED, "test_e", "no", items=set(), asked=set(), client="aiokafka")
     verdict.add(FAILED, "test_f", "never", items=set(), asked=set(), client=None)
     document = verdict.document()
@@ -55,7 +59,7 @@ def test_what_judges_no_item_is_told_too(verdict: Verdict, tmp_path: Path) -> No
         assert "test_f: never" in text
 
 
-def test_many_failures_are_a_few_lines(verdict: Verdict) -> None:
+def test_hundreds_of_failures_are_summarized_in_a_few_lines(verdict: Verdict) -> None:
     for number in range(400):
         verdict.add(FAILED, f"test_{number}", "x" * 999, items={7}, asked=set(), client=None)
     lines = verdict.lines()
@@ -64,7 +68,7 @@ def test_many_failures_are_a_few_lines(verdict: Verdict) -> None:
     assert max(map(len, lines)) < 250
 
 
-def test_it_is_written_in_three_forms(verdict: Verdict, tmp_path: Path) -> None:
+def test_the_verdict_is_written_as_json_html_and_markdown(verdict: Verdict, tmp_path: Path) -> None:
     paths = [tmp_path / f"matrix{suffix}" for suffix in (".json", ".html", ".md")]
     for path in paths:
         verdict.write(path)
@@ -79,7 +83,7 @@ def test_it_is_written_in_three_forms(verdict: Verdict, tmp_path: Path) -> None:
         verdict.write(tmp_path / "matrix.csv")
 
 
-def test_every_item_is_judged() -> None:
+def test_every_checklist_item_has_a_test() -> None:
     marked = set()
     for path in Path(__file__).parent.glob("*/test_*.py"):
         for numbers in re.findall(r"mark\.item\(([\d, ]+)\)", path.read_text()):

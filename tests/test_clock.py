@@ -9,7 +9,9 @@ import trio
 import trio.testing
 
 
-async def test_time_waits_for_a_thread(autojump_clock: trio.testing.MockClock) -> None:
+async def test_the_virtual_clock_does_not_jump_while_a_worker_thread_runs(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
     with trio.move_on_after(1) as timeout:
         for _ in range(3):
             await trio.to_thread.run_sync(time.sleep, 0.03)
@@ -17,7 +19,7 @@ async def test_time_waits_for_a_thread(autojump_clock: trio.testing.MockClock) -
     assert not timeout.cancelled_caught
 
 
-async def test_time_does_not_wait_for_a_thread_that_is_held_up(
+async def test_the_virtual_clock_jumps_past_a_blocked_worker_thread(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     gate = threading.Event()

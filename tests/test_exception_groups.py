@@ -30,7 +30,7 @@ def what_may_raise(handler: ast.ExceptHandler) -> list[str]:
 
 
 @pytest.mark.slow
-def test_nothing_is_raised_in_an_except_star() -> None:
+def test_no_except_star_handler_in_the_source_can_raise() -> None:
     sources = {
         path.relative_to(ROOT): path.read_text()
         for folder in FOLDERS
@@ -53,7 +53,9 @@ def test_nothing_is_raised_in_an_except_star() -> None:
         ("assert group", ["assert group"]),
     ],
 )
-def test_what_may_raise_is_found(body: str, found: list[str]) -> None:
+def test_the_checker_finds_statements_that_may_raise_in_an_except_star_handler(
+    body: str, found: list[str]
+) -> None:
     (handler,) = handlers(f"try:\n    work()\nexcept* OSError as group:\n    {body}\n")
     assert what_may_raise(handler)[: len(found)] == found
     assert bool(what_may_raise(handler)) is bool(found)

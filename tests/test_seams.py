@@ -91,12 +91,14 @@ def unseeded(tree: ast.Module) -> Iterator[tuple[int, str]]:
         ("from .random import x\n", []),
     ],
 )
-def test_what_a_simulation_could_not_repeat_is_found(source: str, found: list[str]) -> None:
+def test_the_checker_finds_uses_of_real_time_and_unseeded_randomness(
+    source: str, found: list[str]
+) -> None:
     assert [name for _, name in unseeded(ast.parse(source))] == found
 
 
 @pytest.mark.slow
-def test_the_product_has_none_outside_its_seams() -> None:
+def test_the_product_uses_real_time_and_randomness_only_in_its_listed_modules() -> None:
     found = []
     for folder in FOLDERS:
         for path in sorted((ROOT / folder).rglob("*.py")):

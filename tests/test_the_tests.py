@@ -76,7 +76,7 @@ def ignored_clocks(tree: ast.Module) -> Iterator[str]:
                 yield from (name for name in names if name in ("autojump_clock", "mock_clock"))
 
 
-def test_a_clock_in_usefixtures_is_found() -> None:
+def test_the_checker_finds_a_clock_fixture_that_usefixtures_would_ignore() -> None:
     tree = ast.parse("pytestmark = pytest.mark.usefixtures('other', 'autojump_clock')")
     assert list(ignored_clocks(tree)) == ["autojump_clock"]
 
@@ -95,7 +95,9 @@ def test_a_clock_in_usefixtures_is_found() -> None:
         ("with contextlib.suppress(OSError):\n    assert x\n", []),
     ],
 )
-def test_a_check_that_is_swallowed_is_found(source: str, lines: list[int]) -> None:
+def test_the_checker_finds_an_assertion_that_an_except_clause_swallows(
+    source: str, lines: list[int]
+) -> None:
     assert list(swallowed(ast.parse(source))) == lines
 
 
@@ -109,12 +111,12 @@ def test_a_check_that_is_swallowed_is_found(source: str, lines: list[int]) -> No
         ("from kbroker.testing import broker", []),
     ],
 )
-def test_what_is_borrowed_from_a_test_is_found(source: str, found: list[str]) -> None:
+def test_the_checker_finds_imports_from_other_test_modules(source: str, found: list[str]) -> None:
     assert list(borrowed(ast.parse(source))) == found
 
 
 @pytest.mark.slow
-def test_no_test_does_any_of_these() -> None:
+def test_no_test_swallows_assertions_imports_a_test_module_or_ignores_its_clock() -> None:
     found = {}
     for path in FILES:
         tree = ast.parse(path.read_text())

@@ -44,7 +44,7 @@ def compute(cpu_s: float) -> None:
         sum(range(1000))
 
 
-async def test_a_turn_that_computes_for_too_long_is_found() -> None:
+async def test_a_task_that_holds_the_event_loop_too_long_is_reported() -> None:
     slow = 2 * slowness(math.inf)
     assert "serve: a turn of " in await found(lambda: compute(TURN_S_MAX * slow))
     assert await found(lambda: compute(TURN_S_MAX / 4)) == ""
@@ -58,13 +58,13 @@ async def test_a_turn_that_computes_for_too_long_is_found() -> None:
         (lambda: OsDisk().fsync_dir(str(Path(__file__).parent)), "fsync_dir"),
     ],
 )
-async def test_a_call_that_may_wait_is_found_however_short_it_was(
+async def test_a_blocking_call_on_the_event_loop_is_reported_however_short_it_is(
     work: Callable[[], object], call: str
 ) -> None:
     assert f"serve calls {call}" in await found(work)
 
 
-async def test_in_a_thread_or_in_a_task_of_the_test_it_may_wait() -> None:
+async def test_blocking_calls_in_threads_and_in_test_code_are_not_reported() -> None:
     await trio.to_thread.run_sync(time.sleep, 0)
     blocking: Callable[[float], None] = time.sleep
     blocking(0)

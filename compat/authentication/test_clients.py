@@ -74,7 +74,7 @@ def wrong(node, files, mechanism):
     return Credentials(node, files, mechanism, "wrong")
 
 
-def test_java(right, wrong, files, tools):
+def test_the_java_client_connects_only_with_valid_credentials(right, wrong, files, tools):
     def options(given):
         properties = {"security.protocol": given.protocol}
         if given.mechanism is None:
@@ -99,7 +99,7 @@ def test_java(right, wrong, files, tools):
         tools.run("cluster", "cluster-id", *options(wrong))
 
 
-def test_librdkafka(right, wrong):
+def test_librdkafka_connects_only_with_valid_credentials(right, wrong):
     def settings(given):
         found = {
             "bootstrap.servers": given.address,
@@ -131,7 +131,7 @@ def test_librdkafka(right, wrong):
         refused.poll(0.1)
 
 
-def test_kafka_python(right, wrong):
+def test_kafka_python_connects_only_with_valid_credentials(right, wrong):
     import kafka
     from kafka.net.sasl.oauth import AbstractTokenProvider
 
@@ -153,7 +153,7 @@ def test_kafka_python(right, wrong):
         send(wrong, 0.5)  # it retries until its time is over
 
 
-def test_aiokafka(right, wrong):
+def test_aiokafka_connects_only_with_valid_credentials(right, wrong):
     import aiokafka.abc
 
     async def send(given):

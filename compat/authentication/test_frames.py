@@ -73,7 +73,7 @@ def connect(node):
         yield connected
 
 
-def test_only_one_api_versions_is_served_before_the_login(connect):
+def test_only_one_api_versions_request_is_served_before_authentication(connect):
     assert not connect().is_served()
     client = connect()
     assert client.exchange(b"\0\x12\0\x63" + bytes(7))[4:6] == b"\0\x23"
@@ -82,7 +82,7 @@ def test_only_one_api_versions_is_served_before_the_login(connect):
         client.call(ApiVersionsRequest(), 0)
 
 
-def test_an_unknown_mechanism_gets_the_enabled_ones(connect):
+def test_an_unsupported_sasl_mechanism_returns_the_enabled_mechanisms(connect):
     client = connect()
     response = client.handshake("GSSAPI")
     assert (response.error_code, set(response.mechanisms)) == (33, set(MECHANISMS))
@@ -102,7 +102,9 @@ def test_an_unknown_mechanism_gets_the_enabled_ones(connect):
         ("OAUTHBEARER", b"n,,", GENERAL + "OAUTHBEARER"),
     ],
 )
-def test_a_refusal_has_kafkas_text_and_closes(connect, mechanism, token, message):
+def test_failed_authentication_returns_kafkas_message_and_closes_the_connection(
+    connect, mechanism, token, message
+):
     client = connect()
     client.handshake(mechanism)
     response = client.token(token)
@@ -110,7 +112,7 @@ def test_a_refusal_has_kafkas_text_and_closes(connect, mechanism, token, message
     assert not client.is_served()
 
 
-def test_a_bad_bearer_token_takes_two_rounds(connect):
+def test_an_invalid_bearer_token_fails_after_a_second_sasl_round_trip(connect):
     client, status = connect(), '{"status":"invalid_token"}'
     client.handshake("OAUTHBEARER")
     expired = unsecured_token({"sub": "alice", "exp": 1})
@@ -119,7 +121,7 @@ def test_a_bad_bearer_token_takes_two_rounds(connect):
     assert (second.error_code, second.error_message) == (58, status)
 
 
-def test_tokens_are_bare_frames_after_handshake_v0(connect):
+def test_sasl_tokens_are_sent_as_raw_frames_after_handshake_v0(connect):
     plain, scram, refused = connect(), connect(), connect()
     plain.handshake("PLAIN", 0)
     assert plain.exchange(f"\0alice\0{PASSWORD}".encode()) == b""
@@ -134,7 +136,7 @@ def test_tokens_are_bare_frames_after_handshake_v0(connect):
         refused.exchange(b"\0alice\0x")
 
 
-def test_a_renewal_keeps_the_user_and_the_mechanism(connect):
+def test_reauthentication_cannot_change_the_user_or_the_mechanism(connect):
     response = connect("alice").log_in("alice")
     assert (response.error_message, response.session_lifetime_ms) == ("", 600_000)
     assert connect("alice").log_in("bob").error_message == (
@@ -147,7 +149,7 @@ def test_a_renewal_keeps_the_user_and_the_mechanism(connect):
 
 
 @pytest.mark.parametrize("version", [1, 2, 3])
-def test_the_life_of_a_delegation_token(connect, version):
+def test_a_delegation_token_is_created_renewed_and_expired(connect, version):
     admin, owner, stranger, holder = connect("alice"), connect("bob"), connect("carol"), connect()
     renewers = [CreatableRenewers(principal_type="User", principal_name="alice")]
     token = owner.call(
@@ -186,7 +188,7 @@ def test_the_life_of_a_delegation_token(connect, version):
     assert owner.call(renew).error_code == ErrorCode.DELEGATION_TOKEN_NOT_FOUND
 
 
-def test_a_token_for_another_owner_needs_a_right(connect):
+def test_creating_a_token_for_another_owner_requires_authorization(connect):
     request = CreateDelegationTokenRequest(owner_principal_type="User", owner_principal_name="dave")
     assert connect("bob").call(request).error_code == 65
     token = connect("alice").call(request)

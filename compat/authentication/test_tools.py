@@ -56,7 +56,7 @@ def test_kafka_configs_and_kbroker_users_manage_the_same_users(run, node, files)
     comes_to(lambda: re.findall("'(.*)'", run("configs --describe --entity-type users")), ["alice"])
 
 
-def test_kafka_delegation_tokens(run):
+def test_kafkas_delegation_token_tool_creates_renews_and_expires_a_token(run):
     created = run("delegation-tokens --create --max-life-time-period -1")
     token_id, hmac = re.search(r"^(\S+) +(\S{86}==) +User:alice", created, re.MULTILINE).groups()
     comes_to(
@@ -71,14 +71,14 @@ def test_kafka_delegation_tokens(run):
 
 
 @pytest.mark.full
-def test_javas_producer_renews_its_session(run, node):
+def test_the_java_producer_reauthenticates_without_losing_records(run, node):
     create_topic(node.bootstrap, "renewals")
     load = "producer-perf --topic renewals --num-records 80 --record-size 10 --throughput 10"
     assert "80 records sent" in run(load, login("SCRAM-SHA-512") | {"retries": "0"})
 
 
 @pytest.mark.parametrize("key", ["ssl.keystore.password", "ssl.key.password"])
-def test_a_wrong_password_of_a_jks_store_is_named(files, key):
+def test_a_wrong_jks_password_raises_with_the_config_key(files, key):
     with pytest.raises(ConfigError, match=key):
         load_identities(SecuritySettings(files.stores | {key: "wrong"}))
 

@@ -50,7 +50,9 @@ def test_every_advertised_address_is_served(raw: RawClient) -> None:
 
 
 @pytest.mark.own_broker
-def test_localhost_is_listened_on_with_both(request: pytest.FixtureRequest, tmp_path: Path) -> None:
+def test_a_localhost_listener_serves_every_address_that_the_name_resolves_to(
+    request: pytest.FixtureRequest, tmp_path: Path
+) -> None:
     """Where one listens on the name; Apache Kafka takes one address of it, and is not asked."""
     if request.config.getoption("broker") != "kbroker":
         pytest.skip("of kbroker alone")

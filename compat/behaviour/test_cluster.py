@@ -24,7 +24,9 @@ NOT_ASKED = -(2**31)
 
 
 @pytest.mark.parametrize("version", range(3))
-def test_the_cluster(raw: RawClient, broker: Broker, version: int) -> None:
+def test_describe_cluster_returns_the_same_cluster_id_and_broker_as_metadata(
+    raw: RawClient, broker: Broker, version: int
+) -> None:
     response = raw.ask(DescribeClusterRequest(), version, DescribeClusterResponse)
     assert_none(response.error_code)
     metadata = raw.ask(MetadataRequest(topics=[]), 12, MetadataResponse)
@@ -36,7 +38,7 @@ def test_the_cluster(raw: RawClient, broker: Broker, version: int) -> None:
     assert response.cluster_authorized_operations == NOT_ASKED
 
 
-def test_authorized_operations(raw: RawClient) -> None:
+def test_cluster_authorized_operations_are_returned_when_requested(raw: RawClient) -> None:
     request = DescribeClusterRequest(include_cluster_authorized_operations=True)
     response = raw.ask(request, 1, DescribeClusterResponse)
     assert response.cluster_authorized_operations == ALL_CLUSTER_OPERATIONS
@@ -48,7 +50,7 @@ def test_authorized_operations(raw: RawClient) -> None:
     assert metadata.cluster_authorized_operations == ALL_CLUSTER_OPERATIONS
 
 
-def test_controllers_are_not_to_be_had_of_a_broker(raw: RawClient) -> None:
+def test_a_broker_refuses_describe_cluster_for_other_endpoint_types(raw: RawClient) -> None:
     response = raw.ask(DescribeClusterRequest(endpoint_type=2), 1, DescribeClusterResponse)
     assert_error(response.error_code, ErrorCode.MISMATCHED_ENDPOINT_TYPE)
     response = raw.ask(DescribeClusterRequest(endpoint_type=7), 1, DescribeClusterResponse)

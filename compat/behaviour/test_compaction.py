@@ -95,18 +95,24 @@ def cleaned(broker: Broker, unique: Callable[[str], str]) -> dict[str, Topic]:
 
 
 @pytest.mark.parametrize("case", [case for case in CASES if case != YOUNG])
-def test_what_stays(broker: Broker, cleaned: dict[str, Topic], case: str) -> None:
+def test_compaction_keeps_the_expected_records(
+    broker: Broker, cleaned: dict[str, Topic], case: str
+) -> None:
     with RawClient(broker.host, broker.port) as raw:
         assert stored(raw, cleaned[case]) == CASES[case].stays
 
 
-def test_what_is_too_young_stays_whole(broker: Broker, cleaned: dict[str, Topic]) -> None:
+def test_records_younger_than_min_compaction_lag_are_not_compacted(
+    broker: Broker, cleaned: dict[str, Topic]
+) -> None:
     """While the topics beside it were compacted."""
     with RawClient(broker.host, broker.port) as raw:
         assert stored(raw, cleaned[YOUNG]) == CASES[YOUNG].stays
 
 
-def test_gaps_are_read_over(broker: Broker, cleaned: dict[str, Topic]) -> None:
+def test_a_fetch_at_a_compacted_offset_returns_the_next_record(
+    broker: Broker, cleaned: dict[str, Topic]
+) -> None:
     """A fetch from an offset that is gone gives what follows; the log begins where it began."""
     topic = cleaned["last"]
     with RawClient(broker.host, broker.port) as raw:
@@ -117,7 +123,7 @@ def test_gaps_are_read_over(broker: Broker, cleaned: dict[str, Topic]) -> None:
             assert next(r.offset for r in records_of(got) if r.offset >= offset) == following
 
 
-def test_a_stock_consumer_reads_over_gaps(
+def test_a_stock_consumer_reads_across_compaction_gaps(
     broker: Broker, cleaned: dict[str, Topic], unique: Callable[[str], str]
 ) -> None:
     topic = cleaned["gzip"]

@@ -122,7 +122,9 @@ def test_synonyms_tell_where_a_value_comes_from(raw: RawClient, topic: str) -> N
 
 
 @pytest.mark.parametrize("version", range(1, 5))
-def test_every_version_describes(raw: RawClient, topic: str, version: int) -> None:
+def test_every_describe_configs_version_returns_the_requested_key(
+    raw: RawClient, topic: str, version: int
+) -> None:
     result = ask(raw, topic, keys=["retention.ms", "no.such.key"], version=version)
     assert_none(result.error_code)
     (config,) = result.configs
@@ -141,14 +143,16 @@ def test_documentation_is_given_when_asked(raw: RawClient, topic: str) -> None:
     assert not any(config.documentation for config in plain)
 
 
-def test_an_unknown_topic_is_an_error(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_describing_the_configs_of_an_unknown_topic_is_an_error(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     result = ask(raw, unique("absent"))
     assert_error(result.error_code, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     assert ask(raw, "no/slash").error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
 
 
 @pytest.mark.item(27)
-def test_operations(raw: RawClient, topic: str) -> None:
+def test_set_delete_append_and_subtract_change_a_topic_config(raw: RawClient, topic: str) -> None:
     def value(key: str) -> str | None:
         return one(raw, topic, key).value
 
@@ -213,7 +217,7 @@ def test_configs_of_an_unknown_topic_cannot_change(
     assert_error(code, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
 
-def test_the_clusters_default_reaches_topics(raw: RawClient, topic: str) -> None:
+def test_a_cluster_wide_default_applies_to_topics(raw: RawClient, topic: str) -> None:
     change = ("log.retention.ms", SET, "12345678")
     assert_none(alter(raw, "", change, kind=BROKER)[0])
     try:
@@ -234,7 +238,9 @@ def await_value(raw: RawClient, topic: str, key: str, value: str) -> DescribeCon
     return one(raw, topic, key)
 
 
-def test_the_brokers_own_configs(raw: RawClient, topic: str) -> None:
+def test_a_broker_describes_its_own_configs_and_refuses_other_broker_ids(
+    raw: RawClient, topic: str
+) -> None:
     node = str(describe(raw, topic).partitions[0].leader_id)
     result = ask(raw, node, BROKER)
     assert_none(result.error_code)

@@ -92,7 +92,7 @@ def new_member(raw: RawClient, group: str, topic: str) -> Iterator[NewMember]:
         one.ask(-1)  # whichever are still in the group
 
 
-def test_who_joins_is_assigned_by_topic_id_and_once(
+def test_a_joining_member_gets_its_assignment_by_topic_id_and_only_once(
     new_member: NewMember, everything: Partitions
 ) -> None:
     """With epoch 0 and an id of its own; the assignment is sent again only when it changes."""
@@ -108,7 +108,9 @@ def test_who_joins_is_assigned_by_topic_id_and_once(
     assert assigned_by(member.ask(member.epoch, is_full=True)) == everything
 
 
-def test_members_give_up_before_others_get(new_member: NewMember, everything: Partitions) -> None:
+def test_a_partition_is_revoked_before_it_is_assigned_to_another_member(
+    new_member: NewMember, everything: Partitions
+) -> None:
     """No partition is anyone's before the one who had it says that it has not; epochs rise."""
     one, two = new_member("one"), new_member("two")
     one.join()
@@ -135,7 +137,9 @@ def test_members_give_up_before_others_get(new_member: NewMember, everything: Pa
     assert one.epoch > two.epoch
 
 
-def test_wrong_epochs_are_fenced(new_member: NewMember, everything: Partitions) -> None:
+def test_heartbeats_with_a_wrong_epoch_member_id_or_assignor_are_refused(
+    new_member: NewMember, everything: Partitions
+) -> None:
     member = new_member("one")
     member.join()
     settle(lambda: member.owned == everything, member)
@@ -150,7 +154,9 @@ def test_wrong_epochs_are_fenced(new_member: NewMember, everything: Partitions) 
     member.refused(-1, ErrorCode.UNKNOWN_MEMBER_ID)
 
 
-def test_a_join_says_everything(raw: RawClient, group: str, topic: str) -> None:
+def test_a_join_with_missing_fields_or_an_invalid_regex_is_refused(
+    raw: RawClient, group: str, topic: str
+) -> None:
     def code(**told: object) -> int:
         request = ConsumerGroupHeartbeatRequest(group_id=group, member_id="m", **told)  # type: ignore[arg-type]
         return raw.ask(request, 1, ConsumerGroupHeartbeatResponse).error_code
@@ -167,7 +173,7 @@ def test_a_join_says_everything(raw: RawClient, group: str, topic: str) -> None:
     assert_error(code(**regex), ErrorCode.INVALID_REGULAR_EXPRESSION)
 
 
-def test_a_static_member_leaves_for_now_and_gets_its_place_back(
+def test_a_static_member_that_leaves_temporarily_gets_its_assignment_back(
     new_member: NewMember, everything: Partitions
 ) -> None:
     first, other, second = new_member("one", "i"), new_member("two"), new_member("three", "i")
@@ -190,7 +196,7 @@ def test_a_static_member_leaves_for_now_and_gets_its_place_back(
 
 
 @pytest.mark.parametrize("version", range(2))
-def test_describe_tells_members_with_their_epochs(
+def test_describe_returns_members_with_their_epochs_and_assignments(
     raw: RawClient,
     group: str,
     new_member: NewMember,
@@ -234,7 +240,7 @@ def commit_by_id(
     return raw.ask(request, 10, OffsetCommitResponse).topics[0].partitions[0].error_code
 
 
-def test_commits_are_by_member_epoch(
+def test_offset_commit_and_fetch_validate_the_member_epoch(
     raw: RawClient, group: str, new_member: NewMember, topic: str, topic_id: bytes
 ) -> None:
     member = new_member("one")
@@ -279,7 +285,7 @@ def test_commits_are_by_member_epoch(
     assert fetch(-1, None, 10) == (0, [10])
 
 
-def test_who_lost_an_answer_may_come_with_the_epoch_before(
+def test_the_previous_member_epoch_is_accepted_after_a_lost_response(
     new_member: NewMember, everything: Partitions
 ) -> None:
     """If it owns no more than the answer gave it."""
@@ -296,7 +302,7 @@ def test_who_lost_an_answer_may_come_with_the_epoch_before(
 
 
 @pytest.mark.client("librdkafka")
-def test_a_stock_consumer_shares_with_a_member(
+def test_a_librdkafka_consumer_shares_partitions_with_a_raw_protocol_member(
     broker: Broker,
     raw: RawClient,
     group: str,

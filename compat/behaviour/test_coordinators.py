@@ -25,7 +25,7 @@ pytestmark = [
 
 
 @pytest.mark.parametrize("version", range(1, 4))
-def test_one_by_one(
+def test_old_find_coordinator_versions_find_a_transaction_coordinator(
     raw: RawClient, broker: Broker, unique: Callable[[str], str], version: int
 ) -> None:
     request = FindCoordinatorRequest(key=unique("transactional"), key_type=TRANSACTION)
@@ -37,7 +37,9 @@ def test_one_by_one(
 
 
 @pytest.mark.parametrize("version", range(4, 7))
-def test_several_at_once(raw: RawClient, unique: Callable[[str], str], version: int) -> None:
+def test_batched_find_coordinator_finds_several_transaction_coordinators(
+    raw: RawClient, unique: Callable[[str], str], version: int
+) -> None:
     names = [unique("transactional") for _ in range(5)]
     for name in names:
         coordinate_transactions(raw, name)
@@ -47,7 +49,7 @@ def test_several_at_once(raw: RawClient, unique: Callable[[str], str], version: 
     assert all(one.node_id >= 0 and one.port > 0 and one.host for one in found)
 
 
-def test_a_group_of_the_same_name_goes_on(
+def test_a_transactional_id_does_not_disturb_a_group_of_the_same_name(
     raw: RawClient, group: str, unique: Callable[[str], str]
 ) -> None:
     topic = unique("undisturbed")

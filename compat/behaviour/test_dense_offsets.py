@@ -59,7 +59,7 @@ def test_each_batch_begins_where_the_last_one_ended(
     assert after.high_watermark == end
 
 
-def test_what_is_refused_takes_no_offset(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_a_refused_batch_consumes_no_offset(raw: RawClient, unique: Callable[[str], str]) -> None:
     topic = unique("refused")
     make_topic(raw, topic, max_message_bytes="1000")
     assert produce(raw, topic, batch(b"a")).base_offset == 0

@@ -72,11 +72,13 @@ def producer(raw: RawClient, unique: Callable[[str], str]) -> Producer:
 
 
 @pytest.mark.item(6)
-def test_producer_ids_differ(raw: RawClient) -> None:
+def test_every_init_producer_id_returns_a_new_id(raw: RawClient) -> None:
     assert len({new_producer(raw, version) for version in range(6) for _ in range(3)}) == 18
 
 
-def test_a_duplicate_within_five_batches_gets_the_first_answer(producer: Producer) -> None:
+def test_a_duplicate_of_one_of_the_last_five_batches_returns_its_original_offset(
+    producer: Producer,
+) -> None:
     offsets = [producer.send(i * 3, 3).base_offset for i in range(7)]
     assert offsets == [0, 3, 6, 9, 12, 15, 18]
     for i in range(2, 7):
@@ -106,13 +108,13 @@ def test_a_gap_in_the_sequence_is_an_error(producer: Producer) -> None:
 
 @pytest.mark.item(6)
 @pytest.mark.parametrize("sequence", [0, 7, 2_000_000])
-def test_an_unknown_producer_may_begin_anywhere(producer: Producer, sequence: int) -> None:
+def test_an_unknown_producer_may_start_at_any_sequence(producer: Producer, sequence: int) -> None:
     assert_none(producer.send(sequence).error_code)
     assert_none(producer.send(sequence + 1).error_code)
 
 
 @pytest.mark.item(6)
-def test_a_new_epoch_begins_at_zero(producer: Producer) -> None:
+def test_a_new_producer_epoch_must_start_at_sequence_zero(producer: Producer) -> None:
     assert_none(producer.send(0, 3).error_code)
     wrong = producer.send(3, epoch=1)
     assert_error(wrong.error_code, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
@@ -122,7 +124,7 @@ def test_a_new_epoch_begins_at_zero(producer: Producer) -> None:
     assert producer.end() == 4
 
 
-def test_sequences_wrap_around_after_the_largest(producer: Producer) -> None:
+def test_sequences_wrap_to_zero_after_int32_max(producer: Producer) -> None:
     largest = 2**31 - 1
     assert producer.send(largest - 2, 2).base_offset == 0
     # Sequences largest, 0, 1: the batch itself wraps.
@@ -131,7 +133,9 @@ def test_sequences_wrap_around_after_the_largest(producer: Producer) -> None:
     assert producer.send(2).base_offset == 5
 
 
-def test_the_window_is_the_partitions_own(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_sequences_are_tracked_separately_for_each_partition(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     topic = unique("idempotent")
     make_topic(raw, topic, 2)
     producer_id = new_producer(raw)
@@ -140,7 +144,9 @@ def test_the_window_is_the_partitions_own(raw: RawClient, unique: Callable[[str]
         assert produce(raw, topic, records, partition=partition).base_offset == 0
 
 
-def test_two_idempotent_batches_with_one_sequence_are_one(producer: Producer) -> None:
+def test_a_different_batch_with_the_same_sequence_is_treated_as_a_duplicate(
+    producer: Producer,
+) -> None:
     first = producer.send(0, 2)
     records = batch(b"other", b"bytes", producer=(producer.producer_id, 0, 0))
     again = produce(producer.raw, producer.topic, records)

@@ -58,7 +58,7 @@ def await_that(condition: Callable[[], bool], timeout_s: float = 120) -> None:
         time.sleep(0.1)
 
 
-def test_old_segments_go_by_time(hasty: RawClient) -> None:
+def test_segments_older_than_retention_ms_are_deleted(hasty: RawClient) -> None:
     topic_id = make_topic(hasty, "old", retention_ms=str(HOUR_MS), segment_bytes=str(1 << 20))
     now = now_ms()
     stamps = [now - 3 * HOUR_MS, now - 3 * HOUR_MS, now]
@@ -76,7 +76,7 @@ def test_old_segments_go_by_time(hasty: RawClient) -> None:
     assert (answer.base_offset, answer.log_start_offset) == (3, 2)
 
 
-def test_segments_go_by_size_and_never_the_active_one(hasty: RawClient) -> None:
+def test_retention_bytes_deletes_old_segments_but_not_the_active_one(hasty: RawClient) -> None:
     make_topic(hasty, "big", retention_bytes="1500000", segment_bytes=str(1 << 20))
     for _ in range(4):
         assert_none(produce(hasty, "big", batch(bytes(900_000))).error_code)
@@ -85,7 +85,7 @@ def test_segments_go_by_size_and_never_the_active_one(hasty: RawClient) -> None:
     assert list_offset(hasty, "big", EARLIEST).offset == 2
 
 
-def test_everything_goes_where_everything_is_old(hasty: RawClient) -> None:
+def test_a_fully_expired_log_is_emptied_and_keeps_its_end_offset(hasty: RawClient) -> None:
     """The active segment too: it is rolled first, and the log goes on at the same offset."""
     make_topic(hasty, "all", retention_ms="1000")
     assert_none(produce(hasty, "all", batch(b"a", b"b")).error_code)
@@ -94,7 +94,7 @@ def test_everything_goes_where_everything_is_old(hasty: RawClient) -> None:
 
 
 @pytest.mark.full
-def test_positions_of_a_group_that_nobody_uses_expire(hasty: RawClient) -> None:
+def test_committed_offsets_expire_only_for_an_inactive_group(hasty: RawClient) -> None:
     make_topic(hasty, "committed")
     for group in ("idle", "alive"):
         coordinate(hasty, group)

@@ -62,7 +62,7 @@ def test_an_offset_inside_a_batch_gives_the_whole_batch(
 
 
 @pytest.mark.item(12)
-def test_the_first_batch_comes_however_small_the_limits(
+def test_the_first_batch_is_returned_even_if_it_exceeds_the_byte_limits(
     raw: RawClient, five: tuple[str, bytes]
 ) -> None:
     for request in (
@@ -77,7 +77,7 @@ def test_the_first_batch_comes_however_small_the_limits(
 
 
 @pytest.mark.item(12)
-def test_the_partition_limit_counts_from_the_first_batch(
+def test_partition_max_bytes_limits_the_batches_returned(
     raw: RawClient, five: tuple[str, bytes]
 ) -> None:
     size = headers_of(fetch(raw, fetch_request(five[1], 0)))[0].size_bytes
@@ -104,7 +104,7 @@ def test_only_the_first_partition_may_exceed_the_limit(
 
 
 @pytest.mark.item(12)
-def test_it_waits_for_min_bytes_but_not_longer_than_max_wait(
+def test_a_fetch_waits_for_min_bytes_but_not_longer_than_max_wait(
     raw: RawClient, five: tuple[str, bytes]
 ) -> None:
     started = time.monotonic()
@@ -114,7 +114,9 @@ def test_it_waits_for_min_bytes_but_not_longer_than_max_wait(
 
 
 @pytest.mark.item(12)
-def test_a_record_wakes_it(broker: Broker, raw: RawClient, five: tuple[str, bytes]) -> None:
+def test_a_produced_record_completes_a_waiting_fetch(
+    broker: Broker, raw: RawClient, five: tuple[str, bytes]
+) -> None:
     name, topic_id = five
 
     def produce_soon() -> None:
@@ -131,7 +133,9 @@ def test_a_record_wakes_it(broker: Broker, raw: RawClient, five: tuple[str, byte
     assert [bytes(one.value or b"") for one in records_of(found)] == [b"awake"]
 
 
-def test_the_end_is_in_range_and_empty(raw: RawClient, five: tuple[str, bytes]) -> None:
+def test_a_fetch_at_the_log_end_succeeds_without_records(
+    raw: RawClient, five: tuple[str, bytes]
+) -> None:
     found = fetch(raw, fetch_request(five[1], 20, max_wait_ms=0))
     assert_none(found.error_code)
     assert records_of(found) == []
@@ -139,7 +143,9 @@ def test_the_end_is_in_range_and_empty(raw: RawClient, five: tuple[str, bytes]) 
 
 
 @pytest.mark.parametrize("offset", [-1, 21, 1 << 60])
-def test_out_of_range_is_said_at_once(raw: RawClient, five: tuple[str, bytes], offset: int) -> None:
+def test_an_offset_out_of_range_fails_without_waiting(
+    raw: RawClient, five: tuple[str, bytes], offset: int
+) -> None:
     started = time.monotonic()
     found = fetch(raw, fetch_request(five[1], offset, max_wait_ms=LONG_MS))
     assert time.monotonic() - started < SOON_S
@@ -147,14 +153,16 @@ def test_out_of_range_is_said_at_once(raw: RawClient, five: tuple[str, bytes], o
     assert not found.records
 
 
-def test_leader_epochs_fence(raw: RawClient, five: tuple[str, bytes]) -> None:
+def test_a_fetch_with_a_future_leader_epoch_fails_with_unknown_leader_epoch(
+    raw: RawClient, five: tuple[str, bytes]
+) -> None:
     found = fetch(raw, fetch_request(five[1], 0, leader_epoch=99, max_wait_ms=LONG_MS))
     assert_error(found.error_code, ErrorCode.UNKNOWN_LEADER_EPOCH)
     assert_none(fetch(raw, fetch_request(five[1], 0, leader_epoch=0)).error_code)
 
 
 @pytest.mark.item(11)
-def test_an_unknown_topic_id_is_said_at_once(raw: RawClient) -> None:
+def test_a_fetch_of_an_unknown_topic_id_fails_without_waiting(raw: RawClient) -> None:
     started = time.monotonic()
     found = fetch(raw, fetch_request(b"\x07" * 16, 0, max_wait_ms=LONG_MS))
     assert time.monotonic() - started < SOON_S
@@ -162,7 +170,7 @@ def test_an_unknown_topic_id_is_said_at_once(raw: RawClient) -> None:
 
 
 @pytest.mark.item(11)
-def test_an_unknown_name_or_partition_is_said_at_once(
+def test_a_fetch_of_an_unknown_topic_or_partition_fails_without_waiting(
     raw: RawClient, five: tuple[str, bytes], unique: Callable[[str], str]
 ) -> None:
     started = time.monotonic()
@@ -196,7 +204,9 @@ def test_the_id_of_a_deleted_topic_is_unknown_after_its_name_is_reused(
 
 
 @pytest.mark.parametrize("version", range(4, 19))
-def test_every_version_reads(raw: RawClient, five: tuple[str, bytes], version: int) -> None:
+def test_every_fetch_version_returns_the_records(
+    raw: RawClient, five: tuple[str, bytes], version: int
+) -> None:
     name, topic_id = five
     request = fetch_request(topic_id, 0)
     request.topics[0].topic = name

@@ -85,7 +85,7 @@ def session(raw: RawClient, topic: tuple[str, bytes]) -> Session:
     return session
 
 
-def test_only_what_changed_comes_back(
+def test_an_incremental_fetch_returns_only_changed_partitions(
     raw: RawClient, topic: tuple[str, bytes], session: Session
 ) -> None:
     assert partitions_in(session.ask()) == set()
@@ -105,7 +105,7 @@ def test_forgotten_partitions_are_not_fetched(
     assert partitions_in(session.ask({3: 0})) == {0, 1, 3}
 
 
-def test_an_error_comes_every_time(session: Session) -> None:
+def test_a_partition_with_an_error_is_in_every_incremental_response(session: Session) -> None:
     assert partitions_in(session.ask({1: 77})) == {1}
     again = session.ask()
     assert partitions_in(again) == {1}
@@ -140,7 +140,9 @@ def test_epoch_0_with_a_session_starts_a_new_one(session: Session) -> None:
     assert session.session_id not in (0, old)
 
 
-def test_without_a_session_every_partition_comes(raw: RawClient, topic: tuple[str, bytes]) -> None:
+def test_a_sessionless_fetch_returns_every_partition(
+    raw: RawClient, topic: tuple[str, bytes]
+) -> None:
     session = Session(raw, topic[1])
     session.epoch = -1
     response = session.ask(dict.fromkeys(range(PARTITIONS), 0))
@@ -148,7 +150,7 @@ def test_without_a_session_every_partition_comes(raw: RawClient, topic: tuple[st
     assert partitions_in(response) == {0, 1, 2, 3}
 
 
-def test_a_moved_high_watermark_is_news(
+def test_a_changed_high_watermark_puts_a_partition_in_the_incremental_response(
     raw: RawClient, topic: tuple[str, bytes], session: Session
 ) -> None:
     """Even where nothing is to be read: the partition is at its new end already."""

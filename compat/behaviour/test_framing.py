@@ -56,7 +56,9 @@ pytestmark = [pytest.mark.item(4)]
         (-1, 0),
     ],
 )
-def test_what_is_not_served_closes_the_connection(broker: Broker, key: int, version: int) -> None:
+def test_an_unsupported_api_or_version_closes_the_connection(
+    broker: Broker, key: int, version: int
+) -> None:
     with RawClient(broker.host, broker.port) as raw:
         raw.send_frame(struct.pack(">hhih6s", key, version, 1, 6, b"compat") + bytes(64))
         with pytest.raises(ConnectionClosed):
@@ -84,7 +86,7 @@ def test_a_malformed_frame_closes_the_connection(broker: Broker, data: bytes) ->
             raw.read_frame()
 
 
-def test_answers_come_in_the_order_of_the_requests(
+def test_responses_come_in_the_order_of_the_requests(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
     """Also behind a fetch that waits."""
@@ -115,7 +117,7 @@ def test_many_produces_in_flight_are_appended_in_order(
     assert offsets == list(range(100))
 
 
-def test_a_frame_may_come_in_pieces(broker: Broker) -> None:
+def test_a_request_sent_byte_by_byte_is_served(broker: Broker) -> None:
     header = struct.pack(">hhih6s", 18, 0, 3, 6, b"compat")
     data = struct.pack(">i", len(header)) + header
     with RawClient(broker.host, broker.port) as raw:

@@ -82,7 +82,7 @@ def begin_to_join(raw: RawClient, group: str) -> tuple[str, int]:
 
 
 @pytest.mark.parametrize("go", [stay, end, close])
-def test_who_left_behind_a_join_that_waits_is_out_once_that_is_answered(
+def test_a_leave_group_queued_behind_a_join_removes_the_member_once_the_join_completes(
     raw: RawClient, group: str, connect: Callable[[], RawClient], go: Callable[[RawClient], None]
 ) -> None:
     first = stable_member(raw, group)
@@ -107,7 +107,7 @@ def test_who_left_behind_a_join_that_waits_is_out_once_that_is_answered(
 
 @pytest.mark.full
 @pytest.mark.parametrize("go", [close, reset])
-def test_who_is_gone_while_its_join_waits_holds_up_nobody_and_is_out_after_its_session(
+def test_a_member_that_disconnects_during_join_group_is_removed_after_its_session(
     raw: RawClient, group: str, connect: Callable[[], RawClient], go: Callable[[RawClient], None]
 ) -> None:
     first = stable_member(raw, group)
@@ -126,7 +126,7 @@ def test_who_is_gone_while_its_join_waits_holds_up_nobody_and_is_out_after_its_s
 
 
 @pytest.mark.full
-def test_who_is_gone_between_its_two_joins_holds_up_a_rebalance_for_its_session(
+def test_a_pending_member_that_disconnects_delays_a_rebalance_until_its_session_ends(
     raw: RawClient, group: str, connect: Callable[[], RawClient]
 ) -> None:
     first = stable_member(raw, group)

@@ -47,7 +47,9 @@ pytestmark = [pytest.mark.item(22)]
 
 
 @pytest.mark.item(23)
-def test_the_first_lookup_is_retriable_at_worst(new_broker: NewBroker) -> None:
+def test_the_first_find_coordinator_succeeds_or_fails_with_a_retriable_error(
+    new_broker: NewBroker,
+) -> None:
     broker = new_broker()
     with RawClient(broker.host, broker.port) as raw:
         deadline = time.monotonic() + 120
@@ -93,7 +95,7 @@ def test_an_unknown_kind_of_coordinator_is_refused(raw: RawClient) -> None:
 
 @pytest.mark.item(24)
 @pytest.mark.parametrize("version", range(10))
-def test_every_version_joins(raw: RawClient, group: str, version: int) -> None:
+def test_every_join_group_version_forms_a_group(raw: RawClient, group: str, version: int) -> None:
     request = join_request(group)
     first = raw.ask(request, version, JoinGroupResponse)
     if version >= 4:
@@ -121,20 +123,20 @@ def test_every_version_joins(raw: RawClient, group: str, version: int) -> None:
         ({"member_id": "nobody"}, ErrorCode.UNKNOWN_MEMBER_ID),
     ],
 )
-def test_joins_that_are_refused(
+def test_an_invalid_join_group_request_gets_the_matching_error(
     raw: RawClient, group: str, changes: dict[str, object], error: ErrorCode
 ) -> None:
     response = raw.ask(join_request(group, **changes), 9, JoinGroupResponse)  # type: ignore[arg-type]
     assert_error(response.error_code, error)
 
 
-def test_the_empty_group_cannot_be_joined(raw: RawClient) -> None:
+def test_joining_with_an_empty_group_id_is_refused(raw: RawClient) -> None:
     coordinate(raw, "x")
     response = raw.ask(join_request(""), 9, JoinGroupResponse)
     assert_error(response.error_code, ErrorCode.INVALID_GROUP_ID)
 
 
-def test_protocols_must_have_one_in_common(
+def test_a_member_without_a_common_protocol_is_refused(
     raw: RawClient, group: str, connect: Callable[[], RawClient]
 ) -> None:
     stable_member(raw, group)
@@ -145,7 +147,9 @@ def test_protocols_must_have_one_in_common(
     assert_error(response.error_code, ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
 
 
-def test_heartbeats_tell_the_state(raw: RawClient, group: str) -> None:
+def test_a_heartbeat_is_refused_for_a_wrong_generation_member_or_group(
+    raw: RawClient, group: str
+) -> None:
     joined = join(raw, join_request(group))
     member, generation = joined.member_id, joined.generation_id
     assert_none(heartbeat(raw, group, generation, member))  # while it is to sync
@@ -158,7 +162,9 @@ def test_heartbeats_tell_the_state(raw: RawClient, group: str) -> None:
 
 
 @pytest.mark.parametrize("version", range(5))
-def test_every_version_of_heartbeat(raw: RawClient, group: str, version: int) -> None:
+def test_every_heartbeat_version_succeeds_for_a_stable_member(
+    raw: RawClient, group: str, version: int
+) -> None:
     joined = stable_member(raw, group)
     request = HeartbeatRequest(
         group_id=group, generation_id=joined.generation_id, member_id=joined.member_id
@@ -166,7 +172,7 @@ def test_every_version_of_heartbeat(raw: RawClient, group: str, version: int) ->
     assert_none(raw.ask(request, version, HeartbeatResponse).error_code)
 
 
-def test_a_second_member_brings_a_rebalance(
+def test_a_member_joining_or_leaving_triggers_a_rebalance(
     raw: RawClient, group: str, connect: Callable[[], RawClient]
 ) -> None:
     first = stable_member(raw, group)
@@ -222,7 +228,7 @@ def await_code(
         time.sleep(0.05)
 
 
-def test_who_does_not_rejoin_in_time_is_out(
+def test_a_member_that_does_not_rejoin_within_the_rebalance_timeout_is_removed(
     raw: RawClient, group: str, connect: Callable[[], RawClient]
 ) -> None:
     """The rebalance timeout, not the session's, bounds the wait."""
@@ -236,7 +242,9 @@ def test_who_does_not_rejoin_in_time_is_out(
     assert_error(code, ErrorCode.UNKNOWN_MEMBER_ID)
 
 
-def test_who_is_silent_is_out_after_its_session(raw: RawClient, group: str) -> None:
+def test_a_member_without_heartbeats_is_removed_after_its_session_timeout(
+    raw: RawClient, group: str
+) -> None:
     joined = join(raw, join_request(group, session_timeout_ms=6_000))
     sync(raw, group, joined, {joined.member_id: b""})
     assert describe_group(raw, group).group_state == "Stable"
@@ -250,7 +258,7 @@ def test_who_is_silent_is_out_after_its_session(raw: RawClient, group: str) -> N
 
 
 @pytest.mark.item(24)
-def test_a_static_member_needs_no_second_join_and_keeps_its_place(
+def test_a_static_member_joins_in_one_step_and_its_rejoin_fences_the_old_member_id(
     raw: RawClient, group: str, connect: Callable[[], RawClient]
 ) -> None:
     first = raw.ask(join_request(group, instance="i"), 9, JoinGroupResponse)
@@ -277,7 +285,7 @@ def test_a_static_member_needs_no_second_join_and_keeps_its_place(
 
 
 @pytest.mark.item(24)
-def test_leaving_by_instance_id(raw: RawClient, group: str) -> None:
+def test_a_static_member_can_leave_by_its_instance_id(raw: RawClient, group: str) -> None:
     stable_member(raw, group, instance="i")
     left = leave(raw, group, ("", "i"), ("", "absent"), ("nobody", None))
     assert_none(left.error_code)
@@ -291,7 +299,9 @@ def test_leaving_by_instance_id(raw: RawClient, group: str) -> None:
 
 
 @pytest.mark.parametrize("version", range(3))
-def test_old_versions_of_leave_name_one_member(raw: RawClient, group: str, version: int) -> None:
+def test_old_leave_group_versions_remove_a_single_member(
+    raw: RawClient, group: str, version: int
+) -> None:
     joined = stable_member(raw, group)
     request = LeaveGroupRequest(group_id=group, member_id="nobody")
     response = raw.ask(request, version, LeaveGroupResponse)
@@ -300,7 +310,9 @@ def test_old_versions_of_leave_name_one_member(raw: RawClient, group: str, versi
     assert_none(raw.ask(request, version, LeaveGroupResponse).error_code)
 
 
-def test_describe_list_and_delete(raw: RawClient, group: str) -> None:
+def test_a_group_is_described_listed_and_deleted_only_when_empty(
+    raw: RawClient, group: str
+) -> None:
     absent = describe_group(raw, group)
     assert_error(absent.error_code, ErrorCode.GROUP_ID_NOT_FOUND)
     assert absent.group_state == "Dead"

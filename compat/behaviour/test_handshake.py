@@ -37,7 +37,7 @@ LEVELS = RELEASE.metadata_level_names
 
 @pytest.mark.item(3)
 @pytest.mark.parametrize("version", range(LATEST + 1))
-def test_lists_kafkas_ranges(raw: RawClient, version: int) -> None:
+def test_api_versions_lists_kafkas_version_ranges(raw: RawClient, version: int) -> None:
     response = raw.ask(NAMED, version, ApiVersionsResponse)
     assert_none(response.error_code)
     found = {one.api_key: (one.min_version, one.max_version) for one in response.api_keys}
@@ -47,7 +47,7 @@ def test_lists_kafkas_ranges(raw: RawClient, version: int) -> None:
 
 
 @pytest.mark.item(3)
-def test_lists_the_features_of_a_fresh_cluster(raw: RawClient) -> None:
+def test_api_versions_lists_the_features_of_a_fresh_cluster(raw: RawClient) -> None:
     response = raw.ask(NAMED, LATEST, ApiVersionsResponse)
     finalized = {one.name: one.max_version_level for one in response.finalized_features}
     fresh = {"metadata.version": max(LEVELS), **RELEASE.default_levels(max(LEVELS))}
@@ -63,7 +63,9 @@ def test_lists_the_features_of_a_fresh_cluster(raw: RawClient) -> None:
     assert response.finalized_features_epoch >= 0
 
 
-def test_a_version_of_the_future_gets_an_answer_of_version_0(raw: RawClient) -> None:
+def test_an_unsupported_api_versions_version_gets_a_version_0_error_response(
+    raw: RawClient,
+) -> None:
     """With the range of ApiVersions itself, and the connection stays open."""
     for version in (LATEST + 1, 99, 32767):
         head = struct.pack(">hhih", API_VERSIONS, version, 77, 6) + b"compat\0"
@@ -79,7 +81,9 @@ def test_a_version_of_the_future_gets_an_answer_of_version_0(raw: RawClient) -> 
 @pytest.mark.parametrize(
     ("name", "version"), [("", "1"), ("x", ""), ("with space", "1"), ("-x", "1"), ("x", "1.-")]
 )
-def test_a_client_must_name_itself_properly(raw: RawClient, name: str, version: str) -> None:
+def test_an_invalid_client_software_name_or_version_is_refused(
+    raw: RawClient, name: str, version: str
+) -> None:
     request = ApiVersionsRequest(client_software_name=name, client_software_version=version)
     response = raw.ask(request, 3, ApiVersionsResponse)
     assert_error(response.error_code, ErrorCode.INVALID_REQUEST)

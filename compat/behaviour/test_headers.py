@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.item(2)]
 UNKNOWN_TAG = b"\x01\x09\x03abc"
 
 
-def test_the_answer_to_api_versions_has_no_tagged_header(raw: RawClient) -> None:
+def test_an_api_versions_response_header_has_no_tagged_fields(raw: RawClient) -> None:
     request = ApiVersionsRequest(client_software_name="c", client_software_version="1")
     for version in range(5):
         header = struct.pack(">hhih", 18, version, 9, -1) + (b"\0" if version >= 3 else b"")
@@ -30,7 +30,9 @@ def test_the_answer_to_api_versions_has_no_tagged_header(raw: RawClient) -> None
         assert_none(decode(ApiVersionsResponse, version, frame, 4).error_code)
 
 
-def test_every_other_flexible_answer_has_one(raw: RawClient) -> None:
+def test_a_metadata_response_header_has_tagged_fields_only_in_flexible_versions(
+    raw: RawClient,
+) -> None:
     header = struct.pack(">hhih", 3, 9, 9, -1) + b"\0"
     frame = raw.exchange(header + encode(MetadataRequest(topics=[]), 9))
     assert frame[:5] == struct.pack(">ib", 9, 0)
@@ -48,7 +50,7 @@ def test_unknown_tags_in_header_and_body_are_skipped(raw: RawClient) -> None:
     assert decode(MetadataResponse, 12, frame, 5).brokers
 
 
-def test_what_follows_the_request_is_left_alone(raw: RawClient) -> None:
+def test_trailing_bytes_after_a_request_are_ignored(raw: RawClient) -> None:
     """librdkafka sends such bytes after a Metadata request for all topics."""
     for version in (1, 12, 13):
         header = struct.pack(">hhih", 3, version, 9, -1) + (b"\0" if version >= 9 else b"")

@@ -40,7 +40,7 @@ def end_of(
 
 
 @pytest.mark.parametrize("version", [2, 3, 4])
-def test_the_current_epoch_ends_at_the_end(
+def test_the_current_leader_epoch_ends_at_the_log_end_offset(
     raw: RawClient, unique: Callable[[str], str], version: int
 ) -> None:
     topic = unique("epochs")
@@ -52,7 +52,9 @@ def test_the_current_epoch_ends_at_the_end(
     assert end_of(raw, topic, 99, version=version) == (0, -1, -1)
 
 
-def test_fencing_and_unknown_partitions(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_offset_for_leader_epoch_refuses_future_epochs_and_unknown_topics(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     topic = unique("epochs")
     make_topic(raw, topic)
     assert end_of(raw, topic, 0, current=7)[0] == ErrorCode.UNKNOWN_LEADER_EPOCH
@@ -61,7 +63,7 @@ def test_fencing_and_unknown_partitions(raw: RawClient, unique: Callable[[str], 
     assert absent == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, -1, -1)
 
 
-def test_a_past_epoch_is_answered_with_itself_and_its_end(new_broker: NewBroker) -> None:
+def test_a_past_leader_epoch_returns_its_end_offset(new_broker: NewBroker) -> None:
     broker = new_broker()
     with RawClient(broker.host, broker.port) as raw:
         make_topic(raw, "epochs")

@@ -98,7 +98,7 @@ def address(broker: MetadataResponseBroker) -> tuple[int, str, int]:
 
 
 @pytest.mark.parametrize("version", range(10, 13))
-def test_a_produce_is_told_the_leader(
+def test_a_produce_to_a_non_leader_returns_the_current_leader_and_its_endpoint(
     other: RawClient,
     brokers: dict[int, MetadataResponseBroker],
     topic: str,
@@ -116,7 +116,7 @@ def test_a_produce_is_told_the_leader(
 
 
 @pytest.mark.parametrize("version", range(16, 18))
-def test_a_fetch_is_told_the_leader(
+def test_a_fetch_from_a_non_leader_returns_the_current_leader_and_its_endpoint(
     other: RawClient,
     brokers: dict[int, MetadataResponseBroker],
     topic_id: bytes,

@@ -37,7 +37,7 @@ def found(raw: RawClient, topic: str, timestamp: int, **options: int) -> tuple[i
 
 
 @pytest.mark.parametrize("codec", list(Codec))
-def test_a_timestamp_inside_a_batch(
+def test_a_timestamp_lookup_finds_the_record_inside_a_batch(
     raw: RawClient, unique: Callable[[str], str], codec: Codec
 ) -> None:
     topic, start = unique("times"), now_ms() - 100_000
@@ -54,7 +54,9 @@ def test_a_timestamp_inside_a_batch(
     assert found(raw, topic, start + 4301) == (0, -1, -1, -1)
 
 
-def test_timestamps_out_of_order(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_a_lookup_among_unordered_timestamps_finds_the_first_at_or_after_the_target(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     topic, start = unique("times"), now_ms() - 100_000
     make_topic(raw, topic)
     for stamps in ([5, 3, 9], [1, 2, 2], [7, 20, 11]):
@@ -65,7 +67,9 @@ def test_timestamps_out_of_order(raw: RawClient, unique: Callable[[str], str]) -
     assert found(raw, topic, MAX_TIMESTAMP) == (0, start + 20, 7, 0)
 
 
-def test_the_special_values(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_earliest_latest_and_the_other_special_timestamps_return_kafkas_offsets(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     topic = unique("special")
     make_topic(raw, topic)
     assert found(raw, topic, EARLIEST) == (0, -1, 0, 0)
@@ -81,7 +85,9 @@ def test_the_special_values(raw: RawClient, unique: Callable[[str], str]) -> Non
 
 
 @pytest.mark.parametrize("version", range(1, 12))
-def test_every_version(raw: RawClient, unique: Callable[[str], str], version: int) -> None:
+def test_every_list_offsets_version_finds_earliest_latest_and_a_timestamp(
+    raw: RawClient, unique: Callable[[str], str], version: int
+) -> None:
     topic, stamp = unique("versions"), now_ms()
     make_topic(raw, topic)
     produce(raw, topic, batch(b"a", b"b", timestamps=[stamp, stamp + 1]))
@@ -96,7 +102,7 @@ def test_every_version(raw: RawClient, unique: Callable[[str], str], version: in
     ("timestamp", "version"),
     [(MAX_TIMESTAMP, 6), (EARLIEST_LOCAL, 7), (LATEST_TIERED, 8), (EARLIEST_PENDING, 10), (-7, 11)],
 )
-def test_a_special_value_needs_its_version(
+def test_a_special_timestamp_is_refused_by_versions_that_predate_it(
     raw: RawClient, unique: Callable[[str], str], timestamp: int, version: int
 ) -> None:
     topic = unique("special")
@@ -106,7 +112,9 @@ def test_a_special_value_needs_its_version(
     assert (answer.timestamp, answer.offset) == (-1, -1)
 
 
-def test_epochs_and_unknown_partitions(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_list_offsets_refuses_future_leader_epochs_and_unknown_partitions(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     topic = unique("epochs")
     make_topic(raw, topic)
     answer = list_offset(raw, topic, LATEST, leader_epoch=3)

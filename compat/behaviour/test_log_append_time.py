@@ -30,7 +30,7 @@ pytestmark = [pytest.mark.item(8)]
 
 
 @pytest.mark.parametrize("codec", list(Codec))
-def test_the_brokers_clock_is_answered_and_stored(
+def test_log_append_time_is_returned_to_the_producer_and_stored(
     raw: RawClient, unique: Callable[[str], str], codec: Codec
 ) -> None:
     name = unique("append-time")
@@ -72,7 +72,7 @@ def test_create_time_is_kept(raw: RawClient, unique: Callable[[str], str]) -> No
         ("snappy", Codec.SNAPPY, Codec.SNAPPY),
     ],
 )
-def test_the_topics_codec_is_stored(
+def test_a_batch_is_stored_with_the_topics_compression_type(
     raw: RawClient, unique: Callable[[str], str], topic_codec: str, sent: Codec, stored: Codec
 ) -> None:
     name = unique("codec")

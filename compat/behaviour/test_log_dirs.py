@@ -45,7 +45,9 @@ def two(
         made.broker.wipe()
 
 
-def test_a_partition_moves_and_nothing_else_changes(two: TwoDirectories) -> None:
+def test_moving_a_partition_between_log_directories_keeps_its_offsets_and_leader(
+    two: TwoDirectories,
+) -> None:
     with RawClient(two.broker.host, two.broker.port) as raw:
         make_topic(raw, "moves", 2)
         for offset in range(20):
@@ -65,7 +67,7 @@ def test_a_partition_moves_and_nothing_else_changes(two: TwoDirectories) -> None
 
 
 @pytest.mark.full
-def test_a_directory_that_fails_takes_its_partitions_alone(two: TwoDirectories) -> None:
+def test_a_failed_log_directory_takes_only_its_own_partitions_offline(two: TwoDirectories) -> None:
     with RawClient(two.broker.host, two.broker.port) as raw:
         make_topic(raw, "fails", 2)
         for index in range(2):

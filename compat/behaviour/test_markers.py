@@ -63,7 +63,7 @@ def test_a_marker_takes_one_offset(
     assert types == [ControlType.COMMIT if committed else ControlType.ABORT] * 2
 
 
-def test_each_partition_has_its_own(
+def test_a_transaction_writes_a_marker_to_each_of_its_partitions(
     raw: RawClient, new_producer: NewProducer, topic: tuple[str, bytes]
 ) -> None:
     name, _ = topic
@@ -82,7 +82,7 @@ def test_each_partition_has_its_own(
     comes_to(lambda: [ends(raw, name, p) for p in range(3)], [(4, 4), (8, 8), (2, 2)])
 
 
-def test_what_was_added_has_a_marker_even_without_records(
+def test_an_added_partition_gets_a_marker_even_without_records(
     raw: RawClient, new_producer: NewProducer, topic: tuple[str, bytes]
 ) -> None:
     """And what was not has none."""
@@ -97,7 +97,7 @@ def test_what_was_added_has_a_marker_even_without_records(
     comes_to(lambda: [ends(raw, name, p) for p in range(3)], [(1, 1), (2, 2), (1, 1)])
 
 
-def test_a_transaction_of_two_topics(
+def test_a_transaction_across_two_topics_writes_a_marker_to_both(
     raw: RawClient,
     new_producer: NewProducer,
     topic: tuple[str, bytes],
@@ -112,7 +112,7 @@ def test_a_transaction_of_two_topics(
     comes_to(lambda: [ends(raw, name) for name in names], [(3, 3), (3, 3)])
 
 
-def test_the_partition_knows_where_the_open_one_began(
+def test_describe_producers_shows_the_start_offset_of_an_open_transaction(
     raw: RawClient, new_producer: NewProducer, topic: tuple[str, bytes]
 ) -> None:
     name, _ = topic

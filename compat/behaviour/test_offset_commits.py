@@ -70,7 +70,7 @@ def committed(raw: RawClient, group: str, topic: str) -> dict[int, tuple[int, st
 
 
 @pytest.mark.parametrize("metadata", ["", "plain", "ü☃ \N{GRINNING FACE}", "x" * 4096])
-def test_metadata_and_epoch_come_back(
+def test_offset_fetch_returns_the_committed_metadata_and_leader_epoch(
     raw: RawClient, group: str, topic: str, metadata: str
 ) -> None:
     assert_none(commit(raw, group, topic, 42, metadata=metadata, leader_epoch=0))
@@ -93,13 +93,17 @@ def test_metadata_that_is_too_long_is_refused(raw: RawClient, group: str, topic:
 
 
 @pytest.mark.parametrize("version", range(2, 10))
-def test_every_version_commits(raw: RawClient, group: str, topic: str, version: int) -> None:
+def test_every_offset_commit_version_stores_the_offset(
+    raw: RawClient, group: str, topic: str, version: int
+) -> None:
     assert_none(commit(raw, group, topic, version, metadata="m", version=version))
     assert committed(raw, group, topic)[0] == (version, "m", -1)
 
 
 @pytest.mark.parametrize("version", range(1, 8))
-def test_every_old_version_fetches(raw: RawClient, group: str, topic: str, version: int) -> None:
+def test_every_single_group_offset_fetch_version_returns_the_committed_offset(
+    raw: RawClient, group: str, topic: str, version: int
+) -> None:
     assert_none(commit(raw, group, topic, 9, metadata="m", leader_epoch=0))
     wanted = OffsetFetchRequestTopic(name=topic, partition_indexes=[0, 1])
     request = OffsetFetchRequest(group_id=group, topics=[wanted])
@@ -117,7 +121,7 @@ def test_every_old_version_fetches(raw: RawClient, group: str, topic: str, versi
         assert [[p.partition_index for p in t.partitions] for t in everything.topics] == [[0]]
 
 
-def test_several_groups_in_one_request(
+def test_one_offset_fetch_returns_the_offsets_of_several_groups(
     raw: RawClient, topic: str, unique: Callable[[str], str]
 ) -> None:
     groups = [unique("many") for _ in range(3)]
@@ -133,7 +137,7 @@ def test_several_groups_in_one_request(
     assert found == [0, 1, 2]
 
 
-def test_topic_ids_from_version_10(
+def test_offsets_are_committed_and_fetched_by_topic_id_in_version_10(
     raw: RawClient, group: str, unique: Callable[[str], str]
 ) -> None:
     name = unique("by-id")
@@ -174,14 +178,18 @@ def test_an_unknown_topic_cannot_be_committed(
     assert_error(code, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
 
-def test_a_member_nobody_knows_cannot_commit(raw: RawClient, group: str, topic: str) -> None:
+def test_a_commit_by_a_member_of_an_unknown_group_is_refused(
+    raw: RawClient, group: str, topic: str
+) -> None:
     code = commit(raw, group, topic, 1, generation=3, member_id="nobody")
     assert_error(code, ErrorCode.GROUP_ID_NOT_FOUND)
     code = commit(raw, group, topic, 1, generation=3, member_id="nobody", version=8)
     assert_error(code, ErrorCode.ILLEGAL_GENERATION)
 
 
-def test_members_commit_with_their_generation(raw: RawClient, group: str, topic: str) -> None:
+def test_a_commit_needs_the_current_generation_and_a_known_member_id(
+    raw: RawClient, group: str, topic: str
+) -> None:
     joined = join(raw, join_request(group, topics=(topic,)))
     member = {"generation": joined.generation_id, "member_id": joined.member_id}
     before_sync = commit(raw, group, topic, 1, **member)  # type: ignore[arg-type]
@@ -199,7 +207,9 @@ def test_members_commit_with_their_generation(raw: RawClient, group: str, topic:
     assert committed(raw, group, topic)[0][0] == 1
 
 
-def test_a_group_of_the_empty_name_holds_offsets(raw: RawClient, topic: str) -> None:
+def test_a_group_with_an_empty_id_can_commit_offsets_and_be_deleted(
+    raw: RawClient, topic: str
+) -> None:
     coordinate(raw, "")
     assert_none(commit(raw, "", topic, 3))
     assert committed(raw, "", topic)[0][0] == 3
@@ -208,7 +218,9 @@ def test_a_group_of_the_empty_name_holds_offsets(raw: RawClient, topic: str) -> 
     assert committed(raw, "", topic)[0][0] == -1
 
 
-def test_offsets_are_deleted_one_by_one(raw: RawClient, group: str, topic: str) -> None:
+def test_offset_delete_removes_single_offsets_unless_the_group_is_subscribed(
+    raw: RawClient, group: str, topic: str
+) -> None:
     for partition in range(3):
         assert_none(commit(raw, group, topic, 7, partition=partition))
 
@@ -236,7 +248,7 @@ def test_offsets_are_deleted_one_by_one(raw: RawClient, group: str, topic: str) 
     assert_error(code, ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC)
 
 
-def test_the_offsets_of_a_deleted_topic_go_with_it(
+def test_deleting_a_topic_deletes_its_committed_offsets(
     raw: RawClient, group: str, unique: Callable[[str], str]
 ) -> None:
     name = unique("gone")

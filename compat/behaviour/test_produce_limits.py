@@ -62,7 +62,7 @@ def test_a_batch_over_max_message_bytes_is_too_large(
     assert_none(produce(raw, name, batch(bytes(100_000), codec=Codec.GZIP)).error_code)
 
 
-def test_a_record_without_a_key_on_a_compacted_topic_is_named(
+def test_a_compacted_topic_reports_each_record_without_a_key(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
     name = unique("compacted")
@@ -75,7 +75,7 @@ def test_a_record_without_a_key_on_a_compacted_topic_is_named(
     assert_none(produce(raw, name, batch(b"a", key=b"")).error_code)
 
 
-def test_one_bad_batch_does_not_spoil_another_partition(
+def test_a_corrupt_batch_does_not_fail_another_partition_in_the_request(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
     name = unique("two")
@@ -103,7 +103,7 @@ def test_one_bad_batch_does_not_spoil_another_partition(
         pytest.param(b"\xc8\x01", (ErrorCode.INVALID_RECORD,), id="beyond the batch"),
     ],
 )
-def test_a_record_of_an_impossible_length_spoils_its_partition_alone(
+def test_a_record_with_an_impossible_length_fails_only_its_own_partition(
     raw: RawClient,
     unique: Callable[[str], str],
     length: bytes,
@@ -128,7 +128,7 @@ def test_a_record_of_an_impossible_length_spoils_its_partition_alone(
     assert ends == [1, 0, 1]
 
 
-def test_a_wrong_checksum_is_corruption(raw: RawClient, topic: str) -> None:
+def test_a_wrong_crc_returns_corrupt_message(raw: RawClient, topic: str) -> None:
     good = batch(b"value")
     for position in (17, 25, 40, len(good) - 1):
         damaged = bytearray(good)
@@ -139,7 +139,9 @@ def test_a_wrong_checksum_is_corruption(raw: RawClient, topic: str) -> None:
 
 
 @pytest.mark.parametrize("magic", [0, 1, 3])
-def test_other_magic_is_refused(raw: RawClient, topic: str, magic: int) -> None:
+def test_a_batch_with_a_magic_other_than_2_is_refused(
+    raw: RawClient, topic: str, magic: int
+) -> None:
     damaged = bytearray(batch(b"value"))
     damaged[16] = magic
     answer = produce(raw, topic, bytes(damaged))
@@ -161,7 +163,7 @@ def test_zstd_needs_version_7(raw: RawClient, topic: str) -> None:
     assert_none(produce(raw, topic, squeezed, version=7).error_code)
 
 
-def test_a_stamp_too_far_ahead_is_refused(raw: RawClient, topic: str) -> None:
+def test_a_timestamp_too_far_in_the_future_is_refused(raw: RawClient, topic: str) -> None:
     now = now_ms()
     ahead = batch(b"a", b"b", b"c", timestamps=[now, now + 2 * HOUR_MS, now])
     answer = produce(raw, topic, ahead)
@@ -176,7 +178,7 @@ def test_acks_must_be_0_1_or_all(raw: RawClient, topic: str, acks: int) -> None:
     assert_error(answer.error_code, ErrorCode.INVALID_REQUIRED_ACKS)
 
 
-def test_acks_0_has_no_answer(raw: RawClient, topic: str) -> None:
+def test_a_produce_with_acks_0_is_appended_without_a_response(raw: RawClient, topic: str) -> None:
     raw.send(produce_request(topic, batch(b"v"), acks=0), PRODUCE_VERSION)
     assert produce(raw, topic, batch(b"v"), acks=1).base_offset == 1
 
@@ -190,7 +192,7 @@ def test_an_error_with_acks_0_closes_the_connection(broker: Broker, topic: str) 
             raw.read_frame()
 
 
-def test_an_unknown_topic_or_partition_is_said_so(
+def test_a_produce_to_an_unknown_topic_or_partition_is_refused(
     raw: RawClient, topic: str, unique: Callable[[str], str]
 ) -> None:
     answer = produce(raw, unique("absent"), batch(b"v"))
@@ -199,7 +201,9 @@ def test_an_unknown_topic_or_partition_is_said_so(
     assert_error(answer.error_code, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
 
-def test_topic_ids_from_version_13(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_produce_version_13_addresses_topics_by_id(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     name = unique("by-id")
     topic_id = make_topic(raw, name)
     request = produce_request("", batch(b"v"))
@@ -212,7 +216,7 @@ def test_topic_ids_from_version_13(raw: RawClient, unique: Callable[[str], str])
     assert_error(answer.partition_responses[0].error_code, ErrorCode.UNKNOWN_TOPIC_ID)
 
 
-def test_more_in_sync_replicas_than_replicas_are_not_asked_for(
+def test_acks_all_succeeds_when_min_isr_exceeds_the_replication_factor(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
     name = unique("min-isr")
@@ -229,7 +233,9 @@ def test_writing_to_an_internal_topic_is_refused(raw: RawClient) -> None:
 
 
 @pytest.mark.parametrize("version", range(3, 14))
-def test_every_version_appends(raw: RawClient, unique: Callable[[str], str], version: int) -> None:
+def test_every_produce_version_appends_the_batch(
+    raw: RawClient, unique: Callable[[str], str], version: int
+) -> None:
     name = unique("version")
     topic_id = make_topic(raw, name)
     request = produce_request(name if version < 13 else "", batch(b"a", b"b"))
@@ -242,14 +248,14 @@ def test_every_version_appends(raw: RawClient, unique: Callable[[str], str], ver
     assert answer.log_start_offset == (0 if version >= 5 else -1)
 
 
-def test_less_than_a_header_after_the_batch_is_left_out(raw: RawClient, topic: str) -> None:
+def test_a_few_trailing_bytes_after_the_batch_are_dropped(raw: RawClient, topic: str) -> None:
     sent = batch(b"v")
     assert_none(produce(raw, topic, sent + b"\0" * 5).error_code)
     found = fetch(raw, fetch_request(describe(raw, topic).topic_id, 0))
     assert bytes_of(found)[16:] == sent[16:]  # what goes before are the offset and the epoch
 
 
-def test_a_batch_that_is_not_whole_is_refused(raw: RawClient, topic: str) -> None:
+def test_a_truncated_batch_is_refused(raw: RawClient, topic: str) -> None:
     whole = batch(b"v")
     too_long = bytearray(whole)
     struct.pack_into(">i", too_long, 8, len(whole) - 12 + 100)

@@ -83,7 +83,7 @@ def committed_values(data: PartitionData) -> list[bytes | None]:
     return values
 
 
-def test_nothing_behind_an_open_transaction_is_shown(
+def test_read_committed_returns_nothing_past_the_last_stable_offset(
     raw: RawClient, new_producer: NewProducer, topic: tuple[str, bytes]
 ) -> None:
     name, topic_id = topic
@@ -109,7 +109,7 @@ def test_nothing_behind_an_open_transaction_is_shown(
     assert aborted(data) == []
 
 
-def test_list_offsets_goes_by_isolation(
+def test_list_offsets_respects_the_isolation_level(
     raw: RawClient, new_producer: NewProducer, topic: tuple[str, bytes]
 ) -> None:
     name, _ = topic
@@ -130,7 +130,7 @@ def test_list_offsets_goes_by_isolation(
     assert found(stamp + 1, READ_COMMITTED) == 1
 
 
-def test_aborted_transactions_are_named(
+def test_a_read_committed_fetch_lists_the_aborted_transactions(
     raw: RawClient, new_producer: NewProducer, topic: tuple[str, bytes]
 ) -> None:
     name, topic_id = topic
@@ -154,7 +154,7 @@ def test_aborted_transactions_are_named(
 
 
 @pytest.mark.parametrize("version", range(4, 19))
-def test_every_version_of_fetch_names_them(
+def test_every_fetch_version_lists_the_aborted_transactions(
     raw: RawClient, new_producer: NewProducer, topic: tuple[str, bytes], version: int
 ) -> None:
     name, topic_id = topic
@@ -177,7 +177,7 @@ def test_every_version_of_fetch_names_them(
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_transactions_among_each_other(
+def test_interleaved_transactions_expose_only_committed_records_below_the_lso(
     raw: RawClient, new_producer: NewProducer, topic: tuple[str, bytes], seed: int
 ) -> None:
     """Three that overlap at random, and records of none: each is shown when its own is decided."""

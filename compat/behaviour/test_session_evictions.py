@@ -101,7 +101,7 @@ def sessions(new_broker: NewBroker, request: pytest.FixtureRequest) -> Iterator[
 
 
 @pytest.mark.parametrize("sessions", [0, SHARDS - 1], indirect=True)
-def test_fewer_slots_than_shards_are_none(sessions: Sessions) -> None:
+def test_no_fetch_session_is_created_with_fewer_cache_slots_than_shards(sessions: Sessions) -> None:
     assert sessions.open_many(2 * SHARDS) == [0] * 2 * SHARDS
 
 
@@ -114,7 +114,7 @@ def test_a_consumer_evicts_no_session_that_is_in_use(sessions: Sessions, room: i
 
 
 @pytest.mark.parametrize("sessions", [16], indirect=True)
-def test_a_place_that_is_given_up_is_its_shards(sessions: Sessions) -> None:
+def test_a_closed_fetch_session_frees_a_slot_only_in_its_own_shard(sessions: Sessions) -> None:
     opened = sessions.open_many(16)
     sessions.give_up(opened[3])
     again = sessions.open_many(SHARDS)
@@ -140,7 +140,9 @@ def test_a_follower_evicts_the_smallest_session_of_a_consumer(sessions: Sessions
 
 
 @pytest.mark.parametrize("sessions", [16], indirect=True)
-def test_what_is_stale_goes_first_and_then_what_is_old_and_smaller(sessions: Sessions) -> None:
+def test_stale_fetch_sessions_are_evicted_first_and_then_old_smaller_ones(
+    sessions: Sessions,
+) -> None:
     """Two minutes: the first session of each shard is left alone, or all but of shard 1."""
     first = sessions.open_many(SHARDS, size=2)
     second = sessions.open_many(SHARDS, size=2)

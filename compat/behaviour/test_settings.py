@@ -28,7 +28,9 @@ if TYPE_CHECKING:
     from compat.conftest import NewBroker
 
 
-def test_defaults_of_topics_and_the_node_id(new_broker: NewBroker) -> None:
+def test_broker_settings_give_the_node_id_and_the_defaults_of_auto_created_topics(
+    new_broker: NewBroker,
+) -> None:
     broker = new_broker(
         {
             "num.partitions": "3",
@@ -50,7 +52,7 @@ def test_defaults_of_topics_and_the_node_id(new_broker: NewBroker) -> None:
         assert_error(too_large.error_code, ErrorCode.MESSAGE_TOO_LARGE)
 
 
-def test_auto_creation_can_be_off(new_broker: NewBroker) -> None:
+def test_metadata_creates_no_topic_when_auto_creation_is_disabled(new_broker: NewBroker) -> None:
     broker = new_broker({"auto.create.topics.enable": "false"})
     with RawClient(broker.host, broker.port) as raw:
         request = MetadataRequest(topics=[MetadataRequestTopic(name="never")])
@@ -60,7 +62,7 @@ def test_auto_creation_can_be_off(new_broker: NewBroker) -> None:
             time.sleep(0.3)
 
 
-def test_sessions_may_be_shorter(new_broker: NewBroker) -> None:
+def test_the_configured_group_session_timeout_bounds_are_enforced(new_broker: NewBroker) -> None:
     broker = new_broker(
         {"group.min.session.timeout.ms": "100", "group.max.session.timeout.ms": "5000"}
     )
@@ -82,14 +84,14 @@ def test_the_first_rebalance_waits_for_more_members(new_broker: NewBroker) -> No
         assert time.monotonic() - started > 1.4
 
 
-def test_the_advertised_address_is_answered(new_broker: NewBroker) -> None:
+def test_metadata_returns_the_advertised_listener(new_broker: NewBroker) -> None:
     broker = new_broker({"advertised.listeners": "PLAINTEXT://kafka.example:4711"})
     with RawClient(broker.host, broker.port) as raw:
         (node,) = raw.ask(MetadataRequest(topics=[]), 12, MetadataResponse).brokers
         assert (node.host, node.port) == ("kafka.example", 4711)
 
 
-def test_fewer_offsets_partitions(new_broker: NewBroker) -> None:
+def test_the_offsets_topic_has_the_configured_number_of_partitions(new_broker: NewBroker) -> None:
     broker = new_broker({"offsets.topic.num.partitions": "2"})
     with RawClient(broker.host, broker.port) as raw:
         coordinate(raw, "g")

@@ -173,7 +173,7 @@ def test_records_are_accepted_released_and_rejected(
     assert member.take(1) == [Delivery(4, b"e", 1)]
 
 
-def test_what_one_holds_no_other_gets_until_the_session_ends(
+def test_an_acquired_record_goes_to_another_member_only_after_the_session_closes(
     raw: RawClient, new_member: NewMember, topic: str
 ) -> None:
     one, two = new_member(), new_member()
@@ -188,7 +188,9 @@ def test_what_one_holds_no_other_gets_until_the_session_ends(
     assert_none(two.acknowledge({0: ACCEPT, 1: ACCEPT}))
 
 
-def test_sessions_have_epochs(new_member: NewMember) -> None:
+def test_a_share_fetch_with_an_unknown_session_or_wrong_epoch_is_refused(
+    new_member: NewMember,
+) -> None:
     member = new_member()
     early = member.fetch_response(5)
     assert_error(early.error_code, ErrorCode.SHARE_SESSION_NOT_FOUND)
@@ -203,7 +205,7 @@ def test_sessions_have_epochs(new_member: NewMember) -> None:
     [{"share.delivery.count.limit": "2", "share.auto.offset.reset": "earliest"}],
     ids=["limit-2"],
 )
-def test_what_was_delivered_too_often_is_not_delivered_again(
+def test_a_record_at_the_delivery_count_limit_is_not_delivered_again(
     raw: RawClient, group: str, new_member: NewMember, topic: str
 ) -> None:
     member = new_member()
@@ -224,7 +226,7 @@ def test_what_was_delivered_too_often_is_not_delivered_again(
     [{"share.record.lock.duration.ms": str(LOCK_MS), "share.auto.offset.reset": "earliest"}],
     ids=["lock-15s"],
 )
-def test_a_lock_ends_and_the_record_is_delivered_again(
+def test_a_record_is_delivered_again_when_its_acquisition_lock_expires(
     raw: RawClient, new_member: NewMember, topic: str
 ) -> None:
     one, two = new_member(), new_member()
@@ -242,7 +244,7 @@ def test_a_lock_ends_and_the_record_is_delivered_again(
 
 
 @pytest.mark.parametrize("config", [{}], ids=["as-it-is"])
-def test_a_group_begins_at_the_end_by_default(
+def test_a_new_share_group_starts_at_the_log_end_by_default(
     raw: RawClient, new_member: NewMember, topic: str
 ) -> None:
     """Which is where it began to read: no answer tells when, so records go on until one comes."""
@@ -270,7 +272,7 @@ ISOLATED = {"share.isolation.level": "read_committed", "share.auto.offset.reset"
     ],
     ids=["read_committed", "read_uncommitted"],
 )
-def test_isolation_says_whether_aborted_records_come(
+def test_the_share_isolation_level_decides_whether_aborted_records_are_delivered(
     broker: Broker,
     raw: RawClient,
     new_member: NewMember,
@@ -302,7 +304,7 @@ def test_isolation_says_whether_aborted_records_come(
 
 @pytest.mark.java
 @pytest.mark.client("java")
-def test_java_s_share_consumer_takes_what_was_released(
+def test_the_java_share_consumer_receives_a_released_record(
     broker: Broker, raw: RawClient, group: str, new_member: NewMember, topic: str
 ) -> None:
     member = new_member()

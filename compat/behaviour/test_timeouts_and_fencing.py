@@ -97,7 +97,9 @@ def assert_fenced(producer: TransactionalProducer, topic: str, group: str) -> No
 
 
 @pytest.mark.parametrize("version", range(6))
-def test_a_timeout_has_bounds(raw: RawClient, transactional_id: str, version: int) -> None:
+def test_a_transaction_timeout_outside_its_bounds_is_refused(
+    raw: RawClient, transactional_id: str, version: int
+) -> None:
     longest = max_timeout_ms(raw)
     too_long = {longest + 1, LARGEST} if longest < LARGEST else set()
     for timeout in (0, -1, *too_long):
@@ -109,7 +111,7 @@ def test_a_timeout_has_bounds(raw: RawClient, transactional_id: str, version: in
     assert (answer.producer_id >= 0, answer.producer_epoch) == (True, 0)
 
 
-def test_what_takes_too_long_is_aborted_and_fenced(
+def test_a_timed_out_transaction_is_aborted_and_its_producer_fenced(
     raw: RawClient, transactions: int, new_producer: NewProducer, topic: str, group: str
 ) -> None:
     """Kafka looks for such ones every ten seconds."""
@@ -149,7 +151,7 @@ def test_what_takes_too_long_is_aborted_and_fenced(
     comes_to(lambda: ends(raw, topic), (5, 5))
 
 
-def test_a_second_producer_ends_and_fences_the_first(
+def test_a_second_producer_aborts_the_first_ones_transaction_and_fences_it(
     raw: RawClient, new_producer: NewProducer, unique: Callable[[str], str], group: str
 ) -> None:
     topic = unique("ended")
@@ -178,7 +180,7 @@ def test_a_second_producer_ends_and_fences_the_first(
 
 
 @pytest.mark.parametrize("committed", [True, False], ids=["commit", "abort"])
-def test_every_version_ends(
+def test_every_end_txn_version_commits_and_aborts(
     raw: RawClient, new_producer: NewProducer, topic: str, committed: bool
 ) -> None:
     """From version 5 on, with the epoch that the producer has from then on."""
@@ -196,7 +198,7 @@ def test_every_version_ends(
     assert ends(raw, topic) == (2 * len(versions),) * 2
 
 
-def test_an_end_may_be_repeated_and_not_be_changed(
+def test_end_txn_can_be_retried_but_cannot_change_the_outcome(
     raw: RawClient, new_producer: NewProducer, topic: str
 ) -> None:
     producer = new_producer()
@@ -218,7 +220,9 @@ def test_an_end_may_be_repeated_and_not_be_changed(
     comes_to(lambda: ends(raw, topic), (4, 4))
 
 
-def test_there_is_nothing_to_commit(new_producer: NewProducer) -> None:
+def test_committing_without_an_open_transaction_is_an_invalid_state(
+    new_producer: NewProducer,
+) -> None:
     producer = new_producer()
     before = producer.epoch
     nothing = producer.end(committed=True)
@@ -230,7 +234,9 @@ def test_there_is_nothing_to_commit(new_producer: NewProducer) -> None:
         assert_error(answer.error_code, ErrorCode.INVALID_TXN_STATE)
 
 
-def test_another_producer_id_is_refused(new_producer: NewProducer, topic: str) -> None:
+def test_a_producer_id_that_does_not_match_the_transactional_id_is_refused(
+    new_producer: NewProducer, topic: str
+) -> None:
     producer = new_producer()
     producer.producer_id += 1_000_000
     for version in range(6):
@@ -252,7 +258,7 @@ def test_a_partition_that_was_not_added_is_refused(
 
 
 @pytest.mark.parametrize("version", range(4))
-def test_every_version_adds(
+def test_every_add_partitions_to_txn_version_adds_the_partition(
     raw: RawClient, new_producer: NewProducer, topic: str, version: int
 ) -> None:
     producer = new_producer()
@@ -262,7 +268,7 @@ def test_every_version_adds(
     comes_to(lambda: ends(raw, topic), (2, 2))
 
 
-def test_the_epoch_of_the_last_transaction_is_fenced(
+def test_transactions_v2_fence_the_epoch_of_the_previous_transaction(
     raw: RawClient, new_producer: NewProducer, topic: str
 ) -> None:
     """With transaction.version 2; before, an epoch serves for many."""

@@ -81,7 +81,9 @@ def delete(raw: RawClient, *topics: DeleteTopicState) -> list[tuple[str | None, 
     return [(one.name, one.topic_id, one.error_code) for one in response.responses]
 
 
-def test_good_and_bad_in_one_request(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_valid_topics_are_created_although_others_in_the_request_are_refused(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     good, also = unique("good"), unique("also")
     make_topic(raw, also)
     twice = unique("twice")
@@ -127,7 +129,9 @@ def test_good_and_bad_in_one_request(raw: RawClient, unique: Callable[[str], str
     assert len(configs) >= 30
 
 
-def test_defaults_stand_for_minus_1(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_partitions_and_replication_factor_of_minus_one_use_the_broker_defaults(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     (one,) = create(raw, new_topic(unique("default"))).values()
     assert (one.error_code, one.num_partitions, one.replication_factor) == (0, 1, 1)
 
@@ -148,7 +152,9 @@ def test_names_that_collide_in_metrics_are_refused(
     assert_error(one.error_code, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
 
-def test_assignments_by_hand(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_a_manual_replica_assignment_is_accepted_only_if_it_is_valid(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     name = unique("assigned")
     make_topic(raw, unique("any"))
     node = raw.ask(MetadataRequest(topics=[]), 12, MetadataResponse).brokers[0].node_id
@@ -169,7 +175,9 @@ def test_assignments_by_hand(raw: RawClient, unique: Callable[[str], str]) -> No
 
 
 @pytest.mark.parametrize("version", range(2, 8))
-def test_every_version_creates(raw: RawClient, unique: Callable[[str], str], version: int) -> None:
+def test_every_create_topics_version_creates_the_topic(
+    raw: RawClient, unique: Callable[[str], str], version: int
+) -> None:
     name = unique("version")
     one = create(raw, new_topic(name, 2, 1), version=version)[name]
     assert one.error_code == 0
@@ -177,7 +185,9 @@ def test_every_version_creates(raw: RawClient, unique: Callable[[str], str], ver
     assert one.num_partitions == (2 if version >= 5 else -1)
 
 
-def test_partitions_are_added(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_create_partitions_grows_a_topic_and_refuses_invalid_requests(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     name, absent = unique("grown"), unique("absent")
     make_topic(raw, name, 2)
     node = describe(raw, name).partitions[0].leader_id
@@ -241,7 +251,9 @@ def test_topics_are_deleted_by_name_and_by_id(raw: RawClient, unique: Callable[[
 
 
 @pytest.mark.item(11)
-def test_a_topic_made_again_is_new_and_empty(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_a_recreated_topic_has_a_new_id_and_no_records(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     name = unique("again")
     ids = []
     for _ in range(3):
@@ -252,7 +264,9 @@ def test_a_topic_made_again_is_new_and_empty(raw: RawClient, unique: Callable[[s
 
 
 @pytest.mark.parametrize("version", range(1, 7))
-def test_every_version_deletes(raw: RawClient, unique: Callable[[str], str], version: int) -> None:
+def test_every_delete_topics_version_succeeds(
+    raw: RawClient, unique: Callable[[str], str], version: int
+) -> None:
     name = unique("version")
     make_topic(raw, name)
     request = DeleteTopicsRequest(timeout_ms=10_000)
@@ -263,7 +277,9 @@ def test_every_version_deletes(raw: RawClient, unique: Callable[[str], str], ver
     assert_none(raw.ask(request, version, DeleteTopicsResponse).responses[0].error_code)
 
 
-def test_metadata_creates_what_is_asked_for(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_metadata_auto_creates_a_requested_topic_with_a_valid_name(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     name = unique("auto")
     request = MetadataRequest(topics=[MetadataRequestTopic(name=name)])
     first = raw.ask(request, 12, MetadataResponse).topics[0]
@@ -284,7 +300,7 @@ def test_metadata_creates_what_is_asked_for(raw: RawClient, unique: Callable[[st
 
 
 @pytest.mark.parametrize("version", range(14))
-def test_every_version_of_metadata(
+def test_every_metadata_version_describes_the_requested_topics(
     raw: RawClient, unique: Callable[[str], str], version: int
 ) -> None:
     name, absent = unique("described"), unique("absent")
@@ -314,7 +330,9 @@ def test_every_version_of_metadata(
         assert not raw.ask(MetadataRequest(topics=[]), version, MetadataResponse).topics
 
 
-def test_metadata_by_topic_id(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_metadata_finds_a_topic_by_id_and_reports_an_unknown_id(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     name = unique("by-id")
     topic_id = make_topic(raw, name)
     request = MetadataRequest(
@@ -334,7 +352,9 @@ def test_metadata_by_topic_id(raw: RawClient, unique: Callable[[str], str]) -> N
     assert_error(unknown.error_code, ErrorCode.UNKNOWN_TOPIC_ID)
 
 
-def test_describe_topic_partitions_in_pages(raw: RawClient, unique: Callable[[str], str]) -> None:
+def test_describe_topic_partitions_pages_through_partitions_with_a_cursor(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
     first = unique("page")
     second = first + "x"
     ids = {first: make_topic(raw, first, 3), second: make_topic(raw, second, 2)}

@@ -65,7 +65,7 @@ def positions(
 
 @pytest.mark.parametrize("committed", [True, False], ids=["commit", "abort"])
 @pytest.mark.parametrize("version", range(7, 11))
-def test_a_pending_commit_is_unstable_until_its_end(
+def test_a_transactional_offset_is_unstable_until_its_transaction_ends(
     raw: RawClient,
     new_producer: NewProducer,
     group: str,
@@ -88,7 +88,7 @@ def test_a_pending_commit_is_unstable_until_its_end(
     assert found(stable=False) == found(stable=True)
 
 
-def test_what_was_never_committed_is_unstable_too(
+def test_a_first_offset_commit_in_a_transaction_is_also_unstable(
     raw: RawClient, new_producer: NewProducer, group: str, topic: tuple[str, bytes]
 ) -> None:
     producer = new_producer()
@@ -102,7 +102,7 @@ def test_what_was_never_committed_is_unstable_too(
     comes_to(lambda: positions(raw, group, topic), [(0, 4), (0, -1)])
 
 
-def test_the_later_of_a_plain_and_a_pending_commit_stands(
+def test_the_later_written_of_a_plain_and_a_transactional_offset_commit_wins(
     raw: RawClient, new_producer: NewProducer, group: str, topic: tuple[str, bytes]
 ) -> None:
     """Whichever was written later, not whichever was decided later."""
@@ -119,7 +119,7 @@ def test_the_later_of_a_plain_and_a_pending_commit_stands(
     comes_to(lambda: positions(raw, group, topic), [(0, 8), (0, 9)])
 
 
-def test_the_last_of_a_transaction_stands(
+def test_the_last_offset_committed_within_a_transaction_wins(
     raw: RawClient, new_producer: NewProducer, group: str, topic: tuple[str, bytes]
 ) -> None:
     producer = new_producer()
@@ -129,7 +129,7 @@ def test_the_last_of_a_transaction_stands(
     comes_to(lambda: positions(raw, group, topic), [(0, 6), (0, -1)])
 
 
-def test_two_transactions_are_pending_at_once(
+def test_an_offset_stays_unstable_until_all_pending_transactions_end(
     raw: RawClient, new_producer: NewProducer, group: str, topic: tuple[str, bytes]
 ) -> None:
     one, other = new_producer(), new_producer()
@@ -145,7 +145,7 @@ def test_two_transactions_are_pending_at_once(
 
 
 @pytest.mark.parametrize("version", range(6))
-def test_every_version_commits(
+def test_every_txn_offset_commit_version_commits_the_offset(
     raw: RawClient, new_producer: NewProducer, group: str, topic: tuple[str, bytes], version: int
 ) -> None:
     producer = new_producer()
@@ -157,7 +157,7 @@ def test_every_version_commits(
     comes_to(lambda: positions(raw, group, topic), [(0, 9), (0, -1)])
 
 
-def test_a_group_that_was_not_added_is_refused(
+def test_an_offset_commit_for_a_group_not_added_to_the_transaction_is_refused(
     raw: RawClient, new_producer: NewProducer, group: str, topic: tuple[str, bytes]
 ) -> None:
     """By versions that do not add it themselves."""

@@ -40,7 +40,7 @@ ASKED: Mapping[int, Mapping[str, object]] = {
 }
 
 
-def test_every_advertised_version_is_answered_in_its_shape(broker: Broker) -> None:
+def test_every_advertised_api_version_returns_a_well_formed_response(broker: Broker) -> None:
     """Decoded to the last byte, on one connection."""
     wrong = []
     with RawClient(broker.host, broker.port) as raw:
@@ -69,7 +69,7 @@ def test_every_advertised_version_is_answered_in_its_shape(broker: Broker) -> No
     assert not wrong, "; ".join(wrong)
 
 
-def test_versions_are_a_range_that_its_clients_know(broker: Broker) -> None:
+def test_advertised_api_keys_are_unique_and_have_valid_version_ranges(broker: Broker) -> None:
     """From the first to the last, within what the protocol has."""
     with RawClient(broker.host, broker.port) as raw:
         found = raw.ask(ApiVersionsRequest(), 0, ApiVersionsResponse).api_keys

@@ -22,12 +22,12 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-def test_every_group_has_a_scenario() -> None:
+def test_every_group_of_benchmark_rows_has_a_scenario() -> None:
     measured = frozenset[str]().union(*(scenario.groups for scenario in SCENARIOS))
     assert measured == set(GROUPS)
 
 
-def test_what_is_met() -> None:
+def test_the_report_shows_ratios_to_apache_kafka_and_whether_targets_are_met() -> None:
     samples = {
         "apache": {"start": [4.0], "rss.idle": [300.0], "cold.rate": [10.0]},
         "kbroker": {"start": [0.2, 0.2, 9.0], "rss.idle": [60.0], "cold.rate": [12.0]},
@@ -42,14 +42,14 @@ def test_what_is_met() -> None:
     ]
 
 
-def test_percentiles() -> None:
+def test_latency_percentiles_are_computed_from_the_sorted_samples() -> None:
     times = [float(n) for n in range(1000, 0, -1)]
     assert percentile(times, 50) == 501
     assert percentile(times, 99.99) == 1000
     assert dict(distribution(times))[99] == 991
 
 
-def test_a_group_rebalances(tmp_path: Path) -> None:
+def test_the_rebalance_benchmark_measures_join_and_leave(tmp_path: Path) -> None:
     broker = Kbroker(tmp_path)
     broker.start()
     try:
@@ -59,7 +59,7 @@ def test_a_group_rebalances(tmp_path: Path) -> None:
     assert set(found.values) == {"group-100.join", "group-100.leave"}
 
 
-def test_small_requests_of_every_kind_are_answered(tmp_path: Path) -> None:
+def test_every_small_request_workload_completes_requests(tmp_path: Path) -> None:
     broker = Kbroker(tmp_path)
     broker.start()
     try:
@@ -71,7 +71,9 @@ def test_small_requests_of_every_kind_are_answered(tmp_path: Path) -> None:
         broker.wipe()
 
 
-def test_runs_add_to_one_file_and_a_failure_loses_nothing_else(tmp_path: Path) -> None:
+def test_runs_merge_into_one_results_file_and_a_failing_broker_loses_no_other_result(
+    tmp_path: Path,
+) -> None:
     results = tmp_path / "results.json"
     earlier = {"kbroker": {"first-record": [-1], "start": [7]}, "bad": {"first-record": [-1]}}
     results.write_text(json.dumps({"samples": earlier, "series": {}, "runs": [{}]}))
@@ -88,7 +90,7 @@ def test_runs_add_to_one_file_and_a_failure_loses_nothing_else(tmp_path: Path) -
 
 
 @pytest.mark.full
-def test_a_quick_run_of_every_row_is_measured_and_drawn(tmp_path: Path) -> None:
+def test_a_quick_run_measures_every_row_and_draws_reproducible_plots(tmp_path: Path) -> None:
     results = tmp_path / "results.json"
     bench = [sys.executable, "-m", "compat.bench"]
     run = [*bench, "--preset", "quick", "--only", "kbroker", "--folder", str(tmp_path)]

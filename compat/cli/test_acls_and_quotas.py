@@ -69,7 +69,7 @@ def check_enforced(broker):
     ]
 
 
-def test_kafkas_tools_and_our_commands_agree(secured):
+def test_kafkas_acl_and_quota_tools_agree_with_the_kbroker_commands(secured):
     check_enforced(secured)
     listed = command(secured, "acls list")
     assert "producer_byte_rate=1.0" in tool(secured, "configs --describe --entity-type users")

@@ -39,7 +39,9 @@ def write_ages(ours: Run, topic: str, partitions: int) -> None:
     ours("produce", topic, "--json", stdin="".join(json.dumps(r) + "\n" for r in records))
 
 
-def test_topics(ours: Run, ours_json: Callable[..., Any], theirs: Run, new_topic: Run) -> None:
+def test_topics_commands_agree_with_kafkas_topics_tool(
+    ours: Run, ours_json: Callable[..., Any], theirs: Run, new_topic: Run
+) -> None:
     topic = new_topic(3, "retention.ms=1234567,cleanup.policy=compact,delete")
     described = theirs("topics", "--describe", "--topic", topic)
     (shape,) = ours_json("topics", "describe", topic)
@@ -63,7 +65,7 @@ def text(numbers: list[int]) -> str:
     return ",".join(map(str, numbers))
 
 
-def test_offsets_and_deleted_records(
+def test_topic_offsets_match_kafkas_tool_after_records_are_deleted(
     ours: Run, ours_json: Callable[..., Any], theirs: Run, new_topic: Run
 ) -> None:
     topic = new_topic(2)
@@ -78,7 +80,9 @@ def test_offsets_and_deleted_records(
     assert offsets == [0, 1]
 
 
-def test_configs(ours: Run, ours_json: Callable[..., Any], theirs: Run, new_topic: Run) -> None:
+def test_configs_commands_agree_with_kafkas_configs_tool(
+    ours: Run, ours_json: Callable[..., Any], theirs: Run, new_topic: Run
+) -> None:
     topic = new_topic()
     ours("configs", "set", "--topic", topic, "retention.ms=5", "cleanup.policy=compact")
     ours("configs", "append", "--topic", topic, "cleanup.policy=delete")
@@ -102,7 +106,9 @@ def test_configs(ours: Run, ours_json: Callable[..., Any], theirs: Run, new_topi
     assert ours_json("configs", "describe", "--topic", topic) == []
 
 
-def test_configs_of_other_kinds(ours: Run, theirs: Run, unique: Callable[[str], str]) -> None:
+def test_group_and_client_metrics_configs_are_visible_to_kafkas_configs_tool(
+    ours: Run, theirs: Run, unique: Callable[[str], str]
+) -> None:
     group, metrics = unique("group"), unique("metrics")
     for ours_of, kind, name, setting in (
         (("--group", group), "groups", group, "consumer.session.timeout.ms=50000"),
@@ -115,7 +121,7 @@ def test_configs_of_other_kinds(ours: Run, theirs: Run, unique: Callable[[str], 
         ours("configs", "unset", *ours_of, setting.partition("=")[0])
 
 
-def test_a_group_with_members(
+def test_groups_commands_agree_with_kafkas_tool_on_a_group_with_members(
     broker: Broker,
     ours: Run,
     ours_json: Callable[..., Any],
@@ -197,7 +203,7 @@ WAYS = (
 )
 
 
-def test_every_way_to_reset_offsets(
+def test_every_offset_reset_mode_gives_the_same_offsets_as_kafkas_tool(
     ours: Run, theirs: Run, new_topic: Run, unique: Callable[[str], str]
 ) -> None:
     topic, group = new_topic(2), unique("group")
@@ -218,7 +224,7 @@ def test_every_way_to_reset_offsets(
         assert sorted(theirs_rows) == ours_rows, (way, *argument)
 
 
-def test_files_of_offsets_go_both_ways(
+def test_an_exported_offsets_file_is_accepted_by_kafkas_tool(
     ours: Run,
     ours_json: Callable[..., Any],
     theirs: Run,
@@ -236,7 +242,7 @@ def test_files_of_offsets_go_both_ways(
     assert [p["committed_offset"] for p in shape["partitions"]] == [2, 2]
 
 
-def test_log_directories(
+def test_log_dirs_describe_matches_kafkas_log_dirs_tool(
     ours: Run, ours_json: Callable[..., Any], theirs: Run, new_topic: Run
 ) -> None:
     topic = new_topic(3)
@@ -273,7 +279,9 @@ def test_log_directories(
     )
 
 
-def test_the_cluster(ours: Run, ours_json: Callable[..., Any], theirs: Run, new_topic: Run) -> None:
+def test_cluster_commands_agree_with_kafkas_tools(
+    ours: Run, ours_json: Callable[..., Any], theirs: Run, new_topic: Run
+) -> None:
     topic = new_topic()
     status = ours_json("cluster", "status")
     told = theirs("topics", "--describe", "--topic", topic)  # a tool that asks for the brokers
@@ -312,7 +320,9 @@ def test_the_cluster(ours: Run, ours_json: Callable[..., Any], theirs: Run, new_
 
 
 @pytest.mark.parametrize("release", ["3.3", "3.9.1", "4.0-IV1", "4.0", "4.2", chosen().name])
-def test_a_release_has_the_levels_that_it_has_there(theirs: Run, release: str) -> None:
+def test_the_feature_levels_of_a_release_match_kafkas_version_mapping(
+    theirs: Run, release: str
+) -> None:
     lines = theirs("features", "version-mapping", "--release-version", release).splitlines()
     level = metadata_level(release, chosen())
     assert level is not None
@@ -321,7 +331,7 @@ def test_a_release_has_the_levels_that_it_has_there(theirs: Run, release: str) -
     } == release_levels(level, chosen())
 
 
-def test_keys_choose_the_partitions_that_java_chooses(
+def test_keyed_records_go_to_the_same_partitions_as_with_the_java_producer(
     ours: Run, theirs: Run, new_topic: Run
 ) -> None:
     ours_topic, theirs_topic = new_topic(7), new_topic(7)
@@ -339,7 +349,7 @@ def test_keys_choose_the_partitions_that_java_chooses(
     assert placed(ours_topic) == placed(theirs_topic)
 
 
-def test_what_we_write_their_consumer_reads_and_the_other_way(
+def test_produce_and_consume_interoperate_with_kafkas_console_tools(
     ours: Run, theirs: Run, new_topic: Run
 ) -> None:
     first, second = new_topic(), new_topic()

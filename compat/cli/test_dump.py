@@ -73,7 +73,7 @@ RECORD = re.compile(
 
 
 @pytest.mark.parametrize("codec", CODECS)
-def test_batches_and_records(data: Path, codec: str) -> None:
+def test_dump_prints_the_same_batches_and_records_as_kafka_dump_log(data: Path, codec: str) -> None:
     (log,) = (data / f"{codec}-0").glob("*.log")
     lines = theirs(log, "--deep-iteration", "--print-data-log")
     rows = ours("--records", log)
@@ -98,7 +98,7 @@ def test_batches_and_records(data: Path, codec: str) -> None:
     ] == records
 
 
-def test_indexes_and_snapshots(data: Path) -> None:
+def test_dump_prints_the_same_indexes_and_producer_snapshots_as_kafka_dump_log(data: Path) -> None:
     (index,) = (data / "none-0").glob("*.index")
     entries = re.findall(r"^offset: (\d+) position: (\d+)$", "\n".join(theirs(index)), re.M)
     assert len(entries) > 2
@@ -117,7 +117,7 @@ def test_indexes_and_snapshots(data: Path) -> None:
     ] == found
 
 
-def test_everything_verifies(data: Path) -> None:
+def test_dump_verify_accepts_every_partition_directory(data: Path) -> None:
     directories = [path for path in sorted(data.iterdir()) if path.is_dir()]
     out = kbroker(NOWHERE, "dump", "--verify", data, *directories)
     assert all(line.endswith(" checked") for line in out.splitlines())
@@ -133,7 +133,7 @@ def decoded(lines: list[str], pattern: str) -> list[tuple[Any, ...]]:
     ]
 
 
-def test_committed_offsets(data: Path) -> None:
+def test_dump_decodes_committed_offsets_as_kafka_dump_log_does(data: Path) -> None:
     logs = [log for log in sorted(data.glob("__consumer_offsets-*/*.log")) if log.stat().st_size]
     assert len(logs) >= 1
     for log in logs:
@@ -152,7 +152,7 @@ def test_committed_offsets(data: Path) -> None:
                 assert row["value"] is None
 
 
-def test_the_metadata(data: Path) -> None:
+def test_dump_decodes_the_metadata_log_as_kafka_dump_log_does(data: Path) -> None:
     (log,) = (data / "__cluster_metadata-0").glob("*.log")
     lines = theirs(log, "--cluster-metadata-decoder", "--skip-record-metadata")
     expected = [

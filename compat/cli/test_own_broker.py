@@ -72,7 +72,9 @@ def test_replicas_move_to_another_log_directory(
     assert sorted(map(int, values)) == list(range(3000))
 
 
-def test_levels_of_features_go_down_and_up(new_broker: Callable[..., BrokerProcess]) -> None:
+def test_feature_levels_are_downgraded_and_upgraded_by_both_kbroker_and_kafkas_tool(
+    new_broker: Callable[..., BrokerProcess],
+) -> None:
     at = new_broker().bootstrap
 
     def features(*words: object, status: int = 0) -> str:

@@ -36,7 +36,7 @@ TRIES = 10  # for each kill: on a fast machine it may have finished first
         pytest.param(KILLS_FULL, marks=pytest.mark.full),
     ],
 )
-def test_killed_at_random_it_loses_nothing_and_writes_nothing_twice(
+def test_spread_loses_and_duplicates_no_record_when_it_is_killed_at_random(
     request: pytest.FixtureRequest,
     broker: Broker,
     ours: Callable[..., str],
@@ -76,7 +76,7 @@ def test_killed_at_random_it_loses_nothing_and_writes_nothing_twice(
     assert (sorted(lost)[:10], sorted(doubled)[:10]) == ([], [])
 
 
-def test_a_group_goes_and_comes_back(
+def test_spread_moves_a_group_to_a_wider_topic_and_back(
     broker: Broker,
     ours: Callable[..., str],
     ours_json: Callable[..., Any],

@@ -44,7 +44,7 @@ def rows(table: str) -> list[dict[str, str]]:
     return [dict(zip(heading, line, strict=False)) for line in lines]
 
 
-def test_both_see_the_same(
+def test_kbroker_and_kafkas_tool_describe_an_open_transaction_alike(
     broker: Broker,
     ours_json: Callable[..., Any],
     theirs: Run,
@@ -109,7 +109,7 @@ def open_in(broker: Broker, topic: str) -> int:
     return sum(each.current_txn_start_offset >= 0 for each in producers)
 
 
-def test_each_ends_what_the_other_finds(
+def test_kbroker_and_kafkas_tool_abort_hanging_transactions_that_the_other_finds(
     broker: Broker, ours: Run, ours_json: Callable[..., Any], theirs: Run, new_topic: Run
 ) -> None:
     topics = new_topic(), new_topic()

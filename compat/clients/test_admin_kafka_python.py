@@ -45,7 +45,9 @@ def test_creates_describes_and_deletes_topics(admin: Any, unique: Callable[[str]
     comes_to(lambda: {one, two} & set(admin.list_topics()), set())
 
 
-def test_refuses_what_kafka_refuses(admin: Any, unique: Callable[[str], str]) -> None:
+def test_invalid_admin_requests_raise_kafkas_errors(
+    admin: Any, unique: Callable[[str], str]
+) -> None:
     from kafka import errors
 
     name = unique("topic")
@@ -77,7 +79,7 @@ def test_adds_partitions(admin: Any, new_topic: Callable[..., str]) -> None:
         admin.create_partitions({topic: 4})
 
 
-def test_changes_configs_one_by_one(admin: Any, new_topic: Callable[..., str]) -> None:
+def test_alters_configs_incrementally(admin: Any, new_topic: Callable[..., str]) -> None:
     from kafka.admin import ConfigResource, ConfigResourceType
 
     topic = new_topic(1, retention_ms="1000")

@@ -66,7 +66,7 @@ def test_creates_describes_and_deletes_topics(
     assert error_name(absent) == "UNKNOWN_TOPIC_OR_PART"
 
 
-def test_validates_without_creating(admin: AdminClient, unique: Callable[[str], str]) -> None:
+def test_validate_only_creates_no_topic(admin: AdminClient, unique: Callable[[str], str]) -> None:
     topic = unique("topic")
     (checked,) = admin.create_topics([NewTopic(topic, 3, 1)], validate_only=True).values()
     assert error_name(checked) == ""
@@ -82,7 +82,7 @@ def test_adds_partitions(admin: AdminClient, new_topic: Callable[..., str]) -> N
     assert error_name(shrunk) == "INVALID_PARTITIONS"
 
 
-def test_changes_configs_one_by_one(admin: AdminClient, new_topic: Callable[..., str]) -> None:
+def test_alters_configs_incrementally(admin: AdminClient, new_topic: Callable[..., str]) -> None:
     topic = new_topic(1, retention_ms="1000")
 
     def alter(name: str, value: str | None, operation: Any) -> str:

@@ -51,7 +51,7 @@ def test_reads_what_each_client_wrote_with_each_codec(
         assert_same(records, found[topic])
 
 
-def test_a_record_just_under_the_limit_goes_through(
+def test_a_record_just_under_the_size_limit_is_produced_and_consumed(
     broker: Broker, client: StockClient, new_topic: Callable[..., str]
 ) -> None:
     topic = new_topic()

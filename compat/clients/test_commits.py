@@ -43,7 +43,7 @@ def test_every_client_reads_the_commit_of_another(
         assert reader.committed(broker.bootstrap, group, topic, 0) is None
 
 
-def test_the_last_commit_counts(
+def test_the_last_committed_offset_and_metadata_are_returned(
     broker: Broker,
     client: StockClient,
     new_topic: Callable[..., str],

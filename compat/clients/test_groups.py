@@ -86,7 +86,7 @@ def assert_all_consumed_and_committed(
         for pair in ASSIGNORS
     ],
 )
-def test_members_come_and_go(
+def test_partitions_are_reassigned_as_members_join_leave_and_crash(
     broker: Broker,
     new_member: NewMember,
     new_topic: Callable[..., str],
@@ -147,7 +147,7 @@ def test_clients_of_all_kinds_share_a_group(
         pytest.param("java"),
     ],
 )
-def test_a_static_member_that_restarts_in_time_disturbs_nobody(
+def test_a_static_member_that_restarts_within_its_session_causes_no_rebalance(
     broker: Broker,
     new_member: NewMember,
     new_topic: Callable[..., str],
@@ -203,7 +203,7 @@ def test_a_second_holder_of_an_instance_id_fences_the_first(
         pytest.param("java"),
     ],
 )
-def test_a_group_goes_on_after_a_restart_of_the_broker(
+def test_a_group_continues_after_a_restart_of_the_broker(
     new_broker: NewBroker, new_member: NewMember, client: str
 ) -> None:
     broker = new_broker()

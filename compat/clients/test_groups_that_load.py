@@ -91,7 +91,7 @@ READERS: Mapping[str, Reader] = {"kafka-python": kafka_python, "librdkafka": lib
 
 
 @pytest.mark.parametrize("reader", READERS)
-def test_a_consumer_that_comes_while_its_group_loads(
+def test_a_consumer_that_joins_while_its_group_loads_resumes_at_the_committed_offset(
     new_broker: NewBroker, clients: dict[str, StockClient], reader: str
 ) -> None:
     from compat.clients.conftest import create_topic

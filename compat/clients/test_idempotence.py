@@ -137,7 +137,7 @@ def test_restarts_leave_no_gap_and_no_duplicate(
     assert clients["librdkafka"].offset_range(broker.bootstrap, topic, 0) == (0, count)
 
 
-def test_every_client_can_be_idempotent(
+def test_every_client_produces_with_idempotence_enabled(
     broker: Any, client: StockClient, new_topic: Callable[..., str]
 ) -> None:
     topic = new_topic(3)

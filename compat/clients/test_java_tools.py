@@ -29,7 +29,9 @@ def tool(name: str, broker: Broker, *arguments: object, stdin: str | None = None
     return run_tool(name, "--bootstrap-server", broker.bootstrap, *given, stdin=stdin)
 
 
-def test_topics(broker: Broker, unique: Callable[[str], str]) -> None:
+def test_kafka_topics_creates_describes_alters_and_deletes_a_topic(
+    broker: Broker, unique: Callable[[str], str]
+) -> None:
     topic = unique("topic")
     create = ("--create", "--topic", topic, "--partitions", 3, "--config", "retention.ms=1234")
     assert f"Created topic {topic}" in tool("topics", broker, *create)
@@ -46,7 +48,9 @@ def test_topics(broker: Broker, unique: Callable[[str], str]) -> None:
     assert topic not in tool("topics", broker, "--list").split()
 
 
-def test_configs(broker: Broker, new_topic: Callable[..., str]) -> None:
+def test_kafka_configs_alters_and_describes_topic_configs(
+    broker: Broker, new_topic: Callable[..., str]
+) -> None:
     topic = new_topic()
     entity = ("--entity-type", "topics", "--entity-name", topic)
     added = "retention.ms=1234,cleanup.policy=[compact,delete]"
@@ -62,7 +66,7 @@ def test_configs(broker: Broker, new_topic: Callable[..., str]) -> None:
         tool("configs", broker, "--alter", *entity, "--add-config", "no.such.key=1")
 
 
-def test_configs_of_the_broker(broker: Broker) -> None:
+def test_kafka_configs_sets_and_deletes_a_cluster_wide_broker_default(broker: Broker) -> None:
     names = ("--entity-type", "brokers", "--entity-default")
     assert "Default configs for brokers" in tool("configs", broker, "--describe", *names)
     tool("configs", broker, "--alter", *names, "--add-config", "log.retention.ms=86400000")
@@ -71,7 +75,7 @@ def test_configs_of_the_broker(broker: Broker) -> None:
     assert "log.retention.ms" not in tool("configs", broker, "--describe", *names)
 
 
-def test_consumer_groups(
+def test_kafka_consumer_groups_describes_resets_and_deletes_a_group(
     broker: Broker,
     clients: dict[str, StockClient],
     new_topic: Callable[..., str],
@@ -109,7 +113,7 @@ def test_consumer_groups(
     assert group not in tool("consumer-groups", broker, "--list").split()
 
 
-def test_get_offsets(
+def test_kafka_get_offsets_finds_latest_earliest_and_timestamp_offsets(
     broker: Broker, clients: dict[str, StockClient], new_topic: Callable[..., str]
 ) -> None:
     topic, records = new_topic(2), sample_records(2)
@@ -137,7 +141,7 @@ ADVERTISED = {
 }
 
 
-def test_api_versions(broker: Broker) -> None:
+def test_kafka_broker_api_versions_shows_the_ranges_of_the_release(broker: Broker) -> None:
     lines = tool("api-versions", broker).splitlines()
     rows = (re.match(r"\s*(\w+)\((\d+)\): (\d+)(?: to (\d+))? ", line) for line in lines)
     found = {row[1]: (int(row[2]), int(row[3]), int(row[4] or row[3])) for row in rows if row}
@@ -148,7 +152,7 @@ def test_api_versions(broker: Broker) -> None:
         assert tuple(versions) == RELEASE.api_versions(key), name
 
 
-def test_features(broker: Broker) -> None:
+def test_kafka_features_describes_downgrades_and_upgrades_feature_levels(broker: Broker) -> None:
     def described() -> dict[str, list[str]]:
         """By feature: the lowest and highest level there is, and the one it is at."""
         lines = tool("features", broker, "describe").splitlines()
@@ -173,7 +177,9 @@ def test_features(broker: Broker) -> None:
     assert described() == {**before, "kraft.version": ["0", "1", "1"]}
 
 
-def test_client_metrics(broker: Broker, unique: Callable[[str], str]) -> None:
+def test_kafka_client_metrics_creates_describes_and_deletes_a_subscription(
+    broker: Broker, unique: Callable[[str], str]
+) -> None:
     name = unique("subscription")
     given = (
         "--metrics",
@@ -197,14 +203,16 @@ def test_client_metrics(broker: Broker, unique: Callable[[str], str]) -> None:
     assert name not in tool("client-metrics", broker, "--list").split()
 
 
-def test_cluster(broker: Broker) -> None:
+def test_kafka_cluster_prints_the_cluster_id_and_the_endpoints(broker: Broker) -> None:
     output = run_tool("cluster", "cluster-id", "--bootstrap-server", broker.bootstrap)
     assert re.search(r"Cluster ID: [\w-]{22}$", output, re.MULTILINE)
     output = run_tool("cluster", "list-endpoints", "--bootstrap-server", broker.bootstrap)
     assert re.search(rf"\s{broker.host}\s+{broker.port}\s", output)
 
 
-def test_console_producer_and_consumer(broker: Broker, unique: Callable[[str], str]) -> None:
+def test_the_console_consumer_reads_what_the_console_producer_wrote(
+    broker: Broker, unique: Callable[[str], str]
+) -> None:
     topic, group = unique("topic"), unique("group")
     lines = ["a:1,b:2|k1|v1", "NULL|k2|NULL", "c:3|NULL|v3", "NULL|k4|", "NULL|ключ|значение"]
     properties = ("parse.key=true", "parse.headers=true", "key.separator=|", "null.marker=NULL")
@@ -225,7 +233,7 @@ def test_console_producer_and_consumer(broker: Broker, unique: Callable[[str], s
     assert got == lines
 
 
-def test_perf_tools(
+def test_the_perf_test_tools_produce_and_consume_every_record(
     broker: Broker, new_topic: Callable[..., str], unique: Callable[[str], str]
 ) -> None:
     topic, records = new_topic(3), 200_000
@@ -243,7 +251,7 @@ def test_perf_tools(
     assert int(columns[4]) == records
 
 
-def test_verifiable_producer_and_consumer(
+def test_the_verifiable_consumer_reads_and_commits_all_of_the_verifiable_producer(
     broker: Broker, unique: Callable[[str], str], tmp_path: Path
 ) -> None:
     topic, group, count = unique("topic"), unique("group"), 5_000

@@ -80,7 +80,7 @@ def _pass_on(source: socket.socket, target: socket.socket) -> None:
     (chosen().api_versions(API_VERSIONS) or (0, 0))[1] < SAYS_WHOM_IT_MEANS,
     reason="the release's clients do not say whom they mean",
 )
-def test_a_client_that_reaches_the_wrong_broker_begins_anew_once(
+def test_a_client_that_reaches_the_wrong_broker_rebootstraps_once(
     new_broker: NewBroker, java: JavaClient, unique: Callable[[str], str]
 ) -> None:
     topic, records = unique("topic"), sample_records(1)

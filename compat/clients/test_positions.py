@@ -58,7 +58,7 @@ def test_finds_the_first_record_at_or_after_a_timestamp(
     assert found == asked
 
 
-def test_knows_the_beginning_and_the_end(
+def test_a_client_finds_the_earliest_and_latest_offsets(
     broker: Broker,
     client: StockClient,
     stamped: tuple[str, list[Record]],
@@ -70,7 +70,7 @@ def test_knows_the_beginning_and_the_end(
 
 
 @pytest.mark.parametrize("codec", ["none", "zstd"])
-def test_log_append_time_replaces_the_producers(
+def test_log_append_time_replaces_the_producers_timestamps(
     broker: Broker, client: StockClient, new_topic: Callable[..., str], codec: str
 ) -> None:
     topic = new_topic(2, message_timestamp_type="LogAppendTime")
@@ -96,7 +96,7 @@ def test_an_unknown_topic_is_created_by_the_first_record(
     assert client.read(broker.bootstrap, {topic: 3})[topic][2].record.value == b"2"
 
 
-def test_partitions_keep_their_own_order(
+def test_records_keep_their_order_within_each_partition(
     broker: Broker, client: StockClient, new_topic: Callable[..., str]
 ) -> None:
     topic = new_topic(5)

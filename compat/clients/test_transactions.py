@@ -126,7 +126,7 @@ READERS = {"librdkafka": read_with_librdkafka, "kafka-python": read_with_kafka_p
 
 
 @pytest.mark.parametrize("writer", WRITERS)
-def test_what_is_committed_is_read(
+def test_every_client_reads_committed_records_and_skips_aborted_ones(
     broker: Broker,
     clients: dict[str, StockClient],
     new_topic: Callable[[], str],

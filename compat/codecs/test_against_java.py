@@ -75,7 +75,7 @@ def rng(request: pytest.FixtureRequest) -> random.Random:
 
 
 @EVERY_VERSION
-def test_kafka_reads_what_we_write(
+def test_kafkas_java_classes_decode_the_messages_that_we_encode(
     kafka: KafkaCodecs, rng: random.Random, cls: type[Message], version: int
 ) -> None:
     for _ in range(SAMPLES):
@@ -87,7 +87,7 @@ def test_kafka_reads_what_we_write(
 
 
 @EVERY_VERSION
-def test_we_read_what_kafka_writes(
+def test_we_decode_the_messages_that_kafkas_java_classes_encode(
     kafka: KafkaCodecs, rng: random.Random, cls: type[Message], version: int
 ) -> None:
     for _ in range(SAMPLES):
@@ -98,14 +98,16 @@ def test_we_read_what_kafka_writes(
 
 
 @EVERY_VERSION
-def test_defaults_are_kafkas(kafka: KafkaCodecs, cls: type[Message], version: int) -> None:
+def test_message_defaults_match_kafkas_java_classes(
+    kafka: KafkaCodecs, cls: type[Message], version: int
+) -> None:
     answer = kafka.default(cls.__name__, version)
     assert as_json(cls(), version) == answer.shown
     assert codec.encode(cls(), version) == answer.encoded
 
 
 @EVERY_VERSION
-def test_what_we_accept_kafka_accepts(
+def test_damaged_bytes_that_we_accept_decode_the_same_in_kafka(
     kafka: KafkaCodecs, rng: random.Random, cls: type[Message], version: int
 ) -> None:
     """Damaged bytes: we may refuse more than Kafka does, never read them as something else."""
@@ -122,7 +124,7 @@ def test_what_we_accept_kafka_accepts(
 
 
 @EVERY_VERSION
-def test_other_versions_say_what_they_can(
+def test_converting_a_message_to_another_version_matches_kafka(
     kafka: KafkaCodecs, rng: random.Random, cls: type[Message], version: int
 ) -> None:
     """Fields that a version lacks are left out where they are ignorable, and refused elsewhere."""
@@ -138,5 +140,5 @@ def test_other_versions_say_what_they_can(
         assert converted == expected
 
 
-def test_the_generated_files_are_those_of_the_jars() -> None:
+def test_the_generated_files_match_the_schemas_in_kafkas_jars() -> None:
     assert generate.main(["--jars", str(apache.libs(NEWEST.version)), "--check"]) == 0

@@ -72,11 +72,13 @@ def java(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Readers]:
 
 
 @pytest.mark.parametrize("case", cases(), ids=lambda case: f"{case.codec.name}: {case.name}")
-def test_the_table_says_what_java_says(java: Readers, case: Case) -> None:
+def test_the_expected_results_of_the_compression_cases_match_java(
+    java: Readers, case: Case
+) -> None:
     assert java.read(case.codec, case.stream) == case.content
 
 
-def test_streams_made_at_random(java: Readers) -> None:
+def test_random_compressed_streams_decompress_as_they_do_in_java(java: Readers) -> None:
     rng = random.Random(SEED)
     read = 0
     for number in range(STREAMS):

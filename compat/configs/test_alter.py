@@ -126,7 +126,7 @@ def differs(key: str, is_class: bool, ours: Answer, theirs: Answer) -> bool:
         ("CLIENT_METRICS", "m"),
     ],
 )
-def test_a_dynamic_value_is_taken_or_refused_alike(
+def test_dynamic_config_values_are_accepted_or_refused_as_by_apache_kafka(
     brokers: list[RawClient], resource: ConfiguredResource, name: str
 ) -> None:
     keys = {key: RELEASE.key(resource, key) for key in RELEASE.keys(resource)}

@@ -24,7 +24,9 @@ ALPHABET += ["\\u00e9", "\\n", "\xe9", "\x0b", "\x85", "\xa0", "\x1c", "u"]
 FILES = 400
 
 
-def test_a_file_is_read_alike(kafka: KafkaConfigs, tmp_path: Path) -> None:
+def test_random_properties_files_are_parsed_as_java_parses_them(
+    kafka: KafkaConfigs, tmp_path: Path
+) -> None:
     rng = random.Random(4)
     path = tmp_path / "server.properties"
     for _ in range(FILES):
@@ -61,7 +63,9 @@ PROVIDERS = {
         "${file:DIR/values:a}${file:DIR/values:a}",
     ],
 )
-def test_variables_are_replaced_alike(kafka: KafkaConfigs, tmp_path: Path, text: str) -> None:
+def test_config_provider_variables_are_resolved_as_kafka_resolves_them(
+    kafka: KafkaConfigs, tmp_path: Path, text: str
+) -> None:
     (tmp_path / "values").write_text("a=1\nb.c=x\\u00e9\n")
     (tmp_path / "secret").write_text("s3cret\n")
     (tmp_path / "sub").mkdir()
@@ -75,7 +79,9 @@ def test_variables_are_replaced_alike(kafka: KafkaConfigs, tmp_path: Path, text:
     assert ours == kafka.originals(settings)["my.key"]
 
 
-def test_only_allowed_paths_are_read(kafka: KafkaConfigs, tmp_path: Path) -> None:
+def test_the_file_provider_obeys_allowed_paths_as_kafkas_does(
+    kafka: KafkaConfigs, tmp_path: Path
+) -> None:
     (tmp_path / "in").mkdir()
     for folder in (tmp_path, tmp_path / "in"):
         (folder / "values").write_text("a=1")

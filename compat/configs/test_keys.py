@@ -36,7 +36,7 @@ OURS: Mapping[ConfiguredResource, Mapping[str, Key[Value]]] = {
 
 
 @pytest.mark.parametrize("resource", OURS)
-def test_a_key_takes_and_refuses_the_same_values(
+def test_each_config_key_accepts_and_refuses_the_same_values_as_kafka(
     kafka: KafkaConfigs, resource: ConfiguredResource
 ) -> None:
     """By themselves: what ConfigDef.parseType and the validator say, in the same words."""

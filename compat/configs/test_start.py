@@ -58,7 +58,7 @@ def starts(settings: Mapping[str, str]) -> str | None:
     return None
 
 
-def test_a_start_fails_for_the_same_values(kafka: KafkaConfigs) -> None:
+def test_startup_fails_for_the_same_config_values_as_in_kafka(kafka: KafkaConfigs) -> None:
     differences: list[str] = []
     chosen = set()
     for name in RELEASE.keys("BROKER"):

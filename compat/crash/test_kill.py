@@ -51,7 +51,7 @@ MODES = {
         pytest.param(KILLS_FULL, marks=pytest.mark.full),
     ],
 )
-def test_what_was_acknowledged_survives_kill_9(
+def test_acknowledged_records_survive_kill_9(
     request: pytest.FixtureRequest, new_broker: NewBroker, kills_default: int
 ) -> None:
     kills = request.config.getoption("kills") or kills_default

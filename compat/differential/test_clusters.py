@@ -65,7 +65,9 @@ def pair(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[tuple[Node,
 
 @pytest.mark.full
 @pytest.mark.parametrize("pair", [{1: BROKER, 2: CONTROLLER}], indirect=True)
-def test_a_broker_alone_answers_as_one_with_a_controller(pair: tuple[Node, Node]) -> None:
+def test_a_broker_with_a_separate_controller_responds_as_apache_kafka_does(
+    pair: tuple[Node, Node],
+) -> None:
     """All that a single node is asked, where another node decides. Only whole requests reach it."""
     scenarios = [s for s in all_scenarios() if not s.name.startswith("frames.")]
     report = compare_brokers(*pair, scenarios, at_once=AT_ONCE).report
@@ -75,7 +77,7 @@ def test_a_broker_alone_answers_as_one_with_a_controller(pair: tuple[Node, Node]
 
 @pytest.mark.full
 @pytest.mark.parametrize("pair", [{1: BOTH, 2: BOTH, 3: BOTH}], indirect=True)
-def test_one_of_three_brokers(pair: tuple[Node, Node]) -> None:
+def test_a_three_node_cluster_responds_as_apache_kafka_does(pair: tuple[Node, Node]) -> None:
     """Partitions and coordinators are on others too."""
     run = compare_brokers(*pair, cluster_scenarios(), at_once=AT_ONCE)
     assert not run.report.differences, as_text(run.report)

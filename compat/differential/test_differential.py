@@ -70,7 +70,7 @@ def replayed(tmp_path_factory: pytest.TempPathFactory) -> Run:
         return compare_with_recording(recording, kbroker, all_scenarios(), at_once=AT_ONCE)
 
 
-def test_kbroker_answers_as_apache_kafka_was_recorded(replayed: Run) -> None:
+def test_kbrokers_responses_match_the_recording_of_apache_kafka(replayed: Run) -> None:
     """Needs no Java."""
     report = replayed.report
     assert not report.differences, as_text(report)
@@ -79,7 +79,9 @@ def test_kbroker_answers_as_apache_kafka_was_recorded(replayed: Run) -> None:
 
 
 @pytest.mark.parametrize(("old", "new"), list(itertools.pairwise(NAMES)))
-def test_two_releases_differ_where_their_data_says_so(old: str, new: str) -> None:
+def test_recordings_of_two_releases_differ_only_where_the_release_data_explains_it(
+    old: str, new: str
+) -> None:
     """Needs no Java and no broker."""
     releases = RELEASES[old], RELEASES[new]
     found = differences(*(read(recorded(release)) for release in releases))
@@ -104,7 +106,9 @@ def test_api_versions_equals_that_of_apache_kafka(replayed: Run) -> None:
         assert sorted(ours[field], key=str) == sorted(theirs[field], key=str)
 
 
-def test_every_api_is_asked_something_valid_something_invalid_and_a_boundary(replayed: Run) -> None:
+def test_scenarios_send_valid_invalid_and_boundary_requests_to_every_api_version(
+    replayed: Run,
+) -> None:
     rows = [
         (api.key, v)
         for api in apis_of(chosen())
@@ -116,7 +120,7 @@ def test_every_api_is_asked_something_valid_something_invalid_and_a_boundary(rep
     assert ("ConsumerGroupHeartbeat", 99, "valid") in lacks(replayed.right, [(68, 99)])
 
 
-def test_each_list_of_each_request_is_asked_with_something_twice(replayed: Run) -> None:
+def test_scenarios_send_a_duplicate_entry_in_every_list_of_every_request(replayed: Run) -> None:
     played = [each for name, each in replayed.right.items() if name.startswith("twice.")]
     asked = {entry.step for each in played for entry in each.transcript}
     asked |= {entry.step for entry in replayed.right["share_groups.odd_fields"].transcript}
@@ -155,7 +159,7 @@ def lists(struct: type[Struct], version: int, path: str = "") -> Iterator[str]:
 
 
 @pytest.mark.full
-def test_kbroker_answers_as_apache_kafka_does(live: Run) -> None:
+def test_kbrokers_responses_match_a_live_apache_kafka(live: Run) -> None:
     report = live.report
     assert not report.differences, as_text(report)
     assert not report.lacking
@@ -168,7 +172,9 @@ def only_silent(report: Report) -> bool:
 
 
 @pytest.mark.full
-def test_apache_kafka_answers_as_it_was_recorded(live: Run) -> None:
+def test_a_live_apache_kafka_matches_its_recording_in_the_scenarios_kbroker_serves(
+    live: Run,
+) -> None:
     """In the run beside kbroker: what kbroker does not serve is `full`'s to compare."""
     report = compare_played(read(recorded(chosen())), "Apache Kafka", live.left).report
     assert only_silent(report), f"{AGAIN}\n{as_text(report)}"
@@ -177,7 +183,7 @@ def test_apache_kafka_answers_as_it_was_recorded(live: Run) -> None:
 
 
 @pytest.mark.full
-def test_apache_kafka_answers_as_apache_kafka_does(apache: BrokerProcess) -> None:
+def test_two_runs_against_apache_kafka_match_after_normalisation(apache: BrokerProcess) -> None:
     """Else the normalisations leave something out."""
     report = compare_brokers(apache, apache, all_scenarios(), at_once=AT_ONCE).report
     assert only_silent(report), as_text(report)
@@ -186,7 +192,7 @@ def test_apache_kafka_answers_as_apache_kafka_does(apache: BrokerProcess) -> Non
 
 
 @pytest.mark.full
-def test_a_whole_recording_is_still_what_apache_kafka_answers(apache: BrokerProcess) -> None:
+def test_a_live_apache_kafka_matches_its_recording_in_every_scenario(apache: BrokerProcess) -> None:
     recording = read(recorded(chosen()))
     run = compare_with_recording(recording, apache, all_scenarios(), at_once=AT_ONCE)
     assert only_silent(run.report), f"{AGAIN}\n{as_text(run.report)}"

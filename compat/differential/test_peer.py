@@ -39,7 +39,7 @@ def reset_after_one_answer(listener: socket.socket) -> None:
     ],
     ids=["bytes", "a request"],
 )
-def test_a_connection_that_was_reset_before_the_request_is_closed(
+def test_a_connection_reset_before_the_request_is_recorded_as_closed(
     send: Callable[[Peer], object],
 ) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:

@@ -68,7 +68,7 @@ EXPECTED = {
 }
 
 
-def test_a_broker_is_equal_to_itself_and_another_configuration_is_seen(
+def test_the_runner_finds_no_difference_on_one_broker_and_finds_a_changed_config(
     brokers: list[BrokerProcess], scenarios: list[Scenario]
 ) -> None:
     one, other = brokers
@@ -90,7 +90,7 @@ def test_a_broker_is_equal_to_itself_and_another_configuration_is_seen(
     assert not re.search(r'(?:src|href)="(?!#)', page)  # needs nothing else
 
 
-def test_a_recording_stands_for_the_broker(
+def test_comparing_with_a_recording_gives_the_same_result_as_the_live_broker(
     brokers: list[BrokerProcess], scenarios: list[Scenario], tmp_path: Path
 ) -> None:
     one, other = brokers
@@ -107,7 +107,7 @@ def test_a_recording_stands_for_the_broker(
     assert seen(compare_with_recording(recording, other, scenarios).report) == EXPECTED
 
 
-def test_what_a_recording_lacks_is_named(
+def test_steps_and_scenarios_missing_from_a_recording_are_reported(
     brokers: list[BrokerProcess], scenarios: list[Scenario], tmp_path: Path
 ) -> None:
     broker = brokers[0]
@@ -133,7 +133,7 @@ def test_what_a_recording_lacks_is_named(
 
 @pytest.mark.parametrize("silence_expected", [False, True])
 @pytest.mark.parametrize("is_recorded", [False, True])
-def test_silence_on_both_sides_is_a_difference_unless_it_is_expected(
+def test_a_missing_response_on_both_sides_is_a_difference_unless_expected(
     brokers: list[BrokerProcess], silence_expected: bool, is_recorded: bool, tmp_path: Path
 ) -> None:
     def play(peer: Peer) -> None:
@@ -159,7 +159,7 @@ def test_silence_on_both_sides_is_a_difference_unless_it_is_expected(
     assert UNHEARD in as_text(report) or silence_expected
 
 
-def test_what_is_garbled_on_both_sides_is_a_difference(brokers: list[BrokerProcess]) -> None:
+def test_a_mismatched_response_on_both_sides_is_a_difference(brokers: list[BrokerProcess]) -> None:
     """An answer to another request, for a scenario that took the first for unanswered."""
 
     def play(peer: Peer) -> None:
@@ -174,14 +174,14 @@ def test_what_is_garbled_on_both_sides_is_a_difference(brokers: list[BrokerProce
 
 
 @pytest.mark.parametrize("data", [b"", b"rubbish", b"\x28\xb5\x2f\xfd" + bytes(20)])
-def test_a_file_that_is_no_recording_is_said_so(tmp_path: Path, data: bytes) -> None:
+def test_reading_a_file_that_is_not_a_recording_raises(tmp_path: Path, data: bytes) -> None:
     path = tmp_path / "recording"
     path.write_bytes(data)
     with pytest.raises(RecordingError, match="is not a recording"):
         read(path)
 
 
-def test_every_choice_has_its_reason_in_the_docs() -> None:
+def test_every_intended_difference_from_kafka_is_documented() -> None:
     names = {choice.name for choice in CHOICES}
     assert names == REASONS.keys()
     documented = set(re.findall(r"^- \*\*(.*?)\.\*\*", DIFFERENCES.read_text(), re.MULTILINE))

@@ -36,5 +36,5 @@ def install(tmp_path_factory):
         pytest.param("junit", f"{RUN} mvn -B -ntp test", "Tests run: 1, Failures: 0", id="junit"),
     ],
 )
-def test_the_example_passes(install, folder, command, passed):
+def test_each_shipped_example_project_passes_its_tests(install, folder, command, passed):
     assert passed in install.run("sh", "-c", f"cd {folder} && {command}")

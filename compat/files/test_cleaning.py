@@ -37,7 +37,9 @@ Values = dict[bytes, bytes]
 
 
 @pytest.mark.parametrize("first", KINDS, ids=lambda kind: kind.name)
-def test_each_goes_on_where_the_other_stopped(tmp_path: Path, first: type[BrokerProcess]) -> None:
+def test_kbroker_and_apache_kafka_each_continue_the_others_compaction(
+    tmp_path: Path, first: type[BrokerProcess]
+) -> None:
     """What a transaction has aborted goes too, and its producer goes on with either."""
     second = KINDS[1 - KINDS.index(first)]
     expected: Values = {}

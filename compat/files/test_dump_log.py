@@ -134,7 +134,7 @@ def use_groups(bootstrap: str, java_classes: Path) -> None:
             member.stop()
 
 
-def test_every_batch_of_every_topic_is_valid(traffic: Traffic) -> None:
+def test_kafka_dump_log_finds_every_batch_of_every_topic_valid(traffic: Traffic) -> None:
     for topic, count in traffic.records.items():
         logs = traffic.files(f"{topic}-*/*.log")
         assert logs
@@ -148,7 +148,9 @@ def test_every_batch_of_every_topic_is_valid(traffic: Traffic) -> None:
     assert len(traffic.files("segments-0/*.log")) >= 4
 
 
-def test_batches_say_what_they_are(traffic: Traffic) -> None:
+def test_kafka_dump_log_shows_the_expected_codec_timestamp_type_and_producer_id(
+    traffic: Traffic,
+) -> None:
     for codec in CODECS:
         dumped = dump(traffic.files(f"codec-{codec}-*/*.log"))
         found = set(re.findall(r"compresscodec: (\w+)", "".join(dumped.values())))
@@ -160,7 +162,7 @@ def test_batches_say_what_they_are(traffic: Traffic) -> None:
     assert "producerId: -1 " not in segments
 
 
-def test_every_index_is_sane(traffic: Traffic) -> None:
+def test_every_index_passes_kafkas_sanity_check(traffic: Traffic) -> None:
     indexes = traffic.files("*/*.index") + traffic.files("*/*.timeindex")
     assert len(indexes) >= 2 * len(traffic.records)
     sane = dump(indexes, "--index-sanity-check")
@@ -180,7 +182,7 @@ def test_producer_snapshots_are_valid(traffic: Traffic) -> None:
     assert all(re.search(r"producerId: \d+ producerEpoch: 0 ", t) for t in dumped.values())
 
 
-def test_consumer_offsets_are_kafkas(traffic: Traffic) -> None:
+def test_kafkas_offsets_decoder_reads_the_consumer_offsets_log(traffic: Traffic) -> None:
     logs = traffic.files("__consumer_offsets-*/*.log")
     assert len(logs) == OFFSETS_PARTITIONS
     text = "".join(dump(logs, "--offsets-decoder").values())
@@ -198,7 +200,7 @@ def test_consumer_offsets_are_kafkas(traffic: Traffic) -> None:
     assert "unreadable" not in text.lower()
 
 
-def test_cluster_metadata_is_kafkas(traffic: Traffic) -> None:
+def test_kafkas_metadata_decoder_reads_the_metadata_log_and_snapshots(traffic: Traffic) -> None:
     logs = traffic.files("__cluster_metadata-0/*.log")
     checkpoints = traffic.files("__cluster_metadata-0/*.checkpoint")
     checkpoints += traffic.files("bootstrap.checkpoint")
@@ -221,7 +223,7 @@ def test_cluster_metadata_is_kafkas(traffic: Traffic) -> None:
     assert "Error" not in text
 
 
-def test_checkpoints_and_markers(traffic: Traffic) -> None:
+def test_checkpoint_and_marker_files_have_kafkas_formats(traffic: Traffic) -> None:
     data = traffic.broker.data
     assert (data / ".kafka_cleanshutdown").exists()
     meta = dict(

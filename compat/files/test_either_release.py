@@ -51,7 +51,7 @@ def broker(who: str, folder: Path) -> Kbroker | ApacheKafka:
 
 
 @pytest.mark.parametrize(("formatted_by", "release", "turns"), TURNS)
-def test_a_directory_passes_from_one_to_the_other(
+def test_a_log_directory_passes_between_releases_of_kbroker_and_apache_kafka(
     tmp_path: Path, formatted_by: str, release: str, turns: tuple[str, ...]
 ) -> None:
     broker(formatted_by, tmp_path).format("--release-version", release)
@@ -70,7 +70,7 @@ def test_a_directory_passes_from_one_to_the_other(
     assert found[0]["metadata.version"] == metadata_version_of(release)
 
 
-def test_levels_of_a_later_release_are_refused(tmp_path: Path) -> None:
+def test_an_older_release_refuses_a_directory_with_newer_feature_levels(tmp_path: Path) -> None:
     sent: Records = {}
     turns = ((K44, False), (K43, True), (A43, True), (A44, False), (K44, False))
     for number, (who, is_refused) in enumerate(turns):

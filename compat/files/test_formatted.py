@@ -59,7 +59,7 @@ FORMATTED = (
     ("version", "release", "options"),
     [row for row in FORMATTED if row[1] not in LATER],
 )
-def test_a_cluster_begins_as_its_directory_was_formatted(
+def test_a_cluster_starts_with_the_feature_levels_that_kafka_storage_formatted(
     tmp_path: Path, version: str, release: str, options: tuple[str, ...]
 ) -> None:
     settings = DYNAMIC if "--standalone" in options else {}
@@ -129,7 +129,7 @@ def write(broker: BrokerProcess, codec: str, sent: Records) -> None:
 
 @pytest.mark.parametrize("end", ["stopped", "killed"])
 @pytest.mark.parametrize("version", ["3.3.2", "3.6.2"])
-def test_a_directory_that_an_old_kafka_wrote_goes_on(
+def test_a_directory_written_by_an_old_kafka_is_served_and_handed_back(
     tmp_path: Path, version: str, end: str
 ) -> None:
     old = ApacheKafka(tmp_path, version=version)

@@ -32,7 +32,7 @@ RELEASES = ("3.4", "3.5", "3.6", "3.7", "3.8", "3.9", "4.0", "4.1", "4.2", *NAME
         ),
     ],
 )
-def test_a_cluster_of_an_older_release_is_served_raised_and_handed_on(
+def test_an_older_releases_cluster_is_served_upgraded_and_handed_to_apache_kafka(
     tmp_path: Path, release: str
 ) -> None:
     apache = ApacheKafka(tmp_path, release=release)
@@ -69,7 +69,7 @@ def test_a_cluster_of_an_older_release_is_served_raised_and_handed_on(
 
 @pytest.mark.full
 @pytest.mark.parametrize("release", ["3.3", *(each for each in RELEASES if each not in LATER)])
-def test_at_the_levels_of_a_release_the_records_are_apache_kafkas(
+def test_metadata_record_versions_match_apache_kafka_at_each_release_level(
     tmp_path: Path, release: str
 ) -> None:
     apache = ApacheKafka(tmp_path / "apache", release=release)

@@ -51,7 +51,7 @@ def finish(raw, member):
     assert_none(member.leave().error_code)
 
 
-def test_members_continue_on_the_other_broker(tmp_path):
+def test_share_group_members_continue_when_kbroker_and_apache_kafka_swap(tmp_path):
     member = None
     for turn, kind in enumerate((Kbroker, ApacheKafka, Kbroker)):
         broker = kind(tmp_path, SETTINGS)

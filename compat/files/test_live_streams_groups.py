@@ -94,7 +94,7 @@ class Groups:
         return groups
 
 
-def test_members_continue_on_the_other_broker(tmp_path):
+def test_streams_group_members_continue_when_kbroker_and_apache_kafka_swap(tmp_path):
     groups = None
     for turn, kind in enumerate((Kbroker, ApacheKafka, Kbroker)):
         broker = kind(tmp_path, SETTINGS)

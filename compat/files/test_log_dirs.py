@@ -91,7 +91,7 @@ class Writer:
             self.failed.append(str(error))
 
 
-def test_nothing_is_lost_over_twenty_moves_under_load(two: TwoDirectories) -> None:
+def test_twenty_log_directory_moves_under_load_lose_no_record(two: TwoDirectories) -> None:
     broker = two.broker
     with RawClient(broker.host, broker.port) as raw:
         make_topic(raw, "moves", PARTITIONS, segment_bytes=str(SEGMENT_BYTES))
@@ -119,7 +119,9 @@ def test_nothing_is_lost_over_twenty_moves_under_load(two: TwoDirectories) -> No
     assert "mismatch" not in output
 
 
-def test_kafkas_own_tools_move_a_partition(two: TwoDirectories, tmp_path: Path) -> None:
+def test_kafkas_reassignment_tool_moves_a_partition_between_log_directories(
+    two: TwoDirectories, tmp_path: Path
+) -> None:
     broker = two.broker
     with RawClient(broker.host, broker.port) as raw:
         make_topic(raw, "tools", 1)
@@ -164,7 +166,7 @@ def test_kafkas_own_tools_move_a_partition(two: TwoDirectories, tmp_path: Path) 
 
 
 @pytest.mark.parametrize("first", KINDS, ids=lambda kind: kind.name)
-def test_the_other_broker_goes_on_with_both_directories(
+def test_kbroker_and_apache_kafka_take_over_each_others_two_log_directories(
     tmp_path: Path, first: type[BrokerProcess]
 ) -> None:
     second = KINDS[1 - KINDS.index(first)]
@@ -213,7 +215,7 @@ def small(tmp_path: Path) -> Iterator[Path]:
         subprocess.run(["umount", "-l", str(path)], check=True)
 
 
-def test_a_full_file_system_refuses_what_does_not_fit_and_recovers(
+def test_a_full_file_system_refuses_writes_and_recovers_once_space_is_free(
     small: Path, tmp_path: Path
 ) -> None:
     settings = {

@@ -127,7 +127,7 @@ def folders(maker: Maker, tmp_path_factory: pytest.TempPathFactory) -> dict[str,
 
 
 @pytest.mark.parametrize(("stop", "indexes"), STATES)
-def test_both_serve_the_same(
+def test_kbroker_and_apache_kafka_serve_the_same_records_from_old_format_logs(
     folders: dict[str, Path], tmp_path: Path, stop: str, indexes: str, java_classes: Path
 ) -> None:
     served: list[dict[str, Served]] = []
@@ -171,7 +171,9 @@ def test_both_serve_the_same(
         assert len(kept) == 1
 
 
-def test_dump_says_what_kafkas_classes_read(maker: Maker, folders: dict[str, Path]) -> None:
+def test_dump_of_old_format_segments_matches_what_kafkas_classes_read(
+    maker: Maker, folders: dict[str, Path]
+) -> None:
     for base_offset in BASES:
         file = folders["without"] / "data" / "all-0" / f"{base_offset:020d}.log"
         assert dumped(file) == maker.read(file)

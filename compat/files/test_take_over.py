@@ -41,7 +41,7 @@ SETTINGS = {
 
 @pytest.mark.parametrize("end", ["stopped", "killed"])
 @pytest.mark.parametrize("first", KINDS, ids=lambda kind: kind.name)
-def test_the_other_broker_goes_on(
+def test_kbroker_and_apache_kafka_take_over_each_others_data_after_a_stop_or_kill(
     request: pytest.FixtureRequest,
     tmp_path: Path,
     first: type[BrokerProcess],

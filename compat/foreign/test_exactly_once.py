@@ -175,7 +175,9 @@ def kills(request: pytest.FixtureRequest) -> int:
 
 
 @pytest.mark.parametrize("client", CLIENTS)
-def test_what_goes_in_comes_out_once(command: list[str], kills: int, new_broker: NewBroker) -> None:
+def test_a_transactional_copy_loop_is_exactly_once_despite_kills(
+    command: list[str], kills: int, new_broker: NewBroker
+) -> None:
     broker = new_broker({})
     for topic in ("in", "out"):
         create_topic(broker.bootstrap, topic, PARTITIONS)
@@ -188,7 +190,9 @@ def test_what_goes_in_comes_out_once(command: list[str], kills: int, new_broker:
 
 
 @pytest.mark.parametrize("client", CLIENTS)
-def test_it_does_with_three_nodes_too(command: list[str], kills: int, tmp_path: Path) -> None:
+def test_a_transactional_copy_loop_is_exactly_once_on_three_nodes(
+    command: list[str], kills: int, tmp_path: Path
+) -> None:
     """Any of them is killed, and comes back before or after its session has ended."""
     with cluster_admin.running(tmp_path, ours=frozenset({1, 2, 3})) as cluster:
         for topic in ("in", "out"):
@@ -204,7 +208,9 @@ def test_it_does_with_three_nodes_too(command: list[str], kills: int, tmp_path: 
 
 
 @pytest.mark.parametrize("client", ["java", "librdkafka", "franz-go"])
-def test_it_does_with_the_consumer_protocol(command, kills, new_broker, monkeypatch):
+def test_a_transactional_copy_loop_is_exactly_once_with_the_consumer_protocol(
+    command, kills, new_broker, monkeypatch
+):
     monkeypatch.setenv("GROUP_PROTOCOL", "consumer")
     broker = new_broker(CONSUMER_PROTOCOL_SETTINGS)
     for topic in ("in", "out"):

@@ -76,7 +76,9 @@ def name(release: Release) -> str:
     ],
     ids=name,
 )
-def test_an_older_client_works(release: Release, broker: Broker) -> None:
+def test_older_client_releases_give_the_expected_result_at_every_step(
+    release: Release, broker: Broker
+) -> None:
     python = virtualenv(release.python, *release.requirements)
     program = PROGRAMS / f"{release.program}_program.py"
     command = [str(python), str(program), broker.bootstrap, *release.arguments]

@@ -25,7 +25,9 @@ TIMEOUT_S = 180
 
 
 @pytest.mark.parametrize("client", ["kafkago", "sarama"])
-def test_go(client: str, broker: Broker, unique: Callable[[str], str], tmp_path: Path) -> None:
+def test_go_clients_produce_and_consume_with_every_codec(
+    client: str, broker: Broker, unique: Callable[[str], str], tmp_path: Path
+) -> None:
     program = tmp_path / client
     subprocess.run([go(), "build", "-o", str(program), f"./{client}"], cwd=GO_MODULE, check=True)
     found = run([str(program)], broker.bootstrap, unique(client), tmp_path)
@@ -37,7 +39,9 @@ def test_go(client: str, broker: Broker, unique: Callable[[str], str], tmp_path:
     assert found[1] == {"gzip": 10}
 
 
-def test_kafkajs(broker: Broker, unique: Callable[[str], str], tmp_path: Path) -> None:
+def test_kafkajs_produces_and_consumes_plain_and_gzip_records(
+    broker: Broker, unique: Callable[[str], str], tmp_path: Path
+) -> None:
     if shutil.which("npm") is None:
         raise EnvironmentMissing("needs Node.js and npm, which are not on the path")
     shutil.copytree(NODE_PROGRAMS, tmp_path, dirs_exist_ok=True)

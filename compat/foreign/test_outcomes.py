@@ -41,14 +41,14 @@ def listed(tmp_path: Path) -> Path:
         ),
     ],
 )
-def test_what_differs_is_told(
+def test_outcomes_that_differ_from_the_expected_list_are_reported(
     listed: Path, broker: str, found: dict[str, str], sentences: list[str]
 ) -> None:
     assert differences(expectations(listed), found, broker) == sentences
 
 
 @pytest.mark.parametrize("line", ["failed d", "odd d  # why", "passed a", "passed d e f"])
-def test_a_line_that_says_too_little_is_refused(listed: Path, line: str) -> None:
+def test_a_malformed_line_in_an_outcomes_file_is_refused(listed: Path, line: str) -> None:
     listed.write_text(f"{LISTED}{line}\n")
     with pytest.raises(ValueError, match=r"suite\.outcomes:5"):
         expectations(listed)

@@ -24,7 +24,9 @@ pytestmark = pytest.mark.full
 HERE = Path(__file__).parent
 
 
-def test_kafka_python(new_broker: Callable[..., BrokerProcess], tmp_path: Path) -> None:
+def test_the_kafka_python_test_suite_has_the_expected_outcomes(
+    new_broker: Callable[..., BrokerProcess], tmp_path: Path
+) -> None:
     broker = new_broker(kafka_python_suite.SETTINGS)
     # Its tests want to see this one set, and the port is known only now.
     broker.settings["advertised.listeners"] = f"PLAINTEXT://{broker.bootstrap}"
@@ -34,7 +36,9 @@ def test_kafka_python(new_broker: Callable[..., BrokerProcess], tmp_path: Path) 
     assert differences(expected, found, broker.name) == []
 
 
-def test_franz_go(new_broker: Callable[..., BrokerProcess], tmp_path: Path) -> None:
+def test_the_franz_go_test_suite_has_the_expected_outcomes(
+    new_broker: Callable[..., BrokerProcess], tmp_path: Path
+) -> None:
     broker = new_broker()
     found = kgo_suite.run(broker.host, broker.port, tmp_path)
     expected = expectations(HERE / "franz_go.outcomes")

@@ -16,7 +16,7 @@ FEWER = {"backlog": ["100000"]}  # records
 
 @pytest.mark.own_broker
 @pytest.mark.parametrize("script", scripts(), ids=lambda script: script.stem)
-def test_a_page_shows_what_its_script_prints(script: Path) -> None:
+def test_each_guide_page_shows_what_its_script_prints(script: Path) -> None:
     printed = run(script, FEWER.get(script.stem, []))
     page = page_of(script).read_text()
     assert [wording(each) for each in shown(page)] == [wording(each) for each in printed]

@@ -35,7 +35,7 @@ def command(*words):
     return subprocess.check_output(["kbroker", *words], text=True, timeout=TIMEOUT_S)
 
 
-def test_kbroker_comes_from_the_install():
+def test_kbroker_is_imported_from_the_installed_package():
     assert kbroker.__file__.startswith(sys.prefix)
 
 
@@ -51,7 +51,7 @@ def test_the_cluster_fixture_serves_stock_clients(kafka_cluster):
 @pytest.mark.parametrize(
     "start", ["serve --listen=127.0.0.1:0", "cluster start --nodes=1 --port=0"]
 )
-def test_a_ci_step(tmp_path, start):
+def test_a_detached_broker_serves_clients_and_stops_cleanly(tmp_path, start):
     data = f"--data={tmp_path}/José"
     settings = ("--set=group.initial.rebalance.delay.ms=0", "--set=offsets.topic.num.partitions=1")
     ready = command(

@@ -69,13 +69,17 @@ def visitors(broker: Broker) -> Iterator[Visitors]:
     found.go()
 
 
-def test_an_address_has_its_own_limit_or_everybodys(visitors: Visitors) -> None:
+def test_an_address_gets_its_own_connection_limit_or_the_default_per_ip_limit(
+    visitors: Visitors,
+) -> None:
     came = ["127.0.0.4"] * 4 + ["127.0.0.2"] * 2 + ["127.0.0.3", "127.0.0.5"]
     served = [is_served(visitors.come(address)) for address in came]
     assert served == [True, True, True, False, True, False, False, True]
 
 
-def test_limits_change_while_the_broker_runs(visitors: Visitors, broker: Broker) -> None:
+def test_connection_limits_can_be_changed_while_the_broker_runs(
+    visitors: Visitors, broker: Broker
+) -> None:
     with RawClient(broker.host, broker.port) as raw:
         alter(raw, {"max.connections.per.ip": "1", "max.connections": "3"})
         assert is_served(visitors.come("127.0.0.4"))

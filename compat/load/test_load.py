@@ -26,7 +26,7 @@ TIMES = ("produce", "fetch", "produced", "consumed")
         pytest.param(5000, 20.0, marks=pytest.mark.full),
     ],
 )
-def test_a_crowd_that_behaves_badly(
+def test_the_broker_stays_healthy_under_many_misbehaving_connections(
     new_broker: NewBroker, connections: int, seconds: float
 ) -> None:
     broker = new_broker()
@@ -36,7 +36,7 @@ def test_a_crowd_that_behaves_badly(
 
 
 @pytest.mark.full
-def test_full_speed_for_a_moment(new_broker: NewBroker) -> None:
+def test_a_short_soak_run_is_correct_and_keeps_memory_flat(new_broker: NewBroker) -> None:
     """Too short for anything but memory to be flat: retention has only begun."""
     broker = new_broker(soak.SETTINGS)
     report = soak.run(broker, 12.0, 1.0)
@@ -48,7 +48,9 @@ def test_full_speed_for_a_moment(new_broker: NewBroker) -> None:
 
 
 @pytest.mark.full
-def test_full_speed_for_minutes(new_broker: NewBroker) -> None:
+def test_a_five_minute_soak_run_is_correct_and_keeps_resource_use_flat(
+    new_broker: NewBroker,
+) -> None:
     """Everything is flat but what depends on who else uses the machine."""
     broker = new_broker(soak.SETTINGS)
     report = soak.run(broker, 300.0, 5.0)

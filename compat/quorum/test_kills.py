@@ -12,7 +12,7 @@ from compat.brokers import REPOSITORY
 
 
 @pytest.mark.full
-def test_topics_outlive_controllers() -> None:
+def test_topics_survive_repeated_controller_kills() -> None:
     command = [sys.executable, "-m", "compat.quorum.kills", "--times", "12"]
     command += ["--kafka", chosen().name]
     done = subprocess.run(

@@ -33,7 +33,9 @@ def cluster(tmp_path: Path) -> Iterator[list[Node]]:
 
 
 @pytest.mark.full
-def test_each_leads_the_other(cluster: list[Node]) -> None:
+def test_kbroker_and_apache_kafka_each_lead_a_mixed_quorum_and_their_logs_agree(
+    cluster: list[Node],
+) -> None:
     created: set[str] = set()
     led = set()
     for turn in range(TURNS_MAX):

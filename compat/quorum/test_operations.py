@@ -63,7 +63,9 @@ async def unbalanced(client):
 
 
 @pytest.mark.parametrize("together", [True, pytest.param(False, marks=pytest.mark.full)])
-def test_an_emptied_node_erases_nothing_and_leaders_are_spread(tmp_path, together):
+def test_a_node_restarted_with_an_empty_disk_loses_no_record_and_leaders_rebalance(
+    tmp_path, together
+):
     settings = ONE_COPY_SUFFICES | {"offsets.topic.num.partitions": "1"}
     with cluster_admin.running(tmp_path, ours=ALL, settings=settings) as cluster:
         cluster_admin.create(cluster, "t", 3)
@@ -120,7 +122,7 @@ def test_bootstrap_servers_in_place_of_the_voters_do_not_split_a_cluster(tmp_pat
 
 
 @pytest.mark.full
-def test_a_dynamic_quorum_starts_on_other_ports(tmp_path):
+def test_a_dynamic_quorum_keeps_its_records_when_restarted_on_other_ports(tmp_path):
     with cluster_admin.running(tmp_path, ours=ALL) as cluster:
         cluster_admin.create(cluster, "t", 3)
         write(cluster)

@@ -48,7 +48,7 @@ def check_round_trip(served, topic, serializer, deserializer, value):
     assert json.loads(subprocess.check_output(command, env=environment, timeout=120)) == ORDER
 
 
-def test_avro(served):
+def test_avro_records_with_a_schema_reference_round_trip_through_the_registry(served):
     with client(served) as writer, client(served) as reader:
         writer.register_schema("item", Schema(avro_record("Item", name="string"), "AVRO"))
         text = avro_record("Order", count="int", item="Item")
@@ -57,7 +57,7 @@ def test_avro(served):
         check_round_trip(served, "avro", *pair, ORDER)
 
 
-def test_json_schema(served):
+def test_json_schema_records_with_a_reference_round_trip_through_the_registry(served):
     with client(served) as writer, client(served) as reader:
         writer.register_schema("item.json", Schema('{"required": ["name"]}', "JSON"))
         text = json.dumps({"title": "Order", "properties": {"item": {"$ref": "item.json"}}})
@@ -66,7 +66,7 @@ def test_json_schema(served):
         check_round_trip(served, "json", *pair, ORDER)
 
 
-def test_protobuf(served):
+def test_protobuf_records_with_imports_round_trip_through_the_registry(served):
     item = 'syntax = "proto3"; package shop; message Item { string name = 1; }'
     text = """
         syntax = "proto3"; import "shop/item.proto"; import "google/protobuf/timestamp.proto";
@@ -83,7 +83,7 @@ def test_protobuf(served):
         check_round_trip(served, "protobuf", *pair, order(**ORDER))
 
 
-def test_administration(served):
+def test_the_registry_client_checks_compatibility_and_deletes_subjects(served):
     narrow, wide = (Schema(avro_record("R", a=kind), "AVRO") for kind in ("int", "long"))
     with client(served) as registry:
         first = registry.register_schema("s", wide)

@@ -17,13 +17,13 @@ def run(folder, *command):
     return json.loads(subprocess.check_output(command, cwd=folder, timeout=240))
 
 
-def test_franz_go(served):
+def test_franz_go_registers_checks_and_deletes_schemas_of_every_format(served):
     seen = run(GO_MODULE, go(), "run", "./registry", served.registry_url)
     each = {"version": 1, "compatible": False, "refusal": 409, "level": "NONE", "deleted": [1, 2]}
     assert seen == dict.fromkeys(FORMATS, each)
 
 
-def test_kafkajs(served, tmp_path):
+def test_kafkajs_round_trips_records_of_every_schema_format(served, tmp_path):
     shutil.copytree(GO_MODULE.parent / "js", tmp_path, dirs_exist_ok=True)
     subprocess.run(["npm", "ci", "--silent", "--ignore-scripts"], cwd=tmp_path, check=True)
     seen = run(tmp_path, "node", "registry.js", served.registry_url)

@@ -12,7 +12,9 @@ from kbroker.releases.release import RELEASES, Release
 
 @pytest.mark.full
 @pytest.mark.parametrize("release", RELEASES.values(), ids=str)
-def test_the_facts_are_what_the_release_says(release: Release) -> None:
+def test_the_committed_release_modules_match_the_data_extracted_from_kafka(
+    release: Release,
+) -> None:
     version = release.version
     committed = (FOLDER / f"{module_name(version)}.py").read_text()
     assert committed == module_text(version, facts_of(version))

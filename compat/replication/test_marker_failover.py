@@ -66,7 +66,9 @@ def read_committed(broker, index):
 
 @pytest.mark.full
 @pytest.mark.parametrize("commits_first", [True, False], ids=["commit, abort", "abort, commit"])
-def test_each_transaction_keeps_its_outcome(brokers, commits_first):
+def test_each_transaction_keeps_its_outcome_when_a_marker_meets_a_leader_failover(
+    brokers, commits_first
+):
     one, two, three = brokers
     admin = AdminClient({"bootstrap.servers": one.bootstrap})
     topics = [

@@ -21,7 +21,9 @@ TOPIC = "mixed"
 PARTITIONS = 3
 
 
-def test_leaders_of_either_kind_are_killed_under_load(tmp_path: Path, java_classes: Path) -> None:
+def test_killing_kbroker_and_apache_kafka_leaders_under_load_loses_no_record(
+    tmp_path: Path, java_classes: Path
+) -> None:
     with cluster_admin.running(tmp_path, ours=frozenset({1, 3})) as cluster:
         cluster_admin.create(cluster, TOPIC, PARTITIONS)
         clients = ("java", "librdkafka")
@@ -40,7 +42,9 @@ def test_leaders_of_either_kind_are_killed_under_load(tmp_path: Path, java_class
 
 @pytest.mark.full
 @pytest.mark.parametrize("ours", [{1, 2}, {1}], ids=["two of three are ours", "one is ours"])
-def test_nothing_is_lost_in_a_storm(tmp_path: Path, java_classes: Path, ours: set[int]) -> None:
+def test_random_faults_in_a_mixed_cluster_lose_no_record(
+    tmp_path: Path, java_classes: Path, ours: set[int]
+) -> None:
     with cluster_admin.running(tmp_path, ours=frozenset(ours)) as cluster:
         assert storm.run(cluster, java_classes, 120, seeded()) == []
 

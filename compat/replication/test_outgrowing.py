@@ -61,7 +61,7 @@ def commit_a_transaction(cluster: list[Node]) -> None:
 
 
 @pytest.mark.full
-def test_a_cluster_becomes_apache_kafka_s(
+def test_a_cluster_is_replaced_node_by_node_with_apache_kafka_under_load(
     tmp_path: Path, java_classes: Path, tools: ToolProcess
 ) -> None:
     with cluster_admin.running(tmp_path, ours=frozenset({1, 2, 3})) as old:

@@ -17,13 +17,13 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-def test_nothing_is_lost_in_a_storm(tmp_path: Path, java_classes: Path) -> None:
+def test_random_faults_in_a_cluster_lose_no_record(tmp_path: Path, java_classes: Path) -> None:
     """Without cuts, which need a network of one's own."""
     with cluster_admin.running(tmp_path, ours=frozenset({1, 2, 3})) as cluster:
         assert storm.run(cluster, java_classes, 12, seeded()) == []
 
 
 @pytest.mark.full
-def test_nothing_is_lost_in_a_long_storm() -> None:
+def test_ten_minutes_of_random_faults_lose_no_record() -> None:
     command = [sys.executable, "-m", "compat.replication.storm", "--minutes", "10"]
     assert subprocess.run([*command, "--kafka", chosen().name], cwd=REPOSITORY).returncode == 0

@@ -69,7 +69,7 @@ def listed(said: str) -> set[str]:
     return {f"{topic}-{index}" for topic, index in found}
 
 
-def test_what_lacks_a_replica_is_told_and_a_move_can_be_called_off(
+def test_kafkas_tools_show_under_replicated_partitions_and_cancel_a_reassignment(
     tool: Tool, cluster: list[Node], tmp_path: Path
 ) -> None:
     of_topic = {f"{TOPIC}-{index}" for index in range(PARTITIONS)}
@@ -129,7 +129,9 @@ def plan_of(folder: Path, replicas: dict[str, list[list[int]]]) -> list[str]:
     return ["--reassignment-json-file", str(file)]
 
 
-def test_partitions_are_moved(tool: Tool, cluster: list[Node], tmp_path: Path) -> None:
+def test_kafkas_reassignment_tool_moves_partitions_between_brokers(
+    tool: Tool, cluster: list[Node], tmp_path: Path
+) -> None:
     topics = tmp_path / "topics.json"
     topics.write_text(json.dumps({"version": 1, "topics": [{"topic": TOPIC}]}))
     generated = tool(
@@ -159,7 +161,9 @@ def test_partitions_are_moved(tool: Tool, cluster: list[Node], tmp_path: Path) -
         cluster_admin.in_sync(cluster)
 
 
-def test_replicas_hold_the_same(tool: Tool, tools: ToolProcess, cluster: list[Node]) -> None:
+def test_kafkas_tools_show_identical_logs_on_all_replicas(
+    tool: Tool, tools: ToolProcess, cluster: list[Node]
+) -> None:
     offsets = tool("get-offsets", "--topic", TOPIC)
     assert offsets.split() == [f"{TOPIC}:{index}:{RECORDS}" for index in range(PARTITIONS)]
     for index in range(PARTITIONS):
@@ -184,7 +188,7 @@ def test_replicas_hold_the_same(tool: Tool, tools: ToolProcess, cluster: list[No
     assert all(len(each) == 3 and len(set(each)) == 1 and each[0] > 0 for each in sizes.values())
 
 
-def test_the_quorum_is_told(tool: Tool) -> None:
+def test_kafkas_quorum_tool_shows_one_leader_and_two_followers(tool: Tool) -> None:
     status = tool("metadata-quorum", "describe", "--status")
     leader = re.search(r"LeaderId:\s+(\d)", status)
     assert leader is not None

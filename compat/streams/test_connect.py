@@ -97,7 +97,7 @@ def ask(port: int, method: str, path: str, content: object = None) -> object:
             time.sleep(0.5)
 
 
-def test_each_line_of_a_file_arrives_once(
+def test_kafka_connect_delivers_each_line_of_a_file_exactly_once_despite_kills(
     request: pytest.FixtureRequest, new_broker: NewBroker, tmp_path: Path
 ) -> None:
     rng = seeded()

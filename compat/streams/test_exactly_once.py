@@ -31,7 +31,7 @@ RATE = 100  # records a second
 QUIET_S = 40.0  # longer than a transaction of somebody who was killed stays open
 
 
-def test_what_goes_in_comes_out_once(
+def test_kafka_streams_processes_each_record_exactly_once_despite_kills(
     request: pytest.FixtureRequest, new_broker: NewBroker, tmp_path: Path
 ) -> None:
     rng = seeded()

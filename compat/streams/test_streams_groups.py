@@ -133,7 +133,7 @@ def test_no_record_is_lost_while_instances_come_go_and_die(new_broker, tmp_path,
 
 
 @pytest.mark.full
-def test_a_static_instance_returns_and_a_fatal_error_stops_all(new_broker, tmp_path):
+def test_a_static_instance_rejoins_and_a_fatal_error_shuts_down_all_instances(new_broker, tmp_path):
     if not apache.chosen().behaviour.has_static_streams_members:
         pytest.skip("this release has no static members in streams groups")
     broker = new_broker(SETTINGS)

@@ -68,7 +68,7 @@ def test_a_topic_is_created_written_read_and_deleted(page, visit):
 
 
 @pytest.mark.full
-def test_a_tail_keeps_a_bounded_number_of_rows(page, visit, config):
+def test_a_live_tail_keeps_a_bounded_number_of_rows(page, visit, config):
     visit("records?topic=tailed&live=true")
     shows(page, "waiting for more")
     producer = Producer(config)
@@ -106,7 +106,7 @@ def test_a_group_shows_its_members_and_lag_and_is_reset_once_empty(page, visit, 
 
 
 @pytest.mark.full
-def test_faults_requests_and_the_clock(page, visit, config):
+def test_the_console_adds_a_fault_lists_failed_requests_and_advances_the_clock(page, visit, config):
     visit("faults")
     submit(page, "Add request fault", "Add", api="Produce", topic="faulty", error="INVALID_RECORD")
     shows(page, "error=INVALID_RECORD")
@@ -121,7 +121,7 @@ def test_faults_requests_and_the_clock(page, visit, config):
 
 
 @pytest.mark.full
-def test_a_shared_link_asks_for_the_token_and_keys_work(page, served):
+def test_a_shared_link_asks_for_the_token_and_keyboard_shortcuts_work(page, served):
     url = served["KBROKER_CONSOLE_URL"]
     page.goto(f"{url.partition('#')[0]}#/transactions")
     page.get_by_label("URL or token").fill(url)

@@ -40,7 +40,7 @@ def commit_zero(bootstrap):
         consumer.commit(offsets=[TopicPartition("t", p, 0) for p in (0, 1)], asynchronous=False)
 
 
-def test_the_console_of_apache_kafka(tmp_path):
+def test_the_console_works_against_an_apache_kafka_broker(tmp_path):
     kafka = ApacheKafka(tmp_path, {"offsets.topic.replication.factor": "1"})
     kafka.start()
     try:
@@ -77,7 +77,7 @@ def test_a_share_group_is_shown_counted_and_reset():
         assert (row["committed"], row["lag"]) == (0, row["end"])
 
 
-def test_nodes_that_are_started_separately(tmp_path):
+def test_separately_started_nodes_serve_the_console_and_metrics(tmp_path):
     """Node 1 is the only controller, and starts after broker 2."""
 
     def serve(node_id, role):

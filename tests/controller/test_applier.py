@@ -46,7 +46,7 @@ def image_of(*records: Message) -> MetadataImage:
     return image
 
 
-async def test_nothing_is_applied_before_it_is_said_to_be_committed() -> None:
+async def test_records_are_applied_only_up_to_the_committed_offset() -> None:
     """The log may have more, and the quorum's node may know of more than the log has yet."""
     machine = Machine()
     machine.open()
@@ -84,7 +84,9 @@ CHANGES: list[list[Message]] = [
 
 
 @pytest.mark.parametrize("records", CHANGES)
-def test_a_snapshot_changes_what_its_records_would_have_changed(records: list[Message]) -> None:
+def test_loading_a_snapshot_gives_the_same_delta_as_replaying_its_records(
+    records: list[Message],
+) -> None:
     before: list[Message] = [
         FeatureLevelRecord(name="metadata.version", feature_level=LEVEL),
         RegisterBrokerRecord(broker_id=1, broker_epoch=4, fenced=True),

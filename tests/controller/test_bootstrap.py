@@ -157,7 +157,7 @@ async def set_min_isr(controller: Controller, value: str) -> None:
 
 
 @pytest.mark.parametrize("level", [7, 12, 13, 25, 30])
-async def test_the_first_leader_writes_the_snapshot_before_the_log_into_it(level: int) -> None:
+async def test_the_first_leader_copies_the_bootstrap_snapshot_into_the_log(level: int) -> None:
     bootstrap: list[Message] = [FeatureLevelRecord(name=MV, feature_level=level), ALICE]
     machine = formatted(bootstrap)
     async with machine.running() as controller:
@@ -188,7 +188,7 @@ def unpacked(records: list[Message]) -> list[Message]:
         ("3.9-standalone", {MV: 21}, []),
     ],
 )
-async def test_a_directory_that_kafka_4_4_formatted_begins_as_it_says(
+async def test_a_directory_formatted_by_kafka_4_4_starts_with_its_bootstrap_records(
     name: str, levels: Mapping[str, int], more: list[str]
 ) -> None:
     """The files are those of its tool; its broker's log begins with the same batch."""
@@ -216,7 +216,7 @@ async def test_a_directory_that_kafka_4_4_formatted_begins_as_it_says(
         (None, None, LEVELS.fresh[MV]),
     ],
 )
-def test_the_snapshot_goes_before_the_file_if_it_holds_records(
+def test_a_bootstrap_snapshot_with_records_takes_precedence_over_bootstrap_checkpoint(
     file: int | None, snapshot: int | None, level: int
 ) -> None:
     """Kafka 4.3 for a dynamic quorum leaves the voters in the one, the records in the other."""
@@ -237,7 +237,7 @@ def test_the_snapshot_goes_before_the_file_if_it_holds_records(
     )
 
 
-def test_a_snapshot_before_the_log_at_a_later_level_is_refused() -> None:
+def test_a_bootstrap_snapshot_with_a_newer_metadata_version_is_refused() -> None:
     with pytest.raises(UnsupportedLevel, match="level 34, from a later Kafka"):
         formatted(bootstrap_records({MV: 34})).open()
 
@@ -267,7 +267,7 @@ async def lacking(machine: Machine) -> Machine:
 
 
 @pytest.mark.parametrize("level", [7, 25, 30])
-async def test_a_log_that_lacks_its_bootstrap_gets_it_once(level: int) -> None:
+async def test_missing_bootstrap_records_are_added_to_the_log_once(level: int) -> None:
     levels = {**LEVELS.fresh, MV: level} if level >= 23 else {MV: level}
     whole = formatted([*bootstrap_records(levels), ALICE])
     async with whole.running() as controller:
@@ -299,7 +299,7 @@ async def test_a_log_that_lacks_its_bootstrap_gets_it_once(level: int) -> None:
     assert alone.configs.get((ResourceType.BROKER, CLUSTER_DEFAULT), {}) == of_cluster
 
 
-async def test_what_has_changed_since_stays_as_it_was_changed() -> None:
+async def test_adding_missing_bootstrap_records_does_not_undo_later_changes() -> None:
     whole = formatted([*bootstrap_records({**LEVELS.fresh, MV: 25}), ALICE])
     async with whole.running() as controller:
         await update(controller, MV, 30, UpgradeType.UPGRADE)
@@ -317,7 +317,7 @@ async def test_what_has_changed_since_stays_as_it_was_changed() -> None:
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-async def test_a_power_loss_while_it_is_mended_takes_nothing(seed: int) -> None:
+async def test_a_power_loss_while_bootstrap_records_are_added_loses_nothing(seed: int) -> None:
     rng = random.Random(seed)
     whole = formatted([*bootstrap_records(LEVELS.fresh), ALICE])
     async with whole.running() as controller:
@@ -337,7 +337,7 @@ async def test_a_power_loss_while_it_is_mended_takes_nothing(seed: int) -> None:
     assert image_of(machine, log_alone=True).features == LEVELS.fresh
 
 
-async def test_once_there_is_a_later_snapshot_the_one_before_the_log_is_not_read() -> None:
+async def test_the_bootstrap_snapshot_is_not_read_once_a_later_snapshot_exists() -> None:
     machine = formatted(bootstrap_records(LEVELS.fresh))
     machine.log_config = MetadataLogConfig(retention_ms=-1)
     async with machine.running() as controller:
@@ -367,7 +367,7 @@ def cut(content: bytes) -> bytes:
     ],
 )
 @pytest.mark.parametrize("path", [SNAPSHOT, f"{DATA}/bootstrap.checkpoint"])
-def test_a_damaged_file_is_named_with_what_is_wrong(
+def test_a_damaged_bootstrap_file_raises_with_its_path_and_the_reason(
     path: str, damage: Callable[[bytes], bytes], reason: str
 ) -> None:
     machine = formatted(bootstrap_records(LEVELS.fresh))
@@ -378,7 +378,7 @@ def test_a_damaged_file_is_named_with_what_is_wrong(
 
 
 @pytest.mark.parametrize("path", [SNAPSHOT, f"{DATA}/bootstrap.checkpoint"])
-def test_records_without_a_metadata_version_are_no_bootstrap(path: str) -> None:
+def test_a_bootstrap_file_without_a_metadata_version_is_corrupt(path: str) -> None:
     machine = formatted([ALICE])
     if path != SNAPSHOT:
         machine.disk.rename(SNAPSHOT, f"{METADATA}/moved")
@@ -387,7 +387,7 @@ def test_records_without_a_metadata_version_are_no_bootstrap(path: str) -> None:
         read_bootstrap(machine.disk, DATA, BOOTSTRAP_SNAPSHOT, LEVELS)
 
 
-def test_a_snapshot_that_lost_its_footer_was_cut_off() -> None:
+def test_a_bootstrap_snapshot_without_a_footer_is_reported_as_truncated() -> None:
     machine = formatted(bootstrap_records(LEVELS.fresh))
     machine.disk.write_file_atomic(SNAPSHOT, cut(machine.disk.read_file(SNAPSHOT)))
     with pytest.raises(CorruptFile, match="cut off"):

@@ -91,7 +91,7 @@ async def test_an_empty_directory_becomes_a_fresh_cluster(release: Release, boot
     assert machine.disk.exists(f"{DATA}/meta.properties")
 
 
-async def test_everything_is_there_again_after_a_restart_in_a_higher_epoch() -> None:
+async def test_metadata_survives_a_restart_and_the_epoch_increases() -> None:
     machine = Machine()
     async with machine.running() as controller:
         await create(controller, "a", "b", partitions=3)
@@ -107,7 +107,7 @@ async def test_everything_is_there_again_after_a_restart_in_a_higher_epoch() -> 
         assert controller.image.offset > offset
 
 
-async def test_listeners_hear_of_all_there_is_and_then_of_each_change() -> None:
+async def test_listeners_get_the_existing_metadata_and_then_each_change() -> None:
     machine = Machine()
     async with machine.running() as controller:
         await create(controller, "old")
@@ -124,7 +124,7 @@ async def test_listeners_hear_of_all_there_is_and_then_of_each_change() -> None:
     assert offsets == sorted(set(offsets))
 
 
-async def test_the_answer_comes_after_the_listeners() -> None:
+async def test_the_response_is_sent_after_listeners_have_applied_the_change() -> None:
     machine = Machine()
     order: list[str] = []
 
@@ -139,7 +139,7 @@ async def test_the_answer_comes_after_the_listeners() -> None:
     assert order == ["applied a", "answered a", "applied b", "answered b"]
 
 
-async def test_a_refusal_waits_for_what_it_has_seen() -> None:
+async def test_a_refusal_waits_until_the_state_that_caused_it_is_committed() -> None:
     machine = Machine()
     order: list[str] = []
     async with machine.running() as controller, trio.open_nursery() as nursery:
@@ -154,7 +154,7 @@ async def test_a_refusal_waits_for_what_it_has_seen() -> None:
     assert sorted(each.split(maxsplit=1)[1] for each in order) == ["0 1", "36 1"]
 
 
-async def test_requests_that_come_together_share_a_sync() -> None:
+async def test_concurrent_requests_share_an_fsync() -> None:
     machine = Machine()
     async with machine.running() as controller:
         machine.disk.trace.clear()
@@ -175,7 +175,7 @@ class Steps(trio.abc.Instrument):
         self.count += 1
 
 
-async def test_a_decision_reckons_with_the_min_isr_of_the_one_before_it(
+async def test_a_request_sees_a_min_isr_change_that_is_not_committed_yet(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     config = BrokerConfig({})
@@ -213,7 +213,7 @@ async def test_a_decision_reckons_with_the_min_isr_of_the_one_before_it(
         assert (partition.isr, partition.elr) == ([1], [])
 
 
-async def test_a_node_that_has_nothing_to_write_sleeps() -> None:
+async def test_an_idle_controller_does_not_busy_loop() -> None:
     machine = Machine()
     async with machine.running() as controller:
         await create(controller, "t")
@@ -224,7 +224,7 @@ async def test_a_node_that_has_nothing_to_write_sleeps() -> None:
         assert steps.count < 20
 
 
-async def test_a_failed_sync_stops_the_node_and_answers_nobody() -> None:
+async def test_a_failed_fsync_stops_the_node_without_a_response() -> None:
     machine = Machine()
     controller = machine.open()
     answered = False
@@ -270,7 +270,7 @@ async def test_a_failed_write_stops_the_node() -> None:
     assert len(refused) == 1
 
 
-async def test_a_start_is_over_when_the_first_records_of_its_epoch_are_applied() -> None:
+async def test_startup_completes_after_the_first_records_of_the_new_epoch_are_applied() -> None:
     machine = Machine()
     incarnations = []
     for _ in range(2):
@@ -295,7 +295,7 @@ async def test_an_exception_in_a_listener_stops_the_node() -> None:
     assert stopped.group_contains(AssertionError)
 
 
-async def test_more_than_a_batch_can_hold_is_refused_or_split() -> None:
+async def test_records_that_exceed_a_batch_are_refused_or_split_into_several_batches() -> None:
     machine = Machine()
     machine.log_config = MetadataLogConfig(segment_bytes=4_096)
     async with machine.running() as controller:
@@ -322,7 +322,7 @@ async def test_before_it_leads_a_node_refuses_requests() -> None:
     assert refusal.value.code == ErrorCode.NOT_CONTROLLER
 
 
-async def test_a_stale_broker_is_told_in_the_answer() -> None:
+async def test_a_stale_broker_epoch_or_wrong_cluster_id_is_returned_as_an_error_code() -> None:
     machine = Machine()
     async with machine.running() as controller:
         heard = await controller.channel.send(BrokerHeartbeatRequest(broker_id=1, broker_epoch=0))
@@ -344,7 +344,7 @@ async def test_a_silent_broker_is_fenced_when_its_session_ends(
         assert controller.image.topics["t"].partitions[0].leader == -1
 
 
-async def test_a_controller_that_did_not_run_takes_nobody_for_silent(
+async def test_a_paused_controller_does_not_fence_brokers_as_soon_as_it_resumes(
     mock_clock: trio.testing.MockClock,
 ) -> None:
     """A node that was stopped for a while would fence itself, before it can beat again."""
@@ -358,7 +358,7 @@ async def test_a_controller_that_did_not_run_takes_nobody_for_silent(
         await await_fenced(controller)
 
 
-async def test_a_controller_without_room_fences_a_silent_broker_when_there_is_some(
+async def test_a_controller_with_a_full_disk_fences_an_expired_broker_once_space_is_free(
     autojump_clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
     machine = Machine()
@@ -373,7 +373,7 @@ async def test_a_controller_without_room_fences_a_silent_broker_when_there_is_so
     assert len([each for each in caplog.records if "cannot write" in each.message]) == 1
 
 
-async def test_a_broker_that_could_not_be_unregistered_is_fenced_when_it_is_silent(
+async def test_a_broker_whose_unregistration_failed_is_still_fenced_when_its_session_expires(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     machine = Machine()
@@ -401,7 +401,7 @@ async def pass_time(clock: trio.testing.MockClock, seconds: int) -> None:
             await trio.to_thread.run_sync(int)
 
 
-async def test_a_quorum_of_several_voters_needs_a_way_to_them() -> None:
+async def test_a_node_configured_as_a_single_voter_refuses_a_quorum_of_several() -> None:
     machine = Machine()
     with pytest.raises(ValueError, match=r"node 1 .* is configured as a quorum of its own"):
         machine.open(voters=VoterSet.of(*(ReplicaKey(i) for i in (1, 2, 3))))
@@ -442,7 +442,7 @@ async def test_a_snapshot_is_written_when_the_last_one_is_old(
         assert end <= controller.image.offset + 1
 
 
-async def test_the_time_of_a_snapshot_runs_from_the_first_record_after_the_last(
+async def test_the_snapshot_interval_starts_at_the_first_record_after_the_last_snapshot(
     mock_clock: trio.testing.MockClock,
 ) -> None:
     machine = Machine()
@@ -478,7 +478,7 @@ async def test_old_snapshots_and_the_log_before_them_are_dropped() -> None:
     machine.directory.close()
 
 
-async def test_two_who_want_a_snapshot_at_once_get_one_each(
+async def test_concurrent_snapshot_writes_leave_one_valid_snapshot(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """A stop may come while one is written; both clean up behind it."""
@@ -506,7 +506,7 @@ async def test_two_who_want_a_snapshot_at_once_get_one_each(
     machine.directory.close()
 
 
-async def test_a_stop_leaves_a_snapshot_where_the_next_start_would_replay_much(
+async def test_shutdown_writes_a_snapshot_if_the_next_start_would_replay_many_records(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(controller_module, "REPLAYED_RECORDS_MAX", 40)
@@ -524,7 +524,7 @@ async def test_a_stop_leaves_a_snapshot_where_the_next_start_would_replay_much(
         assert len(snapshots(machine)) == 1
 
 
-async def test_a_start_that_replays_much_is_followed_by_a_snapshot(
+async def test_a_start_that_replays_many_records_is_followed_by_a_snapshot(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     machine = Machine()
@@ -551,7 +551,7 @@ async def test_a_start_that_replays_much_is_followed_by_a_snapshot(
     assert len(snapshots(machine)) == 1
 
 
-async def test_voters_that_stand_in_the_log_are_kept_in_snapshots() -> None:
+async def test_the_voter_set_from_the_log_is_kept_in_snapshots() -> None:
     """As `kafka-storage format --standalone` leaves a directory: kraft.version 1, one voter."""
     machine = Machine()
     machine.open()
@@ -574,7 +574,7 @@ async def test_voters_that_stand_in_the_log_are_kept_in_snapshots() -> None:
     assert loaded.history.latest == Membership(1, VoterSet({1: me}))
 
 
-async def test_the_quorum_state_is_kept_as_kafka_keeps_it() -> None:
+async def test_the_quorum_state_file_has_kafkas_format() -> None:
     machine = Machine()
     async with machine.running():
         pass

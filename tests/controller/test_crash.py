@@ -77,7 +77,7 @@ async def live(machine: Machine, promises: Promises, rng: random.Random) -> None
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-async def test_what_was_answered_survives_a_power_loss_at_any_call(seed: int) -> None:
+async def test_acknowledged_changes_survive_a_power_loss_at_any_disk_call(seed: int) -> None:
     rng = random.Random(seed)
     machine = Machine(seed)
     machine.log_config = MetadataLogConfig(

@@ -22,7 +22,9 @@ def hints(function: Callable[..., object]) -> list[str]:
 
 
 @pytest.mark.parametrize("request_", DECISIONS, ids=lambda cls: cls.__name__)
-def test_a_row_has_the_function_of_its_api(request_: type[Message]) -> None:
+def test_each_api_in_the_decision_table_has_a_function_with_matching_name_and_types(
+    request_: type[Message],
+) -> None:
     row = DECISIONS[request_]
     api = API_TABLE[request_.API_KEY or 0]
     response = api.response.__name__

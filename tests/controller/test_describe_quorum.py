@@ -63,7 +63,7 @@ def listeners(response: DescribeQuorumResponse) -> dict[int, list[tuple[str, str
     }
 
 
-def test_a_voter_is_found_where_the_log_says_and_else_where_it_listens() -> None:
+def test_voter_listeners_come_from_the_log_or_else_from_the_nodes_own_config() -> None:
     key = ReplicaKey(1, b"d" * 16)
     named = Voter(key, (("CONTROLLER", Endpoint("named", 9094)),))
     assert listeners(describe(node(VoterSet({1: named})), 0)) == {
@@ -72,7 +72,7 @@ def test_a_voter_is_found_where_the_log_says_and_else_where_it_listens() -> None
     assert listeners(describe(node(VoterSet.of(key)), 0)) == {1: [("CONTROLLER", "own", 9093)]}
 
 
-def test_of_others_it_tells_when_they_asked_last() -> None:
+def test_the_leader_reports_the_last_fetch_and_caught_up_time_of_each_voter() -> None:
     rig = LoneNode()
     (partition,) = describe(rig.node, 0).topics[0].partitions
     assert partition.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER

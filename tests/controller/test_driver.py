@@ -30,7 +30,7 @@ def topic(number: int) -> TopicRecord:
     return TopicRecord(name=f"t{number}", topic_id=b"%16d" % number)
 
 
-async def test_who_waits_for_records_of_a_node_that_does_not_lead_is_told(
+async def test_waiting_for_a_commit_on_a_non_leader_fails_with_not_controller(
     autojump_clock: object,
 ) -> None:
     machine = Machine()
@@ -71,7 +71,7 @@ async def test_who_waits_for_records_of_a_node_that_does_not_lead_is_told(
     machine.directory.close()
 
 
-async def test_what_the_leader_writes_all_apply(autojump_clock: object) -> None:
+async def test_all_nodes_apply_the_records_that_the_leader_writes(autojump_clock: object) -> None:
     quorum = members(3)
     async with AsyncExitStack() as stack:
         for each in quorum:
@@ -83,7 +83,9 @@ async def test_what_the_leader_writes_all_apply(autojump_clock: object) -> None:
 
 
 @pytest.mark.parametrize("loses_power", [True, False])
-async def test_the_metadata_outlive_every_leader(autojump_clock: object, loses_power: bool) -> None:
+async def test_metadata_survives_repeated_restarts_of_the_whole_quorum(
+    autojump_clock: object, loses_power: bool
+) -> None:
     quorum = members(3)
     names: set[str] = set()
     for number in range(6):
@@ -97,7 +99,7 @@ async def test_the_metadata_outlive_every_leader(autojump_clock: object, loses_p
             names.add(f"t{number}")
 
 
-async def test_a_member_that_was_away_too_long_gets_a_snapshot_and_tells_what_changed(
+async def test_a_node_behind_the_log_start_loads_a_snapshot_and_notifies_listeners(
     autojump_clock: object,
 ) -> None:
     """In pieces of 100 bytes; its listeners hear of the difference."""
@@ -131,7 +133,7 @@ async def test_a_member_that_was_away_too_long_gets_a_snapshot_and_tells_what_ch
     assert created - deleted == {"t2", "t3", "t4", "t11", "t12"}
 
 
-async def test_a_leader_that_stops_is_succeeded_at_once(autojump_clock: object) -> None:
+async def test_a_resigning_leader_is_replaced_immediately(autojump_clock: object) -> None:
     quorum = members(3)
     async with AsyncExitStack() as stack:
         for each in quorum:
@@ -146,7 +148,9 @@ async def test_a_leader_that_stops_is_succeeded_at_once(autojump_clock: object) 
         await leader.driver.resign()  # it leads no more
 
 
-async def test_a_follower_without_room_goes_on_when_there_is_some(autojump_clock: object) -> None:
+async def test_a_follower_with_a_full_disk_catches_up_once_space_is_free(
+    autojump_clock: object,
+) -> None:
     """What it could not write is committed by the others meanwhile."""
     quorum = members(3)
     async with AsyncExitStack() as stack:
@@ -166,7 +170,7 @@ async def test_a_follower_without_room_goes_on_when_there_is_some(autojump_clock
         assert full.image.topics.keys() == {"t1", "t2", "t3"}
 
 
-async def test_a_leader_without_room_refuses_and_leaves_the_quorum_to_others(
+async def test_a_leader_with_a_full_disk_refuses_the_write_and_another_node_takes_over(
     autojump_clock: object,
 ) -> None:
     quorum = members(3)
@@ -189,7 +193,7 @@ async def test_a_leader_without_room_refuses_and_leaves_the_quorum_to_others(
         assert full.image.topics.keys() == {"t2"}
 
 
-async def test_records_that_are_damaged_on_their_way_are_fetched_again(
+async def test_records_damaged_in_transit_are_fetched_again(
     autojump_clock: object, caplog: pytest.LogCaptureFixture
 ) -> None:
     quorum = members(3)

@@ -70,7 +70,7 @@ def new_topic(name: str = "t", topic_id: bytes = ID, partitions: int = 1) -> lis
     ]
 
 
-def test_a_partition_change_says_only_what_changes() -> None:
+def test_a_partition_change_record_updates_only_the_fields_it_sets() -> None:
     image = MetadataImage()
     image.apply(new_topic(), 0, 1)
     change = PartitionChangeRecord(topic_id=ID, partition_id=0, isr=[1])
@@ -86,7 +86,7 @@ def test_a_partition_change_says_only_what_changes() -> None:
     assert image.replica_counts == {1: 1, 2: 1}
 
 
-def test_a_removed_topic_takes_its_configs_counts_and_collisions_along() -> None:
+def test_removing_a_topic_also_removes_its_configs_counts_and_name_collisions() -> None:
     image = MetadataImage()
     empty = image.copy()
     image.apply(new_topic("a.b", partitions=3), 0, 1)
@@ -97,7 +97,7 @@ def test_a_removed_topic_takes_its_configs_counts_and_collisions_along() -> None
     assert image == empty
 
 
-def test_a_delta_tells_of_topics_partitions_configs_and_brokers() -> None:
+def test_a_delta_lists_created_and_deleted_topics_and_changed_partitions_and_configs() -> None:
     image = MetadataImage()
     delta = image.apply(
         [*new_topic(), ConfigRecord(resource_type=2, resource_name="t", name="x", value="y")], 0, 1
@@ -111,12 +111,12 @@ def test_a_delta_tells_of_topics_partitions_configs_and_brokers() -> None:
     assert not image.apply([], 4, 1)
 
 
-def test_a_topic_that_came_and_went_in_one_delta_is_not_told_of() -> None:
+def test_a_topic_created_and_deleted_in_one_delta_does_not_appear_in_it() -> None:
     image = MetadataImage()
     assert not image.apply([*new_topic(), RemoveTopicRecord(topic_id=ID)], 0, 1)
 
 
-def test_a_topic_made_again_in_one_delta_is_both_deleted_and_created() -> None:
+def test_a_topic_recreated_in_one_delta_is_listed_as_both_deleted_and_created() -> None:
     image = MetadataImage()
     image.apply(new_topic(), 0, 1)
     delta = image.apply([RemoveTopicRecord(topic_id=ID), *new_topic(topic_id=b"u" * 16)], 2, 1)
@@ -139,7 +139,7 @@ def test_records_of_a_transaction_count_at_its_end_and_not_if_it_is_aborted() ->
     assert not image.in_transaction
 
 
-def test_records_that_cannot_follow_are_broken_invariants() -> None:
+def test_replaying_a_record_that_contradicts_the_image_raises() -> None:
     image = MetadataImage()
     image.apply(new_topic(), 0, 1)
     image.apply([ProducerIdsRecord(next_producer_id=2000)], 2, 1)
@@ -157,7 +157,7 @@ def test_records_that_cannot_follow_are_broken_invariants() -> None:
             image.copy().replay(record, 9)
 
 
-def test_a_feature_at_level_zero_is_none() -> None:
+def test_setting_a_feature_to_level_zero_removes_it() -> None:
     image = MetadataImage()
     image.apply([FeatureLevelRecord(name="group.version", feature_level=1)], 0, 1)
     image.apply([FeatureLevelRecord(name="group.version", feature_level=0)], 1, 1)
@@ -175,7 +175,9 @@ def test_a_feature_at_level_zero_is_none() -> None:
         ("metadata.version", 34, "from a later Kafka, .* supports 7 to 33"),
     ],
 )
-def test_levels_that_are_not_understood_are_refused(name: str, level: int, problem: str) -> None:
+def test_unknown_features_and_unsupported_levels_are_refused_on_replay(
+    name: str, level: int, problem: str
+) -> None:
     record = FeatureLevelRecord(name=name, feature_level=level)
     with pytest.raises(UnsupportedLevel, match=f"{name} is at level {level}, .*{problem}"):
         MetadataImage().replay(record, 0)
@@ -195,7 +197,7 @@ def kept_records() -> list[Message]:
     ]
 
 
-def test_records_of_features_that_are_not_built_survive_a_snapshot() -> None:
+def test_acl_scram_and_quota_records_survive_a_snapshot() -> None:
     image = MetadataImage()
     image.apply(kept_records(), 0, 1)
     assert list(snapshot_records(image)) == sorted(
@@ -204,7 +206,7 @@ def test_records_of_features_that_are_not_built_survive_a_snapshot() -> None:
     assert len(list(snapshot_records(image))) == len(kept_records())
 
 
-def test_kept_records_go_when_they_are_removed() -> None:
+def test_acl_scram_and_quota_entries_are_deleted_by_their_removal_records() -> None:
     image = MetadataImage()
     image.apply(kept_records(), 0, 1)
     quota = [EntityData(entity_type="user", entity_name="u")]
@@ -223,7 +225,7 @@ def test_kept_records_go_when_they_are_removed() -> None:
 
 
 @pytest.mark.parametrize("names", [("u", "c"), (None, "c"), ("u", None), (None, None)])
-def test_a_quota_is_of_its_entity_in_whatever_order_a_record_names_it(
+def test_the_order_of_a_quotas_entity_components_does_not_matter(
     names: tuple[str | None, str | None],
 ) -> None:
     user = EntityData(entity_type="user", entity_name=names[0])
@@ -238,7 +240,7 @@ def test_a_quota_is_of_its_entity_in_whatever_order_a_record_names_it(
     assert image.kept.quotas == {}
 
 
-def test_a_broker_is_fenced_and_unfenced_by_the_records_of_the_oldest_level() -> None:
+def test_legacy_fence_and_unfence_broker_records_are_applied() -> None:
     image = Cluster(brokers=2).image
     assert [image.brokers[node].fenced for node in (1, 2)] == [False, False]
     epoch = image.brokers[1].epoch
@@ -261,7 +263,7 @@ def test_a_broker_is_fenced_and_unfenced_by_the_records_of_the_oldest_level() ->
     ],
     ids=lambda record: type(record).__name__,
 )
-def test_a_delta_tells_that_something_else_changed(record: Message) -> None:
+def test_a_delta_flags_controller_acl_scram_and_quota_changes(record: Message) -> None:
     image = MetadataImage()
     image.apply(kept_records(), 0, 1)
     assert not image.apply([NoOpRecord()], 10, 1)
@@ -270,7 +272,7 @@ def test_a_delta_tells_that_something_else_changed(record: Message) -> None:
     assert delta
 
 
-def test_a_delta_names_the_brokers_that_came_and_went() -> None:
+def test_a_delta_lists_registered_changed_and_unregistered_brokers() -> None:
     image = MetadataImage()
     for offset, (record, changed) in enumerate(
         [
@@ -306,7 +308,7 @@ def test_a_snapshot_keeps_the_next_producer_id(next_id: int) -> None:
         ([3], [b"3" * 16], [b"3" * 16]),
     ],
 )
-def test_replicas_that_a_change_gives_no_directories_are_somewhere(
+def test_a_partition_change_without_directories_keeps_the_previous_directories(
     replicas: list[int] | None, directories: list[bytes] | None, expected: list[bytes]
 ) -> None:
     image = MetadataImage()
@@ -321,7 +323,7 @@ def test_replicas_that_a_change_gives_no_directories_are_somewhere(
 
 
 @pytest.mark.parametrize("name", ["t", ""])
-def test_cleared_eligible_leaders_are_a_change_of_the_partitions_that_had_some(name: str) -> None:
+def test_a_clear_elr_record_changes_only_the_partitions_that_had_an_elr(name: str) -> None:
     image = MetadataImage()
     image.apply(new_topic(partitions=3), 0, 1)
     changes = [
@@ -338,7 +340,7 @@ def test_cleared_eligible_leaders_are_a_change_of_the_partitions_that_had_some(n
         assert partitions[index].partition_epoch == before[index] + (index < 2)
 
 
-def test_a_copy_goes_its_own_way() -> None:
+def test_changing_a_copy_of_the_image_leaves_the_original_unchanged() -> None:
     cluster = Cluster(brokers=3)
     cluster.create(topic("t", 4, 3), topic("a.b"))
     twin = cluster.image.copy()
@@ -359,7 +361,7 @@ def test_a_copy_goes_its_own_way() -> None:
     assert cluster_image.collisions == {"a_b": {"a.b"}}
 
 
-def test_a_snapshot_keeps_who_may_lead_a_partition() -> None:
+def test_a_snapshot_keeps_the_elr_and_the_last_known_elr() -> None:
     cluster = Cluster(brokers=3)
     cluster.create(topic("t", 1, 3), topic("u", 1, 3))
     change = PartitionChangeRecord(

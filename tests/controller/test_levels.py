@@ -74,7 +74,9 @@ async def create(controller: Controller, name: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("level", METADATA_LEVELS)
-async def test_a_node_writes_only_what_its_metadata_version_has(level: int) -> None:
+async def test_a_node_writes_only_record_versions_that_its_metadata_version_supports(
+    level: int,
+) -> None:
     machine = Machine(levels={MV: level})
     for name in ("a", "b"):  # the second start finds a live registration, and partitions to fence
         async with machine.running() as controller:
@@ -134,7 +136,7 @@ async def test_metadata_version_rises_while_the_node_runs(level: int) -> None:
     assert partitions == [0, 2 if level >= 23 else 1 if level >= 17 else 0]
 
 
-async def test_eligible_leader_replicas_are_switched_on_and_off() -> None:
+async def test_enabling_elr_persists_the_feature_and_the_cluster_min_isr_across_a_restart() -> None:
     machine = Machine(levels={MV: 25})
     machine.settings["min_insync_replicas"] = 2
     async with machine.running() as controller:
@@ -147,7 +149,7 @@ async def test_eligible_leader_replicas_are_switched_on_and_off() -> None:
 
 
 @pytest.mark.parametrize("enabled", [False, True])
-def test_who_leaves_the_isr_stays_eligible_only_where_that_is_kept(enabled: bool) -> None:
+def test_the_last_isr_member_moves_to_the_elr_only_if_elr_is_enabled(enabled: bool) -> None:
     cluster = Cluster(levels={MV: 25, ELR: int(enabled)})
     cluster.create(topic("t"))
     cluster.heartbeat(want_shut_down=True)
@@ -158,7 +160,7 @@ def test_who_leaves_the_isr_stays_eligible_only_where_that_is_kept(enabled: bool
 
 
 @pytest.mark.parametrize("level", [7, 11, 12, 30])
-def test_an_isr_that_shrinks_starts_an_epoch_below_3_6(level: int) -> None:
+def test_an_isr_shrink_bumps_the_leader_epoch_only_below_metadata_version_3_6(level: int) -> None:
     cluster = Cluster(brokers=2, levels={MV: level})
     cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2])]))
     cluster.heartbeat(2, want_fence=True)
@@ -201,7 +203,7 @@ def test_an_isr_that_shrinks_starts_an_epoch_below_3_6(level: int) -> None:
         ),
     ],
 )
-def test_a_cluster_at_levels_that_are_not_ours_is_left_alone(
+def test_a_cluster_with_unsupported_feature_levels_is_refused_and_left_unchanged(
     release: str, levels: dict[str, int], problem: str
 ) -> None:
     machine = Machine(levels=levels, release=RELEASES[release])
@@ -226,7 +228,7 @@ def written_nothing(machine: Machine) -> bool:
     )
 
 
-async def test_a_metadata_transaction_that_nobody_ended_is_aborted() -> None:
+async def test_an_unfinished_metadata_transaction_is_aborted_on_restart() -> None:
     machine = Machine(levels={MV: 30})
     async with machine.running() as controller:
         active = controller._active

@@ -38,12 +38,12 @@ def kafka_values() -> list[tuple[int, bytes]]:
     ]
 
 
-def test_records_of_apache_kafka_are_written_byte_for_byte_alike() -> None:
+def test_metadata_records_from_apache_kafka_are_reencoded_byte_for_byte() -> None:
     for offset, value in kafka_values():
         assert encode_record(decode_record(value), METADATA_VERSION) == value, offset
 
 
-def test_the_log_of_apache_kafka_replays_to_what_it_says() -> None:
+def test_a_metadata_log_from_apache_kafka_replays_to_the_expected_image() -> None:
     image = MetadataImage()
     for offset, value in kafka_values():
         image.replay(decode_record(value), offset)
@@ -97,13 +97,13 @@ def test_record_versions_follow_the_metadata_version(
     [b"", b"\x01", b"\x02\x02\x00", b"\x01\x06\x00", b"\x01\x02\x01", b"\x80" * 9, b"\x01\x02\x00"],
     ids=["empty", "short", "frame version", "type", "version", "varint", "no body"],
 )
-def test_bytes_that_are_no_record_are_refused(value: bytes) -> None:
+def test_bytes_that_are_not_a_metadata_record_are_refused(value: bytes) -> None:
     with pytest.raises(ProtocolError):
         decode_record(value)
 
 
 @given(st.sampled_from(kafka_values()), st.data())
-def test_damaged_records_are_refused_or_read_as_others(
+def test_a_damaged_record_decodes_or_raises_a_protocol_error(
     value: tuple[int, bytes], data: st.DataObject
 ) -> None:
     damaged = bytearray(value[1])
@@ -113,7 +113,7 @@ def test_damaged_records_are_refused_or_read_as_others(
         decode_record(bytes(damaged[: data.draw(st.integers(0, len(damaged)))]))
 
 
-def test_numbers_of_a_header_may_be_longer_than_they_need_be() -> None:
+def test_overlong_varints_in_a_record_header_are_accepted() -> None:
     (_, value) = next(iter(kafka_values()))
     frame_version, key, version = value[:3]
     longer = bytes((frame_version | 0x80, 0, key | 0x80, 0x80, 0, version | 0x80, 0)) + value[3:]
@@ -121,6 +121,6 @@ def test_numbers_of_a_header_may_be_longer_than_they_need_be() -> None:
 
 
 @pytest.mark.parametrize("number", [127, 128, 200, 300, 1 << 14, (1 << 28) + 5, (1 << 32) - 1])
-def test_a_record_of_a_type_that_is_not_known_is_named(number: int) -> None:
+def test_an_unknown_record_type_raises_with_its_number(number: int) -> None:
     with pytest.raises(ProtocolError, match=f"unknown metadata record type {number}$"):
         decode_record(b"\x01" + encode_unsigned(number) + b"\x00")

@@ -41,7 +41,9 @@ def test_every_level_that_we_support_has_a_name(release: Release) -> None:
         ("4.3.0.0", None),
     ],
 )
-def test_a_level_goes_by_its_name_or_by_the_release(name: str, level: int | None) -> None:
+def test_a_metadata_version_is_found_by_its_name_or_by_a_release_number(
+    name: str, level: int | None
+) -> None:
     assert metadata_level(name, DEFAULT) == level
 
 
@@ -51,7 +53,9 @@ def test_a_release_does_not_know_the_levels_of_a_later_one() -> None:
 
 
 @pytest.mark.parametrize("release", RELEASES.values(), ids=str)
-def test_a_release_has_what_a_fresh_cluster_has_and_dynamic_quorums(release: Release) -> None:
+def test_the_newest_levels_of_a_release_are_the_fresh_cluster_levels_plus_kraft_version(
+    release: Release,
+) -> None:
     levels = levels_of(release)
     newest = levels.supported[METADATA_VERSION][1]
     assert release_levels(newest, release) == {**levels.fresh, KRAFT_VERSION: 1}
@@ -78,7 +82,7 @@ _4_1 = {
         ("4.2-IV1", {**_4_1, "share.version": 1, "streams.version": 1}),
     ],
 )
-def test_an_older_release_has_the_features_that_it_came_with(
+def test_an_older_release_enables_only_the_features_of_its_time(
     name: str, raised: dict[str, int]
 ) -> None:
     level = metadata_level(name, DEFAULT)

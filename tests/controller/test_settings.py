@@ -21,5 +21,5 @@ from tests.controller.parts import SETTINGS
         "metadata_log_max_snapshot_interval_ms",
     ],
 )
-def test_a_default_is_that_of_its_key(name: str) -> None:
+def test_controller_setting_defaults_match_the_broker_config_defaults(name: str) -> None:
     assert getattr(SETTINGS, name) == BROKER_KEYS[name.replace("_", ".")].default

@@ -6,7 +6,7 @@ from kbroker.controller.topic_names import invalid_topic_name
 
 
 @pytest.mark.parametrize("name", ["a", "A-z_0.9", "...", "x" * 249])
-def test_valid_names(name: str) -> None:
+def test_legal_topic_names_are_accepted(name: str) -> None:
     assert invalid_topic_name(name) is None
 
 
@@ -27,5 +27,5 @@ def test_valid_names(name: str) -> None:
         ),
     ],
 )
-def test_other_names_are_refused_in_kafkas_words(name: str, problem: str) -> None:
+def test_illegal_topic_names_are_refused_with_kafkas_message(name: str, problem: str) -> None:
     assert invalid_topic_name(name) == problem

@@ -59,7 +59,7 @@ def refusal(request: Message, version: int, code: ErrorCode, message: str | None
     return row.refuse(request, version, code, message)
 
 
-def test_each_module_of_handlers_has_its_row() -> None:
+def test_every_handler_module_is_in_the_api_table() -> None:
     modules = [module.name for module in iter_modules(handlers.__path__)]
     # Of the others, controllers serve the same, or pass all of them on.
     rows = [*APIS, *(api for api in CONTROLLER_APIS if api.name == "Envelope")]
@@ -76,14 +76,14 @@ def test_a_controller_serves_the_versions_of_the_release(release: Release) -> No
         assert (api.min_version, api.max_version) == release.api_versions(api.key, "CONTROLLER")
 
 
-def test_the_controller_decides_on_all_that_is_forwarded() -> None:
+def test_the_controller_handles_every_api_that_brokers_forward() -> None:
     forwarded = {api.request for api in APIS if api.handle is forward}
     assert len(forwarded) > 5
     assert forwarded <= DECISIONS.keys()
 
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.name)
-def test_every_api_can_say_an_error_at_every_version(api: Api) -> None:
+def test_every_api_can_encode_an_error_response_at_every_version(api: Api) -> None:
     for version in range(api.min_version, api.max_version + 1):
         request: Any = api.request()
         if api.name == "Produce":
@@ -144,12 +144,14 @@ REQUESTS: list[tuple[Message, int]] = [
 
 
 @pytest.mark.parametrize(("request_", "answers"), REQUESTS, ids=lambda value: type(value).__name__)
-def test_each_thing_asked_for_gets_the_code(request_: Message, answers: int) -> None:
+def test_an_error_response_sets_the_code_on_every_requested_item(
+    request_: Message, answers: int
+) -> None:
     answer = refusal(request_, request_.MAX_VERSION, CODE, None)
     assert _codes(answer) == [CODE] * answers
 
 
-def test_describe_configs_gives_only_the_text_of_the_code() -> None:
+def test_a_describe_configs_error_has_the_codes_default_message() -> None:
     request = DescribeConfigsRequest(resources=[DescribeConfigsResource(resource_type=99)])
     answer = refusal(request, 4, ErrorCode.INVALID_REQUEST, "why")
     assert isinstance(answer, DescribeConfigsResponse)

@@ -45,7 +45,9 @@ async def create(client, *names):
     return (await client.call(request, CreateTopicsResponse)).topics
 
 
-async def test_the_second_topic_is_refused_and_the_first_unharmed(autojump_clock):
+async def test_a_topic_that_differs_only_in_case_is_refused_and_the_first_is_unharmed(
+    autojump_clock,
+):
     machine = Machine()
     machine.disk = CaseInsensitiveDisk(machine.disk)
     async with machine.broker(TopicSpec("orders", 1, {})) as client:
@@ -64,7 +66,7 @@ async def test_the_second_topic_is_refused_and_the_first_unharmed(autojump_clock
         assert await values(client, "orders") == [b"first"]
 
 
-async def test_a_disk_that_respects_case_has_both(autojump_clock):
+async def test_a_case_sensitive_disk_holds_topics_that_differ_only_in_case(autojump_clock):
     async with Machine().broker() as client:
         await create(client, "orders", "Orders")
         for name in ("orders", "Orders"):
@@ -75,7 +77,7 @@ async def test_a_disk_that_respects_case_has_both(autojump_clock):
 
 @pytest.mark.parametrize("first", ["open_log", "open_future"])
 @pytest.mark.parametrize("second", ["open_log", "open_future"])
-def test_a_log_directory_refuses_what_a_controller_on_another_disk_allowed(first, second):
+def test_a_log_directory_refuses_a_partition_that_differs_only_in_case(first, second):
     disk = CaseInsensitiveDisk(SimDisk(Random(1)))
     log_dir = start(disk)
     fill(getattr(log_dir, first)("orders", 0, SMALL, now_ms=NOW_MS, topic_id=ID), 3)

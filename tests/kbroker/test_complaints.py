@@ -35,7 +35,7 @@ class Time:
         return self.now_ms
 
 
-def test_trouble_is_news_when_it_begins_and_once_more_after_a_calm() -> None:
+def test_a_lasting_problem_is_reported_once_and_again_only_after_a_quiet_period() -> None:
     now_s = 5.0
     complaints = Complaints(lambda: now_s)
     assert complaints.is_news("a")
@@ -48,7 +48,7 @@ def test_trouble_is_news_when_it_begins_and_once_more_after_a_calm() -> None:
     assert complaints.is_news("a")
 
 
-def test_no_more_is_remembered_than_the_latest() -> None:
+def test_only_a_bounded_number_of_recent_problems_is_remembered() -> None:
     complaints = Complaints(lambda: 0.0)
     assert complaints.is_news("first")
     assert all(complaints.is_news(n) for n in range(KEPT_MAX - 1))
@@ -83,7 +83,7 @@ async def failures(client: Client) -> set[ErrorCode]:
         (errno.ENOSPC, ("No space left on device", f"{DATA} is full")),
     ],
 )
-async def test_a_shortage_is_one_line_however_many_partitions_feel_it(
+async def test_a_disk_or_descriptor_shortage_is_logged_once_for_all_partitions(
     error: int, sentences: tuple[str, ...], caplog: pytest.LogCaptureFixture
 ) -> None:
     machine, time = Machine(), Time()
@@ -109,7 +109,9 @@ async def test_a_shortage_is_one_line_however_many_partitions_feel_it(
             time.now_ms += round(CALM_S * 1000)
 
 
-async def test_topics_that_find_no_room_are_one_line(caplog: pytest.LogCaptureFixture) -> None:
+async def test_partitions_that_cannot_be_opened_for_lack_of_descriptors_are_logged_once(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
     machine = Machine()
     async with machine.broker(clock=Time()) as client:
         for index in range(PARTITIONS):

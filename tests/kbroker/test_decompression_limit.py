@@ -40,7 +40,9 @@ async def produce(client, codec, size):
     return (await client.call(request, ProduceResponse, 12)).responses[0].partition_responses[0]
 
 
-async def test_a_produce_beyond_the_limit_names_it(autojump_clock, caplog):
+async def test_a_produce_over_the_decompression_limit_is_refused_with_the_config_name(
+    autojump_clock, caplog
+):
     async with broker(Machine(), 5000) as client:
         for codec in (Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD):
             assert (await produce(client, codec, 4900)).error_code == ErrorCode.NONE
@@ -53,7 +55,9 @@ async def test_a_produce_beyond_the_limit_names_it(autojump_clock, caplog):
 
 
 @pytest.mark.parametrize(("limit", "fits"), [(5000, False), (6000, True)])
-async def test_searches_and_compaction_have_the_same_limit(autojump_clock, caplog, limit, fits):
+async def test_timestamp_searches_and_compaction_obey_the_decompression_limit(
+    autojump_clock, caplog, limit, fits
+):
     machine = Machine()
     async with broker(machine, 6000) as client:
         await produce(client, Codec.ZSTD, 5000)

@@ -5,7 +5,7 @@ import resource
 from kbroker import descriptors
 
 
-def test_the_limit_rises_where_the_system_refuses_its_own_hard_limit(monkeypatch):
+def test_the_open_file_limit_is_raised_even_if_the_system_refuses_the_hard_limit(monkeypatch):
     limits = [256, resource.RLIM_INFINITY]  # the defaults of macOS
 
     def set_limits(_, wanted):

@@ -348,7 +348,7 @@ def ways(case: Case) -> list[tuple[ResourceType, str, str]]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("case", TOPIC_CASES + BROKER_CASES, ids=lambda case: case.key)
-async def test_a_dynamic_key_takes_effect(
+async def test_changing_a_dynamic_config_changes_the_brokers_behaviour(
     case: Case, autojump_clock: trio.testing.MockClock
 ) -> None:
     without = await seen(case, None, "", "")
@@ -362,7 +362,7 @@ async def test_a_dynamic_key_takes_effect(
             assert (found, resource, name) == (case.with_it, resource, name)
 
 
-def test_every_dynamic_key_with_an_effect_is_tried() -> None:
+def test_every_effective_dynamic_config_has_a_test_case() -> None:
     tried = {key for case in TOPIC_CASES + BROKER_CASES for _, _, key in ways(case)}
     dynamic = {
         name
@@ -377,11 +377,11 @@ def test_every_dynamic_key_with_an_effect_is_tried() -> None:
     assert tried == dynamic - of_groups - NOT_HERE - AT_A_TIME - REFUSED
 
 
-def test_only_keys_of_served_group_types_are_said_to_have_an_effect() -> None:
+def test_only_configs_of_supported_group_types_are_marked_as_effective() -> None:
     prefixes = {key.name.partition(".")[0] for key in GROUP_KEYS.values() if key.has_effect}
     assert prefixes == {row.name for row in GROUP_TYPES} | {"errors"}  # the dead letter queue
 
 
-def test_the_keys_of_client_metrics_are_said_to_have_an_effect() -> None:
+def test_all_client_metrics_configs_are_marked_as_effective() -> None:
     effective = {name for name, key in CLIENT_METRICS_KEYS.items() if key.has_effect}
     assert effective == {"interval.ms", "match", "metrics"}  # test_telemetry.py tries each

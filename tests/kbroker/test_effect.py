@@ -561,14 +561,16 @@ async def seen(case: Case, *, is_set: bool) -> object:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.key)
-async def test_a_key_takes_effect(case: Case, autojump_clock: trio.testing.MockClock) -> None:
+async def test_setting_a_broker_config_changes_the_brokers_behaviour(
+    case: Case, autojump_clock: trio.testing.MockClock
+) -> None:
     without = await seen(case, is_set=False)
     assert without == case.without
     assert await seen(case, is_set=True) == case.with_it
 
 
 @pytest.mark.parametrize("key", REFUSED)
-async def test_a_key_that_cannot_be_is_refused(key: str) -> None:
+async def test_an_unsupported_config_value_stops_the_broker_from_starting(key: str) -> None:
     with pytest.raises((ConfigError, StartupError)):
         async with Machine().broker(settings={**FREE_PORT, key: REFUSED[key]}):
             pass
@@ -576,7 +578,7 @@ async def test_a_key_that_cannot_be_is_refused(key: str) -> None:
         pass
 
 
-def test_every_key_with_a_sentence_is_tried() -> None:
+def test_every_broker_config_documented_as_effective_has_a_test_case() -> None:
     of_topics = {synonym.name for key in TOPIC_KEYS.values() for synonym in key.synonyms}
     documented = {
         name for name, key in BROKER_KEYS.items() if key.has_effect and name not in of_topics
@@ -610,7 +612,7 @@ class WatchedConfig(BrokerConfig):
         return super().resolve(key)
 
 
-async def test_nothing_reads_a_key_that_is_said_to_have_no_effect(
+async def test_the_broker_reads_no_config_that_is_documented_as_having_no_effect(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     machine = Machine()

@@ -27,7 +27,7 @@ from kbroker.wire.errors import ErrorCode, RequestError
         (storage.InvalidRecord("no key"), ErrorCode.INVALID_RECORD, "no key"),
     ],
 )
-def test_what_is_meant_for_a_client_has_its_code_and_is_not_logged(
+def test_an_expected_error_keeps_its_error_code_and_is_not_logged(
     error: Exception, code: ErrorCode, message: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     refused = refusal(error, "a part")
@@ -40,7 +40,7 @@ def test_what_is_meant_for_a_client_has_its_code_and_is_not_logged(
     [KeyError("inside"), MemoryError(), storage.LogDirLocked("/data"), OSError(5, "inside")],
     ids=repr,
 )
-def test_what_is_not_is_logged_and_says_nothing(
+def test_an_unexpected_error_is_logged_and_returned_as_unknown_server_error(
     error: Exception, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.ERROR)
@@ -53,7 +53,7 @@ def test_what_is_not_is_logged_and_says_nothing(
     assert record.exc_info[1] is error
 
 
-def test_a_broken_invariant_is_raised_again() -> None:
+def test_an_assertion_error_is_reraised_instead_of_becoming_a_response() -> None:
     error = AssertionError("broken")
     with pytest.raises(AssertionError) as raised:
         refusal(error, "a part")

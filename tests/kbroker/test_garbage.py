@@ -50,7 +50,9 @@ def alive() -> Counter[type]:
 
 
 @pytest.mark.usefixtures("_no_collector")
-async def test_a_deleted_topic_leaves_nothing(autojump_clock: trio.testing.MockClock) -> None:
+async def test_a_deleted_topics_objects_are_freed_without_the_garbage_collector(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
     machine = Machine()
     async with machine.broker(TopicSpec("t", PARTITIONS)):
         pass
@@ -73,7 +75,7 @@ async def test_a_deleted_topic_leaves_nothing(autojump_clock: trio.testing.MockC
 
 
 @pytest.mark.usefixtures("_no_collector")
-async def test_a_connection_that_has_gone_leaves_nothing(
+async def test_a_closed_connection_is_freed_without_the_garbage_collector(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     # Earlier tests may have left connections. Holding them keeps their number constant.

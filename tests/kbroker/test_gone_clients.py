@@ -148,7 +148,9 @@ def long_poll(max_wait_ms: int) -> FetchRequest:
     )
 
 
-async def test_a_long_poll_ends_with_its_time(autojump_clock: object, office: Office) -> None:
+async def test_the_fetch_of_a_disconnected_client_is_released_at_max_wait(
+    autojump_clock: object, office: Office
+) -> None:
     before = held()
     await poll_and_hang_up(office, 5000)
     await trio.sleep(4.9)
@@ -157,7 +159,7 @@ async def test_a_long_poll_ends_with_its_time(autojump_clock: object, office: Of
     assert held() == before
 
 
-async def test_a_long_poll_ends_with_the_next_record(
+async def test_the_fetch_of_a_disconnected_client_is_released_by_the_next_record(
     autojump_clock: object, office: Office
 ) -> None:
     before = held()
@@ -176,7 +178,7 @@ async def poll_and_hang_up(office: Office, max_wait_ms: int) -> None:
         visitor.stream.hang_up()
 
 
-async def test_a_member_gone_between_its_joins_holds_up_a_rebalance_for_its_session(
+async def test_a_pending_member_that_disconnects_delays_a_rebalance_until_its_session_ends(
     autojump_clock: object, office: Office
 ) -> None:
     member_id = await office.alone()
@@ -192,7 +194,7 @@ async def test_a_member_gone_between_its_joins_holds_up_a_rebalance_for_its_sess
     assert held() == before
 
 
-async def test_a_member_gone_while_its_join_waits_is_out_after_its_session(
+async def test_a_member_that_disconnects_during_join_group_is_removed_after_its_session(
     autojump_clock: object, office: Office
 ) -> None:
     """It counts as joined, so that it holds up nobody before."""
@@ -208,7 +210,7 @@ async def test_a_member_gone_while_its_join_waits_is_out_after_its_session(
     assert held() == before
 
 
-async def test_a_member_that_left_behind_its_join_is_out_when_the_join_is_answered(
+async def test_a_leave_group_queued_behind_a_join_removes_the_member_once_the_join_completes(
     autojump_clock: object, office: Office
 ) -> None:
     """librdkafka gives up its LeaveGroup after 5 s, and closes the connection."""
@@ -225,7 +227,7 @@ async def test_a_member_that_left_behind_its_join_is_out_when_the_join_is_answer
     assert held() == before
 
 
-async def test_a_member_gone_while_its_sync_waits_is_out_after_its_session(
+async def test_a_member_that_disconnects_during_sync_group_is_removed_after_its_session(
     autojump_clock: object, office: Office
 ) -> None:
     member_id = await office.alone()

@@ -113,7 +113,9 @@ async def fill(machine: Machine, groups: Sequence[str], *, large: str | None = N
 
 
 @pytest.mark.slow
-async def test_little_is_there_when_clients_come(ticking: TickingClock) -> None:
+async def test_small_groups_are_loaded_before_the_first_client_request(
+    ticking: TickingClock,
+) -> None:
     machine = Machine()
     await fill(machine, SMALL_GROUPS)
     for _ in range(2):
@@ -125,7 +127,9 @@ async def test_little_is_there_when_clients_come(ticking: TickingClock) -> None:
 
 
 @pytest.mark.slow
-async def test_much_is_loaded_while_clients_are_served(ticking: TickingClock) -> None:
+async def test_a_large_offsets_partition_loads_while_other_groups_are_served(
+    ticking: TickingClock,
+) -> None:
     machine = Machine()
     await fill(machine, SMALL_GROUPS, large="large")
     async with machine.broker(TOPIC, settings=SETTINGS) as client:
@@ -146,7 +150,7 @@ async def test_much_is_loaded_while_clients_are_served(ticking: TickingClock) ->
         assert [await committed(client, group) for group in waited] == [4] * len(waited)
 
 
-async def test_a_stop_while_it_loads_loses_nothing(
+async def test_stopping_the_broker_while_groups_load_loses_no_offsets(
     ticking: TickingClock, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO, "kbroker.groups")
@@ -165,7 +169,7 @@ async def test_a_stop_while_it_loads_loses_nothing(
 
 
 @pytest.mark.slow
-async def test_the_commands_wait_for_groups_that_load(ticking: TickingClock) -> None:
+async def test_cli_commands_wait_for_groups_that_are_still_loading(ticking: TickingClock) -> None:
     machine = Machine()
     await fill(machine, [], large="large")
 

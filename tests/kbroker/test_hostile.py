@@ -163,7 +163,7 @@ def _error_codes(value: object) -> Iterator[int]:
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-async def test_any_request_is_answered_or_closes_its_connection(
+async def test_any_request_gets_a_response_or_closes_its_connection(
     seed: int, clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.ERROR)
@@ -224,7 +224,7 @@ async def _send(stream: MemoryStream, packet: bytes) -> None:
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-async def test_damaged_requests_harm_nobody_else(
+async def test_damaged_requests_cause_no_logged_server_errors(
     seed: int, clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.ERROR)

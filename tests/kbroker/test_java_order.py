@@ -19,7 +19,7 @@ from kbroker.java_order import hash_map_order, string_hash
         ("\U0001f600", 1772899),
     ],
 )
-def test_strings_hash_as_in_java(text: str, expected: int) -> None:
+def test_string_hashes_match_javas_hash_code(text: str, expected: int) -> None:
     assert string_hash(text) == expected
 
 
@@ -39,5 +39,5 @@ def test_strings_hash_as_in_java(text: str, expected: int) -> None:
         ),
     ],
 )
-def test_keys_come_in_the_order_of_a_hash_map(inserted: list[str], iterated: list[str]) -> None:
+def test_keys_are_ordered_like_a_java_hash_map(inserted: list[str], iterated: list[str]) -> None:
     assert hash_map_order(inserted, string_hash) == iterated

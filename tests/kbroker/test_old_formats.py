@@ -91,7 +91,7 @@ def stamp_type(record: OldRecord) -> str:
 
 
 @pytest.mark.parametrize("stop", STOPS)
-def test_every_record_is_consumed(
+def test_every_record_in_an_old_format_log_can_be_consumed(
     tmp_path: Path, capfd: pytest.CaptureFixture[str], stop: str
 ) -> None:
     data = old_directory(tmp_path, stop)
@@ -111,7 +111,7 @@ def test_every_record_is_consumed(
 
 
 @pytest.mark.parametrize("is_within", [False, True], ids=["of a batch", "within one"])
-def test_what_is_corrupt_is_not_consumed(
+def test_consuming_a_corrupt_old_format_batch_fails_with_a_crc_error(
     tmp_path: Path, capfd: pytest.CaptureFixture[str], is_within: bool
 ) -> None:
     data = old_directory(tmp_path, "clean")
@@ -129,7 +129,9 @@ def test_what_is_corrupt_is_not_consumed(
     assert "stored crc" in capfd.readouterr().err
 
 
-def test_every_batch_is_dumped_and_right(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_dump_prints_and_verifies_every_old_format_batch(
+    tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
     data = old_directory(tmp_path, "clean")
     with broker(settings={**SETTINGS, "log.dirs": str(data)}) as kafka:
         rows(
@@ -165,7 +167,7 @@ def test_every_batch_is_dumped_and_right(tmp_path: Path, capfd: pytest.CaptureFi
     assert "append-time" not in out
 
 
-def test_what_was_set_aside_is_dumped_where_it_is_named(
+def test_dump_reads_a_quarantined_segment_only_when_it_is_named_explicitly(
     tmp_path: Path, capfd: pytest.CaptureFixture[str]
 ) -> None:
     whole, cut = (
@@ -181,7 +183,7 @@ def test_what_was_set_aside_is_dumped_where_it_is_named(
 
 
 @pytest.mark.parametrize("at", [12, 16, 30])
-def test_verify_finds_what_is_wrong(
+def test_dump_verify_reports_a_damaged_old_format_batch(
     tmp_path: Path, capfd: pytest.CaptureFixture[str], at: int
 ) -> None:
     content = bytearray(SEGMENTS[1].content)
@@ -192,7 +194,9 @@ def test_verify_finds_what_is_wrong(
     assert "at position 0" in capfd.readouterr().out
 
 
-def test_offsets_are_found_by_time(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_the_max_timestamp_offset_is_found_in_an_old_format_log(
+    tmp_path: Path, capfd: pytest.CaptureFixture[str]
+) -> None:
     data = old_directory(tmp_path, "clean")
     with broker(settings={**SETTINGS, "log.dirs": str(data)}) as kafka:
         at = ("--bootstrap", kafka.bootstrap, "--json")
@@ -201,7 +205,7 @@ def test_offsets_are_found_by_time(tmp_path: Path, capfd: pytest.CaptureFixture[
 
 
 @pytest.mark.parametrize("magic", [0, 1])
-async def test_groups_are_loaded_from_old_formats(magic: int) -> None:
+async def test_committed_offsets_are_loaded_from_old_format_batches(magic: int) -> None:
     """Of __consumer_offsets as a broker of those days has written it."""
     machine = Machine()
     partition = OffsetCommitRequestPartition(
@@ -240,7 +244,7 @@ async def test_groups_are_loaded_from_old_formats(magic: int) -> None:
 
 
 @pytest.mark.parametrize("start", [0, 22, 37, 59])
-async def test_old_formats_move_to_another_log_directory(start: int) -> None:
+async def test_old_format_batches_survive_a_move_to_another_log_directory(start: int) -> None:
     """Also where the log starts within a batch."""
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1, {"retention.ms": "-1"})):
@@ -300,7 +304,7 @@ def padded(batch: bytes, padding: bytes) -> bytes:
 @pytest.mark.parametrize(
     "padding", [b"\0", bytes(64), b"garbage of no kind at all"], ids=["zero", "zeros", "garbage"]
 )
-async def test_gzip_with_something_behind_it_is_stored_and_read(
+async def test_a_gzip_batch_with_trailing_bytes_is_stored_and_readable(
     configs: dict[str, str], is_rewritten: bool, padding: bytes
 ) -> None:
     machine = Machine()

@@ -78,7 +78,7 @@ def has_lists(request: type[Struct]) -> bool:
     return any(each.is_array for each in fields_of(request))
 
 
-def test_every_api_with_parts_is_in_the_table() -> None:
+def test_every_api_with_per_item_results_has_a_failure_isolation_case() -> None:
     with_parts = {api.name for api in APIS if has_lists(api.request)}
     assert len(with_parts) > 30
     assert {case.api for case in CASES} | set(WHOLE) == with_parts
@@ -152,7 +152,7 @@ async def refuses_all_and_does_nothing(world: World, case: Case, asked: Asked) -
 
 @pytest.mark.slow
 @pytest.mark.parametrize("case", CASES, ids=str)
-async def test_an_unexpected_failure_costs_one_part(
+async def test_an_unexpected_exception_fails_only_one_item_of_a_request(
     case: Case, clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.ERROR)
@@ -205,7 +205,7 @@ def with_length(length: bytes) -> bytes:
 @pytest.mark.parametrize(
     "configs", [{}, {"cleanup.policy": "compact"}, {"compression.type": "gzip"}], ids=str
 )
-async def test_a_hostile_batch_costs_its_partition_alone(
+async def test_a_malformed_batch_fails_only_its_own_partition(
     length: bytes,
     configs: dict[str, str],
     clock: trio.testing.MockClock,
@@ -240,7 +240,7 @@ async def test_a_hostile_batch_costs_its_partition_alone(
     assert not caplog.records
 
 
-async def test_loggers_that_are_set_are_answered_though_the_controller_cannot_write(
+async def test_a_logger_change_succeeds_although_the_controller_cannot_write_a_topic_config(
     clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     machine = Machine()
@@ -272,7 +272,7 @@ async def test_loggers_that_are_set_are_answered_though_the_controller_cannot_wr
     assert found[ResourceType.TOPIC] == ErrorCode.KAFKA_STORAGE_ERROR
 
 
-async def test_topics_that_are_there_are_told_though_others_cannot_be_created(
+async def test_metadata_returns_existing_topics_although_auto_creation_fails(
     clock: trio.testing.MockClock,
 ) -> None:
     machine = Machine()
@@ -290,7 +290,7 @@ async def test_topics_that_are_there_are_told_though_others_cannot_be_created(
 
 
 @pytest.mark.parametrize("waits", [False, True])
-async def test_unknown_topics_are_told_though_the_group_fails(
+async def test_offset_commit_reports_unknown_topics_although_the_commit_itself_fails(
     clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch, waits: bool
 ) -> None:
     """Both while the commit is decided and while it waits for a flush."""
@@ -324,7 +324,7 @@ async def test_unknown_topics_are_told_though_the_group_fails(
     [(group_offsets_request, 9), (describe_groups_request, 6), (delete_groups_request, 2)],
     ids=["OffsetFetch", "DescribeGroups", "DeleteGroups"],
 )
-async def test_a_wait_that_fails_costs_the_groups_that_wait(
+async def test_a_failed_wait_for_a_commit_fails_only_the_affected_group(
     clock: trio.testing.MockClock,
     monkeypatch: pytest.MonkeyPatch,
     request_of: tuple[Callable[[Parts], Message], int],
@@ -354,7 +354,7 @@ async def test_a_wait_that_fails_costs_the_groups_that_wait(
     assert codes(response, parts) == {**expected, parts.bad: UNKNOWN}
 
 
-async def test_members_have_left_though_the_rebalance_fails(
+async def test_leave_group_succeeds_although_the_following_rebalance_raises(
     clock: trio.testing.MockClock,
     monkeypatch: pytest.MonkeyPatch,
     caplog: pytest.LogCaptureFixture,
@@ -372,7 +372,7 @@ async def test_members_have_left_though_the_rebalance_fails(
     assert "Planted" in caplog.text
 
 
-async def test_what_is_half_described_is_not_told(
+async def test_a_resource_that_fails_halfway_through_describe_configs_returns_no_configs(
     clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     described: list[str] = []
@@ -399,7 +399,7 @@ async def test_what_is_half_described_is_not_told(
     assert [size > 0 for size in sizes] == [True, False, True]
 
 
-async def test_a_broken_invariant_in_one_part_stops_the_broker(
+async def test_an_assertion_error_in_one_request_item_stops_the_broker(
     clock: trio.testing.MockClock,
 ) -> None:
     broken = AssertionError("broken on purpose")

@@ -297,7 +297,7 @@ BEFORE_THE_LOG = f"{METADATA}/{0:020}-{0:010}.checkpoint"
         ),
     ],
 )
-async def test_what_is_wrong_with_a_directory_that_was_used(
+async def test_a_damaged_log_directory_stops_startup_with_a_clear_message(
     used: Path, damage: Callable[[Path], object], sentence: str
 ) -> None:
     damage(used)
@@ -353,14 +353,16 @@ def half_formatted(data: Path) -> None:
         ),
     ],
 )
-async def test_what_is_wrong_with_a_new_directory(
+async def test_an_unusable_new_log_directory_stops_startup_with_a_clear_message(
     tmp_path: Path, make: Callable[[Path], object], sentence: str
 ) -> None:
     make(tmp_path / "data")
     await assert_refused(tmp_path / "data", sentence)
 
 
-async def test_what_is_wrong_on_the_way_to_a_directory(tmp_path: Path) -> None:
+async def test_an_unusable_parent_of_the_log_directory_stops_startup_with_a_clear_message(
+    tmp_path: Path,
+) -> None:
     (tmp_path / "file").write_text("x")
     (tmp_path / "link").symlink_to("gone")
     for name, sentence in (
@@ -429,7 +431,7 @@ def a_link_to_the_first(second: Path) -> None:
         ),
     ],
 )
-async def test_two_directories_that_do_not_go_together(
+async def test_inconsistent_log_directories_stop_startup_with_a_clear_message(
     used: Path, change: Callable[[Path], object], settings: dict[str, str], sentence: str
 ) -> None:
     second = used.parent / "second"
@@ -441,7 +443,7 @@ async def test_two_directories_that_do_not_go_together(
     await assert_refused(used, sentence.replace("{cluster}", cluster), **paths)
 
 
-async def test_a_directory_of_zookeepers_days_is_not_emptied_of_its_partitions(
+async def test_a_zookeeper_log_directory_is_refused_and_keeps_its_partitions(
     tmp_path: Path,
 ) -> None:
     data = tmp_path / "data"
@@ -455,13 +457,15 @@ async def test_a_directory_of_zookeepers_days_is_not_emptied_of_its_partitions(
     )
 
 
-async def test_a_link_to_the_metadata_logs_directory_is_that_directory(used: Path) -> None:
+async def test_a_symlink_to_the_log_directory_is_accepted_as_the_metadata_log_directory(
+    used: Path,
+) -> None:
     (used.parent / "link").symlink_to("data")
     await start(used, **{"log.dirs": str(used), "metadata.log.dir": f"{used.parent}/link"})
     await start(used)
 
 
-async def test_a_directory_in_use_is_said_to_be(tmp_path: Path) -> None:
+async def test_a_log_directory_in_use_by_another_broker_is_refused(tmp_path: Path) -> None:
     config = BrokerConfig({"listeners": LISTENER})
     async with Broker(BrokerSettings(config=config, data_dir=str(tmp_path))):
         with pytest.raises(StartupError) as refused:
@@ -484,7 +488,7 @@ async def test_a_directory_in_use_is_said_to_be(tmp_path: Path) -> None:
         ("list_dir", errno.EIO, f"/{METADATA}"),
     ],
 )
-async def test_what_the_system_refuses_is_said_in_its_words(
+async def test_an_os_error_at_startup_is_reported_with_its_path_and_reason(
     operation: str, error: int, path: str
 ) -> None:
     machine = Machine()
@@ -501,7 +505,7 @@ async def test_what_the_system_refuses_is_said_in_its_words(
         pass
 
 
-async def test_a_disk_without_room_for_a_new_directory_is_one_sentence() -> None:
+async def test_a_full_disk_while_formatting_gives_a_short_startup_error() -> None:
     machine = Machine()
     machine.disk.capacity = 100
     with pytest.raises(StartupError, match=rf"^{DATA}/.*: No space left on device\.$"):
@@ -513,7 +517,7 @@ async def test_a_disk_without_room_for_a_new_directory_is_one_sentence() -> None
 
 
 @pytest.mark.slow
-async def test_a_disk_that_fills_up_at_any_point_of_a_start_is_one_sentence() -> None:
+async def test_a_disk_that_fills_up_during_startup_gives_a_startup_error() -> None:
     settings = {"initial.broker.registration.timeout.ms": "1"}
     said = []
     for room in range(0, 800, 50):

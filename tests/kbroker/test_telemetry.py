@@ -99,7 +99,7 @@ def rig() -> TelemetryClient:
     return TelemetryClient()
 
 
-async def test_without_subscriptions_nothing_is_asked_for(rig: TelemetryClient) -> None:
+async def test_without_subscriptions_no_metrics_are_requested(rig: TelemetryClient) -> None:
     # The id is Apache Kafka's for this client.
     assert rig.get() == (int.from_bytes(bytes.fromhex("d4c75bde"), signed=True), 300_000, [])
 
@@ -110,7 +110,7 @@ async def test_a_client_without_an_id_is_given_one(rig: TelemetryClient) -> None
     assert len({first, second, ZERO_UUID}) == 3
 
 
-async def test_a_client_is_heard_once_an_interval(
+async def test_requests_within_one_push_interval_are_throttled(
     rig: TelemetryClient, mock_clock: MockClock
 ) -> None:
     subscription, _, _ = rig.get()
@@ -137,7 +137,7 @@ async def test_a_client_is_heard_once_an_interval(
         ({"instance_id": bytes(15) + b"\1"}, ErrorCode.INVALID_REQUEST, False),
     ],
 )
-async def test_a_push_is_checked(
+async def test_an_invalid_push_is_refused_with_the_matching_error_code(
     rig: TelemetryClient, options: dict[str, int], code: ErrorCode, forgiven: bool
 ) -> None:
     subscription, _, _ = rig.get()
@@ -148,7 +148,9 @@ async def test_a_push_is_checked(
         assert rig.refused() == ErrorCode.THROTTLING_QUOTA_EXCEEDED
 
 
-async def test_the_last_push_may_come_early_and_is_the_last(rig: TelemetryClient) -> None:
+async def test_a_terminating_push_is_accepted_early_and_later_pushes_are_refused(
+    rig: TelemetryClient,
+) -> None:
     subscription, _, _ = rig.get()
     assert rig.push(subscription) == ErrorCode.NONE
     assert rig.push(subscription, terminating=True) == ErrorCode.NONE
@@ -156,14 +158,14 @@ async def test_the_last_push_may_come_early_and_is_the_last(rig: TelemetryClient
     assert rig.push(subscription) == ErrorCode.INVALID_REQUEST
 
 
-async def test_a_client_that_went_away_is_forgotten(rig: TelemetryClient) -> None:
+async def test_a_client_instance_is_removed_when_it_disconnects(rig: TelemetryClient) -> None:
     rig.get()
     rig.disconnect()
     rig.connect()
     rig.get()
 
 
-async def test_a_client_that_says_nothing_is_forgotten_after_three_intervals(
+async def test_an_idle_client_instance_is_removed_after_three_push_intervals(
     rig: TelemetryClient, mock_clock: MockClock
 ) -> None:
     subscription, _, _ = rig.get()
@@ -174,7 +176,9 @@ async def test_a_client_that_says_nothing_is_forgotten_after_three_intervals(
     assert rig.push(subscription) == ErrorCode.NONE
 
 
-async def test_subscriptions_that_match_are_taken_together(rig: TelemetryClient) -> None:
+async def test_matching_subscriptions_are_merged_with_the_shortest_interval(
+    rig: TelemetryClient,
+) -> None:
     rig.configure("a", {"metrics": "one.,two.", "interval.ms": "1000"})
     rig.configure("b", {"metrics": "two.,three.", "interval.ms": "500", "match": "client_id=c.*"})
     rig.configure("c", {"metrics": "other.", "interval.ms": "100", "match": "client_id=x"})
@@ -200,14 +204,14 @@ async def test_subscriptions_that_match_are_taken_together(rig: TelemetryClient)
         ("client_source_address=10\\.0\\.0\\.1,client_source_port=50000", True),
     ],
 )
-async def test_a_subscription_names_its_clients(
+async def test_a_subscription_applies_only_to_clients_that_match_its_pattern(
     rig: TelemetryClient, match: str, matches: bool
 ) -> None:
     rig.configure("a", {"metrics": "m", "match": match})
     assert rig.get()[2] == (["m"] if matches else [])
 
 
-async def test_a_subscription_that_makes_no_sense_is_left_out(
+async def test_an_invalid_subscription_is_logged_and_ignored(
     rig: TelemetryClient, caplog: pytest.LogCaptureFixture
 ) -> None:
     """Apache Kafka may have left what this broker would not have taken."""
@@ -217,13 +221,15 @@ async def test_a_subscription_that_makes_no_sense_is_left_out(
     assert "ignoring the client metrics subscription a" in caplog.text
 
 
-async def test_all_metrics_stand_for_all_others(rig: TelemetryClient) -> None:
+async def test_a_wildcard_subscription_replaces_all_other_metric_prefixes(
+    rig: TelemetryClient,
+) -> None:
     rig.configure("a", {"metrics": "one,two"})
     rig.configure("b", {"metrics": "*"})
     assert rig.get()[2] == ["*"]
 
 
-async def test_metrics_stand_in_the_order_of_java(rig: TelemetryClient) -> None:
+async def test_requested_metrics_are_ordered_like_a_java_hash_set(rig: TelemetryClient) -> None:
     """As java.util.HashSet lists them, so that a subscription has the same id everywhere."""
     rig.configure("a", {"metrics": "a,b,org.apache.kafka.producer.,org.apache.kafka.consumer.,c"})
     assert rig.get()[2] == [
@@ -235,7 +241,9 @@ async def test_metrics_stand_in_the_order_of_java(rig: TelemetryClient) -> None:
     ]
 
 
-async def test_a_change_of_subscriptions_makes_a_new_one_of_each(rig: TelemetryClient) -> None:
+async def test_changing_a_subscription_invalidates_the_old_subscription_id(
+    rig: TelemetryClient,
+) -> None:
     first, _, _ = rig.get()
     rig.configure("a", {"metrics": "m"})
     second, _, metrics = rig.get()  # at once
@@ -246,7 +254,7 @@ async def test_a_change_of_subscriptions_makes_a_new_one_of_each(rig: TelemetryC
     assert rig.get()[0] == first
 
 
-async def test_no_more_clients_are_remembered_than_there_is_room_for(rig: TelemetryClient) -> None:
+async def test_the_oldest_client_instance_is_evicted_at_the_limit(rig: TelemetryClient) -> None:
     rig.get()
     for number in range(INSTANCES_MAX):
         rig.get(b"%016d" % number)
@@ -277,7 +285,7 @@ async def ask(client: Client) -> int:
         (Codec.LZ4, b"", ErrorCode.NONE),
     ],
 )
-async def test_what_is_pushed_must_decompress(
+async def test_pushed_metrics_that_cannot_be_decompressed_are_refused(
     codec: Codec, metrics: bytes, code: ErrorCode
 ) -> None:
     async with Machine().broker(settings={"telemetry.max.bytes": "1000000"}) as client:
@@ -295,7 +303,7 @@ async def test_what_is_pushed_must_decompress(
 
 
 @pytest.mark.parametrize(("release", "limit"), [("4.4", 5000), ("4.3", 8000)])
-async def test_decompressed_metrics_are_bounded(autojump_clock, release, limit):
+async def test_metrics_over_the_decompressed_size_limit_are_refused(autojump_clock, release, limit):
     settings = {
         "kbroker.release": release,
         "telemetry.max.bytes": "5000",
@@ -317,7 +325,7 @@ async def test_decompressed_metrics_are_bounded(autojump_clock, release, limit):
                 assert response.error_code == code, (codec, size)
 
 
-async def test_a_client_that_connects_again_is_a_new_one() -> None:
+async def test_a_client_that_reconnects_can_request_its_subscription_again_immediately() -> None:
     machine = Machine()
     async with machine.broker() as client:
         response = await client.call(MetadataRequest(topics=[]), MetadataResponse)

@@ -40,7 +40,7 @@ def test_every_command(capsys):
 
 
 @pytest.mark.slow
-def test_only_the_test_with_the_fixture_fails_and_with_one_sentence(tmp_path):
+def test_on_windows_only_tests_that_use_the_broker_fixture_fail_with_a_short_message(tmp_path):
     (tmp_path / "test_user.py").write_text(USERS_TESTS)
     done = subprocess.run(
         [sys.executable, "-m", "pytest", "-p", "kbroker.pytest_plugin"],

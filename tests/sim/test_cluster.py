@@ -74,7 +74,7 @@ def test_another_seed_gives_another_run() -> None:
 
 
 @pytest.mark.parametrize("end", ["kill", "stop", "power loss"])
-def test_what_was_acknowledged_is_there_after_a_restart(end: str) -> None:
+def test_acknowledged_records_survive_a_kill_a_stop_and_a_power_loss(end: str) -> None:
     async def story(cluster: SimCluster) -> None:
         node = cluster.node(1)
         await cluster.ready()
@@ -98,7 +98,7 @@ def test_what_was_acknowledged_is_there_after_a_restart(end: str) -> None:
     run(story)
 
 
-def test_what_is_not_synced_may_be_lost_with_the_power_and_is_there_after_a_kill() -> None:
+def test_unsynced_records_survive_a_kill_but_may_be_lost_in_a_power_loss() -> None:
     left = []
 
     async def story(cluster: SimCluster, has_power: bool) -> None:
@@ -123,7 +123,7 @@ def test_what_is_not_synced_may_be_lost_with_the_power_and_is_there_after_a_kill
     assert left == [20]
 
 
-def test_a_paused_node_takes_no_turn_and_answers_when_it_goes_on() -> None:
+def test_a_paused_node_does_no_work_and_responds_after_it_resumes() -> None:
     async def story(cluster: SimCluster) -> None:
         node = cluster.node(2)
         await cluster.ready()
@@ -145,7 +145,7 @@ def test_a_paused_node_takes_no_turn_and_answers_when_it_goes_on() -> None:
     run(story, nodes=2)
 
 
-def test_a_paused_node_fills_the_buffers_of_who_writes_to_it() -> None:
+def test_sending_to_a_paused_node_blocks_once_the_buffers_are_full() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         cluster.node(1).pause()
@@ -158,7 +158,7 @@ def test_a_paused_node_fills_the_buffers_of_who_writes_to_it() -> None:
 
 
 @pytest.mark.parametrize("is_one_way", [True, False])
-def test_a_cut_holds_up_what_crosses_it_until_it_is_healed(is_one_way: bool) -> None:
+def test_a_network_partition_delays_traffic_until_it_is_healed(is_one_way: bool) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         async with cluster.client(1) as client, trio.open_nursery() as nursery:
@@ -193,7 +193,7 @@ def test_a_lost_connection_is_noticed_at_both_ends() -> None:
     run(story)
 
 
-def test_nodes_have_clocks_of_their_own() -> None:
+def test_clock_skew_on_one_node_shifts_only_its_timestamps() -> None:
     async def story(cluster: SimCluster) -> None:
         cluster.node(2).clock.skew_ms = 600_000
         await cluster.ready()
@@ -209,7 +209,7 @@ def test_nodes_have_clocks_of_their_own() -> None:
     run(story, nodes=2)
 
 
-def test_what_a_node_raises_is_its_outcome() -> None:
+def test_an_exception_that_stops_a_node_is_kept_as_its_outcome() -> None:
     async def story(cluster: SimCluster) -> None:
         node = cluster.node(1)
         await cluster.ready()
@@ -223,7 +223,7 @@ def test_what_a_node_raises_is_its_outcome() -> None:
     run(story)
 
 
-def test_a_story_that_does_not_end_is_ended() -> None:
+def test_a_simulation_that_never_finishes_times_out() -> None:
     async def story(cluster: SimCluster) -> None:
         await trio.sleep_forever()
 
@@ -231,7 +231,7 @@ def test_a_story_that_does_not_end_is_ended() -> None:
         simulate(story, limit_s=100)
 
 
-def test_a_process_that_never_sleeps_meets_the_limit_too() -> None:
+def test_a_simulation_that_never_sleeps_also_times_out() -> None:
     async def story(_cluster: SimCluster) -> None:
         while True:
             await trio.lowlevel.checkpoint()

@@ -99,36 +99,36 @@ KEPT = {
 
 @pytest.mark.full
 @pytest.mark.parametrize("storm", KEPT.values(), ids=KEPT.keys())
-def test_what_failed_once_does_not_fail_again(storm: RecordStorm) -> None:
+def test_simulations_that_once_found_a_bug_now_pass(storm: RecordStorm) -> None:
     assert failure(storm) is None
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [3001, 3002])
-def test_storms_over_three_nodes(seed: int) -> None:
+def test_three_node_fault_simulations_violate_no_invariant(seed: int) -> None:
     assert failure(RecordStorm(seed, nodes=3)) is None
 
 
 @pytest.mark.slow
-def test_a_storm_with_faults_aimed_at_pending_writes() -> None:
+def test_faults_aimed_at_pending_writes_violate_no_invariant() -> None:
     assert failure(AimedStorm(34)) is None
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3])
-def test_storms_of_a_consumer_group(seed):
+def test_consumer_group_fault_simulations_violate_no_invariant(seed):
     assert failure(ConsumerStorm(seed)) is None
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
-def test_storms_of_a_share_group(seed):
+def test_share_group_fault_simulations_violate_no_invariant(seed):
     assert failure(ShareStorm(seed)) is None
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 3])
-def test_storms_of_a_streams_group(seed):
+def test_streams_group_fault_simulations_violate_no_invariant(seed):
     assert failure(StreamsStorm(seed)) is None
 
 
@@ -146,13 +146,15 @@ if "KBROKER_STORM_S" in os.environ:
 
 @pytest.mark.parametrize("seed", [1, 2, 3])
 @pytest.mark.parametrize("kind", [QuorumStorm, RecordStorm])
-def test_storms_with_fixed_seeds(kind, seed):
+def test_quorum_and_record_simulations_with_fixed_seeds_violate_no_invariant(kind, seed):
     assert failure(kind.of(seed)) is None
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("storm_of", KINDS.values(), ids=KINDS.keys())
-def test_storms_that_nobody_has_seen(storm_of: Callable[[int], Storm]) -> None:
+def test_fault_simulations_with_random_seeds_violate_no_invariant(
+    storm_of: Callable[[int], Storm],
+) -> None:
     ends_s = time.monotonic() + STORM_S
     while True:
         storm = storm_of(random.SystemRandom().randrange(SEEDS))
@@ -166,7 +168,7 @@ def test_storms_that_nobody_has_seen(storm_of: Callable[[int], Storm]) -> None:
     ("error", "what"),
     [(AssertionError("once"), "node1 has crashed"), (KeyError("once"), "a node has logged")],
 )
-def test_a_storm_notices_errors_that_clients_get_over(
+def test_a_simulation_fails_on_server_errors_that_clients_recover_from(
     error: Exception, what: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     errors, append = [error], Partition.append_local
@@ -181,7 +183,7 @@ def test_a_storm_notices_errors_that_clients_get_over(
     assert what in str(failure(storm))
 
 
-def test_a_storm_is_shrunk_to_what_it_fails_with() -> None:
+def test_a_failing_simulation_is_shrunk_to_the_faults_that_cause_the_failure() -> None:
     faults = tuple(Fault(float(i), kind, 2.0) for i, kind in enumerate(("cut", "kill", "slow") * 3))
     asked = []
 
@@ -224,7 +226,9 @@ T = ("t", 0)
         ([("topic_is", "t", False), ("listed", ["t"], {"t": False})], "topic t is there again"),
     ],
 )
-def test_a_contradiction_is_a_violation(told: list[tuple[Any, ...]], what: str) -> None:
+def test_the_model_raises_a_violation_for_contradictory_observations(
+    told: list[tuple[Any, ...]], what: str
+) -> None:
     model = Model(str)
     *before, last = told
     for name, *arguments in before:
@@ -233,7 +237,7 @@ def test_a_contradiction_is_a_violation(told: list[tuple[Any, ...]], what: str) 
         getattr(model, last[0])(*last[1:])
 
 
-def test_what_may_be_is_no_violation() -> None:
+def test_the_model_accepts_observations_that_kafka_allows() -> None:
     model = Model(str)
     model.topic_is("t", True)
     asked = model.topics

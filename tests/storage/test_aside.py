@@ -82,7 +82,9 @@ def overwrite(disk: SimDisk, file: str, at: int, content: bytes) -> None:
 
 
 @pytest.mark.parametrize("size", [1, 5, 16, 17, 30, ONE - 1])
-def test_a_torn_batch_is_kept(size: int, caplog: pytest.LogCaptureFixture) -> None:
+def test_recovery_saves_a_torn_batch_in_a_side_file(
+    size: int, caplog: pytest.LogCaptureFixture
+) -> None:
     disk = closed(1)
     torn = bytes(batch_of(base_offset=1, leader_epoch=0))[:size] + b"\x01"
     disk.open(path(0, names.LOG)).append(torn)
@@ -95,7 +97,7 @@ def test_a_torn_batch_is_kept(size: int, caplog: pytest.LogCaptureFixture) -> No
         assert part in warning.getMessage()
 
 
-def test_segments_behind_a_damaged_one_are_kept_with_all_their_files() -> None:
+def test_recovery_saves_all_files_of_the_segments_after_a_damaged_one() -> None:
     disk = closed(7)
     before = files(disk)
     overwrite(disk, path(2, names.LOG), ONE + 30, b"damage")
@@ -112,7 +114,7 @@ def test_segments_behind_a_damaged_one_are_kept_with_all_their_files() -> None:
     assert put_aside(disk) == expected
 
 
-def test_empty_files_are_not_kept() -> None:
+def test_recovery_does_not_save_empty_files() -> None:
     disk = closed(3)
     overwrite(disk, path(0, names.LOG), 30, b"damage")
     disk.open(path(2, names.LOG)).truncate(0)
@@ -123,7 +125,7 @@ def test_empty_files_are_not_kept() -> None:
     assert list(put_aside(disk)) == [f"aside-1-{names.file_name(0, names.LOG)}-0"]
 
 
-def test_what_is_kept_is_safe_before_anything_is_cut() -> None:
+def test_a_power_loss_during_recovery_loses_no_bytes_that_were_to_be_saved() -> None:
     """The power goes in any call of the recovery: each byte is in the log, or beside it."""
     for crash in range(1, 60):
         disk = closed(7)
@@ -152,7 +154,7 @@ def test_what_is_kept_is_safe_before_anything_is_cut() -> None:
     raise AssertionError("the recovery never ended")
 
 
-def test_zeros_are_not_kept(caplog: pytest.LogCaptureFixture) -> None:
+def test_recovery_does_not_save_a_tail_of_zeros(caplog: pytest.LogCaptureFixture) -> None:
     disk = closed(1)
     disk.open(path(0, names.LOG)).append(bytes(50_000))
     log = open_at(disk, PAIRS)
@@ -161,14 +163,14 @@ def test_zeros_are_not_kept(caplog: pytest.LogCaptureFixture) -> None:
     assert "They are all zeros" in caplog.text
 
 
-def test_of_zeros_behind_a_torn_batch_a_page_is_kept() -> None:
+def test_recovery_saves_only_one_page_of_the_zeros_after_a_torn_batch() -> None:
     disk = closed(1)
     disk.open(path(0, names.LOG)).append(b"torn" + bytes(3_000_000))
     assert open_at(disk, PAIRS).log_end_offset == 1
     assert list(put_aside(disk).values()) == [b"torn" + bytes(4096 - ONE - 4)]
 
 
-def test_a_log_that_ends_below_its_start_is_kept() -> None:
+def test_recovery_saves_the_segments_of_a_log_that_ends_below_its_start_offset() -> None:
     disk = closed(7)
     before = files(disk)
     assert open_at(disk, PAIRS, log_start_offset=50).log_end_offset == 50
@@ -179,14 +181,14 @@ def test_a_log_that_ends_below_its_start_is_kept() -> None:
 
 
 @pytest.mark.parametrize("file", [LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA])
-def test_a_file_that_must_go_is_kept(file: str) -> None:
+def test_recovery_saves_a_damaged_epoch_checkpoint_or_partition_metadata_file(file: str) -> None:
     disk = closed(3)
     disk.write_file_atomic(f"{DIRECTORY}/{file}", b"damage")
     assert open_at(disk, PAIRS).log_end_offset == 3
     assert put_aside(disk) == {f"aside-1-{file}-0": b"damage"}
 
 
-def test_a_checkpoint_that_cannot_be_read_is_kept_when_it_is_written_anew() -> None:
+def test_an_unreadable_checkpoint_is_saved_before_it_is_overwritten() -> None:
     disk = new_disk()
     file = f"/data/{LOG_START_OFFSET_CHECKPOINT}"
     first = open_log_dir(disk, "/data", rng=Random(1), now_ms=NOW_MS)
@@ -206,7 +208,7 @@ def test_a_checkpoint_that_cannot_be_read_is_kept_when_it_is_written_anew() -> N
 # How much is kept.
 
 
-def test_recoveries_without_end_keep_so_much_and_no_more(
+def test_side_files_are_kept_only_for_the_most_recent_recoveries(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     disk = closed(1)
@@ -223,7 +225,7 @@ def test_recoveries_without_end_keep_so_much_and_no_more(
     assert f"aside-1-{name}-{ONE}" in gone[0]
 
 
-def test_one_recovery_keeps_all_that_it_takes() -> None:
+def test_one_recovery_saves_every_segment_that_it_removes() -> None:
     disk = new_disk()
     log = open_at(disk, PAIRS)
     fill(log, 4 * KEPT_RECOVERIES)
@@ -234,7 +236,7 @@ def test_one_recovery_keeps_all_that_it_takes() -> None:
     assert len(logs) == 2 * KEPT_RECOVERIES
 
 
-def test_nothing_is_cut_where_there_is_no_room_to_keep_it() -> None:
+def test_recovery_does_not_truncate_if_there_is_no_disk_space_to_save_the_tail() -> None:
     disk = closed(3)
     disk.open(path(2, names.LOG)).append(b"torn")
     content = disk.read_file(path(2, names.LOG))
@@ -253,7 +255,7 @@ def test_nothing_is_cut_where_there_is_no_room_to_keep_it() -> None:
 
 @pytest.mark.parametrize("missing", [names.OFFSET_INDEX, names.TIME_INDEX])
 @pytest.mark.parametrize("recovery_point", [6, None])
-def test_a_damaged_segment_without_its_index_takes_no_synced_one_away(
+def test_a_damaged_synced_segment_without_an_index_does_not_remove_later_segments(
     missing: str, recovery_point: int | None
 ) -> None:
     """After a clean stop, or below the recovery point."""
@@ -269,7 +271,7 @@ def test_a_damaged_segment_without_its_index_takes_no_synced_one_away(
 
 
 @pytest.mark.parametrize("lost", [0, 2, 4])
-def test_a_copy_ends_where_offsets_are_missing(lost: int) -> None:
+def test_a_future_log_is_truncated_where_offsets_are_missing(lost: int) -> None:
     """It is to take the place of a log that has them: they are copied again."""
     disk = new_disk()
     log_dir = open_log_dir(disk, "/data", rng=Random(1), now_ms=NOW_MS)
@@ -306,7 +308,9 @@ def unchanged(disk: SimDisk, before: dict[str, bytes]) -> bool:
 
 @pytest.mark.parametrize("magic", [3, 4, 67, 127])
 @pytest.mark.parametrize(("base", "batch"), [(0, 0), (2, 1), (4, 0), (6, 0)])
-def test_a_later_format_is_left_as_it_is_after_a_crash(magic: int, base: int, batch: int) -> None:
+def test_recovery_refuses_an_unknown_batch_format_and_changes_no_file(
+    magic: int, base: int, batch: int
+) -> None:
     disk = with_magic(magic, base, batch)
     before = files(disk)
     for recovery_point in (0, base):
@@ -316,7 +320,7 @@ def test_a_later_format_is_left_as_it_is_after_a_crash(magic: int, base: int, ba
 
 
 @pytest.mark.parametrize("missing", [names.OFFSET_INDEX, names.TIME_INDEX])
-def test_a_later_format_is_left_as_it_is_where_an_index_is_missing(missing: str) -> None:
+def test_an_index_rebuild_refuses_an_unknown_batch_format_and_changes_no_file(missing: str) -> None:
     disk = with_magic(3, 2, 1)
     disk.unlink(path(2, missing))
     before = files(disk)
@@ -326,7 +330,7 @@ def test_a_later_format_is_left_as_it_is_where_an_index_is_missing(missing: str)
         assert unchanged(disk, before)
 
 
-def test_a_later_format_at_the_end_takes_the_log_offline_at_first_use() -> None:
+def test_an_unknown_batch_format_at_the_log_end_takes_the_log_offline_on_append() -> None:
     disk = with_magic(3, 6, 0)
     before = files(disk)
     log = open_at(disk, PAIRS, clean=True, recovery_point=7)
@@ -338,7 +342,7 @@ def test_a_later_format_at_the_end_takes_the_log_offline_at_first_use() -> None:
     assert unchanged(disk, before)
 
 
-def test_a_later_format_within_takes_the_log_offline_when_it_is_met() -> None:
+def test_an_unknown_batch_format_mid_log_takes_the_log_offline_when_it_is_reached() -> None:
     for use in ("read", "truncate"):
         disk = with_magic(3, 2, 0)
         before = files(disk)
@@ -353,7 +357,7 @@ def test_a_later_format_within_takes_the_log_offline_when_it_is_met() -> None:
 
 
 @pytest.mark.parametrize("magic", [3, 128, 255])
-def test_what_only_looks_like_another_format_is_damage(magic: int) -> None:
+def test_an_unknown_magic_in_an_implausible_header_is_treated_as_corruption(magic: int) -> None:
     """Its offset or its length cannot be those of a batch there, or no format has such a number."""
     torn = bytearray(batch_of(base_offset=1, leader_epoch=0))
     torn[16] = magic
@@ -365,7 +369,7 @@ def test_what_only_looks_like_another_format_is_damage(magic: int) -> None:
     assert list(put_aside(disk).values()) == [bytes(torn)]
 
 
-def test_a_batch_of_a_later_format_that_is_cut_off_is_damage() -> None:
+def test_a_truncated_batch_of_an_unknown_format_is_treated_as_corruption() -> None:
     torn = bytearray(batch_of(base_offset=1, leader_epoch=0))
     torn[16] = 3
     disk = closed(1)
@@ -378,7 +382,7 @@ def test_a_batch_of_a_later_format_that_is_cut_off_is_damage() -> None:
 
 
 @pytest.mark.parametrize("is_mended", [True, False])
-def test_no_clean_stop_while_a_log_waits_to_be_recovered(is_mended: bool) -> None:
+def test_no_clean_shutdown_marker_is_written_while_a_log_is_unrecovered(is_mended: bool) -> None:
     disk = new_disk()
     log_dir = open_log_dir(disk, "/data", rng=Random(1), now_ms=NOW_MS)
     log_dir.format(MetaProperties("cluster", 1, TOPIC_ID))
@@ -396,7 +400,7 @@ def test_no_clean_stop_while_a_log_waits_to_be_recovered(is_mended: bool) -> Non
     assert has_clean_shutdown(disk, "/data") == is_mended
 
 
-def test_a_full_disk_below_a_log_is_an_error_of_the_disk() -> None:
+def test_an_io_error_while_saving_a_torn_tail_raises_and_truncates_nothing() -> None:
     disk = closed(3)
     disk.open(path(2, names.LOG)).append(b"torn")
     disk.fail_next("append", errno.EIO, "aside-")

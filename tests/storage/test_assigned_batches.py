@@ -33,7 +33,7 @@ from tests.storage.logs import (
 )
 
 
-def test_a_follower_takes_the_leaders_offsets_gaps_and_epochs() -> None:
+def test_a_follower_keeps_the_leaders_offsets_gaps_and_epochs() -> None:
     log = open_at(new_disk())
     info = append_assigned(
         log,
@@ -58,7 +58,7 @@ def test_a_follower_takes_the_leaders_offsets_gaps_and_epochs() -> None:
     ],
     ids=["below the end", "overlapping", "of another epoch"],
 )
-def test_assigned_offsets_must_fit(
+def test_a_batch_whose_assigned_offsets_do_not_fit_the_log_end_is_refused(
     content: memoryview, origin: Origin, error: type[Exception]
 ) -> None:
     log = open_at(new_disk())
@@ -69,7 +69,7 @@ def test_assigned_offsets_must_fit(
 
 
 @pytest.mark.parametrize("file", [names.TXN_INDEX, names.LOG])
-def test_aborts_that_find_no_room_on_a_follower_are_fetched_again(file: str) -> None:
+def test_abort_markers_that_hit_a_full_disk_on_a_follower_can_be_appended_again(file: str) -> None:
     """One of a transaction that is known, one of another that is fetched with its end."""
     disk = new_disk()
     log = open_at(disk)
@@ -99,7 +99,7 @@ def test_aborts_that_find_no_room_on_a_follower_are_fetched_again(file: str) -> 
     steps=st.lists(st.tuples(st.sampled_from([7, 8, 9]), st.booleans()), min_size=1, max_size=20),
     fetched=st.lists(st.integers(1, 6), min_size=20, max_size=20),
 )
-def test_a_follower_indexes_aborts_as_a_recovery_does(
+def test_a_follower_builds_the_same_transaction_index_as_recovery(
     steps: list[tuple[int, bool]], fetched: list[int]
 ) -> None:
     """`steps`: the next batch of a producer's transaction, or its abort. Some come together."""
@@ -134,7 +134,7 @@ def test_a_follower_indexes_aborts_as_a_recovery_does(
     assert len(indexed) <= sum(is_end for _, is_end in steps)
 
 
-def test_batches_of_two_epochs_that_find_no_room_leave_the_epochs_as_they_are() -> None:
+def test_a_follower_append_that_hits_a_full_disk_leaves_the_epoch_cache_unchanged() -> None:
     disk = new_disk()
     log = open_at(disk)
     replicate(log, assigned((0, 1, 1)))
@@ -154,7 +154,7 @@ def test_a_follower_checks_the_crc() -> None:
         replicate(open_at(new_disk()), memoryview(content))
 
 
-def test_a_leader_may_have_larger_segments() -> None:
+def test_a_follower_accepts_a_fetch_that_is_larger_than_its_segment_size() -> None:
     """They were written with another segment.bytes, or a fetch has batches of several."""
     content = assigned((0, 1, 0), (1, 1, 0), (2, 1, 0))
     log = open_at(new_disk(), replace(SMALL, segment_bytes=len(content) - 1))
@@ -164,7 +164,7 @@ def test_a_leader_may_have_larger_segments() -> None:
     assert log.log_end_offset == 4
 
 
-def test_no_whole_batch_appends_nothing() -> None:
+def test_a_follower_append_without_a_complete_batch_writes_nothing() -> None:
     log = open_at(new_disk())
     info = append_assigned(
         log, memoryview(b"short"), leader_epoch=0, now_ms=NOW_MS, origin=Origin.REPLICATION

@@ -80,7 +80,7 @@ def test_a_header_is_read_at_a_position() -> None:
     assert BatchHeader(b"garbage" + batch, 7).base_offset == 3
 
 
-def test_batches_walks_to_the_end() -> None:
+def test_iterating_batches_yields_every_batch_in_the_buffer() -> None:
     joined = b"".join(
         build_batch([NewRecord(1, None, b"v" * size)], base_offset=size) for size in range(20)
     )
@@ -111,7 +111,9 @@ def test_a_partial_tail_is_corrupt_unless_allowed() -> None:
         (40, b"\x55", CorruptBatch),
     ],
 )
-def test_a_broken_header_is_named(position: int, field: bytes, error: type[Exception]) -> None:
+def test_a_broken_batch_header_raises_the_matching_error(
+    position: int, field: bytes, error: type[Exception]
+) -> None:
     broken = bytearray(build_batch([NewRecord(1, None, b"v")]))
     broken[position : position + len(field)] = field
     with pytest.raises(error):
@@ -185,7 +187,9 @@ GOOD = bytes.fromhex("0c000000010100")  # null key, null value, no header
     ],
 )
 @pytest.mark.parametrize("codec", [Codec.NONE, Codec.SNAPPY])
-def test_broken_records_are_named(payload: bytes, count: int, reason: str, codec: Codec) -> None:
+def test_broken_records_raise_invalid_record_with_a_reason(
+    payload: bytes, count: int, reason: str, codec: Codec
+) -> None:
 
     batch = batch_with(compress(codec, payload), count, codec)
     verify_crc(batch)
@@ -205,7 +209,7 @@ def test_a_timestamp_beyond_64_bits_is_refused() -> None:
         list(timestamps(batch))
 
 
-def test_whole_records_before_a_broken_one_come_out() -> None:
+def test_records_before_a_broken_one_are_still_yielded() -> None:
     walk = records(batch_with(GOOD + b"\x01", 2))
     assert next(walk).offset == 0
     with pytest.raises(InvalidRecord):
@@ -217,7 +221,7 @@ def test_a_batch_without_records_is_empty() -> None:
     assert list(records(batch_with(b"", 0))) == []
 
 
-def test_what_cannot_be_decompressed_is_an_invalid_record() -> None:
+def test_a_batch_that_cannot_be_decompressed_raises_invalid_record() -> None:
     with pytest.raises(InvalidRecord, match="gzip"):
         list(records(batch_with(b"not gzip", 1, Codec.GZIP)))
     with pytest.raises(InvalidRecord, match="more than 6 bytes"):
@@ -240,7 +244,7 @@ def test_header_keys_that_are_not_utf8_survive() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("codec", Codec)
 @given(data=st.data())
-def test_damaged_batches_end_in_named_errors(codec: Codec, data: st.DataObject) -> None:
+def test_damaged_batches_raise_only_storage_errors(codec: Codec, data: st.DataObject) -> None:
     batch = bytearray(BATCHES[codec])
     for _ in range(data.draw(st.integers(1, 5))):
         batch[data.draw(st.integers(0, len(batch) - 1))] = data.draw(st.integers(0, 255))
@@ -250,12 +254,12 @@ def test_damaged_batches_end_in_named_errors(codec: Codec, data: st.DataObject) 
 
 
 @given(st.binary(max_size=200))
-def test_random_bytes_end_in_named_errors(data: bytes) -> None:
+def test_random_bytes_raise_only_storage_errors(data: bytes) -> None:
     with suppress(CorruptBatch, UnsupportedForMessageFormat):
         list(batches(memoryview(data)))
 
 
-def test_control_keys_and_markers() -> None:
+def test_control_keys_and_transaction_markers_round_trip_and_bad_ones_are_refused() -> None:
     for type_ in ControlType:
         if type_ is not ControlType.UNKNOWN:
             assert control_type(control_key(type_)) is type_

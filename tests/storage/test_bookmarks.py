@@ -36,7 +36,7 @@ def test_searches_agree_with_a_scan_across_appends_and_truncations(steps):
             log.note_end(segment.truncate_to(keep, NOW_MS))
 
 
-def test_a_reader_that_goes_on_needs_no_index(monkeypatch):
+def test_sequential_reads_do_not_consult_the_offset_index(monkeypatch):
     log = new_log()
     append(log, 100)
     segment = log.segments.active

@@ -50,7 +50,7 @@ def test_an_uncompressed_batch_is_kafkas_byte_for_byte() -> None:
 
 
 @pytest.mark.parametrize("codec", Codec)
-def test_a_batch_differs_from_kafkas_in_the_compressed_bytes_alone(codec: Codec) -> None:
+def test_a_compressed_batch_has_kafkas_header_except_for_length_and_crc(codec: Codec) -> None:
     ours, theirs = (BatchHeader(batch) for batch in (build_golden(codec), BATCHES[codec]))
     ours.length = theirs.length = ours.crc = theirs.crc = 0
     assert repr(ours) == repr(theirs)
@@ -68,7 +68,9 @@ new_records = st.builds(
 @pytest.mark.slow
 @pytest.mark.parametrize("codec", Codec)
 @given(news=st.lists(new_records, min_size=1, max_size=20), base_offset=st.integers(0, 2**60))
-def test_what_is_built_is_read_back(codec: Codec, news: list[NewRecord], base_offset: int) -> None:
+def test_built_records_are_read_back_unchanged(
+    codec: Codec, news: list[NewRecord], base_offset: int
+) -> None:
     built = memoryview(build_batch(news, base_offset=base_offset, codec=codec))
     [(header, batch)] = batches(built, check_crc=True)
     assert list(records(batch, header)) == as_read(news, base_offset)
@@ -77,7 +79,9 @@ def test_what_is_built_is_read_back(codec: Codec, news: list[NewRecord], base_of
 
 
 @given(news=st.lists(new_records, min_size=1, max_size=20))
-def test_sizes_are_known_before_a_record_is_added(news: list[NewRecord]) -> None:
+def test_the_builder_predicts_the_batch_size_before_a_record_is_added(
+    news: list[NewRecord],
+) -> None:
     builder = BatchBuilder()
     for index, new in enumerate(news):
         expected = builder.size_with(new.timestamp, new.key, new.value, new.headers)
@@ -86,7 +90,7 @@ def test_sizes_are_known_before_a_record_is_added(news: list[NewRecord]) -> None
     assert len(builder.build()) == builder.size_bytes
 
 
-def test_a_batch_needs_a_record() -> None:
+def test_building_a_batch_without_records_raises() -> None:
     with pytest.raises(ValueError, match="at least one record"):
         build_batch([])
 
@@ -142,7 +146,7 @@ def test_varints_are_read_back_and_their_size_is_known(value: int) -> None:
         (b"\xfe" + b"\xff" * 8 + b"\x7f", 10, 2**63 - 1),
     ],
 )
-def test_bits_beyond_those_of_the_type_count_for_nothing(
+def test_varint_bits_beyond_the_width_of_the_type_are_ignored(
     written: bytes, bytes_max: int, value: int
 ) -> None:
     """As in Java's ByteUtils, so that a batch that Apache Kafka takes is taken here."""
@@ -150,7 +154,7 @@ def test_bits_beyond_those_of_the_type_count_for_nothing(
 
 
 @pytest.mark.parametrize(("horizon_ms", "is_time"), [(NOW_MS, True), (0, True), (-1, False)])
-def test_a_delete_horizon_is_a_time(horizon_ms: int, is_time: bool) -> None:
+def test_a_negative_delete_horizon_is_refused(horizon_ms: int, is_time: bool) -> None:
     built = build_batch([NewRecord(NOW_MS, None, b"v")])
     header = BatchHeader(built)
 
@@ -179,7 +183,9 @@ def test_a_delete_horizon_is_a_time(horizon_ms: int, is_time: bool) -> None:
 
 
 @pytest.mark.parametrize(("delta", "varint"), [(-1, b"\x01"), (63, b"\x7e"), (64, b"\x80\x01")])
-def test_deltas_at_the_bounds_of_one_byte(delta: int, varint: bytes) -> None:
+def test_record_deltas_are_encoded_correctly_around_the_one_byte_varint_limit(
+    delta: int, varint: bytes
+) -> None:
     by_time, by_offset = bytearray(), bytearray()
     append_record(by_time, 0, delta, None, None)
     append_record(by_offset, delta, 0, None, None)

@@ -42,7 +42,7 @@ def put(disk: SimDisk, name: str, content: bytes) -> None:
     disk.write_file_atomic(f"/data/{name}", content)
 
 
-def test_offsets_are_written_as_kafka_does(disk: SimDisk) -> None:
+def test_offset_checkpoints_are_written_in_kafkas_format(disk: SimDisk) -> None:
     offsets = {("orders", 0): 2000, ("a.b_c-d", 12): 0, ("orders", 1): 2**62}
     write_offsets(disk, PATH, offsets)
     assert disk.read_file(PATH) == f"0\n3\norders 0 2000\na.b_c-d 12 0\norders 1 {2**62}\n".encode()
@@ -75,7 +75,9 @@ def test_absent_and_empty_checkpoints_have_no_offsets(disk: SimDisk, content: by
         (bytes(20), "malformed"),
     ],
 )
-def test_a_corrupt_checkpoint_is_named(disk: SimDisk, content: bytes, reason: str) -> None:
+def test_a_corrupt_checkpoint_raises_with_its_path_and_the_reason(
+    disk: SimDisk, content: bytes, reason: str
+) -> None:
     disk.write_file_atomic(PATH, content)
     with pytest.raises(CorruptFile, match=reason) as corrupt:
         read_offsets(disk, PATH)
@@ -90,7 +92,7 @@ def test_negative_leader_epochs_are_corrupt(disk: SimDisk, line: str) -> None:
         read_leader_epochs(disk, path)
 
 
-def test_the_lowest_leader_epoch_is_read(disk: SimDisk) -> None:
+def test_a_checkpoint_entry_with_epoch_0_and_offset_0_is_valid(disk: SimDisk) -> None:
     disk.write_file_atomic(PATH, b"0\n1\n0 0\n")
     assert read_leader_epochs(disk, PATH) == [(0, 0)]
 
@@ -120,12 +122,12 @@ def test_uuids_are_read_back(uuid: bytes) -> None:
         "LsWd gPjWXDl3Pn7HgFj3Q",
     ],
 )
-def test_what_is_no_uuid_is_a_value_error(text: str) -> None:
+def test_parsing_an_invalid_uuid_raises_value_error(text: str) -> None:
     with pytest.raises(ValueError):  # noqa: PT011 - binascii's text or ours
         parse_uuid(text)
 
 
-def test_partition_metadata(disk: SimDisk) -> None:
+def test_partition_metadata_is_written_in_kafkas_format_and_read_back(disk: SimDisk) -> None:
     path = "/data/partition.metadata"
     assert read_partition_metadata(disk, path) is None
     topic_id = parse_uuid("rx34_0TfTnKQt1WTccwYlA")
@@ -145,7 +147,7 @@ def test_partition_metadata(disk: SimDisk) -> None:
         b"nonsense",
     ],
 )
-def test_corrupt_partition_metadata_is_named(disk: SimDisk, content: bytes) -> None:
+def test_corrupt_partition_metadata_raises_with_its_path(disk: SimDisk, content: bytes) -> None:
     put(disk, "partition.metadata", content)
     with pytest.raises(CorruptFile, match=r"/data/partition\.metadata"):
         read_partition_metadata(disk, "/data/partition.metadata")
@@ -203,14 +205,18 @@ def test_java_properties_of_any_form_are_read(disk: SimDisk) -> None:
         (b"directory.id=LsWd_gPjWXDl3Pn7HgFj3Q\n", "no line in the file"),
     ],
 )
-def test_corrupt_meta_properties_are_named(disk: SimDisk, content: bytes, reason: str) -> None:
+def test_corrupt_meta_properties_raise_with_the_path_and_the_reason(
+    disk: SimDisk, content: bytes, reason: str
+) -> None:
     put(disk, "meta.properties", content)
     with pytest.raises(CorruptFile, match=reason) as corrupt:
         read_meta_properties(disk, "/data")
     assert corrupt.value.path == "/data/meta.properties"
 
 
-def test_the_clean_shutdown_marker(disk: SimDisk) -> None:
+def test_the_clean_shutdown_marker_stores_the_broker_epoch_and_can_be_deleted(
+    disk: SimDisk,
+) -> None:
     assert not has_clean_shutdown(disk, "/data")
     assert read_clean_shutdown_epoch(disk, "/data") is None
     write_clean_shutdown(disk, "/data", 14)
@@ -222,7 +228,9 @@ def test_the_clean_shutdown_marker(disk: SimDisk) -> None:
 
 
 @pytest.mark.parametrize("content", [b"", b"{", b"[]", b"{}", b'{"brokerEpoch":"x"}', b"\xff"])
-def test_a_marker_that_tells_no_epoch_is_a_marker(disk: SimDisk, content: bytes) -> None:
+def test_a_clean_shutdown_marker_without_a_readable_epoch_still_counts_as_clean(
+    disk: SimDisk, content: bytes
+) -> None:
     put(disk, ".kafka_cleanshutdown", content)
     assert has_clean_shutdown(disk, "/data")
     assert read_clean_shutdown_epoch(disk, "/data") is None

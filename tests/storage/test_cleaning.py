@@ -218,7 +218,7 @@ class World:
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_what_was_committed_last_is_there(seed: int) -> None:
+def test_compaction_keeps_the_last_committed_value_of_every_key(seed: int) -> None:
     world = World(seed)
     cleaned = 0
     for _ in range(60):
@@ -248,7 +248,7 @@ def test_what_was_committed_last_is_there(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_the_power_may_go_at_any_call(seed: int) -> None:
+def test_a_power_loss_at_any_point_of_compaction_loses_no_committed_value(seed: int) -> None:
     world = World(seed)
     for _ in range(3):
         for _ in range(25):
@@ -297,7 +297,7 @@ def left(log: Log) -> list[int]:
     return [record.offset for batch in log.batches(0) for record in records(batch)]
 
 
-def test_a_tombstone_stays_until_readers_have_had_time_to_see_it() -> None:
+def test_a_tombstone_is_removed_only_after_delete_retention_ms() -> None:
     disk = new_disk()
     log = open_at(disk, COMPACT)
     write(log, (b"a", b"1"), (b"a", None), (b"b", b"1"))
@@ -310,7 +310,7 @@ def test_a_tombstone_stays_until_readers_have_had_time_to_see_it() -> None:
         assert left(log) == expected
 
 
-def test_a_marker_stays_as_long_as_its_transaction_and_then_as_a_tombstone() -> None:
+def test_a_marker_is_removed_only_after_its_records_are_gone_and_delete_retention_ms() -> None:
     disk = new_disk()
     log = open_at(disk, COMPACT)
     write(log, (b"a", b"1"), producer_id=7)
@@ -340,7 +340,7 @@ def test_a_marker_stays_as_long_as_its_transaction_and_then_as_a_tombstone() -> 
     assert indexed == [1, 0, 0, 0]
 
 
-def test_records_without_a_key_go_but_not_before_their_part_is_cleaned() -> None:
+def test_records_without_a_key_are_removed_when_their_range_is_compacted() -> None:
     disk = new_disk()
     log = open_at(disk, replace(COMPACT, cleanup_policy=frozenset(("delete",))))
     write(log, (None, b"1"), (b"a", b"1"), (b"b", b"1"), (None, b"2"), (b"c", b"1"))
@@ -365,7 +365,7 @@ def open_old(disk: SimDisk, *batches: list[OldRecord]) -> Log:
     return log
 
 
-def test_the_newest_record_is_found_though_the_end_of_its_old_batch_has_gone() -> None:
+def test_the_max_timestamp_is_found_after_compaction_shortens_an_old_format_batch() -> None:
     disk = new_disk()
     log = open_old(
         disk,
@@ -377,7 +377,7 @@ def test_the_newest_record_is_found_though_the_end_of_its_old_batch_has_gone() -
     assert offset_of_max_timestamp(log) == TimestampOffset(0, NOW_MS + 1, -1)
 
 
-def test_the_newest_batch_may_have_no_record_left() -> None:
+def test_no_max_timestamp_offset_is_found_if_compaction_emptied_its_batch() -> None:
     """It stays for its producer. Apache Kafka finds none then, either."""
     disk = new_disk()
     log = open_at(disk, COMPACT)
@@ -392,7 +392,7 @@ def test_the_newest_batch_may_have_no_record_left() -> None:
     assert offset_of_max_timestamp(log) is None
 
 
-def test_a_part_that_is_cleaned_ends_before_a_compressed_batch_of_an_old_format() -> None:
+def test_compaction_in_ranges_does_not_resurrect_a_key_deleted_in_an_old_format_batch() -> None:
     """Which names only its last offset."""
     disk = new_disk()
     log = open_old(
@@ -407,7 +407,7 @@ def test_a_part_that_is_cleaned_ends_before_a_compressed_batch_of_an_old_format(
     assert committed(log).get(b"a", (0, None))[1] is None
 
 
-def test_readers_get_to_the_end_though_nothing_is_left_there() -> None:
+def test_compaction_keeps_an_empty_last_batch_so_that_consumers_reach_the_end() -> None:
     """Who fetches behind the last batch would wait for one that comes up to the end."""
     disk = new_disk()
     log = open_at(disk, replace(COMPACT, cleanup_policy=frozenset(("delete",))))
@@ -420,7 +420,7 @@ def test_readers_get_to_the_end_though_nothing_is_left_there() -> None:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_the_power_may_go_while_segments_change_places(seed: int) -> None:
+def test_a_power_loss_while_compacted_segments_are_swapped_in_loses_no_key(seed: int) -> None:
     """At each call that a cleaning makes."""
     for crash_after in range(200):
         disk = new_disk(seed)
@@ -439,7 +439,7 @@ def test_the_power_may_go_while_segments_change_places(seed: int) -> None:
         assert {key: offset for key, (offset, _) in committed(log).items()} == {b"0": 8, b"1": 7}
 
 
-def test_a_step_goes_on_as_long_as_it_may() -> None:
+def test_a_compaction_step_reads_until_its_budget_is_used() -> None:
     read: list[int] = []
 
     def goes_on(done: int) -> bool:
@@ -457,7 +457,9 @@ def test_a_step_goes_on_as_long_as_it_may() -> None:
 
 
 @pytest.mark.parametrize("seed", [None, *range(20)])
-def test_a_log_that_is_cut_meanwhile_stays_as_it_is(seed: int | None) -> None:
+def test_a_truncation_during_compaction_aborts_it_and_leaves_the_log_unchanged(
+    seed: int | None,
+) -> None:
     """Though the power may go soon after it."""
     for disk, log, steps in begun(*((b"a", b"v" * 400) for _ in range(9))):
         truncate_to(log, 4, NOW_MS)
@@ -478,7 +480,7 @@ def test_a_log_that_is_cut_meanwhile_stays_as_it_is(seed: int | None) -> None:
 
 
 @pytest.mark.parametrize("cut", [partial(truncation, offset=4), partial(restart, offset=0)])
-def test_a_cleaning_ends_as_soon_as_a_cut_begins(
+def test_compaction_aborts_as_soon_as_a_truncation_begins(
     cut: Callable[..., Iterator[Callable[[], None]]],
 ) -> None:
     """That is made in steps too."""
@@ -492,7 +494,7 @@ def test_a_cleaning_ends_as_soon_as_a_cut_begins(
         assert log.cleaned_to is None
 
 
-def test_a_log_may_be_deleted_at_any_step() -> None:
+def test_deleting_a_log_at_any_step_aborts_its_compaction_cleanly() -> None:
     for delete_at in range(100):
         disk = new_disk()
         log = open_at(disk, COMPACT)
@@ -509,7 +511,7 @@ def test_a_log_may_be_deleted_at_any_step() -> None:
         return
 
 
-def test_who_turns_compaction_off_keeps_what_is_there() -> None:
+def test_disabling_compaction_aborts_a_running_one_and_keeps_all_records() -> None:
     disk = new_disk()
     log = open_at(disk, COMPACT)
     write(log, *((b"a", b"v" * 400) for _ in range(9)))
@@ -521,7 +523,7 @@ def test_who_turns_compaction_off_keeps_what_is_there() -> None:
     assert left(log) == list(range(9))
 
 
-def test_a_log_that_starts_afresh_is_cleaned_from_its_start_again() -> None:
+def test_a_fully_truncated_log_is_compacted_from_its_new_start() -> None:
     """Else a tombstone could go before the value that it deletes."""
     disk = new_disk()
     log = open_at(disk, COMPACT, log_start_offset=50)
@@ -535,7 +537,7 @@ def test_a_log_that_starts_afresh_is_cleaned_from_its_start_again() -> None:
         write(log, *((b"b", b"v" * 700) for _ in range(3)))
 
 
-def test_a_full_disk_leaves_the_log_as_it_was() -> None:
+def test_a_full_disk_during_compaction_leaves_the_log_unchanged() -> None:
     disk = new_disk()
     log = open_at(disk, COMPACT)
     write(log, *((b"a", b"v" * 100) for _ in range(6)))
@@ -550,7 +552,7 @@ def test_a_full_disk_leaves_the_log_as_it_was() -> None:
 
 
 @pytest.mark.parametrize("operation", ["fsync_dir", "rename"])
-def test_a_cleaning_that_fails_costs_no_record_in_the_next_one(operation: str) -> None:
+def test_a_failed_compaction_causes_no_record_loss_in_the_next_one(operation: str) -> None:
     for disk, log, steps in begun(*((b"%d" % i, b"v" * 300) for i in range(9))):
         disk.fail_next(operation, errno.EMFILE)
         with suppress(DiskFull):
@@ -562,7 +564,7 @@ def test_a_cleaning_that_fails_costs_no_record_in_the_next_one(operation: str) -
         assert left(open_at(disk, COMPACT)) == list(range(9))
 
 
-def test_the_first_record_is_found_by_its_time_if_it_is_the_newest() -> None:
+def test_timestamp_searches_find_the_first_record_of_a_compacted_segment() -> None:
     disk = new_disk()
     log = open_at(disk, COMPACT)
     for key, timestamp in ((b"a", NOW_MS + 2), (b"b", NOW_MS), (b"c", NOW_MS + 1)):
@@ -575,7 +577,7 @@ def test_the_first_record_is_found_by_its_time_if_it_is_the_newest() -> None:
     assert offset_for_timestamp(log, NOW_MS + 2) == first
 
 
-def test_a_segment_of_which_nothing_is_left_is_no_newer_than_it_was() -> None:
+def test_a_segment_emptied_by_compaction_keeps_its_age() -> None:
     disk = new_disk()
     log = open_at(disk, COMPACT)
     write(log, *((b"a", b"v" * 1300) for _ in range(3)))
@@ -589,7 +591,7 @@ def test_a_segment_of_which_nothing_is_left_is_no_newer_than_it_was() -> None:
     assert delete_old_segments(log, NOW_MS + log.config.retention_ms + 1) == 2
 
 
-def test_a_damaged_key_costs_no_other_record() -> None:
+def test_a_corrupt_batch_stops_compaction_before_it_removes_another_record() -> None:
     """One bit turns b"key2" into b"key3", which would be a newer record of another key."""
     disk = new_disk()
     log = open_at(disk, COMPACT)
@@ -605,7 +607,7 @@ def test_a_damaged_key_costs_no_other_record() -> None:
     assert left(log) == [0, 1]
 
 
-def test_when_it_is_time() -> None:
+def test_dirty_ratio_and_compaction_lag_decide_when_a_log_is_compacted() -> None:
     disk = new_disk()
     log = open_at(disk, replace(COMPACT, min_cleanable_dirty_ratio=0.5))
 
@@ -632,7 +634,7 @@ def test_when_it_is_time() -> None:
     assert part(NOW_MS + 1001, max_compaction_lag_ms=1000) == (4, 5)
 
 
-def test_a_look_at_a_log_that_is_clean_enough_opens_none_of_its_files() -> None:
+def test_checking_a_log_below_the_dirty_ratio_opens_none_of_its_files() -> None:
     disk = new_disk()
     config = replace(COMPACT, min_cleanable_dirty_ratio=0.5)
     log = open_at(disk, config)
@@ -644,7 +646,7 @@ def test_a_look_at_a_log_that_is_clean_enough_opens_none_of_its_files() -> None:
     assert not any(segment.is_open for segment in log.segments)
 
 
-def test_a_producer_is_still_known_after_its_last_batch_is_cut_off() -> None:
+def test_producer_state_survives_compaction_followed_by_truncation_of_its_last_batch() -> None:
     """By another replica too, which has nothing but the batches."""
     disk = new_disk()
     log = open_at(disk, COMPACT)

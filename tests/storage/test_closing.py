@@ -25,7 +25,7 @@ from tests.storage.logs import (
 ONE = len(batch_of())
 
 
-def test_a_log_that_has_let_go_of_its_files_takes_them_again() -> None:
+def test_a_log_reopens_its_files_after_releasing_its_descriptors() -> None:
     disk = new_disk()
     config = replace(SMALL, segment_bytes=3 * ONE + 10, index_interval_bytes=1)
     log = open_at(disk, config)
@@ -38,7 +38,7 @@ def test_a_log_that_has_let_go_of_its_files_takes_them_again() -> None:
     check_whole(open_at(disk, config, clean=True, recovery_point=20), 20)
 
 
-def test_a_deleted_log_is_set_aside_and_removed_later() -> None:
+def test_a_deleted_log_is_renamed_and_removed_after_the_delete_delay() -> None:
     disk = new_disk()
     log = open_at(disk)
     fill(log, 3)

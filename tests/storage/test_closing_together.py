@@ -62,7 +62,7 @@ def calls(disk, part):
 
 
 @pytest.mark.parametrize("elsewhere", ["/other", "/data/t-1"])
-def test_a_power_loss_at_any_step_leaves_a_marker_only_with_all_files(elsewhere):
+def test_a_clean_shutdown_marker_survives_a_power_loss_only_if_all_files_do(elsewhere):
     disk, log_dir = written()
     log_dir.close()
     expected = files(disk)
@@ -99,7 +99,7 @@ def test_a_failure_leaves_no_marker_and_the_other_logs_are_synced(operation, pat
 
 
 @pytest.mark.parametrize("has_syncfs", [True, False])
-async def test_a_large_stop_syncs_either_the_file_system_or_the_files(has_syncfs):
+async def test_closing_many_logs_uses_syncfs_if_available_and_fsync_otherwise(has_syncfs):
     disk, log_dir = written(LOGS_A_THREAD + 1)
     disk.has_syncfs = has_syncfs
     await LogStore([log_dir], WallClock()).close(7)
@@ -130,7 +130,7 @@ def test_syncfs_is_not_used_for_other_file_systems_or_temporary_data(tmp_path):
     assert not ControlledDisk(is_temporary=True).can_sync_file_system(str(tmp_path))
 
 
-def test_an_error_of_the_system_call_is_raised(tmp_path):
+def test_a_syncfs_failure_raises_a_disk_error(tmp_path):
     if not syncfs.is_reliable(str(tmp_path)):
         pytest.skip("needs syncfs")
     lock = OsDisk().lock(str(tmp_path))

@@ -28,7 +28,7 @@ TEXT = b"".join(b"line %d of a text that compresses\n" % number for number in ra
 
 @pytest.mark.parametrize("codec", Codec)
 @pytest.mark.parametrize("data", [b"", b"x", TEXT, bytes(range(256)) * 3])
-def test_decompress_gives_back_what_was_compressed(codec: Codec, data: bytes) -> None:
+def test_compressed_data_decompresses_to_the_original(codec: Codec, data: bytes) -> None:
     assert decompress(codec, compress(codec, data)) == data
     assert decompress(codec, memoryview(compress(codec, memoryview(data)))) == data
 
@@ -48,12 +48,12 @@ def test_decompress_gives_back_what_was_compressed(codec: Codec, data: bytes) ->
         (Codec.ZSTD, 22),
     ],
 )
-def test_every_level_that_kafka_takes_works(codec: Codec, level: int) -> None:
+def test_the_compression_levels_that_kafka_accepts_round_trip(codec: Codec, level: int) -> None:
     assert decompress(codec, compress(codec, TEXT, level)) == TEXT
 
 
 @pytest.mark.parametrize(("codec", "level"), [(Codec.GZIP, -1), (Codec.LZ4, 9), (Codec.ZSTD, 3)])
-def test_the_level_is_kafkas_unless_another_is_asked_for(codec: Codec, level: int) -> None:
+def test_the_default_compression_level_matches_kafka(codec: Codec, level: int) -> None:
     text = " ".join(str(number * number % 7919) for number in range(20_000)).encode()
     by_level = {each: compress(codec, text, each) for each in (2, 4, level)}
     assert len(set(by_level.values())) == 3
@@ -75,14 +75,16 @@ def test_streams_are_read_as_apache_kafka_reads_them(case: Case) -> None:
         assert decompress(case.codec, memoryview(case.stream)) == case.content
 
 
-def test_the_checksum_of_an_lz4_header_need_not_be_looked_at() -> None:
+def test_the_lz4_header_checksum_can_be_ignored() -> None:
     stream = flipped(compress(Codec.LZ4, TEXT), 6)
     assert decompress(Codec.LZ4, stream, checks_lz4_header=False) == TEXT
 
 
 @pytest.mark.parametrize("size", [*range(70), 1000, 65536])
 @pytest.mark.parametrize("flag", ["block_checksum", "store_size"])
-def test_checksums_of_lz4_are_those_of_its_library(size: int, flag: str) -> None:
+def test_lz4_frames_with_checksums_written_by_the_lz4_library_are_read(
+    size: int, flag: str
+) -> None:
     content = bytes(index * 7 & 0xFF for index in range(size))
     assert decompress(Codec.LZ4, lz4_stream(content, **{flag: True})) == content
 
@@ -120,7 +122,7 @@ def test_zstd_with_checksum_unknown_size_and_skippable_frame_is_read() -> None:
 
 
 @pytest.mark.parametrize("codec", COMPRESSED)
-def test_a_cut_off_stream_is_refused_at_every_byte(codec: Codec) -> None:
+def test_a_truncated_stream_is_refused_at_every_length(codec: Codec) -> None:
     stream = compress(codec, TEXT[:3000])
     # Without chunks, or in the size of the first, a snappy stream is whole, and so is no zstd.
     whole = {Codec.SNAPPY: range(16, 20), Codec.ZSTD: range(1)}.get(codec, range(0))
@@ -135,7 +137,7 @@ def test_a_cut_off_stream_is_refused_at_every_byte(codec: Codec) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("codec", COMPRESSED)
 @given(data=st.data())
-def test_damage_ends_in_the_named_error_or_in_bounded_data(
+def test_a_damaged_stream_raises_compression_error_or_stays_within_the_size_limit(
     codec: Codec, data: st.DataObject
 ) -> None:
     stream = bytearray(compress(codec, TEXT[:500]))
@@ -147,7 +149,7 @@ def test_damage_ends_in_the_named_error_or_in_bounded_data(
 
 @pytest.mark.parametrize("codec", COMPRESSED)
 @given(stream=st.binary(max_size=200))
-def test_random_bytes_end_in_the_named_error_or_in_bounded_data(
+def test_random_bytes_raise_compression_error_or_stay_within_the_size_limit(
     codec: Codec, stream: bytes
 ) -> None:
     with suppress(CompressionError):
@@ -156,7 +158,7 @@ def test_random_bytes_end_in_the_named_error_or_in_bounded_data(
 
 @pytest.mark.parametrize("codec", COMPRESSED)
 @pytest.mark.parametrize("data", [bytes(5 << 20), Random(1).randbytes(3 << 20)], ids=["0", "any"])
-def test_what_is_long_comes_in_pieces(codec: Codec, data: bytes) -> None:
+def test_large_data_is_decompressed_in_chunks_of_at_most_1_mib(codec: Codec, data: bytes) -> None:
     found = list(pieces(codec, compress(codec, data)))
     assert b"".join(found) == data
     assert len(found) > 1
@@ -164,7 +166,7 @@ def test_what_is_long_comes_in_pieces(codec: Codec, data: bytes) -> None:
 
 
 @pytest.mark.parametrize("codec", Codec)
-def test_more_than_max_bytes_is_refused(codec: Codec) -> None:
+def test_data_that_decompresses_to_more_than_max_bytes_is_refused(codec: Codec) -> None:
     stream = compress(codec, bytes(100_000))
     assert len(decompress(codec, stream, 100_000)) == 100_000
     with pytest.raises(CompressionError, match="more than 99999 bytes"):
@@ -172,7 +174,7 @@ def test_more_than_max_bytes_is_refused(codec: Codec) -> None:
 
 
 @pytest.mark.parametrize("codec", COMPRESSED)
-def test_a_bomb_is_refused_before_it_is_held(codec: Codec) -> None:
+def test_a_decompression_bomb_is_refused_without_being_held_in_memory(codec: Codec) -> None:
     import resource
 
     megabyte = bytes(1 << 20)
@@ -206,6 +208,6 @@ def test_gzip_of_the_standard_library_is_read() -> None:
 
 
 @pytest.mark.parametrize("codec_id", [5, 6, 7])
-def test_an_unknown_codec_has_its_own_error(codec_id: int) -> None:
+def test_an_unknown_codec_id_raises_unsupported_compression(codec_id: int) -> None:
     with pytest.raises(UnsupportedCompression):
         codec_of(codec_id)

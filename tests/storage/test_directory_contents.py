@@ -62,7 +62,7 @@ def holding(name: str, is_dir: bool, *, in_use: bool) -> SimDisk:
 
 @pytest.mark.parametrize(("name", "is_dir", "in_new", "in_used"), NAMES)
 @pytest.mark.parametrize("in_use", [False, True])
-def test_what_may_lie_there(
+def test_a_log_directory_accepts_known_entries_and_refuses_foreign_ones(
     name: str, is_dir: bool, in_new: bool, in_used: bool, in_use: bool
 ) -> None:
     disk = holding(name, is_dir, in_use=in_use)
@@ -84,7 +84,9 @@ def test_what_may_lie_there(
         (["a", "b", "c", "t-0"], "has no meta.properties, which identifies its owner, but .*Kafka"),
     ],
 )
-def test_what_a_new_directory_holds_is_named(names: list[str], reason: str) -> None:
+def test_a_non_empty_new_directory_is_refused_with_the_names_of_its_entries(
+    names: list[str], reason: str
+) -> None:
     disk = SimDisk(Random(1))
     disk.make_dir("/data")
     for name in (*names, ".gitkeep"):

@@ -47,7 +47,7 @@ def test_appends_are_read_back_where_they_were_put(place: tuple[Disk, str]) -> N
     assert reopened.append(b"h") == 7
 
 
-def test_truncating_cuts_and_extends_with_zeros(place: tuple[Disk, str]) -> None:
+def test_truncate_shrinks_a_file_or_extends_it_with_zeros(place: tuple[Disk, str]) -> None:
     disk, directory = place
     file = disk.open(f"{directory}/f", create=True)
     file.append(b"abcdef")
@@ -58,7 +58,7 @@ def test_truncating_cuts_and_extends_with_zeros(place: tuple[Disk, str]) -> None
     assert disk.read_file(f"{directory}/f") == b"abx\0\0"
 
 
-def test_appends_go_behind_what_was_written_not_what_was_reserved(
+def test_appends_follow_the_written_bytes_in_a_preallocated_file(
     place: tuple[Disk, str],
 ) -> None:
     disk, directory = place
@@ -83,7 +83,7 @@ def test_a_mapping_and_the_file_show_each_others_writes(place: tuple[Disk, str])
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="no directory is synced there")
-def test_a_small_file_is_synced_before_it_has_its_name_and_the_name_after(
+def test_an_atomic_write_syncs_the_file_and_then_its_directory(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     done: list[tuple[str, int]] = []
@@ -103,7 +103,9 @@ def test_a_small_file_is_synced_before_it_has_its_name_and_the_name_after(
     ("failure", "calls"),
     [(0, ["full"] * 2), (errno.ENOTSUP, ["full", "fsync"] * 2), (errno.EIO, ["full", "failed"])],
 )
-def test_macos_flushes_the_cache_of_the_drive_if_it_can(tmp_path, monkeypatch, failure, calls):
+def test_macos_uses_fullfsync_and_falls_back_to_fsync_if_it_is_unsupported(
+    tmp_path, monkeypatch, failure, calls
+):
     done = []
 
     def full_sync(fd, command):
@@ -143,7 +145,7 @@ def test_a_file_that_cannot_be_mapped_has_its_old_size(tmp_path: Path, size: int
         assert bytes(view[:3]) == b"abc"
 
 
-def test_the_time_of_the_last_write_is_told_in_milliseconds(tmp_path: Path) -> None:
+def test_modification_times_are_read_and_set_in_milliseconds(tmp_path: Path) -> None:
     path = tmp_path / "f"
     path.write_bytes(b"x")
     os.utime(path, ns=(0, 1_700_000_000_123_999_900))
@@ -152,7 +154,7 @@ def test_the_time_of_the_last_write_is_told_in_milliseconds(tmp_path: Path) -> N
     assert OsDisk().modified_ms(str(path)) == 1_600_000_000_456
 
 
-def test_missing_files_are_file_not_found(place: tuple[Disk, str]) -> None:
+def test_missing_files_raise_file_not_found_except_on_removal(place: tuple[Disk, str]) -> None:
     disk, directory = place
     for call in (disk.open, disk.read_file, disk.size, disk.list_dir, disk.fsync_dir):
         with pytest.raises(FileNotFoundError):
@@ -164,7 +166,7 @@ def test_missing_files_are_file_not_found(place: tuple[Disk, str]) -> None:
     assert not disk.exists(f"{directory}/none")
 
 
-def test_a_small_file_is_replaced_whole(place: tuple[Disk, str]) -> None:
+def test_an_atomic_write_replaces_the_whole_file(place: tuple[Disk, str]) -> None:
     disk, directory = place
     disk.write_file_atomic(f"{directory}/f", b"a longer one")
     disk.write_file_atomic(f"{directory}/f", b"short", sync=False)
@@ -172,7 +174,7 @@ def test_a_small_file_is_replaced_whole(place: tuple[Disk, str]) -> None:
     assert disk.list_dir(directory) == ["f"]
 
 
-def test_a_tree_goes_with_all_in_it(place: tuple[Disk, str]) -> None:
+def test_remove_tree_deletes_nested_files_and_directories(place: tuple[Disk, str]) -> None:
     disk, directory = place
     disk.make_dir(f"{directory}/a/b")
     disk.make_dir(f"{directory}/a/b")
@@ -193,7 +195,9 @@ def test_a_range_stays_readable_after_its_file_is_unlinked(place: tuple[Disk, st
     assert found.read() == b"cde"
 
 
-def test_a_directory_is_locked_once(place: tuple[Disk, str]) -> None:
+def test_a_locked_directory_cannot_be_locked_again_until_it_is_released(
+    place: tuple[Disk, str],
+) -> None:
     disk, directory = place
     lock = disk.lock(directory)
     with pytest.raises(LogDirLocked):
@@ -214,7 +218,7 @@ def test_the_descriptor_closes_with_the_last_reference(tmp_path: Path) -> None:
         os.fstat(fd)
 
 
-def test_what_was_just_written_is_resident(tmp_path: Path) -> None:
+def test_freshly_written_data_is_read_from_the_page_cache(tmp_path: Path) -> None:
     file = OsDisk().open(str(tmp_path / "f"), create=True)
     file.append(bytes(300_000))
     file.warm(10, 299_000)
@@ -224,7 +228,7 @@ def test_what_was_just_written_is_resident(tmp_path: Path) -> None:
     assert file.read_resident(299_990, 11) is None  # as much as is asked for, or nothing
 
 
-def test_errors_of_the_system_name_path_and_reason(tmp_path: Path) -> None:
+def test_os_errors_are_reported_with_path_and_reason(tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(b"")
     disk = OsDisk()
     with pytest.raises(DiskError, match=r"file/f: Not a directory"):
@@ -253,7 +257,7 @@ def test_errors_of_the_system_name_path_and_reason(tmp_path: Path) -> None:
         OsDisk().space,
     ],
 )
-def test_whatever_is_asked_of_a_path_that_cannot_be_is_an_error_of_the_disk(
+def test_every_operation_on_an_invalid_path_raises_a_disk_error(
     tmp_path: Path, call: Callable[[str], object]
 ) -> None:
     (tmp_path / "file").write_bytes(b"")
@@ -274,7 +278,7 @@ def test_whatever_is_asked_of_a_path_that_cannot_be_is_an_error_of_the_disk(
     ],
     ids=["append", "read_at", "write_at", "truncate", "reserve", "fsync", "warm"],
 )
-def test_a_file_that_cannot_be_used_is_an_error_of_the_disk(
+def test_every_operation_on_an_unusable_descriptor_raises_a_disk_error(
     tmp_path: Path, call: Callable[[File], object]
 ) -> None:
     path = str(tmp_path / "f")
@@ -289,7 +293,7 @@ def test_a_file_that_cannot_be_used_is_an_error_of_the_disk(
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="there is no fcntl")
-def test_a_file_system_without_locks_says_so(
+def test_locking_on_a_file_system_without_locks_raises_a_disk_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     import fcntl
@@ -335,7 +339,9 @@ def test_a_failed_append_leaves_the_file_as_it_was(
     assert (tmp_path / "f").read_bytes() == b"whole"
 
 
-def test_a_short_write_is_carried_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_short_write_is_continued_until_all_bytes_are_written(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     file = OsDisk().open(str(tmp_path / "f"), create=True)
     real = os.pwrite
     monkeypatch.setattr(os, "pwrite", lambda fd, chunk, at: real(fd, bytes(chunk)[:7], at))
@@ -346,7 +352,7 @@ def test_a_short_write_is_carried_on(tmp_path: Path, monkeypatch: pytest.MonkeyP
 # The simulated disk's fault model.
 
 
-def test_unsynced_writes_are_lost_torn_or_kept() -> None:
+def test_a_simulated_power_loss_drops_tears_or_keeps_unsynced_writes() -> None:
     outcomes = set()
     for seed in range(200):
         disk = SimDisk(Random(seed))
@@ -365,7 +371,7 @@ def test_unsynced_writes_are_lost_torn_or_kept() -> None:
     assert len(outcomes) > 20
 
 
-def test_unsynced_names_are_forgotten_from_the_last_one_on() -> None:
+def test_a_simulated_power_loss_undoes_unsynced_directory_changes_newest_first() -> None:
     outcomes = set()
     for seed in range(100):
         disk = SimDisk(Random(seed))
@@ -379,7 +385,7 @@ def test_unsynced_names_are_forgotten_from_the_last_one_on() -> None:
     assert outcomes == {("a", "b"), ("b", "c"), ("c",)}
 
 
-def test_a_failed_fsync_may_lose_what_the_next_one_reports_safe() -> None:
+def test_data_of_a_failed_simulated_fsync_may_be_lost_despite_a_later_fsync() -> None:
     outcomes = set()
     for seed in range(50):
         disk = SimDisk(Random(seed))
@@ -397,7 +403,7 @@ def test_a_failed_fsync_may_lose_what_the_next_one_reports_safe() -> None:
     assert b"a" * 512 + b"b" * 512 in outcomes
 
 
-def test_a_full_disk_refuses_what_does_not_fit() -> None:
+def test_a_full_simulated_disk_refuses_an_append_and_keeps_the_file_unchanged() -> None:
     disk = SimDisk(Random(0), capacity=1000)
     file = disk.open("/f", create=True)
     file.append(bytes(900))
@@ -407,7 +413,7 @@ def test_a_full_disk_refuses_what_does_not_fit() -> None:
     assert disk.space("/") == (1000, 100)
 
 
-def test_what_nobody_may_write_is_read(tmp_path: Path) -> None:
+def test_a_read_only_file_can_be_read(tmp_path: Path) -> None:
     """As Kafka leaves its snapshots."""
     path = tmp_path / "snapshot"
     path.write_bytes(b"whole")
@@ -416,14 +422,14 @@ def test_what_nobody_may_write_is_read(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="others may write a program that runs")
-def test_what_not_even_root_may_write_is_read() -> None:
+def test_a_file_that_even_root_cannot_open_for_writing_can_be_read() -> None:
     running = os.path.realpath(sys.executable)
     with pytest.raises(DiskError):
         OsDisk().open(running)
     assert len(OsDisk().read_file(running)) == os.path.getsize(running)
 
 
-def test_a_directory_that_cannot_be_made_says_what_is_in_the_way(tmp_path: Path) -> None:
+def test_a_failed_mkdir_names_the_file_or_link_that_blocks_the_path(tmp_path: Path) -> None:
     (tmp_path / "file").write_bytes(b"")
     (tmp_path / "gone").symlink_to("nowhere")
     (tmp_path / "loop").symlink_to("loop")
@@ -449,7 +455,7 @@ def test_a_directory_that_cannot_be_made_says_what_is_in_the_way(tmp_path: Path)
         (errno.ENOSPC, DiskFull, "it cannot be created: No space left on device"),
     ],
 )
-def test_what_a_system_says_that_makes_no_directory(
+def test_mkdir_errors_map_to_disk_errors_with_a_reason(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     error: int,

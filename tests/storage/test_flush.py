@@ -49,7 +49,7 @@ def test_a_flush_moves_the_recovery_point_to_where_it_began() -> None:
     assert log.unflushed_records == 0
 
 
-def test_an_active_segment_costs_one_fsync_and_idle_logs_none() -> None:
+def test_flushing_an_active_segment_takes_one_fsync_and_an_idle_log_none() -> None:
     disk = new_disk()
     log = open_at(disk)
     append(log)
@@ -80,7 +80,7 @@ def test_a_rolled_segment_is_synced_with_its_indexes() -> None:
 
 
 @pytest.mark.parametrize(("recovery_point", "waits"), [(3, False), (4, True), (5, True)])
-def test_a_segment_is_synced_before_the_next_one_where_a_recovery_would_begin_behind_it(
+def test_a_segment_below_the_recovery_point_is_synced_before_the_next_is_created(
     recovery_point: int, waits: bool
 ) -> None:
     disk = new_disk()
@@ -102,7 +102,7 @@ def test_a_segment_is_synced_before_the_next_one_where_a_recovery_would_begin_be
 
 
 @pytest.mark.parametrize("fully", [False, True])
-def test_a_flush_that_began_before_a_truncation_proves_nothing(fully: bool) -> None:
+def test_a_flush_begun_before_a_truncation_does_not_advance_the_recovery_point(fully: bool) -> None:
     log = open_at(new_disk())
     fill(log, 5)
     plan = begin_flush(log)
@@ -149,7 +149,7 @@ SHORTAGES = [
 
 @pytest.mark.parametrize(("operation", "error", "part", "kind"), SHORTAGES)
 @pytest.mark.parametrize("seed", range(5))
-def test_a_flush_that_found_no_room_owes_all_of_it(
+def test_a_flush_that_fails_for_lack_of_resources_is_repeated_in_full(
     operation: str, error: int, part: str, kind: type[DiskError], seed: int
 ) -> None:
     disk = new_disk()
@@ -169,7 +169,7 @@ def test_a_flush_that_found_no_room_owes_all_of_it(
 
 
 @pytest.mark.parametrize("part", [".log", ".timeindex"])
-def test_a_sync_that_finds_no_room_takes_the_log_offline(part: str) -> None:
+def test_an_fsync_that_fails_with_enospc_takes_the_log_offline(part: str) -> None:
     disk = new_disk()
     log = open_at(disk, replace(SMALL, segment_bytes=3 * ONE + 10))
     for i in range(8):

@@ -141,7 +141,7 @@ def hostile_batches(draw: st.DrawFn) -> bytes:
 
 
 @pytest.mark.slow
-def test_only_errors_of_storage_come_out_of_the_checks_of_a_batch() -> None:
+def test_validating_a_malformed_batch_raises_only_storage_errors() -> None:
     outcomes: set[str] = set()
 
     @settings(max_examples=800)
@@ -166,7 +166,7 @@ def test_only_errors_of_storage_come_out_of_the_checks_of_a_batch() -> None:
 
 
 @pytest.mark.slow
-def test_a_log_takes_or_refuses_any_batch_and_goes_on() -> None:
+def test_a_log_stays_usable_after_accepting_or_refusing_any_malformed_batch() -> None:
     """What was taken is looked up, read and recovered."""
     outcomes: set[str] = set()
     good = build_batch([NewRecord(NOW_MS, b"key", b"good")])

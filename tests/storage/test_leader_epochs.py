@@ -31,7 +31,9 @@ def cache(disk: SimDisk) -> LeaderEpochCache:
     return cache
 
 
-def test_the_file_is_kafkas(disk: SimDisk, cache: LeaderEpochCache) -> None:
+def test_the_leader_epoch_checkpoint_has_kafkas_format(
+    disk: SimDisk, cache: LeaderEpochCache
+) -> None:
     assert disk.read_file(PATH) == b"0\n3\n2 10\n4 20\n7 35\n"
     assert LeaderEpochCache(disk, "/log").entries == [(2, 10), (4, 20), (7, 35)]
 
@@ -50,27 +52,29 @@ def test_the_file_is_kafkas(disk: SimDisk, cache: LeaderEpochCache) -> None:
         (8, (-1, -1)),
     ],
 )
-def test_end_offset_for_an_epoch(
+def test_the_end_offset_of_an_epoch_is_the_start_of_the_next_larger_one(
     cache: LeaderEpochCache, requested: int, expected: tuple[int, int]
 ) -> None:
     assert cache.end_offset_for(requested, 50) == expected
 
 
-def test_without_epochs_every_end_is_undefined(disk: SimDisk) -> None:
+def test_an_empty_epoch_cache_returns_undefined_end_offsets(disk: SimDisk) -> None:
     cache = LeaderEpochCache(disk, "/log")
     assert cache.latest_epoch is None
     for requested in (-1, 0, 5):
         assert cache.end_offset_for(requested, 50) == (-1, -1)
 
 
-def test_the_epoch_of_an_offset(cache: LeaderEpochCache) -> None:
+def test_an_offset_maps_to_the_epoch_whose_range_contains_it(cache: LeaderEpochCache) -> None:
     expected = {9: None, 10: 2, 19: 2, 20: 4, 34: 4, 35: 7, 1000: 7}
     assert {offset: cache.epoch_for_offset(offset) for offset in expected} == expected
     assert cache.latest_epoch == 7
     assert [cache.previous_epoch(epoch) for epoch in (2, 3, 4, 7, 99)] == [None, 2, 2, 4, 7]
 
 
-def test_the_latest_epoch_again_changes_nothing(disk: SimDisk, cache: LeaderEpochCache) -> None:
+def test_assigning_the_latest_epoch_again_changes_nothing(
+    disk: SimDisk, cache: LeaderEpochCache
+) -> None:
     disk.fail_next("open")
     cache.assign(7, 35)
     cache.assign(7, 90)
@@ -89,7 +93,7 @@ def test_the_latest_epoch_again_changes_nothing(disk: SimDisk, cache: LeaderEpoc
         (0, 0, [(0, 0)]),
     ],
 )
-def test_an_entry_replaces_those_it_contradicts(
+def test_a_new_epoch_entry_replaces_conflicting_entries(
     cache: LeaderEpochCache, epoch: int, start_offset: int, entries: list[tuple[int, int]]
 ) -> None:
     cache.assign(epoch, start_offset)
@@ -107,7 +111,7 @@ def test_an_entry_replaces_those_it_contradicts(
         (-1, [(2, 10), (4, 20), (7, 35)]),
     ],
 )
-def test_truncation_from_the_end(
+def test_truncating_from_the_end_removes_epochs_that_start_at_or_after_the_offset(
     disk: SimDisk, cache: LeaderEpochCache, end_offset: int, entries: list[tuple[int, int]]
 ) -> None:
     cache.truncate_from_end(end_offset)
@@ -126,7 +130,7 @@ def test_truncation_from_the_end(
         (99, [(7, 99)]),
     ],
 )
-def test_truncation_from_the_start(
+def test_truncating_from_the_start_removes_older_epochs_and_moves_the_first_one(
     disk: SimDisk, cache: LeaderEpochCache, start_offset: int, entries: list[tuple[int, int]]
 ) -> None:
     cache.truncate_from_start(start_offset)
@@ -146,7 +150,7 @@ def test_an_unwritten_epoch_is_written_by_the_flush(disk: SimDisk, cache: Leader
     assert LeaderEpochCache(disk, "/log").latest_epoch == 9
 
 
-def test_an_epoch_without_records_is_not_worth_a_write(
+def test_a_flush_skips_an_epoch_that_has_no_records_yet(
     disk: SimDisk, cache: LeaderEpochCache
 ) -> None:
     cache.assign(9, 60, write=False)
@@ -157,7 +161,7 @@ def test_an_epoch_without_records_is_not_worth_a_write(
         cache.flush(61)
 
 
-def test_a_cut_that_was_not_written_is_written_by_the_flush(
+def test_a_deferred_epoch_truncation_is_written_by_a_later_flush(
     disk: SimDisk, cache: LeaderEpochCache
 ) -> None:
     cache.truncate_from_end(20, write=False)
@@ -168,7 +172,9 @@ def test_a_cut_that_was_not_written_is_written_by_the_flush(
     assert LeaderEpochCache(disk, "/log").entries == [(2, 10)]
 
 
-def test_what_a_flush_writes_waits_for_who_runs_it(disk: SimDisk, cache: LeaderEpochCache) -> None:
+def test_begin_flush_does_no_io_and_writes_the_epochs_of_the_time_it_was_called(
+    disk: SimDisk, cache: LeaderEpochCache
+) -> None:
     cache.assign(9, 60, write=False)
     calls = disk.calls
     write = cache.begin_flush(100)
@@ -182,7 +188,7 @@ def test_what_a_flush_writes_waits_for_who_runs_it(disk: SimDisk, cache: LeaderE
     assert LeaderEpochCache(disk, "/log").latest_epoch == 11
 
 
-def test_a_flush_that_comes_late_does_not_bring_cut_epochs_back(
+def test_a_late_flush_does_not_restore_truncated_epochs(
     disk: SimDisk, cache: LeaderEpochCache
 ) -> None:
     cache.assign(9, 60, write=False)
@@ -216,7 +222,7 @@ def test_negative_entries_are_refused(
         cache.assign(epoch, start_offset)
 
 
-def test_an_epoch_that_a_file_names_twice_begins_where_it_is_first(disk: SimDisk) -> None:
+def test_a_duplicate_epoch_in_the_checkpoint_keeps_its_first_start_offset(disk: SimDisk) -> None:
     disk.write_file_atomic(PATH, b"0\n3\n2 10\n4 20\n4 25\n")
     assert LeaderEpochCache(disk, "/log").entries == [(2, 10), (4, 20)]
 
@@ -224,7 +230,7 @@ def test_an_epoch_that_a_file_names_twice_begins_where_it_is_first(disk: SimDisk
 @pytest.mark.parametrize(
     "content", [b"0\n1\n-1 5\n", b"0\n1\n5 -1\n", b"0\n1\n1\n", b"1\n0\n", b"\xff"]
 )
-def test_a_corrupt_file_is_named(disk: SimDisk, content: bytes) -> None:
+def test_a_corrupt_epoch_checkpoint_raises_with_its_path(disk: SimDisk, content: bytes) -> None:
     disk.write_file_atomic(PATH, content)
     with pytest.raises(CorruptFile, match=PATH):
         LeaderEpochCache(disk, "/log")
@@ -235,7 +241,7 @@ def test_a_corrupt_file_is_named(disk: SimDisk, content: bytes) -> None:
     cut_end=st.integers(0, 100),
     cut_start=st.integers(0, 100),
 )
-def test_epochs_answer_as_a_walk_over_the_log_does(
+def test_epoch_end_offsets_match_a_scan_of_the_log(
     appends: list[tuple[int, int]], cut_end: int, cut_start: int
 ) -> None:
     """The plain reference is the list of each offset's epoch."""

@@ -46,7 +46,9 @@ def read(content: bytes) -> list[Record]:
 
 
 @pytest.mark.parametrize("kind", GOLDEN, ids=str)
-def test_what_apache_kafka_wrote_is_read(kind: tuple[int, Codec, TimestampType]) -> None:
+def test_old_format_batches_written_by_apache_kafka_are_read(
+    kind: tuple[int, Codec, TimestampType],
+) -> None:
     _, codec, timestamp_type = kind
     content = GOLDEN[kind]
     found = list(formats.batches(memoryview(content), check_crc=True))
@@ -95,7 +97,7 @@ old_records = st.lists(
     append_time=st.none() | st.integers(0, INT64_MAX),
     key=st.none() | st.binary(max_size=5),
 )
-def test_what_the_builder_writes_is_read(
+def test_generated_old_format_batches_are_read_back(
     magic: int,
     codec: Codec,
     start: int,
@@ -126,7 +128,7 @@ def test_what_the_builder_writes_is_read(
         assert formats.first_offset(batch) == records[0].offset
 
 
-def test_batches_of_all_formats_follow_each_other() -> None:
+def test_batches_of_formats_0_1_and_2_are_read_from_one_buffer() -> None:
     new = build_batch([NewRecord(5, b"k", b"v")], base_offset=20)
     content = SMALLEST + wrapped(1, Codec.GZIP, [OldRecord(9, 7, None, b"x")]) + new + SMALLEST
     view = memoryview(content)
@@ -153,7 +155,7 @@ def test_a_wrong_crc_is_corrupt(magic: int, at: int) -> None:
         read(bytes(content))
 
 
-def test_a_wrong_crc_within_is_found_where_it_is_asked_for() -> None:
+def test_a_wrong_crc_of_an_inner_message_is_detected_only_when_crcs_are_checked() -> None:
     inner = bytearray(old_set(1, [OldRecord(0, 5, b"k", b"v")]))
     inner[-1] ^= 1
     content = _wrapper(1, bytes(inner))
@@ -192,7 +194,7 @@ ONE = OldRecord(0, 5, b"k", b"v")
         (wrapped(1, Codec.LZ4, [ONE], lz4_header_is_wrong=True), "checksum of the frame"),
     ],
 )
-def test_what_is_broken_within_is_no_record(content: bytes, reason: str) -> None:
+def test_a_broken_inner_message_raises_invalid_record(content: bytes, reason: str) -> None:
     batch = memoryview(content)
     with pytest.raises(InvalidRecord, match=reason):
         list(formats.records(batch))
@@ -200,7 +202,7 @@ def test_what_is_broken_within_is_no_record(content: bytes, reason: str) -> None
         list(formats.timestamps(batch))
 
 
-def test_a_message_that_is_cut_off_within_is_left_out() -> None:
+def test_a_truncated_last_inner_message_is_skipped() -> None:
     inner = old_set(1, [ONE, ONE._replace(offset=1)])
     whole = memoryview(_wrapper(1, inner))
     cut = memoryview(_wrapper(1, inner[:-1]))
@@ -208,7 +210,7 @@ def test_a_message_that_is_cut_off_within_is_left_out() -> None:
     assert [record.offset for record in formats.records(cut)] == [9]
 
 
-def test_a_message_within_may_be_as_large_as_a_search_allows() -> None:
+def test_an_inner_message_over_the_record_size_limit_is_refused() -> None:
     inner = old_message(1, ONE)
     size = len(inner) - LOG_OVERHEAD
     wrapper, alone = memoryview(_wrapper(1, inner)), memoryview(inner)
@@ -218,7 +220,7 @@ def test_a_message_within_may_be_as_large_as_a_search_allows() -> None:
     assert len(list(formats.timestamps(alone, record_bytes_max=1))) == 1
 
 
-def test_offsets_of_format_0_are_absolute_and_of_an_old_librdkafka_count_from_0() -> None:
+def test_inner_offsets_are_absolute_in_format_0_and_under_a_wrapper_at_offset_0() -> None:
     inner = old_set(0, [ONE._replace(offset=40), ONE._replace(offset=44)])
     assert [r.offset for r in formats.records(memoryview(_wrapper(0, inner)))] == [40, 44]
     inner = old_set(1, [ONE, ONE._replace(offset=1)])
@@ -234,14 +236,14 @@ def test_a_message_of_format_0_within_format_1_has_no_timestamp() -> None:
 
 
 @pytest.mark.parametrize(("magic", "length"), [(0, 13), (1, 21)])
-def test_a_length_below_the_least_is_corrupt(magic: int, length: int) -> None:
+def test_a_message_length_below_the_minimum_is_corrupt(magic: int, length: int) -> None:
     content = struct.pack(">qiIbB", 0, length, 0, magic, 0) + bytes(length - 6 + 20)
     with pytest.raises(CorruptBatch, match=f"has {length} bytes"):
         list(formats.batches(memoryview(content)))
 
 
 @pytest.mark.parametrize("magic", [3, 127, 128, 255])
-def test_another_format_is_not_read(magic: int) -> None:
+def test_a_batch_with_an_unknown_magic_is_refused(magic: int) -> None:
     content = bytearray(build_batch([NewRecord(5, b"k", b"v")]))
     content[16] = magic
     with pytest.raises((CorruptBatch, UnsupportedForMessageFormat)):
@@ -249,7 +251,7 @@ def test_another_format_is_not_read(magic: int) -> None:
 
 
 @pytest.mark.parametrize("size", [-(2**31), -2, 15, 2**31 - 1])
-def test_sizes_that_leave_the_message_are_refused(size: int) -> None:
+def test_a_key_size_that_exceeds_the_message_is_refused(size: int) -> None:
     content = bytearray(old_message(0, OldRecord(0, -1, b"key", b"value")))
     struct.pack_into(">i", content, 18, size)
     batch = memoryview(content)
@@ -275,7 +277,7 @@ def _take(content: bytes) -> None:
 
 
 @given(st.binary(max_size=300))
-def test_garbage_gives_the_errors_of_storage(content: bytes) -> None:
+def test_random_bytes_raise_only_storage_errors(content: bytes) -> None:
     _take(content)
 
 
@@ -286,7 +288,7 @@ def test_garbage_gives_the_errors_of_storage(content: bytes) -> None:
     body=st.binary(min_size=13, max_size=120),
 )
 @example(head=0, magic=1, attributes=0, body=bytes(13))
-def test_garbage_in_a_frame_gives_the_errors_of_storage(
+def test_a_random_message_body_with_a_valid_crc_raises_only_storage_errors(
     head: int, magic: int, attributes: int, body: bytes
 ) -> None:
     crc = zlib.crc32(bytes([magic, attributes]) + body)
@@ -295,7 +297,7 @@ def test_garbage_in_a_frame_gives_the_errors_of_storage(
 
 
 @given(data=st.data())
-def test_damage_gives_the_errors_of_storage(data: st.DataObject) -> None:
+def test_damaged_old_format_batches_raise_only_storage_errors(data: st.DataObject) -> None:
     content = bytearray(data.draw(st.sampled_from(sorted(GOLDEN.values()))))
     for _ in range(data.draw(st.integers(1, 4))):
         content[data.draw(st.integers(0, len(content) - 1))] = data.draw(st.integers(0, 255))

@@ -90,7 +90,7 @@ def test_a_read_only_batch_is_copied() -> None:
     assert BatchHeader(batch).base_offset == 0
 
 
-def test_log_append_time_is_stamped_and_told() -> None:
+def test_log_append_time_is_set_on_the_records_and_returned() -> None:
     log = open_at(new_disk(), replace(SMALL, message_timestamp_type="LogAppendTime"))
     info = append(log, 2, now_ms=NOW_MS + 5, timestamp=7)
     assert info.append_time_ms == NOW_MS + 5
@@ -114,7 +114,9 @@ def test_the_topics_codec_is_applied() -> None:
         (replace(SMALL, segment_bytes=ONE - 1), RecordBatchTooLarge),
     ],
 )
-def test_what_is_too_large_is_refused(config: LogConfig, error: type[Exception]) -> None:
+def test_a_batch_over_the_message_or_segment_size_limit_is_refused(
+    config: LogConfig, error: type[Exception]
+) -> None:
     log = open_at(new_disk(), config)
     with pytest.raises(error):
         append(log)
@@ -131,7 +133,7 @@ def test_a_corrupt_batch_is_refused_and_leaves_no_trace() -> None:
     assert log.epochs.latest_epoch is None
 
 
-def test_a_repeated_sequence_is_answered_with_its_first_offsets() -> None:
+def test_a_duplicate_sequence_returns_the_original_offsets() -> None:
     log = open_at(new_disk())
     for sequence in range(0, 12, 2):
         append(log, 2, producer_id=7, sequence=sequence)
@@ -146,7 +148,7 @@ def test_a_repeated_sequence_is_answered_with_its_first_offsets() -> None:
         append(log, 2, producer_id=7, sequence=50)
 
 
-def test_a_coordinator_appends_without_the_clients_rules() -> None:
+def test_a_coordinator_append_skips_client_batch_validation() -> None:
     log = open_at(new_disk())
     batch = batch_of(2, base_offset=99)
     log.append(batch, leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
@@ -158,7 +160,7 @@ def test_a_coordinator_appends_without_the_clients_rules() -> None:
 # Rolling.
 
 
-def test_a_segment_rolls_before_it_gets_too_large() -> None:
+def test_a_segment_rolls_before_it_exceeds_segment_bytes() -> None:
     log = open_at(new_disk(), replace(SMALL, segment_bytes=3 * ONE))
     rolled = [append(log).rolled for _ in range(7)]
     assert rolled == [False, False, False, True, False, False, True]
@@ -166,7 +168,7 @@ def test_a_segment_rolls_before_it_gets_too_large() -> None:
     assert [segment.size for segment in log.segments] == [3 * ONE, 3 * ONE, ONE]
 
 
-def test_a_segment_rolls_by_the_records_time_less_its_jitter() -> None:
+def test_a_segment_rolls_after_segment_ms_minus_its_jitter() -> None:
     config = replace(SMALL, segment_bytes=100_000, segment_ms=1000)
     log = open_at(new_disk(), config)
     append(log, timestamp=NOW_MS)
@@ -229,7 +231,7 @@ def test_an_offset_within_a_batch_gets_the_whole_batch() -> None:
     assert offsets(log.read(7, 10_000))[0] == 5
 
 
-def test_reading_goes_on_to_the_next_segment() -> None:
+def test_a_read_stops_at_the_segment_end_and_the_next_read_uses_the_next_segment() -> None:
     log = open_at(new_disk(), replace(SMALL, segment_bytes=2 * ONE))
     fill(log, 5)
     assert [offsets(log.read(offset, 10_000)) for offset in range(6)] == [
@@ -266,7 +268,7 @@ def test_offsets_outside_of_the_log_are_refused(offset: int) -> None:
         (100 * ONE, True, 4 * ONE),
     ],
 )
-def test_the_first_batch_comes_whole_or_not_at_all(
+def test_a_first_batch_over_max_bytes_is_returned_whole_or_not_at_all(
     max_bytes: int, min_one: bool, size: int
 ) -> None:
     log = open_at(new_disk())
@@ -290,7 +292,7 @@ def test_nothing_is_read_at_or_above_the_end_offset() -> None:
     assert log.read(8, 10_000, end_offset=3).records is None
 
 
-def test_a_few_bytes_are_read_while_they_are_looked_for() -> None:
+def test_a_small_read_returns_the_bytes_loaded_during_the_search() -> None:
     log = open_at(new_disk(), replace(SMALL, segment_bytes=100_000))
     fill(log, 200)
     for offset in (0, 1, 100, 198, 199):
@@ -306,7 +308,7 @@ def test_a_few_bytes_are_read_while_they_are_looked_for() -> None:
     assert last.content is not None
 
 
-def test_what_was_read_outlives_the_segment() -> None:
+def test_a_read_result_stays_readable_after_its_segment_is_deleted() -> None:
     disk = new_disk()
     log = open_at(disk, replace(SMALL, segment_bytes=2 * ONE, retention_ms=1))
     fill(log, 5)
@@ -346,7 +348,7 @@ def test_each_epoch_ends_where_the_next_begins() -> None:
 
 @pytest.mark.parametrize("operation", ["append", "write_at", "create", "truncate"])
 @pytest.mark.parametrize("after", range(12))
-def test_a_full_disk_refuses_appends_until_there_is_room_again(operation: str, after: int) -> None:
+def test_a_full_disk_refuses_appends_until_space_is_free(operation: str, after: int) -> None:
     """Be it the batch, an index entry, a new segment or a producer snapshot that has no room."""
     disk = new_disk()
     config = replace(SMALL, segment_bytes=3 * ONE + 10, index_interval_bytes=1)
@@ -370,7 +372,7 @@ def test_a_full_disk_refuses_appends_until_there_is_room_again(operation: str, a
     check_whole(open_at(disk, config), after + 8)
 
 
-def test_a_log_on_a_full_disk_gives_up_its_old_segments() -> None:
+def test_retention_deletes_old_segments_even_on_a_full_disk() -> None:
     disk = new_disk()
     log = open_at(disk, replace(SMALL, segment_bytes=2 * ONE, retention_bytes=2 * ONE))
     fill(log, 9)
@@ -386,7 +388,9 @@ def test_a_log_on_a_full_disk_gives_up_its_old_segments() -> None:
 
 @pytest.mark.parametrize("operation", ["open", "create"])
 @pytest.mark.parametrize("after", range(8))
-def test_a_log_without_descriptors_waits_for_some(operation: str, after: int) -> None:
+def test_a_log_stays_online_and_recovers_when_descriptors_run_out(
+    operation: str, after: int
+) -> None:
     disk = new_disk()
     config = replace(SMALL, segment_bytes=3 * ONE + 10, index_interval_bytes=1)
     log = open_at(disk, config)
@@ -436,7 +440,7 @@ def test_an_aborted_transaction_is_unstable_then_indexed(descriptors: str) -> No
     assert aborted_transactions(open_at(disk).segments, 0, fetched, 4) == [aborted]
 
 
-def test_an_abort_without_descriptors_leaves_nothing_behind_either() -> None:
+def test_an_abort_marker_that_fails_for_lack_of_descriptors_is_indexed_once_on_retry() -> None:
     disk = new_disk()
     log = open_at(disk)
     log.append(
@@ -458,7 +462,7 @@ def test_an_abort_without_descriptors_leaves_nothing_behind_either() -> None:
 
 
 @pytest.mark.parametrize("file", [names.TXN_INDEX, names.LOG])
-def test_an_abort_that_finds_no_room_leaves_nothing_behind(file: str) -> None:
+def test_an_abort_marker_that_hits_a_full_disk_changes_neither_log_nor_index(file: str) -> None:
     """Neither in the log nor in the index of aborted transactions."""
     disk = new_disk()
     log = open_at(disk)
@@ -476,7 +480,7 @@ def test_an_abort_that_finds_no_room_leaves_nothing_behind(file: str) -> None:
     assert log.first_unstable_offset(3) is None
 
 
-def test_an_abort_that_goes_into_a_new_segment_says_so() -> None:
+def test_an_abort_marker_that_rolls_the_segment_reports_the_roll() -> None:
     disk = new_disk()
     log = open_at(disk)
     log.free_descriptors = lambda: True
@@ -489,7 +493,7 @@ def test_an_abort_that_goes_into_a_new_segment_says_so() -> None:
     assert log.segments.active.txn_index.records() == [AbortedTransaction(7, 0, 1, 2)]
 
 
-def test_a_transaction_that_begins_within_what_was_read_is_among_the_aborted() -> None:
+def test_a_read_lists_the_aborted_transactions_that_overlap_its_range() -> None:
     log = open_at(new_disk(), replace(SMALL, segment_bytes=100_000, index_interval_bytes=1))
     fill(log, 10)
     batch = batch_of(2, producer_id=7, sequence=0, is_transactional=True)
@@ -511,7 +515,7 @@ def test_a_transaction_that_begins_within_what_was_read_is_among_the_aborted() -
 # Settings and the unexpected.
 
 
-def test_a_config_counts_from_the_next_append_on() -> None:
+def test_a_config_change_applies_from_the_next_append() -> None:
     log = open_at(new_disk(), replace(SMALL, segment_bytes=100_000))
     fill(log, 4)
     log.update_config(replace(SMALL, segment_bytes=2 * ONE))
@@ -519,7 +523,7 @@ def test_a_config_counts_from_the_next_append_on() -> None:
     assert base_offsets(log) == [0, 4, 6]
 
 
-def test_a_topic_id_is_safe_with_the_next_flush() -> None:
+def test_a_topic_id_survives_a_power_loss_after_the_next_flush() -> None:
     disk = new_disk()
     log = open_at(disk)
     flush(log)
@@ -530,7 +534,7 @@ def test_a_topic_id_is_safe_with_the_next_flush() -> None:
         assert open_at(disk).directory.topic_id == bytes(range(16))
 
 
-def test_a_topic_id_is_written_once() -> None:
+def test_a_topic_id_cannot_be_changed_once_assigned() -> None:
     log = open_at(new_disk())
     assert log.directory.topic_id is None
     log.directory.assign_topic_id(bytes(range(16)))
@@ -540,7 +544,7 @@ def test_a_topic_id_is_written_once() -> None:
         log.directory.assign_topic_id(bytes(range(1, 17)))
 
 
-def test_set_base_offset_is_outside_of_the_crc() -> None:
+def test_changing_the_base_offset_keeps_the_crc_valid() -> None:
     batch = batch_of()
     set_base_offset(batch, 12345)
     log = open_at(new_disk())
@@ -549,7 +553,7 @@ def test_set_base_offset_is_outside_of_the_crc() -> None:
 
 
 @pytest.mark.parametrize("is_written", [False, True])
-def test_an_append_that_ends_in_the_unexpected_takes_the_log_offline(
+def test_an_unexpected_exception_during_an_append_takes_the_log_offline(
     monkeypatch: pytest.MonkeyPatch, is_written: bool
 ) -> None:
     """Or the next batch would lie behind one that nobody knows of, at the same offset."""

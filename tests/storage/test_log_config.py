@@ -18,7 +18,7 @@ OF_THE_BROKER = {
 
 
 @pytest.mark.parametrize("name", [field.name for field in fields(LogConfig) if field.init])
-def test_a_default_is_that_of_its_key(name: str) -> None:
+def test_log_config_defaults_match_the_config_key_defaults(name: str) -> None:
     if name in OF_THE_BROKER:
         default = getattr(BrokerConfig({}), OF_THE_BROKER[name].replace(".", "_"))
     else:

@@ -40,7 +40,7 @@ def test_a_fresh_directory_is_formatted_once() -> None:
     assert again.is_clean
 
 
-def test_logs_come_back_after_a_clean_stop() -> None:
+def test_logs_and_their_offsets_are_restored_after_a_clean_shutdown() -> None:
     disk = new_disk()
     log_dir = start(disk)
     for index in range(3):
@@ -78,7 +78,7 @@ def test_a_directory_that_was_not_closed_is_not_clean() -> None:
     assert log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS).log_end_offset == 3
 
 
-def test_a_directory_is_used_once() -> None:
+def test_an_open_log_directory_cannot_be_opened_again() -> None:
     disk = new_disk()
     log_dir = start(disk)
     with pytest.raises(LogDirLocked):
@@ -101,7 +101,7 @@ def test_another_brokers_directory_is_refused(expected: dict[str, object], reaso
     assert start(disk, node_id=1, cluster_id="cluster").is_clean
 
 
-def test_a_directory_of_something_else_is_refused_untouched() -> None:
+def test_a_directory_with_foreign_files_is_refused_and_left_unchanged() -> None:
     disk = new_disk()
     disk.open("/data/photo.jpg", create=True)
     with pytest.raises(ForeignLogDir, match=r"photo\.jpg"):
@@ -109,7 +109,7 @@ def test_a_directory_of_something_else_is_refused_untouched() -> None:
     assert disk.list_dir("/data") == ["photo.jpg"]
 
 
-def test_a_strange_directory_among_the_partitions_is_refused() -> None:
+def test_an_unknown_subdirectory_in_a_log_directory_is_refused() -> None:
     disk = new_disk()
     start(disk).close()
     disk.make_dir("/data/holiday")
@@ -118,7 +118,7 @@ def test_a_strange_directory_among_the_partitions_is_refused() -> None:
     assert disk.exists(f"/data/{CLEAN_SHUTDOWN}")
 
 
-def test_what_a_file_system_or_an_unfinished_format_left_does_not_matter() -> None:
+def test_lost_and_found_and_leftovers_of_an_unfinished_format_are_ignored() -> None:
     disk = new_disk()
     disk.make_dir("/data/lost+found")
     disk.open(f"/data/{META_PROPERTIES}.tmp", create=True)
@@ -126,7 +126,7 @@ def test_what_a_file_system_or_an_unfinished_format_left_does_not_matter() -> No
     assert start(disk).logs.partitions() == []
 
 
-def test_a_directory_without_an_id_gets_one_that_stays() -> None:
+def test_a_directory_id_assigned_to_an_old_log_directory_is_persisted() -> None:
     """Kafka 3.3 to 3.6 gave none."""
     disk = new_disk()
     log_dir = open_log_dir(disk, "/data", rng=Random(1), now_ms=NOW_MS)
@@ -147,7 +147,7 @@ def test_a_damaged_meta_properties_is_an_error() -> None:
     assert not disk.locked
 
 
-def test_a_deleted_partition_can_be_made_again() -> None:
+def test_a_deleted_partition_can_be_created_again() -> None:
     disk = new_disk()
     log_dir = start(disk)
     log = log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID)
@@ -168,7 +168,7 @@ def test_a_deleted_partition_can_be_made_again() -> None:
     assert [name for name in disk.list_dir("/data") if name.startswith("t-")] == ["t-0"]
 
 
-def test_what_waited_to_be_deleted_is_deleted_after_a_restart() -> None:
+def test_a_pending_deletion_completes_after_a_restart() -> None:
     disk = new_disk()
     log_dir = start(disk)
     log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS)
@@ -182,7 +182,7 @@ def test_what_waited_to_be_deleted_is_deleted_after_a_restart() -> None:
     assert not any(name.endswith(names.DELETE_DIR) for name in disk.list_dir("/data"))
 
 
-def test_a_directory_of_another_topic_id_is_set_aside() -> None:
+def test_a_partition_directory_with_another_topic_id_is_renamed_as_stray() -> None:
     disk = new_disk()
     log_dir = start(disk)
     fill(log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID), 3)
@@ -196,7 +196,7 @@ def test_a_directory_of_another_topic_id_is_set_aside() -> None:
     assert start(disk).logs.partitions() == [("t", 0)]
 
 
-def test_a_copy_for_another_topic_id_goes_at_once_and_a_new_one_begins() -> None:
+def test_a_future_log_with_another_topic_id_is_deleted_and_started_again() -> None:
     disk = new_disk()
     log_dir = start(disk)
     fill(log_dir.open_future("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID), 3)
@@ -212,7 +212,7 @@ def test_a_copy_for_another_topic_id_goes_at_once_and_a_new_one_begins() -> None
 
 
 @pytest.mark.parametrize("is_clean", [True, False])
-def test_a_topic_id_that_makes_no_sense_is_damage_unless_a_crash_may_have_done_it(
+def test_corrupt_partition_metadata_is_an_error_only_after_a_clean_shutdown(
     is_clean: bool,
 ) -> None:
     disk = new_disk()
@@ -232,7 +232,7 @@ def test_a_topic_id_that_makes_no_sense_is_damage_unless_a_crash_may_have_done_i
         assert (log.log_end_offset, log.directory.topic_id) == (1, ID)
 
 
-def test_a_copy_goes_on_where_it_was() -> None:
+def test_a_future_log_resumes_at_its_end_offset_after_a_restart() -> None:
     disk = new_disk()
     log_dir = start(disk)
     fill(log_dir.open_future("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID), 3)
@@ -244,7 +244,7 @@ def test_a_copy_goes_on_where_it_was() -> None:
 
 
 @pytest.mark.parametrize("is_open", [True, False])
-def test_a_copy_that_has_become_the_log_stays_it_after_a_power_loss(is_open: bool) -> None:
+def test_a_promoted_future_log_stays_promoted_after_a_power_loss(is_open: bool) -> None:
     disk = new_disk()
     log_dir = start(disk)
     fill(log_dir.open_future("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID), 3)
@@ -271,7 +271,7 @@ class NoneOfIt(Random):
 
 
 @pytest.mark.parametrize("epoch", [-1, 7])
-def test_a_directory_that_is_let_go_of_is_as_it_was_found(epoch: int) -> None:
+def test_abandoning_a_clean_directory_restores_its_shutdown_marker(epoch: int) -> None:
     disk = new_disk()
     start(disk).close(broker_epoch=epoch)
     before = disk.read_file(f"/data/{CLEAN_SHUTDOWN}")
@@ -283,7 +283,7 @@ def test_a_directory_that_is_let_go_of_is_as_it_was_found(epoch: int) -> None:
     assert (again.is_clean, again.closed_epoch) == (True, log_dir.closed_epoch)
 
 
-def test_a_directory_that_was_not_clean_is_not_when_it_is_let_go_of() -> None:
+def test_abandoning_an_unclean_directory_leaves_it_unclean() -> None:
     disk = new_disk()
     start(disk)
     disk.power_loss(Random(1))
@@ -291,7 +291,7 @@ def test_a_directory_that_was_not_clean_is_not_when_it_is_let_go_of() -> None:
     assert not start(disk).is_clean
 
 
-def test_the_marker_of_an_earlier_version_has_no_epoch_and_gets_none() -> None:
+def test_an_empty_legacy_shutdown_marker_counts_as_clean_without_an_epoch() -> None:
     disk = new_disk()
     start(disk).close()
     disk.write_file_atomic(f"/data/{CLEAN_SHUTDOWN}", b"")
@@ -344,11 +344,13 @@ def test_a_failed_log_keeps_the_directory_from_being_clean() -> None:
         ("t-x", None),
     ],
 )
-def test_names_of_partition_directories(name: str, parsed: tuple[str, int, str] | None) -> None:
+def test_partition_directory_names_parse_into_topic_partition_and_suffix(
+    name: str, parsed: tuple[str, int, str] | None
+) -> None:
     assert names.parse_partition_dir(name) == parsed
 
 
-def test_a_long_topic_is_cut_in_the_name_of_a_marked_directory() -> None:
+def test_a_long_topic_name_is_shortened_in_a_delete_directory_name() -> None:
     name = names.marked_dir("x" * 249, 12345, ID, names.DELETE_DIR)
     assert len(name) == 255
     parsed = names.parse_partition_dir(name)
@@ -356,7 +358,7 @@ def test_a_long_topic_is_cut_in_the_name_of_a_marked_directory() -> None:
     assert parsed.partition == 12345
 
 
-def test_on_the_real_disk(tmp_path: Path) -> None:
+def test_a_log_directory_works_and_recovers_on_the_real_file_system(tmp_path: Path) -> None:
     disk = OsDisk()
     path = str(tmp_path / "data")
     log_dir = open_log_dir(disk, path, rng=Random(1), now_ms=NOW_MS)

@@ -65,7 +65,7 @@ def carefully(batch: memoryview) -> list[KeyValue]:
 
 
 @given(st.lists(any_batches, max_size=8), st.integers(1, 5))
-def test_it_takes_what_it_knows_and_stops_before_the_rest(
+def test_the_fast_reader_agrees_with_the_full_parser_and_stops_at_other_batches(
     given_batches: list[bytes], count_max: int
 ) -> None:
     chunk = log_of(given_batches)
@@ -86,7 +86,9 @@ def test_it_takes_what_it_knows_and_stops_before_the_rest(
 
 
 @given(st.lists(plain_records, min_size=1, max_size=20))
-def test_plain_records_of_usual_sizes_are_all_taken_in_one_go(news: list[NewRecord]) -> None:
+def test_the_fast_reader_reads_plain_single_record_batches_in_one_call(
+    news: list[NewRecord],
+) -> None:
     usual = [
         new
         for new in news
@@ -98,7 +100,7 @@ def test_plain_records_of_usual_sizes_are_all_taken_in_one_go(news: list[NewReco
     assert (step.position, step.next_offset) == (len(chunk), 100 + len(usual))
 
 
-def test_a_batch_that_is_cut_off_is_not_taken() -> None:
+def test_the_fast_reader_stops_before_a_truncated_batch() -> None:
     first, second = (build_batch([NewRecord(0, b"key", b"x" * 100)]) for _ in range(2))
     chunk = log_of([first, second])
     for end in range(len(chunk)):
@@ -108,7 +110,7 @@ def test_a_batch_that_is_cut_off_is_not_taken() -> None:
         assert (step.position, step.next_offset) == (whole * len(first), 100 + whole)
 
 
-def test_offsets_that_compaction_has_taken_are_passed_over() -> None:
+def test_the_fast_reader_skips_offsets_removed_by_compaction() -> None:
     batch = bytearray(build_batch([NewRecord(0, b"k", b"v")]))
     batch[23:27] = (9).to_bytes(4, "big")  # the last offset delta of what was a batch of ten
     step = lone_records(log_of([bytes(batch), build_batch([NewRecord(0, b"k", b"w")])]), 0, 100, 10)
@@ -117,7 +119,7 @@ def test_offsets_that_compaction_has_taken_are_passed_over() -> None:
 
 
 @given(plain_records, st.data())
-def test_what_it_takes_of_a_damaged_batch_is_what_the_careful_reader_finds(
+def test_the_fast_reader_skips_a_damaged_batch_or_agrees_with_the_full_parser(
     new: NewRecord, data: st.DataObject
 ) -> None:
     batch = bytearray(build_batch([new]))
@@ -136,7 +138,7 @@ def test_what_it_takes_of_a_damaged_batch_is_what_the_careful_reader_finds(
         assert step.position == 0
 
 
-def test_a_size_of_three_bytes_is_not_taken_for_one_of_two() -> None:
+def test_the_fast_reader_does_not_misread_a_three_byte_length_as_two_bytes() -> None:
     batch = bytearray(build_batch([NewRecord(0, b"k", b"v" * 8_190)]))
     assert batch[HEADER + 1] >= 0x80
     assert batch[HEADER + 2] == 1

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from tests.sim.disk import SimDisk
 
 
-def test_a_damaged_checkpoint_is_as_none() -> None:
+def test_a_damaged_recovery_point_checkpoint_is_ignored() -> None:
     disk = new_disk()
     log_dir = start(disk)
     fill(log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS), 5)
@@ -42,7 +42,7 @@ def test_a_damaged_checkpoint_is_as_none() -> None:
     assert start(disk).open_log("t", 0, PAIRS, now_ms=NOW_MS).log_end_offset == 5
 
 
-def test_checkpoints_are_written_where_they_changed() -> None:
+def test_checkpoints_are_written_only_when_their_offsets_changed() -> None:
     disk = new_disk()
     log_dir = start(disk)
     log = log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS)
@@ -66,7 +66,7 @@ def test_checkpoints_are_written_where_they_changed() -> None:
     assert log_dir.checkpoints.high_watermark_writes() == []
 
 
-def test_two_writes_of_one_checkpoint_take_turns(
+def test_concurrent_writes_of_a_checkpoint_are_serialized_and_the_newer_wins(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """One in a thread and one in line have the same temporary file, and the newer one stays."""
@@ -102,7 +102,7 @@ def test_two_writes_of_one_checkpoint_take_turns(
     assert log_dir.checkpoints.high_watermark_writes() == []
 
 
-def test_a_copy_enters_itself_for_the_checkpoints() -> None:
+def test_the_offsets_of_a_future_log_are_checkpointed() -> None:
     disk = new_disk()
     log_dir = start(disk)
     future = log_dir.open_future("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID)
@@ -120,7 +120,7 @@ OPERATIONS = ("append", "flush", "roll", "delete_records", "retain", "truncate",
 
 @given(st.lists(st.tuples(st.sampled_from(OPERATIONS), st.integers(0, 2), st.booleans())))
 @settings(deadline=None)
-def test_checkpoints_say_what_the_logs_say_though_only_those_that_changed_are_asked(
+def test_incremental_checkpoints_match_the_logs_after_any_sequence_of_operations(
     operations: list[tuple[str, int, bool]],
 ) -> None:
     """After any operations: each log's own offsets, and nothing of those that are gone."""
@@ -172,7 +172,7 @@ def check_offset_checkpoints(disk: SimDisk, log_dir: LogDir) -> None:
             assert starts.get(key, log.log_start_offset) == log.log_start_offset
 
 
-def test_a_checkpoint_that_was_not_written_is_written_the_next_time() -> None:
+def test_a_failed_checkpoint_write_is_retried_the_next_time() -> None:
     disk = new_disk()
     log_dir = start(disk)
     log = log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS)
@@ -196,7 +196,7 @@ def test_a_checkpoint_that_was_not_written_is_written_the_next_time() -> None:
     assert log_dir.checkpoints.offset_writes() + log_dir.checkpoints.high_watermark_writes() == []
 
 
-def test_a_checkpoint_that_comes_late_leaves_a_newer_one_alone() -> None:
+def test_a_late_checkpoint_write_does_not_overwrite_a_newer_one() -> None:
     disk = new_disk()
     log_dir = start(disk)
     log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS)
@@ -208,7 +208,7 @@ def test_a_checkpoint_that_comes_late_leaves_a_newer_one_alone() -> None:
     assert read_offsets(disk, f"/data/{RECOVERY_POINT_CHECKPOINT}") == {}
 
 
-def test_a_log_that_is_made_again_has_not_the_high_watermark_of_the_one_before() -> None:
+def test_a_recreated_log_does_not_inherit_the_old_high_watermark() -> None:
     log_dir = start(new_disk())
     log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS)
     log_dir.checkpoints.note_high_watermark("t", 0, 7)

@@ -57,7 +57,7 @@ def test_an_index_is_full_when_its_bytes_are_used() -> None:
     assert index.entries == 4
 
 
-def test_nothing_is_read_before_it_is_used() -> None:
+def test_the_index_file_is_not_opened_until_its_first_use() -> None:
     disk = new_disk()
     disk.open(PATH, create=True).append(struct.pack(">ii", 5, 1000))
     disk.fail_next("open")
@@ -81,7 +81,9 @@ def test_truncating_drops_the_entries_at_or_above(offset: int, kept: int) -> Non
 @pytest.mark.parametrize(
     ("position", "offset"), [(0, 105), (1, 105), (2, 110), (3, 120), (4, None)]
 )
-def test_the_upper_bound_lies_behind_what_is_read(position: int, offset: int | None) -> None:
+def test_the_upper_bound_is_the_first_entry_at_or_after_a_position(
+    position: int, offset: int | None
+) -> None:
     assert filled([(105, 1), (110, 2), (120, 3)]).upper_bound(position) == offset
 
 
@@ -89,7 +91,7 @@ def test_the_upper_bound_lies_behind_what_is_read(position: int, offset: int | N
     ("content", "reason"),
     [(b"123", "not a multiple"), (struct.pack(">ii", -5, 0), "below the base")],
 )
-def test_a_damaged_file_is_seen(content: bytes, reason: str) -> None:
+def test_a_damaged_offset_index_reports_its_defect(content: bytes, reason: str) -> None:
     disk = new_disk()
     disk.open(PATH, create=True).append(content)
     defect = OffsetIndex(disk, PATH, 100, 4096).defect()

@@ -81,7 +81,7 @@ def records_of(log: Log, from_offset: int = 0) -> list[OldRecord]:
 
 
 @pytest.mark.parametrize("state", STATES)
-def test_every_record_is_there_and_no_file_has_changed(state: str) -> None:
+def test_opening_an_old_format_log_keeps_every_record_and_changes_no_segment(state: str) -> None:
     disk, log = as_left(state)
     assert (log.log_start_offset, log.log_end_offset) == (0, END)
     assert records_of(log) == RECORDS
@@ -103,7 +103,7 @@ def test_a_read_begins_with_the_batch_that_holds_the_offset(state: str) -> None:
 
 
 @pytest.mark.parametrize("state", STATES)
-def test_a_recovery_from_any_point_keeps_all(state: str) -> None:
+def test_recovery_from_any_recovery_point_keeps_all_old_format_records(state: str) -> None:
     for recovery_point in (0, 16, 17, 30, 49, 60, END):
         disk, _ = as_left(state)
         log = open_at(disk, FOREVER, recovery_point=recovery_point)
@@ -111,7 +111,7 @@ def test_a_recovery_from_any_point_keeps_all(state: str) -> None:
 
 
 @pytest.mark.parametrize("count", range(1, len(BATCHES)))
-def test_a_log_may_end_with_any_of_them(count: int) -> None:
+def test_the_log_end_offset_is_right_for_every_kind_of_last_batch(count: int) -> None:
     """In its one segment, whose last batch may be the smallest that there is."""
     segment = OldSegment(0, BATCHES[:count])
     for state in STATES:
@@ -153,7 +153,7 @@ def test_indexes_are_rebuilt_as_apache_kafka_builds_them(kind: str) -> None:
 
 
 @pytest.mark.parametrize("state", STATES)
-def test_a_segment_without_timestamps_is_as_new_as_its_file(state: str) -> None:
+def test_timestamp_search_uses_the_file_time_of_a_segment_without_timestamps(state: str) -> None:
     """Apache Kafka looks for a time in the first segment that is new enough, and in no other."""
     _, log = as_left(state)
     assert offset_for_timestamp(log, STAMP + 170) is None
@@ -177,7 +177,7 @@ def _holder(offset: int) -> OldBatch:
     return next(batch for batch in BATCHES if batch.last_offset >= offset)
 
 
-def test_a_segment_below_the_log_start_is_looked_into_while_it_is_there() -> None:
+def test_a_timestamp_search_stops_at_an_undeleted_segment_below_the_log_start() -> None:
     """As Apache Kafka does: it is new enough, and nothing in it is to be read."""
     _, log = as_left("clean, with indexes")
     increment_log_start_offset(log, 17)
@@ -187,7 +187,7 @@ def test_a_segment_below_the_log_start_is_looked_into_while_it_is_there() -> Non
     assert offset_for_timestamp(log, STAMP + 170) == (17, STAMP + 170, -1)
 
 
-def test_an_index_that_ends_with_the_smallest_batch_is_sound() -> None:
+def test_an_index_ending_at_a_minimum_size_batch_is_not_rebuilt() -> None:
     disk = lay_out(SEGMENTS[:1])
     config = replace(FOREVER, index_interval_bytes=0)
     close(open_at(disk, config))
@@ -215,7 +215,7 @@ def test_the_largest_timestamp_is_found(
         assert offset_of_max_timestamp(log) == expected, state
 
 
-def test_retention_goes_by_the_files_time_where_there_are_no_timestamps() -> None:
+def test_retention_uses_the_file_time_of_segments_without_timestamps() -> None:
     disk = lay_out(SEGMENTS, modified_ms=NOW_MS - 10_000)
     open_at(disk, replace(FOREVER, preallocate=True))  # which has nothing to give back here
     log = open_at(disk, replace(SMALL, retention_ms=10_000), recovery_point=END)
@@ -224,7 +224,7 @@ def test_retention_goes_by_the_files_time_where_there_are_no_timestamps() -> Non
     assert log.log_start_offset == END
 
 
-def test_retention_goes_by_timestamps_where_there_are_some() -> None:
+def test_retention_uses_record_timestamps_where_a_segment_has_them() -> None:
     for _, log in map(as_left, STATES):
         log.update_config(replace(SMALL, retention_ms=1_000_000 - 496))
         assert delete_old_segments(log, NOW_MS) == 0  # the first is as new as its file
@@ -233,7 +233,7 @@ def test_retention_goes_by_timestamps_where_there_are_some() -> None:
         assert base_offsets(log) == [50, 72]
 
 
-def test_retention_by_size() -> None:
+def test_size_based_retention_deletes_old_format_segments() -> None:
     _, log = as_left("clean, without indexes")
     kept = sum(len(segment.content) for segment in SEGMENTS[2:])
     log.update_config(replace(SMALL, retention_ms=-1, retention_bytes=kept))
@@ -242,7 +242,7 @@ def test_retention_by_size() -> None:
 
 
 @pytest.mark.parametrize("offset", range(END))
-def test_a_log_is_cut_where_a_batch_begins(offset: int) -> None:
+def test_truncation_inside_an_old_format_batch_removes_the_whole_batch(offset: int) -> None:
     held = _holder(offset)
     disk, log = as_left(STATES[offset % len(STATES)])
     assert truncate_to(log, offset, NOW_MS)
@@ -253,7 +253,7 @@ def test_a_log_is_cut_where_a_batch_begins(offset: int) -> None:
     assert again.log_end_offset == held.first_offset
 
 
-def test_what_cannot_be_read_within_is_copied_and_cut() -> None:
+def test_an_undecompressable_old_format_batch_can_be_replicated_and_truncated() -> None:
     broken = old_message(1, OldRecord(9, 5, None, b"no gzip"), Codec.GZIP)
     copy = open_at(new_disk(), FOREVER)
     append_assigned(
@@ -267,7 +267,7 @@ def test_what_cannot_be_read_within_is_copied_and_cut() -> None:
 
 
 @pytest.mark.parametrize("offset", [2, 6, 16, 22, 37, 59, 62, 70])
-def test_records_are_deleted_within_a_batch(offset: int) -> None:
+def test_the_log_start_offset_can_move_into_the_middle_of_an_old_format_batch(offset: int) -> None:
     for state in STATES:
         disk, log = as_left(state)
         assert increment_log_start_offset(log, offset)
@@ -282,7 +282,7 @@ def test_records_are_deleted_within_a_batch(offset: int) -> None:
 
 
 @pytest.mark.parametrize("step", [1, 3, len(BATCHES)])
-def test_a_copy_has_the_same_batches(step: int) -> None:
+def test_a_replica_stores_old_format_batches_byte_for_byte(step: int) -> None:
     """As between log directories: batches come with their offsets."""
     disk = new_disk()
     copy = open_at(disk, FOREVER)
@@ -308,7 +308,7 @@ def test_a_copy_has_the_same_batches(step: int) -> None:
         assert found.read() == batch.content
 
 
-def test_a_batch_that_begins_below_the_end_of_a_copy_is_refused() -> None:
+def test_a_replicated_batch_that_starts_below_the_log_end_is_refused() -> None:
     copy = open_at(new_disk(), FOREVER)
     truncate_fully_and_start_at(copy, 22, NOW_MS)
     held = _holder(22)
@@ -323,7 +323,7 @@ def test_a_batch_that_begins_below_the_end_of_a_copy_is_refused() -> None:
         )
 
 
-def test_epochs_that_begin_behind_the_old_batches_are_kept() -> None:
+def test_leader_epochs_that_start_after_the_old_format_batches_are_kept() -> None:
     disk = lay_out(SEGMENTS)
     path = f"{DIRECTORY}/{LEADER_EPOCH_CHECKPOINT}"
     write_leader_epochs(disk, path, [(1, 50), (3, 54)])
@@ -345,7 +345,9 @@ def damage(segment: int, batch: int) -> tuple[list[OldSegment], int]:
 
 
 @pytest.mark.parametrize(("segment", "batch"), [(0, 1), (0, 5), (1, 0), (1, 7), (2, 1), (2, 6)])
-def test_a_damaged_batch_ends_the_log_before_it(segment: int, batch: int) -> None:
+def test_recovery_truncates_at_a_damaged_old_format_batch_and_saves_the_rest(
+    segment: int, batch: int
+) -> None:
     segments, size = damage(segment, batch)
     disk = lay_out(segments)
     log = open_at(disk, FOREVER)

@@ -11,7 +11,7 @@ from kbroker.storage.origin import Origin
 from kbroker.storage.validation import prepare
 
 
-def test_each_origin_is_one_of_its_own() -> None:
+def test_the_four_append_origins_are_distinct() -> None:
     names = ["REPLICATION", "COORDINATOR", "CLIENT", "RAFT_LEADER"]
     assert [origin.name for origin in Origin] == names
 

@@ -115,20 +115,22 @@ def refused(state: ProducerState, batch: bytes, error: type[Exception]) -> None:
     assert state.map_end_offset == before
 
 
-def test_an_unknown_producer_may_start_anywhere(state: ProducerState) -> None:
+def test_an_unknown_producer_may_start_at_any_sequence(state: ProducerState) -> None:
     append(state, data_batch(1234, epoch=5))
     append(state, data_batch(1235, epoch=5))
     assert state.map_end_offset == 2
 
 
-def test_a_gap_is_out_of_order(state: ProducerState) -> None:
+def test_a_sequence_gap_is_refused_as_out_of_order(state: ProducerState) -> None:
     append(state, data_batch(0, 3))
     refused(state, data_batch(4), OutOfOrderSequence)
     refused(state, data_batch(2), OutOfOrderSequence)
     append(state, data_batch(3))
 
 
-def test_a_duplicate_of_the_last_five_tells_where_it_is(state: ProducerState) -> None:
+def test_a_duplicate_of_one_of_the_last_five_batches_returns_its_offsets(
+    state: ProducerState,
+) -> None:
     for number in range(8):
         append(state, data_batch(number * 2, 2, timestamp=100 + number))
     for number in range(3, 8):
@@ -140,13 +142,15 @@ def test_a_duplicate_of_the_last_five_tells_where_it_is(state: ProducerState) ->
     assert state.map_end_offset == 16
 
 
-def test_part_of_a_batch_is_no_duplicate(state: ProducerState) -> None:
+def test_a_partial_overlap_with_a_batch_is_out_of_order_and_not_a_duplicate(
+    state: ProducerState,
+) -> None:
     append(state, data_batch(0, 4))
     refused(state, data_batch(0, 3), OutOfOrderSequence)
     refused(state, data_batch(1, 3), OutOfOrderSequence)
 
 
-def test_sequences_wrap(state: ProducerState) -> None:
+def test_sequences_wrap_to_zero_after_int32_max(state: ProducerState) -> None:
     append(state, data_batch(INT32_MAX - 1, 4))  # 2^31-2, 2^31-1, 0, 1
     duplicate = append(state, data_batch(INT32_MAX - 1, 4))
     assert isinstance(duplicate, Duplicate)
@@ -154,13 +158,13 @@ def test_sequences_wrap(state: ProducerState) -> None:
     append(state, data_batch(2))
 
 
-def test_the_last_sequence_may_be_the_largest(state: ProducerState) -> None:
+def test_sequence_zero_follows_a_batch_that_ends_at_int32_max(state: ProducerState) -> None:
     append(state, data_batch(INT32_MAX))
     refused(state, data_batch(1), OutOfOrderSequence)
     append(state, data_batch(0))
 
 
-def test_a_new_epoch_starts_at_zero(state: ProducerState) -> None:
+def test_a_new_producer_epoch_must_start_at_sequence_zero(state: ProducerState) -> None:
     append(state, data_batch(0, 3))
     refused(state, data_batch(3, epoch=1), OutOfOrderSequence)
     append(state, data_batch(0, epoch=1))
@@ -168,27 +172,31 @@ def test_a_new_epoch_starts_at_zero(state: ProducerState) -> None:
     assert isinstance(append(state, data_batch(0, epoch=1)), Duplicate)
 
 
-def test_producers_do_not_mix(state: ProducerState) -> None:
+def test_sequences_are_tracked_separately_for_each_producer(state: ProducerState) -> None:
     append(state, data_batch(0, producer_id=1))
     append(state, data_batch(50, producer_id=2))
     append(state, data_batch(1, producer_id=1))
     append(state, data_batch(51, producer_id=2))
 
 
-def test_a_coordinator_needs_no_sequence_but_the_epoch(state: ProducerState) -> None:
+def test_a_coordinator_append_checks_the_producer_epoch_but_not_the_sequence(
+    state: ProducerState,
+) -> None:
     append(state, data_batch(-1, epoch=1), Origin.COORDINATOR)
     append(state, data_batch(-1, epoch=1), Origin.COORDINATOR)
     with pytest.raises(InvalidProducerEpoch):
         append(state, data_batch(-1, epoch=0), Origin.COORDINATOR)
 
 
-def test_what_the_leader_sends_is_not_judged(state: ProducerState) -> None:
+def test_replicated_batches_update_producer_state_without_validation(state: ProducerState) -> None:
     state.update(BatchHeader(data_batch(9, epoch=4)))
     state.update(BatchHeader(data_batch(2, epoch=1)))
     assert state.producers[7].producer_epoch == 1
 
 
-def test_nothing_is_known_before_the_commit(state: ProducerState) -> None:
+def test_producer_state_changes_only_when_a_prepared_append_is_committed(
+    state: ProducerState,
+) -> None:
     header = BatchHeader(data_batch(0))
     first = state.check_and_prepare(header)
     assert not state.producers
@@ -198,7 +206,7 @@ def test_nothing_is_known_before_the_commit(state: ProducerState) -> None:
     assert isinstance(state.check_and_prepare(header), Duplicate)
 
 
-def test_silent_producers_expire_and_may_come_back_anywhere(state: ProducerState) -> None:
+def test_idle_producers_expire_and_may_resume_at_any_sequence(state: ProducerState) -> None:
     append(state, data_batch(0, producer_id=1, timestamp=100))
     append(state, data_batch(0, producer_id=2, timestamp=500))
     assert state.remove_expired(1099) == 0
@@ -250,7 +258,7 @@ class Counted(int):
         return int(self) < int(other)
 
 
-def test_to_end_a_transaction_does_not_cost_more_after_many_that_nobody_has_read(
+def test_completing_transactions_stays_cheap_when_many_are_unreplicated(
     state: ProducerState,
 ) -> None:
     count = 1000
@@ -295,7 +303,9 @@ def test_a_plain_write_within_a_transaction_is_refused(state: ProducerState) -> 
     append(state, data_batch(1))
 
 
-def test_an_old_marker_is_refused(state: ProducerState) -> None:
+def test_a_marker_with_a_stale_producer_or_coordinator_epoch_is_refused(
+    state: ProducerState,
+) -> None:
     append(state, marker(epoch=2, coordinator_epoch=5), Origin.COORDINATOR)
     with pytest.raises(TransactionCoordinatorFenced):
         append(state, marker(epoch=2, coordinator_epoch=4), Origin.COORDINATOR)
@@ -345,7 +355,7 @@ def test_a_transaction_left_behind_is_late(state: ProducerState) -> None:
 GOLDEN_ENTRY = SnapshotEntry(7, 3, 42, 199, 39, 6000, 12, -1)
 
 
-def test_a_snapshot_is_what_kafka_writes() -> None:
+def test_a_producer_snapshot_matches_kafkas_byte_for_byte() -> None:
     # From ProducerStateManager.writeSnapshot of Apache Kafka 4.3.0.
     content = encode_snapshot([GOLDEN_ENTRY])
     assert content == bytes.fromhex(
@@ -357,7 +367,7 @@ def test_a_snapshot_is_what_kafka_writes() -> None:
     assert decode_snapshot(encode_snapshot([]), "p") == []
 
 
-def test_a_damaged_snapshot_is_named_at_every_byte() -> None:
+def test_damage_at_any_byte_of_a_producer_snapshot_is_detected() -> None:
     content = encode_snapshot([GOLDEN_ENTRY, GOLDEN_ENTRY])
     for position in range(len(content)):
         damaged = bytearray(content)
@@ -368,7 +378,7 @@ def test_a_damaged_snapshot_is_named_at_every_byte() -> None:
             decode_snapshot(content[:position], "p")
 
 
-def test_names_of_snapshots() -> None:
+def test_snapshot_file_names_map_to_offsets_and_other_names_are_ignored() -> None:
     assert snapshot_name(42) == "00000000000000000042.snapshot"
     assert snapshot_offset(snapshot_name(2**63 - 1)) == 2**63 - 1
     for other in (
@@ -387,7 +397,9 @@ def reopened(disk: SimDisk, *, log_start: int = 0, log_end: int, now_ms: int = 0
     return state
 
 
-def test_a_snapshot_brings_back_the_last_batch_of_each(disk: SimDisk, state: ProducerState) -> None:
+def test_a_snapshot_restores_the_last_batch_of_each_producer(
+    disk: SimDisk, state: ProducerState
+) -> None:
     append(state, data_batch(0, 3))
     append(state, data_batch(3, 2, transactional=True))
     append(state, data_batch(0, producer_id=8, transactional=True))
@@ -414,7 +426,9 @@ def test_expired_producers_are_not_loaded(disk: SimDisk, state: ProducerState) -
     assert list(reopened(disk, log_end=2, now_ms=1100).producers) == [8]
 
 
-def test_a_damaged_snapshot_gives_way_to_an_older_one(disk: SimDisk, state: ProducerState) -> None:
+def test_a_damaged_snapshot_is_deleted_and_an_older_one_is_loaded(
+    disk: SimDisk, state: ProducerState
+) -> None:
     for offset in range(3):
         append(state, data_batch(offset))
         state.take_snapshot()
@@ -441,7 +455,7 @@ def test_truncation_drops_later_snapshots(disk: SimDisk, state: ProducerState) -
     assert disk.list_dir("/log") == []
 
 
-def test_truncation_forgets_the_transactions_behind(state: ProducerState) -> None:
+def test_truncation_drops_transactions_after_the_truncation_point(state: ProducerState) -> None:
     append(state, data_batch(0))
     state.take_snapshot()
     append(state, data_batch(1, transactional=True))
@@ -459,7 +473,9 @@ def test_truncation_forgets_the_transactions_behind(state: ProducerState) -> Non
     assert (state.first_unstable_offset, state.first_undecided_offset) == (None, None)
 
 
-def test_the_first_of_those_decided_in_any_order_is_unstable(state: ProducerState) -> None:
+def test_the_first_unstable_offset_is_the_lowest_whatever_order_transactions_end_in(
+    state: ProducerState,
+) -> None:
     append(state, data_batch(0, transactional=True))
     append(state, data_batch(0, producer_id=8, transactional=True))
     append(state, marker(producer_id=8))
@@ -471,7 +487,7 @@ def test_the_first_of_those_decided_in_any_order_is_unstable(state: ProducerStat
     assert state.first_unstable_offset is None
 
 
-def test_starting_anew_forgets_every_transaction(state: ProducerState) -> None:
+def test_full_truncation_drops_every_transaction(state: ProducerState) -> None:
     append(state, data_batch(0, transactional=True))
     append(state, data_batch(0, producer_id=8, transactional=True))
     append(state, marker(producer_id=8))
@@ -483,13 +499,13 @@ def test_without_a_snapshot_the_whole_log_is_to_be_replayed(disk: SimDisk) -> No
     assert reopened(disk, log_start=10, log_end=20).map_end_offset == 10
 
 
-def test_reloading_at_the_same_end_keeps_what_is_known(state: ProducerState) -> None:
+def test_reloading_at_the_same_end_offset_keeps_the_producer_state(state: ProducerState) -> None:
     append(state, data_batch(0))
     state.truncate_and_reload(0, 1, 0)
     assert list(state.producers) == [7]
 
 
-def test_stray_snapshots_go_but_for_the_newest(disk: SimDisk, state: ProducerState) -> None:
+def test_stray_snapshots_are_deleted_except_the_newest(disk: SimDisk, state: ProducerState) -> None:
     for offset in range(6):
         append(state, data_batch(offset))
         state.take_snapshot()

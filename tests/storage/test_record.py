@@ -24,7 +24,7 @@ STARTS = [0, 7, 64, 273, 283, 382]
 @pytest.mark.parametrize(
     ("record_bytes_max", "count"), [(5, 0), (6, 1), (56, 2), (207, 5), (208, 7), (10**9, 7)]
 )
-def test_it_ends_before_the_record_however_the_payload_comes(
+def test_decompression_stops_before_an_oversized_record_for_any_chunk_size(
     piece_bytes: int, record_bytes_max: int, count: int
 ) -> None:
     taken = 0
@@ -45,6 +45,6 @@ def test_it_ends_before_the_record_however_the_payload_comes(
 
 
 @pytest.mark.parametrize("length", [b"\x81\x00", b"\xff\xff\xff\xff\x0f", b"\xff" * 5])
-def test_a_length_that_is_none(length: bytes) -> None:
+def test_an_invalid_record_length_raises_invalid_record(length: bytes) -> None:
     with pytest.raises(InvalidRecord):
         up_to_oversized([length + bytes(9)], 1, 100)

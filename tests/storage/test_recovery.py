@@ -73,11 +73,11 @@ def test_after_a_clean_stop_the_producers_come_from_the_snapshot() -> None:
     assert append(log, producer_id=7, sequence=7).first_offset == 7
 
 
-def test_a_clean_stop_without_a_checkpoint_reads_the_end() -> None:
+def test_without_a_checkpoint_the_end_offset_is_read_from_the_last_segment() -> None:
     assert open_at(closed(7), PAIRS, clean=True).log_end_offset == 7
 
 
-def test_a_segment_that_should_be_empty_and_is_not_is_read() -> None:
+def test_records_in_a_segment_that_the_checkpoint_says_is_empty_are_found() -> None:
     """Somebody has put it there: its records are seen at once."""
     disk = closed(1)
     assert open_at(disk, PAIRS, clean=True, recovery_point=0).log_end_offset == 1
@@ -85,7 +85,7 @@ def test_a_segment_that_should_be_empty_and_is_not_is_read() -> None:
 
 
 @pytest.mark.parametrize("recovery_point", [6, 8, 100])
-def test_an_end_that_is_not_where_the_checkpoint_says_is_found_at_first_use(
+def test_a_wrong_end_offset_in_the_checkpoint_is_corrected_on_first_use(
     recovery_point: int,
 ) -> None:
     log = open_at(closed(7), PAIRS, clean=True, recovery_point=recovery_point)
@@ -99,14 +99,14 @@ def test_an_end_that_is_not_where_the_checkpoint_says_is_found_at_first_use(
 
 
 @pytest.mark.parametrize("keeps_synced", [False, True])
-def test_without_a_checkpoint_nothing_is_known_to_be_synced(keeps_synced: bool) -> None:
+def test_without_a_checkpoint_a_torn_first_batch_is_truncated(keeps_synced: bool) -> None:
     disk = closed(1)
     disk.open(path(0, names.LOG)).truncate(ONE - 1)
     log = open_at(disk, PAIRS, keeps_synced=keeps_synced)
     assert (log.log_start_offset, log.log_end_offset) == (0, 0)
 
 
-def test_a_crash_keeps_all_that_is_whole() -> None:
+def test_recovery_after_a_crash_keeps_all_complete_batches() -> None:
     log = open_at(closed(7), PAIRS)
     assert log.log_end_offset == 7
     assert log.epochs.entries == [(0, 0), (1, 3), (2, 6)]
@@ -114,7 +114,7 @@ def test_a_crash_keeps_all_that_is_whole() -> None:
 
 
 @pytest.mark.parametrize("log_start_offset", [0, 2, 5, 7])
-def test_after_a_crash_the_producers_are_known_to_the_end(log_start_offset: int) -> None:
+def test_recovery_rebuilds_producer_state_up_to_the_log_end(log_start_offset: int) -> None:
     log = open_at(closed(7), PAIRS, log_start_offset=log_start_offset)
     assert (log.log_end_offset, log.producers.map_end_offset) == (7, 7)
     append(log, producer_id=7, sequence=7)
@@ -122,7 +122,7 @@ def test_after_a_crash_the_producers_are_known_to_the_end(log_start_offset: int)
 
 
 @given(cut=st.integers(1, 4 * ONE - 1))
-def test_a_torn_end_is_cut_at_the_last_whole_batch(cut: int) -> None:
+def test_a_torn_tail_is_truncated_to_the_last_complete_batch(cut: int) -> None:
     disk = new_disk()
     log = open_at(disk, replace(SMALL, segment_bytes=10_000))
     fill(log, 4)
@@ -135,7 +135,7 @@ def test_a_torn_end_is_cut_at_the_last_whole_batch(cut: int) -> None:
 
 
 @pytest.mark.parametrize("at", [0, 9, 18, 22, 26, 58, 100])
-def test_a_flipped_byte_ends_the_log_before_its_batch(at: int) -> None:
+def test_recovery_truncates_the_log_at_a_batch_with_a_flipped_byte(at: int) -> None:
     disk = closed(7)
     content = disk.read_file(path(2, names.LOG))
     overwrite(disk, path(2, names.LOG), ONE + at, bytes([content[ONE + at] ^ 0x41]))
@@ -152,7 +152,9 @@ def test_a_flipped_byte_ends_the_log_before_its_batch(at: int) -> None:
     [(1, 0), (3, -1), (2**40, 0)],
     ids=["offset goes back", "", "offset too far"],
 )
-def test_a_whole_batch_that_does_not_fit_ends_the_log(base_offset: int, leader_epoch: int) -> None:
+def test_recovery_truncates_at_a_valid_batch_with_an_impossible_offset(
+    base_offset: int, leader_epoch: int
+) -> None:
     disk = new_disk()
     log = open_at(disk, replace(SMALL, segment_bytes=10_000))
     fill(log, 3)
@@ -164,7 +166,7 @@ def test_a_whole_batch_that_does_not_fit_ends_the_log(base_offset: int, leader_e
     assert open_at(disk).log_end_offset == (4 if base_offset == 3 else 3)
 
 
-def test_a_batch_of_an_older_epoch_ends_the_log() -> None:
+def test_recovery_truncates_at_a_batch_with_an_older_leader_epoch() -> None:
     disk = new_disk()
     log = open_at(disk, replace(SMALL, segment_bytes=10_000))
     append(log, leader_epoch=5)
@@ -184,7 +186,7 @@ def test_only_segments_from_the_recovery_point_on_are_checked() -> None:
     assert log.recovery_point == 2
 
 
-def test_missing_batches_between_segments_take_nothing_else_away() -> None:
+def test_an_offset_gap_between_segments_does_not_remove_later_segments() -> None:
     """Apache Kafka keeps what lies behind them, and so do we."""
     disk = closed(7)
     disk.open(path(2, names.LOG)).truncate(ONE)
@@ -198,7 +200,7 @@ def test_missing_batches_between_segments_take_nothing_else_away() -> None:
 
 @pytest.mark.parametrize("clean", [True, False])
 @pytest.mark.parametrize("missing", [0, 2, 4])
-def test_a_missing_segment_takes_no_other_away(missing: int, clean: bool) -> None:
+def test_a_missing_segment_does_not_remove_other_segments(missing: int, clean: bool) -> None:
     disk = closed(7)
     for suffix in names.SEGMENT_SUFFIXES:
         disk.unlink(path(missing, suffix))
@@ -210,7 +212,7 @@ def test_a_missing_segment_takes_no_other_away(missing: int, clean: bool) -> Non
     assert append(log).first_offset == 7
 
 
-def test_a_log_that_keeps_what_is_synced_ends_where_offsets_are_missing() -> None:
+def test_a_raft_log_is_truncated_at_an_offset_gap_unless_it_was_already_synced() -> None:
     """Raft's: records behind missing ones mean nothing."""
     disk = closed(7)
     disk.open(path(2, names.LOG)).truncate(ONE)
@@ -235,7 +237,7 @@ def test_segments_that_overlap_are_kept() -> None:
     assert (log.log_end_offset, log.lacks_from) == (7, None)
 
 
-def test_a_gap_behind_a_segment_that_has_gaps_itself_is_no_loss() -> None:
+def test_offset_gaps_between_compacted_segments_survive_recovery() -> None:
     disk = new_disk()
     log = open_at(disk, PAIRS)
     for base in (0, 5, 20, 25, 40):
@@ -247,7 +249,7 @@ def test_a_gap_behind_a_segment_that_has_gaps_itself_is_no_loss() -> None:
     assert base_offsets(log) == [0, 20, 40]
 
 
-def test_offsets_far_ahead_leave_no_empty_segment_behind() -> None:
+def test_a_first_append_at_a_far_higher_offset_leaves_no_empty_segment() -> None:
     disk = new_disk()
     log = open_at(disk, PAIRS)
     batch = batch_of(base_offset=2**40, leader_epoch=0)
@@ -296,7 +298,7 @@ def test_an_empty_log_has_no_time_index_and_needs_none() -> None:
 
 
 @pytest.mark.parametrize("timestamp", [NOW_MS, -1])
-def test_what_a_clean_stop_synced_needs_no_rebuilding(
+def test_no_index_is_rebuilt_after_a_clean_shutdown_and_a_power_loss(
     timestamp: int, caplog: pytest.LogCaptureFixture
 ) -> None:
     disk = new_disk()
@@ -321,14 +323,14 @@ def test_a_damaged_txn_index_is_rebuilt_from_its_segment_on() -> None:
 @pytest.mark.parametrize(
     "content", [b"", b"garbage", b"0\n1\n0 zero\n", b"0\n9\n0 0\n", b"\xff\xfe"]
 )
-def test_damaged_or_lost_epochs_follow_from_the_batches(content: bytes) -> None:
+def test_a_damaged_epoch_checkpoint_is_rebuilt_from_the_batches(content: bytes) -> None:
     disk = closed(7)
     disk.write_file_atomic(f"{DIRECTORY}/{LEADER_EPOCH_CHECKPOINT}", content)
     log = open_at(disk, PAIRS, recovery_point=5)
     assert log.epochs.entries == [(0, 0), (1, 3), (2, 6)]
 
 
-def test_epochs_of_records_that_are_gone_go() -> None:
+def test_recovery_removes_epochs_whose_records_are_lost() -> None:
     disk = closed(7)
     disk.open(path(6, names.LOG)).truncate(0)
     assert open_at(disk, PAIRS, recovery_point=4).epochs.latest_epoch == 1
@@ -346,7 +348,7 @@ def test_a_damaged_snapshot_is_replaced_by_an_older_one_and_the_log(
     assert path(6, names.SNAPSHOT) in caplog.text
 
 
-def test_a_damaged_topic_id_goes_after_a_crash_and_is_an_error_after_a_clean_stop() -> None:
+def test_corrupt_partition_metadata_is_dropped_after_a_crash_and_raises_otherwise() -> None:
     disk = closed(3)
     disk.write_file_atomic(f"{DIRECTORY}/{PARTITION_METADATA}", b"damage")
     clean = open_at(disk, PAIRS, clean=True, recovery_point=3)
@@ -355,7 +357,7 @@ def test_a_damaged_topic_id_goes_after_a_crash_and_is_an_error_after_a_clean_sto
     assert open_at(disk, PAIRS).directory.topic_id is None
 
 
-def test_damage_below_the_recovery_point_is_left_for_somebody_to_look_at() -> None:
+def test_damage_below_the_recovery_point_raises_and_deletes_nothing() -> None:
     disk = closed(7)
     # No snapshot tells of the producers there, and the batches cannot be walked.
     for offset in (2, 4, 6, 7):
@@ -376,7 +378,7 @@ def test_no_snapshots_are_taken_below_the_log_start() -> None:
     assert log.producers.snapshots.offsets == (6, 8)
 
 
-def test_a_log_that_ends_below_its_start_starts_afresh() -> None:
+def test_a_log_that_ends_below_its_start_offset_restarts_empty_at_that_offset() -> None:
     disk = closed(7)
     log = open_at(disk, PAIRS, log_start_offset=50)
     assert (log.log_start_offset, log.log_end_offset) == (50, 50)
@@ -393,7 +395,7 @@ def test_the_log_start_is_that_of_the_checkpoint_or_of_the_first_segment() -> No
     assert open_at(disk, PAIRS, log_start_offset=1).log_start_offset == 2
 
 
-def test_leftovers_go() -> None:
+def test_recovery_deletes_leftover_temporary_files_and_orphaned_indexes() -> None:
     disk = closed(5)
     gone = [
         names.file_name(0, names.LOG) + names.DELETED,
@@ -413,7 +415,7 @@ def test_leftovers_go() -> None:
     assert set(kept) < set(left)
 
 
-def test_a_finished_compaction_leaves_the_segments_before_and_behind_it_alone() -> None:
+def test_completing_a_swap_file_leaves_the_neighbouring_segments_unchanged() -> None:
     disk = closed(9)
     # Segments 2 and 4 have become one that lacks offset 2.
     content = disk.read_file(path(2, names.LOG))[ONE:] + disk.read_file(path(4, names.LOG))
@@ -427,7 +429,7 @@ def test_a_finished_compaction_leaves_the_segments_before_and_behind_it_alone() 
         assert offsets(log.read(offset, 1))[0] == offset
 
 
-def test_a_finished_compaction_is_carried_through() -> None:
+def test_recovery_replaces_compacted_segments_with_their_finished_swap_file() -> None:
     disk = closed(7)
     # Segments 0 and 2 have become one that lacks offset 1.
     content = disk.read_file(path(0, names.LOG))[:ONE] + disk.read_file(path(2, names.LOG))
@@ -446,6 +448,6 @@ def test_an_empty_directory_is_an_empty_log() -> None:
     assert append(log).first_offset == 12
 
 
-def test_a_strange_directory_is_no_log() -> None:
+def test_a_directory_without_a_partition_name_cannot_be_opened_as_a_log() -> None:
     with pytest.raises(UnknownLogDirectory):
         open_at(new_disk(), directory="/data/nonsense")

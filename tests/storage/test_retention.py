@@ -33,7 +33,7 @@ PAIRS = replace(SMALL, segment_bytes=2 * ONE, retention_ms=-1)
 ONLY_COMPACT = frozenset(("compact",))
 
 
-def test_segments_go_whose_largest_timestamp_is_too_old() -> None:
+def test_segments_whose_largest_timestamp_exceeds_retention_ms_are_deleted() -> None:
     log = open_at(new_disk(), replace(PAIRS, retention_ms=1000))
     for timestamp in (10, 500, 501, 300, 700, 900, 950):
         append(log, timestamp=timestamp)
@@ -45,7 +45,7 @@ def test_segments_go_whose_largest_timestamp_is_too_old() -> None:
     assert log.epochs.entries == [(0, 4)]
 
 
-def test_a_timestamp_in_the_future_keeps_its_segment_and_all_behind() -> None:
+def test_a_future_timestamp_keeps_its_segment_and_all_later_ones() -> None:
     log = open_at(new_disk(), replace(PAIRS, retention_ms=1000))
     for timestamp in (1, 1, 10**12, 1, 1, 1):
         append(log, timestamp=timestamp)
@@ -53,7 +53,7 @@ def test_a_timestamp_in_the_future_keeps_its_segment_and_all_behind() -> None:
     assert base_offsets(log) == [2, 4]
 
 
-def test_an_old_active_segment_is_rolled_and_goes() -> None:
+def test_an_expired_active_segment_is_rolled_and_deleted() -> None:
     log = open_at(new_disk(), replace(PAIRS, retention_ms=1000))
     append(log, timestamp=1)
     assert delete_old_segments(log, 5000) == 1
@@ -63,7 +63,7 @@ def test_an_old_active_segment_is_rolled_and_goes() -> None:
     assert append(log).first_offset == 1
 
 
-def test_without_timestamps_the_file_time_counts() -> None:
+def test_retention_uses_the_file_time_of_a_segment_without_timestamps() -> None:
     disk = new_disk()
     log = open_at(disk, replace(PAIRS, retention_ms=1000))
     append(log, timestamp=-1)
@@ -83,7 +83,7 @@ def test_without_timestamps_the_file_time_counts() -> None:
         (0, [7]),
     ],
 )
-def test_the_oldest_segments_go_while_the_rest_is_large_enough(
+def test_oldest_segments_are_deleted_while_the_rest_reaches_retention_bytes(
     retention_bytes: int, left: list[int]
 ) -> None:
     log = open_at(new_disk(), replace(PAIRS, retention_bytes=retention_bytes))
@@ -92,7 +92,7 @@ def test_the_oldest_segments_go_while_the_rest_is_large_enough(
     assert base_offsets(log) == left
 
 
-def test_nothing_at_or_above_the_high_watermark_goes() -> None:
+def test_retention_deletes_nothing_at_or_above_the_high_watermark() -> None:
     log = open_at(new_disk(), replace(PAIRS, retention_ms=1000))
     for _ in range(6):
         append(log, timestamp=1)
@@ -103,7 +103,9 @@ def test_nothing_at_or_above_the_high_watermark_goes() -> None:
 
 
 @pytest.mark.parametrize("policy", [frozenset(("delete",)), ONLY_COMPACT])
-def test_segments_below_the_log_start_go_whatever_the_policy(policy: frozenset[str]) -> None:
+def test_segments_below_the_log_start_are_deleted_under_any_cleanup_policy(
+    policy: frozenset[str],
+) -> None:
     log = open_at(new_disk(), replace(PAIRS, cleanup_policy=policy))
     fill(log, 7)
     increment_log_start_offset(log, 5)
@@ -112,7 +114,7 @@ def test_segments_below_the_log_start_go_whatever_the_policy(policy: frozenset[s
     assert log.log_start_offset == 5
 
 
-def test_a_compacted_topic_keeps_what_is_old_and_large() -> None:
+def test_a_compact_only_topic_ignores_retention_ms_and_retention_bytes() -> None:
     config = replace(PAIRS, cleanup_policy=ONLY_COMPACT, retention_ms=1, retention_bytes=1)
     log = open_at(new_disk(), config)
     fill(log, 7)
@@ -138,7 +140,7 @@ def test_files_are_renamed_at_once_and_unlinked_after_the_delay() -> None:
     assert not any(name.endswith(names.DELETED) for name in disk.list_dir(DIRECTORY))
 
 
-def test_a_look_at_an_idle_log_leaves_no_file_open() -> None:
+def test_a_retention_check_of_an_idle_log_leaves_no_file_open() -> None:
     disk = new_disk()
     log = open_at(disk, PAIRS)
     fill(log, 5)
@@ -162,7 +164,7 @@ def test_a_failing_disk_takes_the_log_offline() -> None:
     assert log.is_offline
 
 
-def test_a_look_at_idle_logs_leaves_no_index_mapped(tmp_path: Path) -> None:
+def test_retention_checks_of_idle_logs_leave_no_index_mapped(tmp_path: Path) -> None:
     """A mapping has a descriptor, and there are more logs than a process may have of those."""
     disk = OsDisk()
     paths = [str(tmp_path / f"t-{index}") for index in range(40)]

@@ -50,7 +50,7 @@ def test_batches_are_located_by_any_offset_they_hold() -> None:
     assert segment.next_offset() == 200
 
 
-def test_an_offset_in_a_gap_is_answered_by_the_batch_behind_it() -> None:
+def test_an_offset_in_a_gap_locates_the_next_batch() -> None:
     segment = new_segment(new_disk())
     put(segment, 100)
     position = put(segment, 150)
@@ -59,7 +59,7 @@ def test_an_offset_in_a_gap_is_answered_by_the_batch_behind_it() -> None:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_the_last_batches_are_found_whatever_was_cut_off_before(seed: int) -> None:
+def test_lookups_match_a_scan_after_random_appends_and_truncations(seed: int) -> None:
     rng = Random(seed)
     disk = new_disk()
     segment = new_segment(disk)
@@ -81,7 +81,7 @@ def test_the_last_batches_are_found_whatever_was_cut_off_before(seed: int) -> No
         ]
 
 
-def test_entries_point_at_batches_and_hold_their_last_offset() -> None:
+def test_index_entries_hold_the_position_and_last_offset_of_a_batch() -> None:
     segment = new_segment(new_disk())
     places = {put(segment, offset, 5): offset + 4 for offset in range(100, 200, 5)}
     for slot in range(segment.offset_index.entries):
@@ -104,7 +104,7 @@ def test_batches_larger_than_the_read_buffer_come_whole() -> None:
 
 
 @pytest.mark.parametrize("removed", [1, 40, 70, 100])
-def test_a_cut_off_batch_is_told_apart(removed: int) -> None:
+def test_iterating_over_a_truncated_batch_raises_corrupt_batch(removed: int) -> None:
     segment = new_segment(new_disk())
     put(segment, 100)
     position = put(segment, 101)
@@ -117,7 +117,7 @@ def test_a_cut_off_batch_is_told_apart(removed: int) -> None:
 
 
 @pytest.mark.parametrize("rest", [1, 20, 60])
-def test_a_batch_that_goes_on_behind_the_given_end_is_told_apart(rest: int) -> None:
+def test_a_batch_that_crosses_the_given_end_position_raises_corrupt_batch(rest: int) -> None:
     segment = new_segment(new_disk())
     put(segment, 100)
     end = put(segment, 101) + rest
@@ -139,7 +139,7 @@ def test_a_batch_that_goes_on_behind_the_given_end_is_told_apart(rest: int) -> N
         (100 + 2**31, 3, CorruptBatch),
     ],
 )
-def test_a_later_format_is_known_by_an_offset_that_fits(
+def test_an_unknown_magic_is_a_newer_format_only_if_its_offset_is_plausible(
     offset: int, magic: int, error: type[Exception]
 ) -> None:
     disk = new_disk()
@@ -156,7 +156,7 @@ def test_a_later_format_is_known_by_an_offset_that_fits(
             next(walk)
 
 
-def test_the_largest_timestamp_survives_a_clean_end() -> None:
+def test_the_largest_timestamp_survives_closing_and_reopening_a_segment() -> None:
     disk = new_disk()
     segment = new_segment(disk)
     put(segment, 100, timestamp=NOW_MS)
@@ -171,7 +171,7 @@ def test_the_largest_timestamp_survives_a_clean_end() -> None:
     assert disk.size(again.path(names.TIME_INDEX)) == 12
 
 
-def test_a_timestamp_of_0_is_one() -> None:
+def test_timestamp_0_is_a_valid_largest_timestamp() -> None:
     disk = new_disk()
     segment = new_segment(disk)
     put(segment, 100, timestamp=0)
@@ -181,7 +181,7 @@ def test_a_timestamp_of_0_is_one() -> None:
     assert reopened(disk).largest_timestamp() == 0
 
 
-def test_without_timestamps_the_file_time_counts() -> None:
+def test_the_file_time_is_the_largest_timestamp_of_a_segment_without_timestamps() -> None:
     disk = new_disk()
     segment = new_segment(disk)
     put(segment, 100, timestamp=-1)
@@ -192,7 +192,7 @@ def test_without_timestamps_the_file_time_counts() -> None:
     ("now_ms", "max_timestamp", "waited_ms"),
     [(NOW_MS + 7, NOW_MS + 100, 100), (NOW_MS + 1000, NOW_MS - 5, -5)],
 )
-def test_rolling_by_time_goes_by_the_first_batch(
+def test_the_age_for_rolling_is_measured_from_the_first_batchs_timestamp(
     now_ms: int, max_timestamp: int, waited_ms: int
 ) -> None:
     segment = new_segment(new_disk())
@@ -200,14 +200,14 @@ def test_rolling_by_time_goes_by_the_first_batch(
     assert segment.waited_ms(now_ms, max_timestamp) == waited_ms
 
 
-def test_rolling_by_time_goes_by_the_clock_without_a_timestamp() -> None:
+def test_the_age_for_rolling_uses_the_clock_if_the_first_batch_has_no_timestamp() -> None:
     segment = new_segment(new_disk())
     assert segment.waited_ms(NOW_MS + 30, NOW_MS + 9999) == 30
     put(segment, 100, timestamp=-1)
     assert segment.waited_ms(NOW_MS + 30, NOW_MS + 9999) == 30
 
 
-def test_truncating_cuts_the_batch_that_holds_the_offset() -> None:
+def test_truncation_removes_the_whole_batch_that_contains_the_offset() -> None:
     disk = new_disk()
     segment = new_segment(disk)
     for offset in range(100, 150, 5):
@@ -221,7 +221,7 @@ def test_truncating_cuts_the_batch_that_holds_the_offset() -> None:
     assert [header.base_offset for _, header in segment.headers()] == list(range(100, 130, 5))
 
 
-def test_truncating_everything_makes_it_new() -> None:
+def test_truncating_to_the_base_offset_resets_the_segment() -> None:
     segment = new_segment(new_disk())
     put(segment, 100)
     assert segment.truncate_to(100, NOW_MS + 77) == 100
@@ -246,7 +246,7 @@ def test_a_damaged_offset_index_is_rebuilt_when_the_segment_is_used(damage: byte
     assert disk.read_file(again.path(names.OFFSET_INDEX)) == good
 
 
-def test_a_full_index_takes_no_more_and_asks_for_a_roll() -> None:
+def test_a_segment_with_a_full_index_should_roll_and_stays_searchable() -> None:
     config = LogConfig(index_interval_bytes=0, segment_index_bytes=40, segment_bytes=10_000)
     segment = new_segment(new_disk(), config)
     assert not segment.should_roll(config, 100, NOW_MS, 100, NOW_MS)
@@ -273,7 +273,7 @@ def test_a_new_segment_is_empty_and_has_a_time_index_with_its_first_batch(
     assert set(disk.list_dir("/data/t-0")) == {*files, names.file_name(100, names.TIME_INDEX)}
 
 
-def test_preallocated_space_is_given_back() -> None:
+def test_preallocated_space_is_trimmed_when_a_segment_becomes_inactive() -> None:
     disk = new_disk()
     config = LogConfig(preallocate=True, segment_bytes=10_000, segment_index_bytes=4096)
     segment = new_segment(disk, config)
@@ -287,7 +287,7 @@ def test_preallocated_space_is_given_back() -> None:
     assert disk.size(path) == segment.size == 2 * len(batch_of())
 
 
-def test_renaming_keeps_open_readers() -> None:
+def test_an_open_segment_file_stays_readable_after_rename_and_unlink() -> None:
     disk = new_disk()
     segment = new_segment(disk)
     put(segment, 100)

@@ -36,13 +36,13 @@ def test_entries_are_in_kafkas_format() -> None:
     assert disk.read_file(PATH) == expected
 
 
-def test_a_timestamp_that_is_no_larger_adds_nothing() -> None:
+def test_a_timestamp_that_does_not_increase_adds_no_entry() -> None:
     index = filled([(10, 101), (10, 102), (9, 103), (11, 104)])
     assert index.entries == 2
     assert index.last_entry() == (11, 104)
 
 
-def test_the_last_slot_is_kept_for_the_roll() -> None:
+def test_a_full_time_index_reserves_one_entry_for_the_segment_roll() -> None:
     index = filled([(1, 101), (2, 102)], max_bytes=36)
     assert index.is_full
     index.maybe_append(3, 103)
@@ -64,7 +64,7 @@ def test_truncating_drops_the_entries_at_or_above(offset: int, kept: int) -> Non
         (struct.pack(">qi", 9, -5), "below the base"),
     ],
 )
-def test_a_damaged_file_is_seen(content: bytes, reason: str) -> None:
+def test_a_damaged_time_index_reports_its_defect(content: bytes, reason: str) -> None:
     disk = new_disk()
     disk.open(PATH, create=True).append(content)
     defect = TimeIndex(disk, PATH, 100, 4096).defect()

@@ -51,7 +51,7 @@ def test_a_search_by_timestamp_begins_at_the_log_start() -> None:
     assert offset_for_timestamp(log, 0) == TimestampOffset(3, 1003, 0)
 
 
-def test_without_timestamps_the_first_record_has_the_largest() -> None:
+def test_without_timestamps_the_max_timestamp_search_returns_the_first_record() -> None:
     log = open_at(new_disk())
     append(log, 2, timestamp=-1)
     append(log, timestamp=-1)
@@ -68,7 +68,9 @@ def test_the_first_of_equal_largest_timestamps_is_found() -> None:
 
 
 @pytest.mark.parametrize("codec", list(Codec))
-def test_no_search_goes_past_a_record_that_is_too_large_in_a_compressed_batch(codec: Codec) -> None:
+def test_a_timestamp_search_raises_at_an_oversized_record_in_a_compressed_batch(
+    codec: Codec,
+) -> None:
     log = open_at(new_disk())
     new = [NewRecord(100, None, b"a"), NewRecord(300, None, b"b" * 200), NewRecord(300, None, b"c")]
     log.append(memoryview(build_batch(new, codec=codec)), leader_epoch=0, now_ms=NOW_MS)
@@ -85,7 +87,7 @@ def test_no_search_goes_past_a_record_that_is_too_large_in_a_compressed_batch(co
         offset_of_max_timestamp(log)
 
 
-def test_what_is_behind_the_largest_timestamp_is_not_looked_at() -> None:
+def test_the_max_timestamp_search_stops_before_a_later_oversized_record() -> None:
     log = open_at(new_disk())
     new = [NewRecord(100, None, b"a"), NewRecord(300, None, b"b"), NewRecord(200, None, b"c" * 200)]
     log.append(memoryview(build_batch(new, codec=Codec.GZIP)), leader_epoch=0, now_ms=NOW_MS)
@@ -93,7 +95,7 @@ def test_what_is_behind_the_largest_timestamp_is_not_looked_at() -> None:
     assert offset_of_max_timestamp(log) == TimestampOffset(1, 300, 0)
 
 
-def test_a_search_can_allow_for_the_steps_of_a_test_clock():
+def test_a_timestamp_search_accounts_for_advances_of_the_test_clock():
     log = open_at(new_disk(), replace(SMALL, segment_bytes=600))
     stamps = [100, 130, 101, 120, 110, 140, 105, 135]
     for stamp in stamps:

@@ -50,7 +50,7 @@ if TYPE_CHECKING:
 ONE = len(batch_of())
 
 
-def test_truncating_drops_records_epochs_and_producers_behind() -> None:
+def test_truncation_drops_later_records_epochs_and_producer_state() -> None:
     log = open_at(new_disk(), replace(SMALL, segment_bytes=2 * ONE))
     for i in range(10):
         append(log, producer_id=7, sequence=i, leader_epoch=i // 3)
@@ -63,7 +63,7 @@ def test_truncating_drops_records_epochs_and_producers_behind() -> None:
     assert [BatchHeader(batch).base_offset for batch in log.batches(0)] == [0, 1, 2, 3, 4]
 
 
-def test_truncating_to_the_end_or_behind_only_drops_epochs_without_records() -> None:
+def test_truncating_at_or_past_the_log_end_only_drops_epochs_without_records() -> None:
     log = open_at(new_disk())
     fill(log, 3)
     log.assign_epoch(5)
@@ -74,7 +74,7 @@ def test_truncating_to_the_end_or_behind_only_drops_epochs_without_records() -> 
 
 
 @pytest.mark.parametrize("offset", [4, 2, 0])
-def test_a_cut_log_enters_itself_for_the_checkpoints(offset: int) -> None:
+def test_a_truncated_log_is_queued_for_checkpointing(offset: int) -> None:
     log = open_at(new_disk(), replace(SMALL, segment_bytes=2 * ONE))
     fill(log, 3)
     increment_log_start_offset(log, 1)
@@ -85,7 +85,7 @@ def test_a_cut_log_enters_itself_for_the_checkpoints(offset: int) -> None:
     assert (log.log_start_offset, log.log_end_offset) == (min(1, offset), offset)
 
 
-def test_truncating_below_the_log_starts_it_anew() -> None:
+def test_truncating_below_the_log_start_restarts_the_log_at_that_offset() -> None:
     log = open_at(new_disk())
     replicate(log, assigned((50, 3, 0)))
     truncate_fully_and_start_at(log, 100, NOW_MS)
@@ -96,7 +96,7 @@ def test_truncating_below_the_log_starts_it_anew() -> None:
     assert base_offsets(log) == [20]
 
 
-def test_starting_anew_forgets_everything() -> None:
+def test_full_truncation_drops_all_records_epochs_and_producer_state() -> None:
     disk = new_disk()
     log = open_at(disk, replace(SMALL, segment_bytes=2 * ONE))
     for i in range(5):
@@ -125,7 +125,7 @@ def test_the_log_start_only_moves_forward() -> None:
         increment_log_start_offset(log, 7)
 
 
-def test_a_log_emptied_to_its_end_has_no_producers_to_save() -> None:
+def test_no_producer_snapshot_is_written_when_the_log_start_is_at_the_log_end() -> None:
     """As on Apache Kafka: what would be in the snapshot is behind the log start."""
     disk = new_disk()
     log = open_at(disk)
@@ -146,7 +146,7 @@ CUTS: Final[Mapping[str, Callable[[Log], Iterator[Callable[[], None]]]]] = {
 
 
 @pytest.mark.parametrize("steps", range(5))
-def test_retention_may_take_all_of_a_log_while_its_end_is_cut(steps: int) -> None:
+def test_retention_may_delete_every_segment_during_a_truncation(steps: int) -> None:
     log = open_at(new_disk(), replace(SMALL, segment_bytes=4 * ONE))
     fill(log, 10)
     cut = truncation(log, 6, NOW_MS)
@@ -163,7 +163,7 @@ def test_retention_may_take_all_of_a_log_while_its_end_is_cut(steps: int) -> Non
 @pytest.mark.parametrize("file", [names.LOG, names.OFFSET_INDEX, names.TIME_INDEX, names.SNAPSHOT])
 @pytest.mark.parametrize("operation", ["open", "create"])
 @pytest.mark.parametrize("cut", CUTS)
-def test_a_cut_takes_the_descriptor_that_another_log_gives_back(
+def test_truncation_retries_after_freeing_descriptors_when_it_runs_out(
     cut: str, operation: str, file: str
 ) -> None:
     disk = new_disk()
@@ -184,7 +184,7 @@ def test_a_cut_takes_the_descriptor_that_another_log_gives_back(
 @pytest.mark.slow
 @pytest.mark.parametrize("is_power_lost", [True, False])
 @pytest.mark.parametrize("cut", CUTS)
-def test_a_crash_at_any_call_of_a_cut_leaves_a_log_that_goes_on(
+def test_a_crash_at_any_point_of_a_truncation_leaves_a_usable_log(
     cut: str, is_power_lost: bool
 ) -> None:
     """As a follower's log is cut: in steps, and with other records behind the cut afterwards."""

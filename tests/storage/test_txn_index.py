@@ -21,7 +21,7 @@ def filled() -> TransactionIndex:
     return index
 
 
-def test_records_are_in_kafkas_format() -> None:
+def test_transaction_index_entries_are_in_kafkas_format() -> None:
     disk = new_disk()
     index = TransactionIndex(disk, PATH, 100)
     assert index.records() == []
@@ -48,7 +48,7 @@ def test_transactions_that_overlap_a_fetch_are_collected(
     assert filled().collect(fetch_offset, end_offset) == (found, is_complete)
 
 
-def test_truncating_drops_transactions_whose_marker_went() -> None:
+def test_truncation_drops_transactions_whose_abort_marker_is_removed() -> None:
     index = filled()
     index.truncate_to(120)
     assert index.records() == [FIRST]
@@ -62,13 +62,13 @@ def test_truncating_drops_transactions_whose_marker_went() -> None:
     [b"x" * 33, struct.pack(">hqqqq", 1, 1, 100, 110, 105), struct.pack(">hqqqq", 0, 1, 1, 9, 9)],
     ids=["cut", "of another version", "below the base offset"],
 )
-def test_a_damaged_file_is_seen(content: bytes) -> None:
+def test_a_damaged_transaction_index_reports_its_defect(content: bytes) -> None:
     disk = new_disk()
     disk.open(PATH, create=True).append(content)
     assert TransactionIndex(disk, PATH, 100).defect() is not None
 
 
-def test_a_damaged_file_is_not_read() -> None:
+def test_reading_a_damaged_transaction_index_raises_corrupt_index() -> None:
     disk = new_disk()
     disk.open(PATH, create=True).append(b"x" * 33)
     with pytest.raises(CorruptIndex):

@@ -80,7 +80,7 @@ def contents(batch: memoryview | bytes) -> list[Record]:
 
 
 @pytest.mark.parametrize("codec", Codec)
-def test_a_plain_batch_is_taken_as_it_is(codec: Codec) -> None:
+def test_a_valid_batch_is_accepted_without_a_copy(codec: Codec) -> None:
     batch = build_batch(RECORDS, codec=codec, producer_id=1, producer_epoch=0, base_sequence=0)
     given = memoryview(bytearray(batch))
     prepared = prepare(given, CONFIG, NOW_MS)
@@ -98,7 +98,7 @@ def test_a_read_only_batch_is_copied_for_the_offsets_to_be_set() -> None:
 
 
 @pytest.mark.parametrize("size", [0, 1, 11, 12, 16, 17, 60, 61, len(BASE) - 1])
-def test_a_cut_off_batch_is_none(size: int) -> None:
+def test_a_truncated_batch_is_refused_as_containing_no_batch(size: int) -> None:
     with pytest.raises(InvalidRecord, match="at least one"):
         accept(BASE[:size])
 
@@ -139,13 +139,13 @@ def test_a_second_batch_is_refused(tail: bytes, error: type[Exception]) -> None:
         (255, CorruptBatch),
     ],
 )
-def test_another_magic_is_refused(magic: int, error: type[Exception]) -> None:
+def test_a_batch_with_a_magic_other_than_2_is_refused(magic: int, error: type[Exception]) -> None:
     with pytest.raises(error, match="magic"):
         accept(patch(BASE, 16, magic, 1, fix_crc=False))
 
 
 @pytest.mark.parametrize("length", [-1, 0, 13, 14, 40, 48, 49])
-def test_a_length_too_small_is_corrupt(length: int) -> None:
+def test_a_batch_length_below_the_header_size_is_corrupt(length: int) -> None:
     with pytest.raises(CorruptBatch):
         accept(patch(BASE, 8, length, 4, fix_crc=False))
 
@@ -155,7 +155,7 @@ def test_a_wrong_crc_is_corrupt() -> None:
         accept(BASE[:-1] + b"!")
 
 
-def test_a_base_offset_is_refused() -> None:
+def test_a_client_batch_with_a_nonzero_base_offset_is_refused() -> None:
     with pytest.raises(InvalidRecord, match="base offset"):
         accept(patch(BASE, 0, 1, 8))
 
@@ -170,7 +170,7 @@ def test_a_count_that_is_not_the_offset_range_is_refused(count: int) -> None:
 
 @pytest.mark.parametrize("codec", [Codec.NONE, Codec.GZIP])
 @pytest.mark.parametrize("count", [2**31 - 1, 20_000_000])
-def test_a_count_beyond_what_fits_is_refused(codec: Codec, count: int) -> None:
+def test_a_record_count_too_large_for_the_batch_is_refused(codec: Codec, count: int) -> None:
     lying = patch(build_batch(RECORDS, codec=codec), LAST_OFFSET_DELTA_AT, count - 1, 4)
     with pytest.raises(InvalidRecord):
         accept(patch(lying, RECORD_COUNT_AT, count, 4))
@@ -193,7 +193,7 @@ def test_a_count_beyond_what_fits_is_refused(codec: Codec, count: int) -> None:
 @pytest.mark.parametrize(
     "config", [CONFIG, COMPACTED, APPEND_TIME, LogConfig(compression_type="gzip")]
 )
-def test_a_first_record_has_a_length_that_can_be(
+def test_an_impossible_length_of_the_first_record_is_refused(
     length: bytes, count: int, config: LogConfig
 ) -> None:
     batch = bytearray(build_batch([NewRecord(1000, b"k", b"value")] * count))
@@ -211,14 +211,14 @@ def test_a_single_record_must_fill_its_batch(length: int) -> None:
 
 @pytest.mark.parametrize("count", [1, 2, 100])
 @pytest.mark.parametrize("content", [b"", b"\x00", b"\x0c", b"\x0c" + bytes(5)])
-def test_records_must_have_room(count: int, content: bytes) -> None:
+def test_a_batch_too_short_for_its_record_count_is_refused(count: int, content: bytes) -> None:
     batch = patch(SINGLE[:HEADER] + content, LENGTH_AT, HEADER - LOG_OVERHEAD + len(content), 4)
     batch = patch(patch(batch, RECORD_COUNT_AT, count, 4), LAST_OFFSET_DELTA_AT, count - 1, 4)
     with pytest.raises(InvalidRecord, match=f"{count} records do not fit in {len(content)} bytes"):
         accept(batch)
 
 
-def test_a_first_record_must_leave_room_for_the_others() -> None:
+def test_a_first_record_length_that_leaves_no_space_for_the_others_is_refused() -> None:
     two = build_batch([NewRecord(0, None, None), NewRecord(0, None, None)])
     accept(two)
     for length in (0x0A, 0x0E, 0x1A, 0x80):
@@ -236,25 +236,25 @@ def test_clients_write_no_control_records_but_coordinators_do() -> None:
 
 
 @pytest.mark.parametrize("sequence", [-1, -2])
-def test_a_producer_needs_a_sequence(sequence: int) -> None:
+def test_a_client_batch_with_a_producer_id_and_no_sequence_is_refused(sequence: int) -> None:
     batch = build_batch(RECORDS, producer_id=1, producer_epoch=0, base_sequence=sequence)
     with pytest.raises(InvalidRecord, match="sequence"):
         accept(batch)
     prepare(memoryview(batch), CONFIG, NOW_MS, origin=Origin.COORDINATOR)
 
 
-def test_a_transaction_needs_a_producer() -> None:
+def test_a_transactional_batch_without_a_producer_id_is_refused() -> None:
     with pytest.raises(InvalidRecord, match="producer id"):
         accept(build_batch(RECORDS, is_transactional=True))
 
 
-def test_max_message_bytes_holds_for_the_batch() -> None:
+def test_a_batch_over_max_message_bytes_is_refused() -> None:
     accept(BASE, LogConfig(max_message_bytes=len(BASE)))
     with pytest.raises(RecordTooLarge):
         accept(BASE, LogConfig(max_message_bytes=len(BASE) - 1))
 
 
-def test_max_message_bytes_holds_before_and_after_recompression() -> None:
+def test_max_message_bytes_is_checked_before_and_after_recompression() -> None:
     zeros = [NewRecord(1000, None, bytes(30_000))]
     small = LogConfig(max_message_bytes=3000, compression_type="uncompressed")
     with pytest.raises(RecordTooLarge):
@@ -266,7 +266,7 @@ def test_max_message_bytes_holds_before_and_after_recompression() -> None:
 @pytest.mark.parametrize("wanted", ["producer", "gzip"])
 @pytest.mark.parametrize("origin", [Origin.CLIENT, Origin.COORDINATOR])
 @pytest.mark.parametrize("codec", Codec)
-def test_a_record_in_a_compressed_batch_may_be_so_large(
+def test_a_compressed_record_over_max_decompressed_message_bytes_is_refused(
     codec: Codec, origin: Origin, wanted: str
 ) -> None:
     """A value of 93 bytes without a key makes a record of 100 behind its length."""
@@ -282,7 +282,7 @@ def test_a_record_in_a_compressed_batch_may_be_so_large(
         assert refusal.value.record_errors == ()
 
 
-def test_a_record_that_is_too_large_counts_before_a_missing_key() -> None:
+def test_an_oversized_record_is_reported_before_a_missing_key() -> None:
     config = replace(COMPACTED, max_decompressed_message_bytes=100)
     batch = build_batch(
         [NewRecord(1000, None, b"x"), NewRecord(1000, b"k", b"x" * 100)], codec=Codec.ZSTD
@@ -300,7 +300,9 @@ def test_an_unknown_codec_is_refused(codec_id: int) -> None:
 @pytest.mark.parametrize("source", Codec)
 @pytest.mark.parametrize("wanted", [*STORED_AS, "producer"])
 @pytest.mark.parametrize("config_type", ["CreateTime", "LogAppendTime"])
-def test_the_topics_codec_is_what_is_stored(source: Codec, wanted: str, config_type: str) -> None:
+def test_a_batch_is_stored_with_the_topics_compression_type(
+    source: Codec, wanted: str, config_type: str
+) -> None:
     batch = build_batch(
         RECORDS,
         codec=source,
@@ -326,7 +328,7 @@ def test_the_topics_codec_is_what_is_stored(source: Codec, wanted: str, config_t
         assert stored == contents(BASE)
 
 
-def test_levels_of_the_topic_are_used() -> None:
+def test_the_topics_compression_level_is_used_for_recompression() -> None:
     text = [NewRecord(1, None, b"".join(b"line %d\n" % line for line in range(4000)))]
     sizes = {
         level: len(
@@ -340,7 +342,7 @@ def test_levels_of_the_topic_are_used() -> None:
     assert sizes[9] < sizes[1]
 
 
-def test_offset_deltas_that_do_not_count_up_are_put_right_when_rebuilding() -> None:
+def test_wrong_offset_deltas_are_corrected_on_recompression() -> None:
     two = bytearray(build_batch([NewRecord(1, b"a", None), NewRecord(2, b"b", None)]))
     position = two.index(b"b") - 2
     assert two[position] == 2  # the varint of 1
@@ -349,7 +351,7 @@ def test_offset_deltas_that_do_not_count_up_are_put_right_when_rebuilding() -> N
     assert [(record.offset, record.key) for record in stored] == [(0, b"a"), (1, b"b")]
 
 
-def test_what_is_rebuilt_keeps_empty_keys_and_values_apart_from_none() -> None:
+def test_recompression_keeps_empty_keys_and_values_distinct_from_null() -> None:
     sent = [
         NewRecord(1, b"", b""),
         NewRecord(2, None, b"v", [("h", b""), ("n", None)]),
@@ -364,7 +366,7 @@ def test_what_is_rebuilt_keeps_empty_keys_and_values_apart_from_none() -> None:
     assert stored == as_read(sent)
 
 
-def test_what_cannot_be_decompressed_cannot_be_recompressed() -> None:
+def test_a_corrupt_compressed_batch_is_refused_when_it_must_be_recompressed() -> None:
     broken = bytearray(build_batch(RECORDS, codec=Codec.GZIP))
     broken[80] ^= 0xFF
     with pytest.raises(InvalidRecord, match="gzip"):
@@ -372,7 +374,7 @@ def test_what_cannot_be_decompressed_cannot_be_recompressed() -> None:
 
 
 @pytest.mark.parametrize("codec", Codec)
-def test_a_compacted_topic_names_the_records_without_a_key(codec: Codec) -> None:
+def test_a_compacted_topic_reports_each_record_without_a_key(codec: Codec) -> None:
     keyed = [NewRecord(1000, b"k" if index % 2 else None, b"v") for index in range(6)]
     with pytest.raises(InvalidRecord) as refused:
         accept(build_batch(keyed, codec=codec), COMPACTED)
@@ -382,7 +384,7 @@ def test_a_compacted_topic_names_the_records_without_a_key(codec: Codec) -> None
 
 
 @pytest.mark.parametrize("codec", Codec)
-def test_records_too_old_or_too_new_are_named(codec: Codec) -> None:
+def test_each_record_with_a_timestamp_out_of_range_is_reported(codec: Codec) -> None:
     news = [NewRecord(stamp, b"k", b"v") for stamp in (5, 10**6, -1, 3, 10**7)]
     batch = build_batch(news, codec=codec)
     after = LogConfig(message_timestamp_after_max_ms=1000)
@@ -396,7 +398,7 @@ def test_records_too_old_or_too_new_are_named(codec: Codec) -> None:
     accept(build_batch(news[1:3], codec=codec), both, now_ms=10**6)
 
 
-def test_a_missing_key_counts_before_a_wrong_time() -> None:
+def test_a_record_without_a_key_is_reported_for_that_rather_than_for_its_timestamp() -> None:
     news = [NewRecord(1, None, b"v"), NewRecord(2, b"k", b"v")]
     config = LogConfig(cleanup_policy=frozenset({"compact"}), message_timestamp_before_max_ms=10)
     with pytest.raises(InvalidTimestamp) as refused:
@@ -406,22 +408,22 @@ def test_a_missing_key_counts_before_a_wrong_time() -> None:
     assert "timestamp" in second.message
 
 
-def test_a_maximum_below_the_first_timestamp_is_put_right() -> None:
+def test_a_max_timestamp_below_the_first_timestamp_is_corrected() -> None:
     prepared = accept(patch(BASE, MAX_TIMESTAMP_AT, 3, 8))
     assert prepared.batch == BASE
     assert prepared.header.max_timestamp == 1006
 
 
-def test_a_maximum_too_far_ahead_is_put_right_where_no_record_is() -> None:
+def test_a_max_timestamp_far_ahead_of_all_records_is_corrected() -> None:
     assert accept(patch(BASE, MAX_TIMESTAMP_AT, 10**12, 8)).batch == BASE
 
 
-def test_a_maximum_before_all_time_counts_as_none() -> None:
+def test_a_negative_max_timestamp_becomes_no_timestamp() -> None:
     before = patch(patch(BASE, BASE_TIMESTAMP_AT, -100, 8), MAX_TIMESTAMP_AT, -94, 8)
     assert accept(before).header.max_timestamp == -1
 
 
-def test_records_without_timestamp_are_taken() -> None:
+def test_records_without_a_timestamp_are_accepted() -> None:
     batch = build_batch([NewRecord(-1, None, b"v")])
     assert accept(batch, now_ms=10**12).batch == batch
 
@@ -444,7 +446,7 @@ def record(timestamp_delta: int, offset_delta: int) -> bytes:
     ("base_timestamp", "deltas"),
     [(-(2**63), [-1]), (2**63 - 1, [1]), (-1, [-(2**63) + 1, 2**63 - 1])],
 )
-def test_a_batch_made_anew_has_no_timestamp_beyond_64_bits(
+def test_recompression_refuses_timestamps_that_overflow_64_bits(
     base_timestamp: int, deltas: list[int]
 ) -> None:
     """LogAppendTime asks no record for its time; offset deltas that are off have to be put
@@ -482,13 +484,13 @@ def test_a_producer_must_not_claim_log_append_time() -> None:
     assert accept(claiming).batch == BASE
 
 
-def test_attributes_without_a_meaning_go_where_the_timestamp_changes() -> None:
+def test_unused_attribute_bits_are_cleared_only_when_the_timestamp_is_rewritten() -> None:
     odd = patch(BASE, ATTRIBUTES_AT, 0x0180, 2)
     assert accept(odd).header.attributes == 0x0180
     assert accept(odd, APPEND_TIME).header.attributes == 8
 
 
-def test_lies_inside_a_batch_are_not_looked_for() -> None:
+def test_a_wrong_record_count_is_detected_only_when_the_batch_is_recompressed() -> None:
     """The price of no work per record: such a batch is stored, and harms whoever reads it."""
     lying = patch(patch(BASE, RECORD_COUNT_AT, 6, 4), LAST_OFFSET_DELTA_AT, 5, 4)
     stored = accept(lying).batch
@@ -511,7 +513,7 @@ def test_lies_inside_a_batch_are_not_looked_for() -> None:
         {"strict_records": True},
     ],
 )
-def test_skipping_the_topic_rules_changes_no_outcome(changes):
+def test_the_validation_fast_path_gives_the_same_result_as_the_full_path(changes):
     def outcome(batch, config):
         try:
             return bytes(accept(batch, config).batch)

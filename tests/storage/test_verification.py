@@ -79,14 +79,14 @@ def refused(
     assert log.log_end_offset == before
 
 
-def test_a_transaction_that_ended_meanwhile_does_not_begin_again(log: Log) -> None:
+def test_an_append_verified_before_its_transaction_ended_is_refused(log: Log) -> None:
     asked = begin(log)
     end(log)
     refused(log, InvalidTransactionState, asked)
     assert append(log, begin(log)) == 1
 
 
-def test_nobody_has_to_ask_once_it_has_begun(log: Log) -> None:
+def test_an_ongoing_transaction_needs_no_further_verification(log: Log) -> None:
     append(log, begin(log))
     again = begin(log, 1)
     assert again is HAS_BEGUN
@@ -96,7 +96,7 @@ def test_nobody_has_to_ask_once_it_has_begun(log: Log) -> None:
     append(log, begin(log, 2), 2)
 
 
-def test_two_who_ask_at_once_have_the_same_answer(log: Log) -> None:
+def test_concurrent_verifications_both_hold_until_the_transaction_ends(log: Log) -> None:
     first, second = begin(log), begin(log, 1)
     append(log, first)
     append(log, second, 1)
@@ -104,13 +104,13 @@ def test_two_who_ask_at_once_have_the_same_answer(log: Log) -> None:
     refused(log, InvalidTransactionState, second, 2)
 
 
-def test_an_older_epoch_is_refused_before_anybody_asks(log: Log) -> None:
+def test_an_older_producer_epoch_is_refused_before_verification(log: Log) -> None:
     append(log, begin(log, epoch=3), epoch=3)
     with pytest.raises(InvalidProducerEpoch):
         begin(log, epoch=2)
 
 
-def test_a_batch_waits_for_the_one_before_it(log: Log) -> None:
+def test_a_batch_is_out_of_order_while_an_earlier_one_awaits_verification(log: Log) -> None:
     """The coordinator could not be asked for the first. It comes again."""
     first, second = begin(log, 4), begin(log, 5)
     refused(log, OutOfOrderSequence, second, 5)
@@ -118,14 +118,16 @@ def test_a_batch_waits_for_the_one_before_it(log: Log) -> None:
     append(log, begin(log, 5), 5)
 
 
-def test_a_later_epoch_has_sequences_of_its_own(log: Log) -> None:
+def test_a_newer_producer_epoch_ignores_the_pending_sequence_of_an_older_one(log: Log) -> None:
     begin(log, 0)
     asked = begin(log, 3, epoch=1)
     append(log, asked, 3, epoch=1)
 
 
 @pytest.mark.parametrize("bumps_epoch", [False, True])
-def test_where_an_unknown_producer_may_begin(log: Log, bumps_epoch: bool) -> None:
+def test_an_unknown_producer_must_start_at_sequence_0_only_with_transactions_v2(
+    log: Log, bumps_epoch: bool
+) -> None:
     """With an epoch for each transaction, its first batch in a partition is number 0."""
     asked = begin(log, 9, bumps_epoch=bumps_epoch)
     if bumps_epoch:
@@ -135,7 +137,7 @@ def test_where_an_unknown_producer_may_begin(log: Log, bumps_epoch: bool) -> Non
         append(log, asked, 9)
 
 
-def test_the_marker_of_one_transaction_says_nothing_of_the_next(log: Log) -> None:
+def test_a_marker_does_not_invalidate_the_verification_of_the_next_transaction(log: Log) -> None:
     """With an epoch for each transaction, the marker has that of the next one."""
     append(log, begin(log, bumps_epoch=True))
     next_one = begin(log, epoch=1, bumps_epoch=True)
@@ -143,7 +145,7 @@ def test_the_marker_of_one_transaction_says_nothing_of_the_next(log: Log) -> Non
     append(log, next_one, epoch=1)
 
 
-def test_who_does_not_come_back_is_forgotten(log: Log) -> None:
+def test_unused_verification_state_expires_with_the_producer_id(log: Log) -> None:
     asked = begin(log)
     log.remove_expired_producers(NOW_MS + DAY_MS - 1)
     assert begin(log) is asked

@@ -27,7 +27,7 @@ EVERY_VERSION = pytest.mark.parametrize(
 @EVERY_VERSION
 @settings(max_examples=4, deadline=None, database=None)
 @given(seed=st.integers(0, 2**32))
-def test_a_message_comes_back_and_the_codecs_agree(
+def test_every_message_round_trips_and_the_compiled_and_reference_codecs_agree(
     cls: type[Message], version: int, seed: int
 ) -> None:
     message = random_message(cls, version, random.Random(seed))
@@ -39,7 +39,7 @@ def test_a_message_comes_back_and_the_codecs_agree(
 
 @pytest.mark.slow
 @EVERY_VERSION
-def test_a_message_cut_short_is_malformed(cls: type[Message], version: int) -> None:
+def test_a_truncated_message_raises_a_protocol_error(cls: type[Message], version: int) -> None:
     rng = random.Random(1)
     encoded = codec.encode(random_message(cls, version, rng), version)
     # All of a short message; of a long one the head, the tail and some places between.
@@ -53,7 +53,9 @@ def test_a_message_cut_short_is_malformed(cls: type[Message], version: int) -> N
 
 @pytest.mark.slow
 @EVERY_VERSION
-def test_bytes_that_follow_are_malformed(cls: type[Message], version: int) -> None:
+def test_trailing_bytes_after_a_message_raise_a_protocol_error(
+    cls: type[Message], version: int
+) -> None:
     encoded = codec.encode(random_message(cls, version, random.Random(2)), version)
     for decode in (codec.decode, reference.decode):
         with pytest.raises(ProtocolError):
@@ -62,7 +64,9 @@ def test_bytes_that_follow_are_malformed(cls: type[Message], version: int) -> No
 
 @pytest.mark.slow
 @EVERY_VERSION
-def test_damaged_bytes_are_malformed_or_another_message(cls: type[Message], version: int) -> None:
+def test_both_codecs_give_the_same_outcome_for_damaged_bytes(
+    cls: type[Message], version: int
+) -> None:
     """Never another exception, and both codecs say the same."""
     rng = random.Random(3)
     for _ in range(6):

@@ -53,7 +53,7 @@ def fetch_response(*records: Blob | None) -> FetchResponse:
 
 
 @pytest.mark.parametrize("version", range(FetchResponse.MIN_VERSION, FetchResponse.MAX_VERSION + 1))
-def test_records_pass_through_as_chunks_of_their_own(version: int) -> None:
+def test_record_sets_are_encoded_as_separate_chunks_without_a_copy(version: int) -> None:
     first, second = Range(300), Range(5)
     chunks = codec.encode_chunks(fetch_response(first, None, b"", second), version)
     assert [chunk for chunk in chunks if isinstance(chunk, Range)] == [first, second]
@@ -63,7 +63,7 @@ def test_records_pass_through_as_chunks_of_their_own(version: int) -> None:
     assert whole == codec.encode(expected, version) == reference.encode(expected, version)
 
 
-def test_records_are_views_of_the_request() -> None:
+def test_decoded_records_are_views_into_the_request_buffer() -> None:
     partition = PartitionProduceData(index=1, records=b"records")
     request = ProduceRequest(topic_data=[TopicProduceData(name="t", partition_data=[partition])])
     data = bytearray(b"head" + codec.encode(request, 9))
@@ -74,7 +74,7 @@ def test_records_are_views_of_the_request() -> None:
     assert decoded == request
 
 
-def test_all_else_is_copied() -> None:
+def test_decoded_strings_do_not_depend_on_the_request_buffer() -> None:
     data = bytearray(codec.encode(HeartbeatRequest(group_id="group", member_id="member"), 4))
     decoded = codec.decode(HeartbeatRequest, 4, memoryview(data))
     data[:] = bytes(len(data))
@@ -117,7 +117,7 @@ REFUSED: dict[str, tuple[Message, int, type[EncodeError]]] = {
 
 
 @pytest.mark.parametrize(("message", "version", "error"), REFUSED.values(), ids=REFUSED)
-def test_what_cannot_be_said_is_refused(
+def test_a_value_that_the_version_cannot_represent_raises_an_encode_error(
     message: Message, version: int, error: type[EncodeError]
 ) -> None:
     for encode in (codec.encode, reference.encode):
@@ -126,18 +126,18 @@ def test_what_cannot_be_said_is_refused(
         assert type(raised.value) is error
 
 
-def test_a_text_at_the_limit_is_let_through() -> None:
+def test_a_string_of_the_maximum_length_round_trips() -> None:
     request = HeartbeatRequest(group_id="x" * 32767)
     for version in (0, 4):
         assert codec.decode(HeartbeatRequest, version, codec.encode(request, version)) == request
 
 
-def test_a_range_cannot_be_joined() -> None:
+def test_a_file_range_cannot_be_encoded_into_a_single_buffer() -> None:
     with pytest.raises(TypeError):
         codec.encode(fetch_response(Range(3)), 12)
 
 
-def test_null_and_empty_are_told_apart() -> None:
+def test_null_and_empty_arrays_stay_distinct_in_a_round_trip() -> None:
     """In the tagged section too: only the default is left out."""
     assert MetadataRequest().topics == []
     assert (
@@ -152,7 +152,7 @@ def test_null_and_empty_are_told_apart() -> None:
 @pytest.mark.parametrize(
     "classic", [None, ClassicMemberMetadata(), ClassicMemberMetadata(session_timeout_ms=1)]
 )
-def test_a_nullable_tagged_struct_comes_back(classic: ClassicMemberMetadata | None) -> None:
+def test_a_nullable_tagged_struct_round_trips(classic: ClassicMemberMetadata | None) -> None:
     value = ConsumerGroupMemberMetadataValue(classic_member_metadata=classic)
     decoded = codec.decode(ConsumerGroupMemberMetadataValue, 0, codec.encode(value, 0))
     assert decoded.classic_member_metadata == classic
@@ -167,7 +167,7 @@ def test_messages_are_equal_by_class_and_fields_and_are_not_hashable() -> None:
         hash(FetchRequest())
 
 
-def test_messages_do_not_share_what_can_change() -> None:
+def test_messages_do_not_share_mutable_defaults() -> None:
     first, second = FetchResponse(), FetchResponse()
     first.responses.append(FetchableTopicResponse())
     assert second.responses == []

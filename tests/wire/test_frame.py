@@ -22,7 +22,7 @@ EVERY_API_VERSION = pytest.mark.parametrize(
 
 
 @EVERY_API_VERSION
-def test_a_request_header_is_read_as_the_api_calls_for(key: int, version: int) -> None:
+def test_a_request_header_uses_the_header_version_of_its_api(key: int, version: int) -> None:
     header_version = 2 if API_TABLE[key].is_flexible(version) else 1
     for client_id in ("client", "", None):
         sent = RequestHeader(
@@ -40,14 +40,14 @@ def test_a_request_header_is_read_as_the_api_calls_for(key: int, version: int) -
 
 
 @EVERY_API_VERSION
-def test_a_response_header_is_what_the_api_calls_for(key: int, version: int) -> None:
+def test_a_response_header_uses_the_header_version_of_its_api(key: int, version: int) -> None:
     flexible = API_TABLE[key].is_flexible(version) and key != ApiKey.API_VERSIONS
     expected = codec.encode(ResponseHeader(correlation_id=9), 1 if flexible else 0)
     assert frame.response_header(key, version, 9) == expected
     assert frame.parse_response_header(key, version, expected + b"body") == (9, len(expected))
 
 
-def test_api_versions_is_never_answered_with_a_tagged_header() -> None:
+def test_an_api_versions_response_header_never_has_tagged_fields() -> None:
     for version in range(6):
         assert frame.response_header(ApiKey.API_VERSIONS, version, 1) == b"\0\0\0\1"
 
@@ -60,7 +60,7 @@ def test_tags_of_a_header_are_skipped() -> None:
     assert frame.parse_response_header(ApiKey.HEARTBEAT, 4, response) == (1, len(response))
 
 
-def test_an_api_version_of_the_future_still_has_a_header() -> None:
+def test_the_header_of_an_unknown_api_versions_version_is_parsed() -> None:
     """ApiVersions at a version that we do not know is answered, so its header must be read."""
     encoded = frame.request_header(ApiKey.API_VERSIONS, 99, 5, "c")
     header = frame.parse_request_header(encoded + b"whatever follows")
@@ -69,7 +69,7 @@ def test_an_api_version_of_the_future_still_has_a_header() -> None:
 
 
 @pytest.mark.parametrize("key", [4, 5, 6, 7, 93, 1000, -1])
-def test_a_key_that_is_not_known_still_has_a_header(key: int) -> None:
+def test_the_header_of_an_unknown_api_key_is_parsed(key: int) -> None:
     encoded = frame.request_header(key, 3, 5, "c")
     header = frame.parse_request_header(encoded)
     assert (header.api_key, header.api_version, header.client_id) == (key, 3, "c")
@@ -77,7 +77,7 @@ def test_a_key_that_is_not_known_still_has_a_header(key: int) -> None:
 
 
 @pytest.mark.parametrize("version", [3, 4])
-def test_a_header_cut_short_is_malformed(version: int) -> None:
+def test_a_truncated_header_raises_a_protocol_error(version: int) -> None:
     encoded = frame.request_header(ApiKey.HEARTBEAT, version, 1, "client")
     for end in range(len(encoded)):
         with pytest.raises(ProtocolError):
@@ -96,17 +96,19 @@ def test_a_header_cut_short_is_malformed(version: int) -> None:
         (b"\0\3\xed\xa0\x80", "\ufffd" * 3),
     ],
 )
-def test_odd_client_ids_are_taken_as_kafka_takes_them(client_id: bytes, text: str | None) -> None:
+def test_malformed_client_ids_are_decoded_as_kafka_decodes_them(
+    client_id: bytes, text: str | None
+) -> None:
     header = frame.parse_request_header(b"\0\x0c\0\3\0\0\0\1" + client_id)
     assert header.client_id == text
 
 
-def test_a_client_id_over_the_end_is_malformed() -> None:
+def test_a_client_id_longer_than_the_frame_raises_a_protocol_error() -> None:
     with pytest.raises(ProtocolError):
         frame.parse_request_header(b"\0\x0c\0\3\0\0\0\1\x7f\xff")
 
 
-def test_garbage_is_a_header_or_malformed() -> None:
+def test_random_bytes_parse_as_a_header_or_raise_a_protocol_error() -> None:
     rng = random.Random(5)
     for _ in range(3000):
         data = bytearray(rng.randbytes(rng.randrange(40)))

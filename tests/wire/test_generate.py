@@ -79,18 +79,18 @@ def test_a_struct_name_used_twice_gets_the_messages_name_in_front() -> None:
     assert "Part" in load(run([REQUEST])["messages/small.py"])
 
 
-def test_prose_is_left_out() -> None:
+def test_schema_descriptions_are_not_copied_into_generated_code() -> None:
     assert not any("Prose" in text for text in run([REQUEST]).values())
 
 
-def test_what_has_no_valid_version_is_only_named() -> None:
+def test_an_api_without_valid_versions_gets_no_module_or_key() -> None:
     files = run([REQUEST, RESPONSE, GONE])
     assert "messages/old.py" not in files
     assert "Old (998)" in files["api_keys.py"]
     assert "OLD" not in files["api_keys.py"]
 
 
-def test_defaults() -> None:
+def test_quoted_null_defaults_to_none_and_json_null_to_the_empty_value() -> None:
     """A quoted null is null; JSON's own null is the type's empty value, as in Kafka's generator."""
     record = load(run([DEFAULTS])["records/kraft_defaults.py"])["KRaftDefaults"]()
     assert (record.a, record.b, record.c, record.d) == (None, [], True, None)
@@ -112,7 +112,7 @@ def test_an_empty_list_is_told_from_null() -> None:
         ("From", "from_"),
     ],
 )
-def test_names_in_snake_case(name: str, expected: str) -> None:
+def test_schema_names_are_converted_to_snake_case(name: str, expected: str) -> None:
     assert snake_case(name) == expected
 
 

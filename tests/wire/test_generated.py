@@ -68,7 +68,7 @@ def check_field(field: Field, cls: type[Message]) -> None:
     assert all(cls.FLEXIBLE is not None and version >= cls.FLEXIBLE for version in tagged)
 
 
-def test_the_api_table_finds_the_classes() -> None:
+def test_the_api_table_matches_the_generated_request_and_response_classes() -> None:
     for key, api in API_TABLE.items():
         assert ApiKey(key).name == api.module.upper()
         for cls in (api.request, api.response):
@@ -83,7 +83,7 @@ def test_the_api_table_finds_the_classes() -> None:
     assert set(API_TABLE) == set(ApiKey)
 
 
-def test_the_api_table_knows_what_kafka_advertises() -> None:
+def test_the_api_table_has_kafkas_version_ranges_and_listeners() -> None:
     """SaslHandshake is flexible at no version, the last of InitProducerId is unstable."""
     assert len(API_TABLE) == 91
     assert repr(API_TABLE[0]) == "Api(Produce, key=0, 3-13)"
@@ -97,7 +97,7 @@ def test_the_api_table_knows_what_kafka_advertises() -> None:
     assert API_TABLE[52].listeners == ("controller",)
 
 
-def test_record_types_find_their_classes() -> None:
+def test_every_record_type_number_resolves_to_its_generated_class() -> None:
     for key in tables.METADATA:
         assert key == registry.metadata_record(key).API_KEY
     for table, find in (
@@ -123,7 +123,9 @@ def test_record_types_find_their_classes() -> None:
         ("none", [], [0, 1, 2]),
     ],
 )
-def test_version_ranges(text: str, inside: list[int], outside: list[int]) -> None:
+def test_a_version_range_contains_exactly_the_versions_that_its_text_names(
+    text: str, inside: list[int], outside: list[int]
+) -> None:
     versions = Versions(text)
     assert all(version in versions for version in inside)
     assert not any(version in versions for version in outside)

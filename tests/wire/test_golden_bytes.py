@@ -175,6 +175,8 @@ GOLDEN: list[tuple[Message, int, str]] = [
     GOLDEN,
     ids=[f"{type(message).__name__}-{version}" for message, version, _ in GOLDEN],
 )
-def test_kafkas_bytes(message: Message, version: int, encoded: str) -> None:
+def test_messages_encode_to_and_decode_from_the_bytes_that_kafka_writes(
+    message: Message, version: int, encoded: str
+) -> None:
     assert codec.encode(message, version).hex() == encoded.replace(" ", "")
     assert codec.decode(type(message), version, bytes.fromhex(encoded)) == message

@@ -89,7 +89,9 @@ HOSTILE: dict[str, tuple[type[Message], int, bytes]] = {
 
 
 @pytest.mark.parametrize(("cls", "version", "data"), HOSTILE.values(), ids=HOSTILE)
-def test_hostile_bytes_are_refused_at_once(cls: type[Message], version: int, data: bytes) -> None:
+def test_malicious_bytes_are_refused_without_large_allocations(
+    cls: type[Message], version: int, data: bytes
+) -> None:
     codec.decoder(cls, version)  # made beforehand: what it takes is not what the bytes cost
     tracemalloc.start()
     try:
@@ -124,7 +126,7 @@ def test_unknown_tags_are_skipped() -> None:
     assert reference.decode(ApiVersionsRequest, 3, data) == expected
 
 
-def test_a_version_that_does_not_exist_is_the_callers_mistake() -> None:
+def test_an_unsupported_version_raises_value_error() -> None:
     for version in (-1, 2, 14):
         with pytest.raises(ValueError, match="has versions 3 to 13"):
             codec.decode(ProduceRequest, version, b"")

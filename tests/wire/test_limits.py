@@ -24,7 +24,9 @@ def topics(count: int, partitions: int = 1) -> DescribeLogDirsRequest:
     [(topics(5, 5), True), (topics(6), False), (topics(1, 6), False), (topics(0), True)],
     ids=["at the limit", "structs", "numbers", "none"],
 )
-def test_arrays(request_: DescribeLogDirsRequest, is_decoded: bool, version: int) -> None:
+def test_an_array_over_the_element_limit_is_refused(
+    request_: DescribeLogDirsRequest, is_decoded: bool, version: int
+) -> None:
     encoded = codec.encode(request_, version)
     cls = DescribeLogDirsRequest
     assert codec.decoder(cls, version)(encoded, 0) == request_
@@ -39,14 +41,14 @@ def test_arrays(request_: DescribeLogDirsRequest, is_decoded: bool, version: int
                 decode(encoded, 0)
 
 
-def test_null_is_no_array() -> None:
+def test_a_null_array_passes_the_element_limit() -> None:
     request = DescribeLogDirsRequest(topics=None)
     encoded = codec.encode(request, 4)
     assert codec.decoder(DescribeLogDirsRequest, 4, limits=LIMITS)(encoded, 0) == request
 
 
 @pytest.mark.parametrize("count", [0, 1, 127, 128, 300, 301])
-def test_tagged_sections(count: int) -> None:
+def test_more_tagged_fields_than_the_limit_are_refused(count: int) -> None:
     request = topics(1)
     encoded = codec.encode(request, 4)
     tags = b"".join(encode_unsigned(tag) + b"\0" for tag in range(count))

@@ -17,12 +17,12 @@ PAIRS = [
 
 
 @pytest.mark.parametrize(("text", "uuid"), PAIRS)
-def test_text_and_bytes_name_each_other(text: str, uuid: str) -> None:
+def test_uuids_convert_between_base64_text_and_bytes(text: str, uuid: str) -> None:
     assert uuid_text(bytes.fromhex(uuid)) == text
     assert parse_uuid(text).hex() == uuid
 
 
-def test_reserved_ids() -> None:
+def test_the_zero_and_metadata_topic_ids_have_kafkas_text_form() -> None:
     assert uuid_text(ZERO_UUID) == PAIRS[0][0]
     assert uuid_text(METADATA_TOPIC_ID) == PAIRS[1][0]
 
@@ -36,17 +36,17 @@ def test_a_cluster_id_may_have_padding_and_spare_bits() -> None:
     "text",
     ["", "a", "4L6g3nShT+eMCtK--X86sw", "4L6g3nShT-eMCtK--X86", "A" * 24, "ä" * 22, "A" * 22 + "="],
 )
-def test_another_text_is_refused(text: str) -> None:
+def test_invalid_uuid_text_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match="not a UUID"):
         parse_uuid(text)
 
 
-def test_other_lengths_have_no_text() -> None:
+def test_formatting_a_uuid_that_is_not_16_bytes_raises() -> None:
     with pytest.raises(ValueError, match="16 bytes"):
         uuid_text(b"short")
 
 
-def test_random_ids_are_of_version_4_and_no_option_of_a_tool() -> None:
+def test_random_uuids_are_version_4_and_never_start_with_a_dash() -> None:
     rng = random.Random(1)
     made = {random_uuid(rng) for _ in range(500)}
     assert len(made) == 500

@@ -11,14 +11,14 @@ from kbroker.wire.errors import ProtocolError
 
 
 @given(st.integers(0, 2**32 - 1))
-def test_an_unsigned_number_comes_back(value: int) -> None:
+def test_an_unsigned_varint_round_trips(value: int) -> None:
     encoded = varint.encode_unsigned(value)
     assert len(encoded) == max(1, -(-value.bit_length() // 7))
     assert varint.decode_unsigned(b"." + encoded + b".", 1) == (value, 1 + len(encoded))
 
 
 @given(st.integers(-(2**31), 2**31 - 1))
-def test_a_signed_number_comes_back(value: int) -> None:
+def test_a_signed_varint_round_trips(value: int) -> None:
     encoded = varint.encode_signed(value)
     assert varint.decode_signed(encoded, 0) == (value, len(encoded))
 
@@ -35,7 +35,7 @@ def test_a_signed_number_comes_back(value: int) -> None:
         (2**32 - 1, "ffffffff0f"),
     ],
 )
-def test_the_bytes_are_kafkas(value: int, encoded: str) -> None:
+def test_unsigned_varints_are_encoded_as_kafka_encodes_them(value: int, encoded: str) -> None:
     assert varint.encode_unsigned(value).hex() == encoded
 
 
@@ -49,11 +49,11 @@ def test_zigzag_keeps_small_numbers_short(value: int, encoded: str) -> None:
 @pytest.mark.parametrize(
     "encoded", ["", "80", "ffff", "ffffffff", "ffffffff10", "8080808080", "808080808001"]
 )
-def test_what_is_cut_short_or_too_long_is_malformed(encoded: str) -> None:
+def test_a_truncated_or_overlong_varint_raises_a_protocol_error(encoded: str) -> None:
     with pytest.raises(ProtocolError):
         varint.decode_unsigned(bytes.fromhex(encoded), 0)
 
 
-def test_a_longer_way_to_write_a_number_is_read() -> None:
+def test_a_non_minimal_varint_is_accepted() -> None:
     """As Kafka does."""
     assert varint.decode_unsigned(b"\x81\x00", 0) == (1, 2)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from kbroker.controller.raft.control import ControlType
 
 
-def test_the_types_are_kafkas() -> None:
+def test_control_record_type_numbers_match_kafka() -> None:
     assert {each.name: each.value for each in ControlType} == {
         "ABORT": 0,
         "COMMIT": 1,

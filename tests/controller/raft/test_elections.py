@@ -66,7 +66,7 @@ def test_a_lone_voter_leads_at_once_and_commits_when_its_first_record_is_flushed
 
 
 @pytest.mark.parametrize("voters", [2, 3, 5])
-def test_voters_that_start_together_need_no_timeout(voters: int) -> None:
+def test_voters_that_start_together_elect_a_leader_before_the_election_timeout(voters: int) -> None:
     for seed in range(20):
         quorum = Quorum(voters, seed=seed, delay_ms=1)
         while quorum.leader is None:
@@ -83,7 +83,7 @@ def test_a_lone_voter_commits_only_what_is_flushed() -> None:
     assert lone.step(Flushed(3)).commit == 3
 
 
-def test_a_lone_voter_has_nobody_to_leave_the_quorum_to() -> None:
+def test_a_single_voter_stays_leader_when_asked_to_resign() -> None:
     lone = LoneNode(voters=1)
     lone.step(Resign())
     assert lone.node.is_leader
@@ -95,7 +95,7 @@ def test_a_restarted_leader_never_writes_in_its_old_epoch_again() -> None:
     assert lone.effects.append[0].base_offset == 7
 
 
-def test_a_log_newer_than_the_stored_election_wins() -> None:
+def test_a_node_starts_in_its_logs_epoch_if_that_is_newer_than_the_stored_one() -> None:
     assert LoneNode(stored=ElectionState(epoch=2), log=log_of((5, 3))).node.epoch == 5
 
 
@@ -107,7 +107,7 @@ def test_a_vote_is_persisted_with_the_reply_and_survives_a_restart() -> None:
     assert again.ask(vote(1, candidate=THREE)) == VoteReply(Known(1), granted=False)
 
 
-def test_a_vote_outlasts_every_change_of_role_in_its_epoch() -> None:
+def test_a_vote_is_remembered_across_role_changes_within_its_epoch() -> None:
     voter = LoneNode()
     voter.ask(vote(1))
     voter.time_out()
@@ -125,12 +125,12 @@ def test_a_candidate_with_an_older_log_gets_no_vote() -> None:
     assert voter.ask(vote(9, LogPosition(3, 5))) == VoteReply(Known(9), granted=True)
 
 
-def test_a_stale_epoch_is_refused_and_told_the_newer_one() -> None:
+def test_a_vote_request_with_a_stale_epoch_is_fenced_and_gets_the_newer_epoch() -> None:
     voter = LoneNode(stored=ElectionState(epoch=7))
     assert voter.ask(vote(6)) == VoteReply(Known(7), Refusal.FENCED_LEADER_EPOCH)
 
 
-def test_a_vote_meant_for_a_lost_disk_is_refused() -> None:
+def test_a_vote_request_for_a_previous_directory_id_is_refused() -> None:
     old = ReplicaKey(1, b"old directory id")
     voter = LoneNode(key=ReplicaKey(1, b"new directory id"), voter_set=voter_set(old, TWO))
     assert not voter.node.is_voter
@@ -161,7 +161,9 @@ def test_a_timeout_leads_to_a_pre_vote_and_only_a_majority_of_those_to_a_new_epo
 
 @pytest.mark.parametrize("refusal", [Refusal.NONE, Refusal.FENCED_LEADER_EPOCH])
 @pytest.mark.parametrize("leader_id", [None, 2])
-def test_whoever_hears_of_a_newer_epoch_is_in_it(refusal: Refusal, leader_id: int | None) -> None:
+def test_a_node_adopts_a_newer_epoch_from_a_vote_response(
+    refusal: Refusal, leader_id: int | None
+) -> None:
     stands = LoneNode()
     stands.time_out()
     effects = stands.hear(Vote, 3, VoteReply(Known(9, leader_id), refusal))
@@ -170,7 +172,9 @@ def test_whoever_hears_of_a_newer_epoch_is_in_it(refusal: Refusal, leader_id: in
 
 
 @pytest.mark.parametrize("leader_id", [None, 2])
-def test_whoever_stands_hears_of_the_leader_of_its_own_epoch(leader_id: int | None) -> None:
+def test_a_prospective_node_follows_a_leader_named_in_a_vote_response_of_its_epoch(
+    leader_id: int | None,
+) -> None:
     stands = LoneNode(stored=ElectionState(epoch=4))
     stands.time_out()
     stands.hear(Vote, 3, VoteReply(Known(4, leader_id)))
@@ -178,7 +182,7 @@ def test_whoever_stands_hears_of_the_leader_of_its_own_epoch(leader_id: int | No
     assert isinstance(stands.node.role, Prospective if leader_id is None else Follower)
 
 
-def test_who_stands_is_asked_again_though_it_refused_before() -> None:
+def test_a_voter_that_refused_a_pre_vote_is_asked_again_when_it_requests_one_itself() -> None:
     """Two lose their leader at almost the same time. The one that notices first has the longer log
     and is refused by the other, which still trusts the leader and can never win.
     """
@@ -194,7 +198,7 @@ def test_who_stands_is_asked_again_though_it_refused_before() -> None:
     assert isinstance(stands.node.role, Candidate)
 
 
-def test_a_vote_for_something_else_counts_no_more() -> None:
+def test_a_late_pre_vote_response_does_not_count_as_a_vote() -> None:
     stands = LoneNode()
     stands.time_out()
     pre_vote = stands.asked[Vote, 3]
@@ -205,7 +209,7 @@ def test_a_vote_for_something_else_counts_no_more() -> None:
 
 
 @pytest.mark.parametrize("is_there", [True, False])
-def test_a_split_vote_is_repeated_soon_if_nobody_can_decide_it(is_there: bool) -> None:
+def test_a_split_vote_that_cannot_be_won_is_retried_after_a_short_backoff(is_there: bool) -> None:
     waits = set()
     for seed in range(100):
         stands = LoneNode(seed=seed)
@@ -229,7 +233,7 @@ def test_a_split_vote_is_repeated_soon_if_nobody_can_decide_it(is_there: bool) -
     ("successors", "place"),
     [((1, 2, 4, 5), 0), ((2, 1, 4, 5), 1), ((2, 4, 1, 5), 2), ((2, 4, 5, 1), 3), ((2, 4), 2)],
 )
-def test_the_less_a_voter_has_the_longer_it_leaves_the_succession_to_others(
+def test_a_voter_later_in_the_successor_list_waits_longer_to_start_an_election(
     successors: tuple[int, ...], place: int
 ) -> None:
     waits = set()
@@ -257,7 +261,7 @@ def test_a_lost_pre_vote_leaves_the_epoch_alone() -> None:
     assert stands.node.epoch == 0
 
 
-def test_a_follower_whose_leader_is_gone_stands_long_before_the_fetch_timeout() -> None:
+def test_a_follower_that_cannot_reach_its_leader_starts_a_pre_vote_before_the_timeout() -> None:
     follows = LoneNode(stored=ElectionState(epoch=1, leader_id=2))
     follows.hear(Fetch, 2, FetchReply(follows.known(2)))
     follows.hear_nothing(Fetch, 2)
@@ -266,7 +270,7 @@ def test_a_follower_whose_leader_is_gone_stands_long_before_the_fetch_timeout() 
     assert follows.now_ms <= RaftConfig().election_timeout_ms // 20
 
 
-def test_whoever_cannot_reach_the_leader_alone_follows_it_again_and_stands_no_sooner() -> None:
+def test_a_follower_that_loses_a_pre_vote_waits_a_full_fetch_timeout_before_the_next() -> None:
     follows = LoneNode(stored=ElectionState(epoch=1, leader_id=2))
     follows.hear(Fetch, 2, FetchReply(follows.known(2)))
     follows.hear_nothing(Fetch, 2)
@@ -280,7 +284,7 @@ def test_whoever_cannot_reach_the_leader_alone_follows_it_again_and_stands_no_so
     assert follows.now_ms == began_ms + RaftConfig().fetch_timeout_ms
 
 
-def test_what_a_leader_said_before_it_resigned_does_not_hold_up_its_successor() -> None:
+def test_a_fetch_response_from_before_a_resignation_does_not_delay_the_election() -> None:
     follows = LoneNode(stored=ElectionState(epoch=1, leader_id=2))
     follows.ask(EndQuorumEpoch(1, 2, (ONE, THREE)))
     follows.hear(Fetch, 2, FetchReply(follows.known(2)))
@@ -290,7 +294,7 @@ def test_what_a_leader_said_before_it_resigned_does_not_hold_up_its_successor() 
     )
 
 
-def test_whoever_is_refused_by_a_leader_that_resigned_stands_after_the_one_named_first() -> None:
+def test_a_follower_refused_by_a_resigned_leader_starts_a_pre_vote_after_a_short_delay() -> None:
     follows = LoneNode(stored=ElectionState(epoch=1, leader_id=2))
     follows.hear(Fetch, 2, FetchReply(follows.known(2)))
     refused = FetchReply(follows.known(2), Refusal.NOT_LEADER_OR_FOLLOWER)
@@ -311,7 +315,7 @@ def test_three_nodes_elect_one_leader_whom_all_follow() -> None:
     assert {each.high_watermark for each in quorum.nodes.values()} == {leader.log.end_offset}
 
 
-def test_a_node_that_was_cut_off_does_not_depose_the_leader_when_it_returns() -> None:
+def test_an_isolated_node_does_not_depose_the_leader_when_it_reconnects() -> None:
     quorum = Quorum(3, seed=2)
     quorum.run(LONG_MS)
     leader = quorum.leader
@@ -339,7 +343,9 @@ def test_a_leader_without_a_majority_steps_down() -> None:
 
 @pytest.mark.parametrize("seed", range(5))
 @pytest.mark.parametrize("is_asked", [True, False])
-def test_a_leader_that_goes_is_succeeded_without_a_timeout(seed: int, is_asked: bool) -> None:
+def test_a_leader_that_resigns_or_crashes_is_replaced_before_the_election_timeout(
+    seed: int, is_asked: bool
+) -> None:
     quorum = Quorum(3, seed, delay_ms=1)
     quorum.run(LONG_MS)
     leader = quorum.leader
@@ -353,7 +359,7 @@ def test_a_leader_that_goes_is_succeeded_without_a_timeout(seed: int, is_asked: 
     assert quorum.leader is not leader
 
 
-def test_a_leader_tells_each_voter_that_it_resigns_until_it_knows() -> None:
+def test_a_resigning_leader_resends_end_quorum_epoch_until_each_voter_responds() -> None:
     leader = LoneNode()
     leader.lead()
     leader.step(Resign())
@@ -380,7 +386,7 @@ def test_an_observer_finds_the_leader_but_has_no_vote() -> None:
     assert isinstance(observer.role, Follower | Unattached)
 
 
-def test_a_restarted_leader_of_several_votes_for_nobody_in_its_old_epoch() -> None:
+def test_a_restarted_leader_grants_no_vote_in_its_old_epoch() -> None:
     again = LoneNode(stored=ElectionState(epoch=4, leader_id=1), log=log_of((4, 7)))
     assert isinstance(again.node.role, Unattached)
     assert again.ask(vote(4, LogPosition(3, 9))) == VoteReply(Known(5), Refusal.FENCED_LEADER_EPOCH)
@@ -408,7 +414,7 @@ def test_older_records_are_committed_only_with_one_of_the_leaders_own_epoch() ->
         (5, 6, True, Refusal.INVALID_REQUEST),
     ],
 )
-def test_no_log_is_newer_than_the_epoch_that_its_owner_asks_votes_in(
+def test_a_vote_request_whose_log_epoch_is_too_new_for_its_own_epoch_is_invalid(
     epoch: int, log_epoch: int, pre_vote: bool, refusal: Refusal
 ) -> None:
     reply = LoneNode(log=log_of((1, 1))).ask(
@@ -427,7 +433,7 @@ def test_no_log_is_newer_than_the_epoch_that_its_owner_asks_votes_in(
         (TWO, Refusal.INVALID_VOTER_KEY),
     ],
 )
-def test_a_new_leader_is_followed_whoever_it_took_us_for(
+def test_a_new_leader_is_followed_even_if_it_names_the_wrong_voter_key(
     voter: ReplicaKey, refusal: Refusal
 ) -> None:
     told = LoneNode(key=ReplicaKey(1, b"new directory id"))
@@ -438,7 +444,7 @@ def test_a_new_leader_is_followed_whoever_it_took_us_for(
 
 
 @pytest.mark.parametrize("is_flushed", [True, False])
-def test_a_restarted_follower_asks_its_leader_for_records_once_its_own_are_safe(
+def test_a_restarted_follower_fetches_only_after_its_own_log_is_flushed(
     is_flushed: bool,
 ) -> None:
     log = log_of((4, 7))
@@ -452,7 +458,7 @@ def test_a_restarted_follower_asks_its_leader_for_records_once_its_own_are_safe(
     assert (asked.epoch, asked.offset, asked.last_epoch) == (4, 7, 4)
 
 
-def test_a_leader_tells_of_itself_until_each_voter_knows() -> None:
+def test_a_new_leader_resends_begin_quorum_epoch_until_each_voter_responds() -> None:
     leader = LoneNode()
     leader.lead()
 

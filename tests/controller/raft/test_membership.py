@@ -59,14 +59,14 @@ def dynamic(*ids: int, offset: int = -1) -> MembershipHistory:
     return history
 
 
-def test_this_software_knows_what_it_says_of_itself() -> None:
+def test_raft_and_the_feature_table_support_the_same_kraft_versions() -> None:
     assert LEVELS.supported[KRAFT_VERSION] == KRAFT_VERSIONS
 
 
 # History
 
 
-def test_what_counts_depends_on_how_far_one_has_read() -> None:
+def test_the_voter_set_is_looked_up_by_offset_and_reverts_on_truncation() -> None:
     history = MembershipHistory(voters_of(3))
     history.note(5, said(1, 2, 3))
     history.note(7, SILENT)
@@ -85,7 +85,7 @@ def test_what_counts_depends_on_how_far_one_has_read() -> None:
     assert history.latest == static
 
 
-def test_old_voters_are_forgotten_with_the_log_but_not_the_last() -> None:
+def test_advancing_the_log_start_drops_old_voter_sets_but_keeps_the_latest() -> None:
     history = dynamic(1)
     history.note(5, said(1, 2))
     history.note(9, said(1, 2, 3))
@@ -96,14 +96,14 @@ def test_old_voters_are_forgotten_with_the_log_but_not_the_last() -> None:
     assert history.latest_offset == 9
 
 
-def test_a_snapshot_without_voters_is_one_of_static_voters() -> None:
+def test_a_snapshot_without_a_voters_record_falls_back_to_the_static_voters() -> None:
     history = MembershipHistory(voters_of(3))
     history.note(5, said(1, 2))
     history.start_over_at(40, SILENT)
     assert history.latest == Membership(0, voters_of(3))
 
 
-def test_a_follower_takes_voters_from_the_log_and_gives_them_back_when_it_is_cut() -> None:
+def test_a_follower_adopts_voters_from_the_log_and_reverts_them_on_truncation() -> None:
     follows = LoneNode(stored=ElectionState(epoch=5, leader_id=2))
     batches = (FetchedBatch(5, 0, 1), FetchedBatch(5, 1, 3, said(2, 3)))
     follows.hear(Fetch, 2, FetchReply(follows.known(2), batches=batches, records=b"x"))
@@ -117,7 +117,7 @@ def test_a_follower_takes_voters_from_the_log_and_gives_them_back_when_it_is_cut
 # Formatted directories
 
 
-def test_a_first_leader_writes_into_the_log_what_its_directory_was_formatted_with() -> None:
+def test_the_first_leader_writes_the_bootstrap_voter_set_into_the_log() -> None:
     lone = LoneNode(key=KEYS[1], history=dynamic(1))
     (batch,) = lone.effects.append
     assert batch.control_types == (
@@ -133,7 +133,7 @@ def test_a_first_leader_writes_into_the_log_what_its_directory_was_formatted_wit
 # Static voters become dynamic
 
 
-def test_a_leader_can_name_static_voters_once_all_have_described_themselves() -> None:
+def test_a_leader_knows_the_static_voter_set_once_every_voter_has_sent_update_voter() -> None:
     leads = LoneNode(key=KEYS[1])
     leads.lead()
     assert leads.node.leading is not None
@@ -146,7 +146,7 @@ def test_a_leader_can_name_static_voters_once_all_have_described_themselves() ->
     assert leads.ask(stranger) == UpdateVoterReply(leads.known(1), Refusal.VOTER_NOT_FOUND)
 
 
-def test_a_static_voter_describes_itself_to_every_leader() -> None:
+def test_a_static_voter_sends_update_voter_once_to_each_new_leader() -> None:
     follows = LoneNode(key=KEYS[1], stored=ElectionState(epoch=5, leader_id=2))
     assert (UpdateVoter, 2) not in follows.asked
     follows.hear(Fetch, 2, FetchReply(follows.known(2)))
@@ -159,7 +159,7 @@ def test_a_static_voter_describes_itself_to_every_leader() -> None:
     assert follows.sent(UpdateVoter, 3).epoch == 6
 
 
-def test_a_dynamic_voter_tells_the_leader_where_it_listens_now() -> None:
+def test_a_dynamic_voter_reports_its_changed_endpoints_to_the_leader() -> None:
     history = dynamic(1, 2, 3)
     moved = Voter(KEYS[1], (("CONTROLLER", Endpoint("elsewhere", 1)),))
     history.note(0, QuorumRecords(voters=history.latest.with_voter(moved).voters))
@@ -174,7 +174,7 @@ def test_a_dynamic_voter_tells_the_leader_where_it_listens_now() -> None:
     assert leads.ask(again).refusal is Refusal.REQUEST_TIMED_OUT
 
 
-def test_a_leader_writes_into_the_log_where_it_listens_now() -> None:
+def test_a_leader_writes_its_changed_endpoints_into_the_log() -> None:
     history = dynamic(1, 2, 3)
     moved = Voter(KEYS[1], (("CONTROLLER", Endpoint("elsewhere", 1)),))
     history.note(0, QuorumRecords(voters=history.latest.with_voter(moved).voters))
@@ -185,7 +185,7 @@ def test_a_leader_writes_into_the_log_where_it_listens_now() -> None:
     assert not leads.node.may_change_voters
 
 
-def test_the_order_of_its_listeners_is_no_news_of_a_voter() -> None:
+def test_a_different_listener_order_does_not_trigger_update_voter() -> None:
     """Apache Kafka has another one, and would write whatever it is told into the log, for ever."""
     listeners = (*endpoints_of(1), ("SECOND", Endpoint("node1", 9094)))
     voters = dynamic(1, 2, 3).latest.with_voter(Voter(KEYS[1], listeners[::-1])).voters
@@ -249,7 +249,7 @@ def test_a_new_voter_counts_as_soon_as_it_is_in_the_log() -> None:
     assert leads.node.high_watermark == leads.node.log.end_offset
 
 
-def test_a_leader_that_is_removed_leads_until_that_is_committed() -> None:
+def test_a_removed_leader_keeps_leading_until_its_removal_is_committed() -> None:
     leads = leader_of(1, 2, 3)
     leads.step(ChangeMembership(leads.node.history.latest.without_voter(1)))
     commit(leads, 1, 2)
@@ -259,7 +259,7 @@ def test_a_leader_that_is_removed_leads_until_that_is_committed() -> None:
     assert leads.node.role.successors == (KEYS[2], KEYS[3])
 
 
-def test_whoever_alone_knows_that_it_is_removed_still_stands_for_election() -> None:
+def test_a_voter_whose_removal_is_uncommitted_still_runs_for_election() -> None:
     """Node 1 has removed itself from a quorum of two, and crashed before node 2 heard of it. Node 2
     needs a vote of node 1, who has the better log: only node 1 can be elected.
     """
@@ -276,7 +276,7 @@ def test_whoever_alone_knows_that_it_is_removed_still_stands_for_election() -> N
     assert removed.node.is_leader
 
 
-def test_whoever_is_removed_for_good_does_not_stand() -> None:
+def test_a_voter_whose_removal_is_committed_does_not_run_for_election() -> None:
     history = dynamic(1, 2)
     history.note(5, said(2))
     removed = LoneNode(key=KEYS[1], history=history)
@@ -286,7 +286,7 @@ def test_whoever_is_removed_for_good_does_not_stand() -> None:
     assert isinstance(removed.node.role, Unattached)
 
 
-def test_a_quorum_grows_from_one_to_three_and_loses_its_first() -> None:
+def test_a_quorum_grows_from_one_voter_to_three_and_then_removes_the_first() -> None:
     quorum = Quorum(1, seed=1, observers=3, is_dynamic=True)
     quorum.settle(5_000)
     for node_id in (2, 3, -1):
@@ -307,7 +307,7 @@ def test_a_quorum_grows_from_one_to_three_and_loses_its_first() -> None:
 # Finding the leader
 
 
-def test_a_leader_whom_the_log_does_not_name_yet_is_followed_where_others_say() -> None:
+def test_a_leader_missing_from_the_voter_set_is_followed_at_the_endpoint_in_a_response() -> None:
     stands = LoneNode()
     stands.time_out()
     known = Known(6, 4, endpoints_of(4))
@@ -317,7 +317,7 @@ def test_a_leader_whom_the_log_does_not_name_yet_is_followed_where_others_say() 
     assert stands.ask(Vote(6, FOUR, ONE, LogPosition(0, 0), True)).known == known
 
 
-def test_a_leader_of_whom_only_the_id_is_known_is_looked_for() -> None:
+def test_a_node_that_knows_only_the_leaders_id_fetches_until_it_learns_the_endpoint() -> None:
     looks = LoneNode(stored=ElectionState(epoch=5, leader_id=4))
     assert isinstance(looks.node.role, Unattached)
     node_id = looks.last_asked(Fetch)
@@ -331,7 +331,7 @@ def test_a_leader_of_whom_only_the_id_is_known_is_looked_for() -> None:
     assert isinstance(looks.node.role, Follower)
 
 
-def test_who_asks_the_leader_by_chance_follows_it() -> None:
+def test_a_node_that_finds_the_leader_by_fetching_from_it_becomes_its_follower() -> None:
     looks = LoneNode(stored=ElectionState(epoch=5, leader_id=4))
     node_id = looks.last_asked(Fetch)
     reply = FetchReply(Known(5, 4, endpoints_of(4)), read_from=0, records=b"x")
@@ -369,7 +369,7 @@ def test_a_voter_whose_fellow_voters_are_all_replaced_finds_the_new_ones() -> No
     assert quorum.nodes[3].voters.ids == {4, 5, 6}
 
 
-def test_whoever_takes_us_for_the_leader_means_another_disk() -> None:
+def test_a_node_wrongly_named_as_leader_in_a_response_stays_unattached() -> None:
     looks = LoneNode(
         key=KEYS[4],
         voter_set=VoterSet({}),
@@ -381,14 +381,14 @@ def test_whoever_takes_us_for_the_leader_means_another_disk() -> None:
     assert isinstance(looks.node.role, Unattached)
 
 
-def test_a_voter_of_whom_only_the_id_is_known_is_not_asked() -> None:
+def test_no_vote_request_is_sent_to_a_voter_without_endpoints() -> None:
     stands = LoneNode(voter_set=VoterSet({1: Voter(ONE), 2: Voter(TWO), 3: Voter(THREE)}))
     stands.time_out()
     assert isinstance(stands.node.role, Prospective)
     assert stands.asked == {}
 
 
-def test_a_leader_has_nothing_to_do_for_a_voter_that_it_cannot_reach() -> None:
+def test_a_leader_does_not_busy_loop_on_a_voter_without_endpoints() -> None:
     leads = LoneNode(voter_set=VoterSet({**{v.key.id: v for v in voters_of(2)}, 3: Voter(THREE)}))
     leads.lead()
     leads.hear(BeginQuorumEpoch, 2, BeginQuorumEpochReply(leads.known(1)))

@@ -121,7 +121,7 @@ def log_with(epochs: list[int]) -> EpochLog:
     return log
 
 
-def test_a_leader_counts_on_a_majority_of_fetches() -> None:
+def test_the_leaders_quorum_deadline_and_replicated_offset_follow_a_majority_of_fetches() -> None:
     keys = [ReplicaKey(i) for i in (1, 2, 3)]
     tracker = Tracker(keys[0], VoterSet.of(*keys), 0, 300)
     assert tracker.quorum_deadline_ms == 300
@@ -151,14 +151,14 @@ def test_observers_do_not_count_and_are_forgotten_when_silent() -> None:
     ("local", "voters", "expected"),
     [(1, (1,), False), (1, (1, 2), True), (1, (1, 2, 3), True), (1, (2,), True), (1, (2, 3), True)],
 )
-def test_other_voters_follow_a_leader_whether_it_is_one_or_not(
+def test_a_leader_has_followers_whenever_the_voter_set_contains_another_node(
     local: int, voters: tuple[int, ...], expected: bool
 ) -> None:
     voter_set = VoterSet.of(*map(ReplicaKey, voters))
     assert Tracker(ReplicaKey(local), voter_set, 0, 300).follows_others is expected
 
 
-def test_of_a_voter_that_never_fetched_no_time_is_known() -> None:
+def test_a_voter_that_never_fetched_has_no_last_fetch_or_caught_up_time() -> None:
     keys = [ReplicaKey(i) for i in (1, 2, 3)]
     tracker = Tracker(keys[0], VoterSet.of(*keys), 0, 300)
     tracker.note_fetch(keys[1], 0, 9, 0)
@@ -177,7 +177,7 @@ def test_of_a_voter_that_never_fetched_no_time_is_known() -> None:
         ([(9, 9, 100), (5, 9, 200)], 100),
     ],
 )
-def test_a_replica_has_caught_up_with_what_there_was_when_it_asked(
+def test_the_caught_up_time_is_when_the_leader_last_had_the_offset_that_is_fetched(
     fetches: list[tuple[int, int, int]], caught_up_ms: int
 ) -> None:
     keys = [ReplicaKey(i) for i in (1, 2, 3)]

@@ -79,7 +79,7 @@ def test_a_follower_commits_nothing_while_its_log_diverges() -> None:
 # Answers
 
 
-def test_a_late_answer_is_none_and_leaves_the_request_that_is_under_way() -> None:
+def test_a_response_to_a_timed_out_fetch_is_ignored_and_the_retry_still_counts() -> None:
     follows = follower((5, 1))
     late = follows.asked[Fetch, 2]
     follows.wait()
@@ -92,12 +92,12 @@ def test_a_late_answer_is_none_and_leaves_the_request_that_is_under_way() -> Non
     assert follows.step(Answered(asked.token, records)).append_fetched == b""
 
 
-def test_tokens_differ_from_life_to_life() -> None:
+def test_request_tokens_differ_between_restarts() -> None:
     tokens = {LoneNode(stored=ElectionState(5, 2), seed=i).asked[Fetch, 2].token for i in range(20)}
     assert len(tokens) == 20
 
 
-def test_a_follower_always_has_a_question_under_way() -> None:
+def test_a_follower_sends_a_new_fetch_after_every_response() -> None:
     follows = follower((5, 1))
     empty = FetchReply(follows.known(2))
     for reply in (empty, empty._replace(diverging=LogPosition(5, 0)), empty):
@@ -106,7 +106,7 @@ def test_a_follower_always_has_a_question_under_way() -> None:
         assert follows.asked[Fetch, 2].token != before.token
 
 
-def test_a_refusal_is_not_answered_by_a_storm_of_requests() -> None:
+def test_a_refused_fetch_is_retried_only_after_the_backoff() -> None:
     follows = follower((5, 1))
     follows.hear(Fetch, 2, FetchReply(follows.known(2), Refusal.INVALID_REQUEST))
     assert follows.effects.ask == []
@@ -116,7 +116,7 @@ def test_a_refusal_is_not_answered_by_a_storm_of_requests() -> None:
 
 
 @pytest.mark.parametrize("can_become_voter", [True, False])
-def test_whoever_may_be_counted_on_fetches_only_behind_durable_records(
+def test_an_observer_that_may_become_a_voter_flushes_before_it_fetches_again(
     can_become_voter: bool,
 ) -> None:
     """An observer too: it may be a voter already, and not have read of it."""
@@ -132,7 +132,7 @@ def test_whoever_may_be_counted_on_fetches_only_behind_durable_records(
     assert observer.sent(Fetch, 2).offset == 1
 
 
-def test_a_follower_without_room_takes_the_records_back_and_asks_again_later() -> None:
+def test_a_follower_with_a_full_disk_drops_the_records_and_fetches_them_again_later() -> None:
     follows = follower((5, 1))
     reply = FetchReply(follows.known(2), batches=(FetchedBatch(5, 1, 3),), records=b"x")
     follows.hear(Fetch, 2, reply)
@@ -159,7 +159,7 @@ def test_a_second_fetch_of_a_replica_does_not_end_the_first() -> None:
     assert [each.to for each in leads.effects.answer] == ["first", "second"]
 
 
-def test_whoever_waits_is_answered_when_there_are_records_or_its_time_is_up() -> None:
+def test_a_waiting_fetch_completes_when_records_arrive_or_max_wait_expires() -> None:
     leads = leader()
     leads.step(Asked("two", fetch_of(leads, TWO)))
     leads.step(Asked("three", fetch_of(leads, THREE)))
@@ -174,7 +174,7 @@ def test_whoever_waits_is_answered_when_there_are_records_or_its_time_is_up() ->
     assert leads.now_ms == began_ms + 500
 
 
-def test_whoever_does_not_know_the_high_watermark_is_told_at_once() -> None:
+def test_a_fetch_with_a_stale_high_watermark_completes_immediately() -> None:
     leads = leader()
     leads.step(Asked("two", fetch_of(leads)))
     assert leads.node.high_watermark == 1
@@ -184,7 +184,7 @@ def test_whoever_does_not_know_the_high_watermark_is_told_at_once() -> None:
     assert reply.high_watermark == 1
 
 
-def test_a_leader_without_room_leaves_the_quorum_to_others() -> None:
+def test_a_leader_with_a_full_disk_resigns() -> None:
     leads = leader()
     leads.step(Asked("two", fetch_of(leads)))
     leads.step(Append((b"x",)))
@@ -193,7 +193,7 @@ def test_a_leader_without_room_leaves_the_quorum_to_others() -> None:
     assert leads.node.log.end_offset == 1
 
 
-def test_a_lone_leader_without_room_goes_on() -> None:
+def test_a_single_voter_with_a_full_disk_stays_leader() -> None:
     lone = LoneNode(voters=1)
     lone.step(Append((b"x",)))
     lone.step(Unwritten(1))
@@ -212,7 +212,7 @@ def test_a_lone_leader_without_room_goes_on() -> None:
         (LogPosition(4, 50), False),
     ],
 )
-def test_a_leader_sends_those_who_lack_more_than_its_log_has_to_its_latest_snapshot(
+def test_a_replica_behind_the_log_start_is_directed_to_the_latest_snapshot(
     end: LogPosition, needs_snapshot: bool
 ) -> None:
     leads = leader((2, 20), (3, 20), (4, 30))
@@ -240,7 +240,7 @@ def chunk(rig: LoneNode, snapshot: SnapshotId, position: int, data: bytes) -> Fe
     return FetchSnapshotReply(rig.known(2), snapshot, position=position, size=10, data=data)
 
 
-def test_a_snapshot_comes_in_pieces_and_is_followed_by_records() -> None:
+def test_a_follower_fetches_a_snapshot_in_chunks_and_then_fetches_records() -> None:
     follows = told_of(SNAPSHOT)
     assert follows.sent(FetchSnapshot, 2).position == 0
     follows.hear(FetchSnapshot, 2, chunk(follows, SNAPSHOT, 0, b"123456"))
@@ -255,7 +255,7 @@ def test_a_snapshot_comes_in_pieces_and_is_followed_by_records() -> None:
     assert (asked.offset, asked.last_epoch, asked.high_watermark) == (40, 3, 40)
 
 
-def test_a_snapshot_is_resumed_where_an_answer_was_lost() -> None:
+def test_a_snapshot_fetch_resumes_at_the_same_position_after_a_lost_response() -> None:
     follows = told_of(SNAPSHOT)
     follows.hear(FetchSnapshot, 2, chunk(follows, SNAPSHOT, 0, b"123456"))
     lost = follows.asked[FetchSnapshot, 2]
@@ -287,7 +287,7 @@ def test_a_snapshot_that_could_not_be_stored_is_fetched_again_later() -> None:
     assert follows.now_ms == IMPATIENT.election_timeout_ms
 
 
-def test_a_longer_log_with_other_records_gives_way_to_a_snapshot() -> None:
+def test_a_longer_diverging_log_is_replaced_by_the_fetched_snapshot() -> None:
     """Its last epoch is newer than the snapshot's, and nobody else has anything of it."""
     follows = follower((1, 5), (4, 100))
     follows.step(SnapshotStored(SNAPSHOT, SILENT))
@@ -301,7 +301,7 @@ def test_a_snapshot_that_the_log_holds_already_changes_nothing() -> None:
     assert follows.node.log.end_offset == 105
 
 
-def test_a_snapshot_of_its_own_counts_for_nothing_where_a_later_one_came_meanwhile() -> None:
+def test_an_older_local_snapshot_does_not_replace_a_newer_fetched_one() -> None:
     """It was written while the leader's was read, and is told of when the log has started over."""
     follows = follower((1, 5))
     follows.step(SnapshotStored(SNAPSHOT, SILENT))
@@ -309,7 +309,7 @@ def test_a_snapshot_of_its_own_counts_for_nothing_where_a_later_one_came_meanwhi
     assert (follows.node.log.start_offset, follows.node.log.snapshot) == (40, SNAPSHOT)
 
 
-def test_of_a_snapshot_the_driver_says_whether_there_is_one() -> None:
+def test_a_fetch_snapshot_request_is_passed_to_the_driver_unless_its_epoch_is_stale() -> None:
     leads = leader()
     asked = FetchSnapshot(leads.node.epoch, TWO, SNAPSHOT, 7, 1000)
     leads.step(Asked("two", asked))
@@ -319,7 +319,7 @@ def test_of_a_snapshot_the_driver_says_whether_there_is_one() -> None:
     assert stale.refusal is Refusal.FENCED_LEADER_EPOCH
 
 
-def test_whoever_fetches_a_snapshot_is_there_for_the_leader() -> None:
+def test_fetch_snapshot_requests_keep_the_leader_from_losing_its_quorum() -> None:
     leads = leader((1, 1))
     assert leads.node.tracker is not None
     for _ in range(10):
@@ -329,7 +329,7 @@ def test_whoever_fetches_a_snapshot_is_there_for_the_leader() -> None:
     assert leads.node.is_leader
 
 
-def test_a_follower_hears_from_its_leader_while_it_fetches_a_snapshot() -> None:
+def test_snapshot_chunks_reset_the_followers_fetch_timeout() -> None:
     follows = told_of(SNAPSHOT)
     for position in range(9):
         follows.now_ms += RaftConfig().fetch_timeout_ms - 1

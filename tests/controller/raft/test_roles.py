@@ -51,7 +51,7 @@ BOUND = frozenset({(True, True), (False, True), (False, False)})
         ),
     ],
 )
-def test_a_vote_is_granted_by_role(
+def test_the_role_decides_whether_a_vote_or_pre_vote_is_granted(
     role: Role, candidate: ReplicaKey, granted: frozenset[tuple[bool, bool]]
 ) -> None:
     found = {

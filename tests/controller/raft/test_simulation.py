@@ -29,6 +29,6 @@ def test_acknowledged_records_survive_any_faults_and_all_logs_agree(tens: int) -
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS[:-1], ids=lambda mutant: mutant.name)
-def test_storms_find_what_is_wrong(mutant: Mutant) -> None:
+def test_the_randomized_simulation_detects_injected_raft_bugs(mutant: Mutant) -> None:
     """The last one takes more of them."""
     assert storms_to_find(mutant, 100) is not None

@@ -85,7 +85,7 @@ replies: dict[type[Request], st.SearchStrategy[Reply]] = {
 
 @pytest.mark.slow
 @given(requests)
-def test_a_request_arrives_as_it_was_sent(message: Request) -> None:
+def test_a_raft_request_survives_a_round_trip_through_the_wire_format(message: Request) -> None:
     rpc = BY_QUESTION[type(message)]
     version = rpc.request.MAX_VERSION
     sent = encode(rpc.request_of(message, CLUSTER), version)
@@ -95,7 +95,9 @@ def test_a_request_arrives_as_it_was_sent(message: Request) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("rpc", RPCS, ids=lambda rpc: rpc.question.__name__)
 @given(data=st.data())
-def test_a_reply_arrives_as_it_was_sent(rpc: object, data: st.DataObject) -> None:
+def test_a_raft_response_survives_a_round_trip_through_the_wire_format(
+    rpc: object, data: st.DataObject
+) -> None:
     assert rpc in RPCS
     rpc = RPCS[RPCS.index(rpc)]
     reply = data.draw(replies[rpc.question])
@@ -120,7 +122,7 @@ LEADER = Known(5, 3, ((LISTENER, Endpoint("h", 1)),))
         (FetchSnapshot(5, KEY, SnapshotId(9, 4), 0), 0, ReplicaKey(2)),
     ],
 )
-def test_old_versions_name_no_directories_and_no_endpoints(
+def test_old_raft_request_versions_carry_no_directory_ids_or_endpoints(
     message: Request, version: int, arrives: object
 ) -> None:
     rpc = BY_QUESTION[type(message)]
@@ -178,7 +180,7 @@ def test_a_request_for_another_cluster_or_topic_is_refused() -> None:
 
 
 @pytest.mark.parametrize("code", [ErrorCode.CLUSTER_AUTHORIZATION_FAILED, 9999])
-def test_an_error_that_says_nothing_of_the_quorum_is_an_error(code: int) -> None:
+def test_a_response_with_a_non_raft_error_code_raises(code: int) -> None:
     rpc = BY_QUESTION[Vote]
     response = rpc.response_of(VoteReply(LEADER), LISTENER, 2)
     assert isinstance(response, VoteResponse)

@@ -68,7 +68,7 @@ def test_the_isr_shrinks_and_grows(cluster: Cluster) -> None:
     assert partition.isr == [1, 2, 3]
 
 
-def test_an_isr_that_is_there_already_changes_nothing(cluster: Cluster) -> None:
+def test_proposing_the_current_isr_writes_no_record(cluster: Cluster) -> None:
     before = cluster.image.offset
     same = answer(cluster, 1, 2, 3)
     assert (same.error_code, same.isr) == (0, [1, 2, 3])
@@ -90,7 +90,7 @@ def test_an_isr_that_is_there_already_changes_nothing(cluster: Cluster) -> None:
         ((1,), {"leader_recovery_state": 1}, ErrorCode.INVALID_REQUEST),
     ],
 )
-def test_what_cannot_be_changes_nothing(
+def test_an_invalid_isr_change_is_refused_and_writes_no_record(
     cluster: Cluster, isr: tuple[int, ...], fields: dict[str, int], code: ErrorCode
 ) -> None:
     before = cluster.image.offset
@@ -98,7 +98,9 @@ def test_what_cannot_be_changes_nothing(
     assert cluster.image.offset == before
 
 
-def test_a_replica_that_is_not_live_in_that_very_life_cannot_join(cluster: Cluster) -> None:
+def test_a_fenced_replica_or_one_with_a_stale_broker_epoch_cannot_join_the_isr(
+    cluster: Cluster,
+) -> None:
     assert alter(cluster, 1, 3) is ErrorCode.NONE
     cluster.heartbeat(2, want_fence=True)
     assert alter(cluster, 1, 2, 3) is ErrorCode.INELIGIBLE_REPLICA
@@ -129,13 +131,13 @@ def test_a_replica_that_is_not_live_in_that_very_life_cannot_join(cluster: Clust
     assert alter(cluster, 1, 2, 3) is ErrorCode.NONE
 
 
-def test_a_leader_of_an_earlier_life_is_refused_as_a_whole(cluster: Cluster) -> None:
+def test_a_request_with_a_stale_broker_epoch_is_refused_entirely(cluster: Cluster) -> None:
     with pytest.raises(RequestError) as refused:
         alter(cluster, 1, 2, broker_epoch=0)
     assert refused.value.code is ErrorCode.STALE_BROKER_EPOCH
 
 
-def test_a_leader_of_kafka_before_3_5_names_no_epochs(cluster: Cluster) -> None:
+def test_an_isr_change_without_broker_epochs_is_accepted_at_version_2(cluster: Cluster) -> None:
     partition, brokers = cluster.image.topics["t"].partitions[0], cluster.image.brokers
     sent = AlterPartitionRequest(
         broker_id=1,

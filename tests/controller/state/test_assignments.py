@@ -63,7 +63,7 @@ def reassign(count: int) -> Result[object]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("ask", [elect, reassign])
-def test_a_request_that_would_make_more_records_is_refused(
+def test_elections_and_reassignments_over_the_record_limit_are_refused(
     ask: Callable[[int], Result[object]],
 ) -> None:
     assert len(ask(RECORDS_MAX).records) == RECORDS_MAX
@@ -72,7 +72,7 @@ def test_a_request_that_would_make_more_records_is_refused(
     assert (refusal.value.code, refusal.value.message) == (ErrorCode.POLICY_VIOLATION, MESSAGE)
 
 
-def test_of_more_resources_those_that_come_last_are_refused() -> None:
+def test_config_resources_beyond_the_record_limit_are_refused() -> None:
     change = AlterableConfig(name="consumer.session.timeout.ms", value="50000")
     resources = [
         AlterConfigsResource(resource_type=GROUP, resource_name=f"g{number}", configs=[change])
@@ -89,7 +89,7 @@ def test_of_more_resources_those_that_come_last_are_refused() -> None:
     )
 
 
-def test_more_topics_are_not_deleted_at_once() -> None:
+def test_deleting_more_topics_than_the_record_limit_is_refused() -> None:
     cluster = Cluster()
     names = [f"t{number}" for number in range(RECORDS_MAX + 1)]
     cluster.commit(
@@ -108,7 +108,7 @@ def test_more_topics_are_not_deleted_at_once() -> None:
 @pytest.mark.parametrize(
     ("partitions", "code"), [(9_997, ErrorCode.NONE), (9_998, ErrorCode.POLICY_VIOLATION)]
 )
-def test_more_topics_with_their_partitions_are_not_made_at_once(
+def test_creating_topics_beyond_the_record_limit_is_refused(
     partitions: int, code: ErrorCode
 ) -> None:
     response = Cluster().create(topic("large", partitions), topic("small"))

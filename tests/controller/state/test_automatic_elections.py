@@ -55,7 +55,7 @@ def leaders(cluster: Cluster) -> list[int]:
     return [each.leader for each in cluster.image.topics["t"].partitions.values()]
 
 
-def test_a_preferred_replica_that_is_in_sync_leads_again_once_an_interval() -> None:
+def test_an_in_sync_preferred_replica_is_elected_once_per_check_interval() -> None:
     cluster, elections = cluster_of(3), AutomaticElections(RULES, 0)
     change(cluster, 0, 2, [2, 1])
     change(cluster, 1, 2, [2])
@@ -68,7 +68,7 @@ def test_a_preferred_replica_that_is_in_sync_leads_again_once_an_interval() -> N
     assert leaders(cluster) == [1, 1, 1]
 
 
-def test_leaders_stay_where_they_are_not_to_be_balanced() -> None:
+def test_leaders_do_not_move_when_auto_leader_rebalance_is_disabled() -> None:
     rules = replace(RULES, auto_leader_rebalance_enable=False)
     cluster, elections = cluster_of(1), AutomaticElections(rules, 0)
     change(cluster, 0, 2, [2, 1])
@@ -76,7 +76,9 @@ def test_leaders_stay_where_they_are_not_to_be_balanced() -> None:
     assert elections.due_ms < 101 * BALANCE_MS  # for those without a leader
 
 
-def test_a_round_goes_over_many_partitions_in_turns(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_leader_rebalancing_handles_many_partitions_in_bounded_steps(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(automatic_elections, "PARTITIONS_A_TURN_MAX", 4)
     cluster, elections = cluster_of(10), AutomaticElections(RULES, 0)
     # The first ones cannot be helped, and do not keep the others from their turn.
@@ -92,7 +94,9 @@ def test_a_round_goes_over_many_partitions_in_turns(monkeypatch: pytest.MonkeyPa
     assert elections.due_ms > now_ms
 
 
-def test_what_is_gone_since_a_round_began_is_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_leader_rebalancing_skips_partitions_that_were_fixed_or_deleted_meanwhile(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(automatic_elections, "PARTITIONS_A_TURN_MAX", 1)
     cluster, elections = cluster_of(3), AutomaticElections(RULES, 0)
     for index in range(3):
@@ -106,7 +110,7 @@ def test_what_is_gone_since_a_round_began_is_left_out(monkeypatch: pytest.Monkey
     assert not cluster.image.imbalanced
 
 
-def test_a_topic_that_may_lose_records_gets_some_leader_and_others_do_not() -> None:
+def test_a_periodic_unclean_election_happens_only_where_the_topic_enables_it() -> None:
     cluster, elections = cluster_of(1), AutomaticElections(RULES, 0)
     cluster.heartbeat(1, want_fence=True)
     change(cluster, 0, NO_LEADER, [1])
@@ -120,7 +124,7 @@ def test_a_topic_that_may_lose_records_gets_some_leader_and_others_do_not() -> N
     assert partition.leader_recovery_state == LeaderRecovery.RECOVERING
 
 
-def test_a_partition_without_any_live_replica_waits() -> None:
+def test_a_partition_without_a_live_replica_stays_leaderless() -> None:
     cluster, elections = cluster_of(1), AutomaticElections(RULES, 0)
     cluster.commit([ConfigRecord(resource_type=2, resource_name="t", name=UNCLEAN, value="true")])
     for broker_id in (1, 2):

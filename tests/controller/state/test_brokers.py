@@ -38,7 +38,7 @@ def test_a_registered_broker_is_fenced_until_it_has_caught_up() -> None:
     assert cluster.image.is_active(1)
 
 
-def test_a_heartbeat_without_news_writes_nothing() -> None:
+def test_a_heartbeat_that_changes_nothing_writes_no_record() -> None:
     cluster = Cluster()
     length = len(cluster.log)
     cluster.heartbeat(1)
@@ -92,7 +92,7 @@ REFUSED = [
 
 
 @pytest.mark.parametrize(("request_", "code", "message"), REFUSED, ids=lambda v: str(v)[:40])
-def test_a_refused_registration(
+def test_an_invalid_registration_is_refused_with_kafkas_error_and_message(
     request_: BrokerRegistrationRequest, code: ErrorCode, message: str
 ) -> None:
     cluster = Cluster(brokers=2)
@@ -101,7 +101,7 @@ def test_a_refused_registration(
     assert (refusal.value.code, refusal.value.message) == (code, message)
 
 
-def test_a_broker_that_cannot_follow_a_quorum_whose_voters_change_is_refused() -> None:
+def test_a_broker_that_does_not_support_kraft_version_1_cannot_register_at_that_level() -> None:
     cluster = Cluster(brokers=2)
     features = {name: levels for name, levels in LEVELS.supported.items() if name != KRAFT_VERSION}
     cluster.register(1, features=features)
@@ -116,7 +116,7 @@ def test_a_broker_that_cannot_follow_a_quorum_whose_voters_change_is_refused() -
     cluster.register(1)
 
 
-def test_another_process_cannot_take_a_living_brokers_id() -> None:
+def test_a_second_process_cannot_register_the_id_of_a_live_broker() -> None:
     cluster = Cluster()
     intruder = registration(1, incarnation=2, directories=[b"another disk id."])
     with pytest.raises(RequestError) as refusal:
@@ -126,14 +126,14 @@ def test_another_process_cannot_take_a_living_brokers_id() -> None:
     assert cluster.send(intruder).error_code == ErrorCode.NONE
 
 
-def test_a_copy_of_its_directory_makes_no_process_the_living_broker() -> None:
+def test_a_duplicate_registration_is_refused_even_with_the_same_directory_id() -> None:
     cluster = Cluster()
     with pytest.raises(RequestError) as refusal:
         cluster.send(registration(1, incarnation=2))
     assert refusal.value.code == ErrorCode.DUPLICATE_BROKER_REGISTRATION
 
 
-def test_a_broker_that_shuts_down_may_come_back_at_once() -> None:
+def test_a_broker_in_controlled_shutdown_can_register_again_immediately() -> None:
     cluster = Cluster(brokers=2)
     cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2])]))
     cluster.heartbeat(1, want_shut_down=True)
@@ -142,7 +142,7 @@ def test_a_broker_that_shuts_down_may_come_back_at_once() -> None:
     assert cluster.image.brokers[1].fenced
 
 
-def test_the_same_life_may_register_again_and_keeps_its_epoch() -> None:
+def test_the_same_incarnation_can_register_again_and_keeps_its_broker_epoch() -> None:
     cluster = Cluster()
     old = cluster.image.brokers[1].epoch
     assert cluster.register(1, rack="r").broker_epoch == old
@@ -150,7 +150,7 @@ def test_the_same_life_may_register_again_and_keeps_its_epoch() -> None:
     assert cluster.image.brokers[1].rack == "r"
 
 
-def test_a_killed_brokers_single_replicas_come_back_as_in_apache_kafka() -> None:
+def test_a_killed_broker_regains_its_unreplicated_partitions_by_unclean_election() -> None:
     cluster = Cluster()
     cluster.create(topic("t"))
     cluster.register(1, incarnation=2)
@@ -181,7 +181,7 @@ def test_a_broker_that_stopped_cleanly_comes_back_without_an_unclean_election(
     assert partition.leader_recovery_state == 0
 
 
-def test_a_silent_broker_is_fenced_and_others_lead() -> None:
+def test_a_broker_without_heartbeats_is_fenced_and_its_partitions_get_new_leaders() -> None:
     cluster = Cluster(brokers=3)
     cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2, 3]), (1, [2, 3, 1])]))
     cluster.now_ms = 8_999
@@ -200,7 +200,7 @@ def test_a_silent_broker_is_fenced_and_others_lead() -> None:
     assert cluster.sessions.next_expiry_ms(cluster.image) == 8_999 + 9_000
 
 
-def test_a_leader_leaves_only_when_others_lead_and_all_know() -> None:
+def test_controlled_shutdown_ends_only_after_all_brokers_have_seen_the_new_leaders() -> None:
     cluster = Cluster(brokers=2)
     cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2])]))
     going = cluster.heartbeat(1, want_shut_down=True)
@@ -222,7 +222,7 @@ def test_a_broker_that_shuts_down_gets_no_new_replicas() -> None:
     assert result.error_code == ErrorCode.INVALID_REPLICATION_FACTOR
 
 
-def test_a_broker_that_has_shut_down_gets_new_replicas_as_any_that_is_fenced() -> None:
+def test_a_broker_that_has_finished_shutting_down_is_assigned_replicas_outside_the_isr() -> None:
     cluster = Cluster(brokers=2)
     cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2])]))
     cluster.heartbeat(1, want_shut_down=True)
@@ -234,13 +234,13 @@ def test_a_broker_that_has_shut_down_gets_new_replicas_as_any_that_is_fenced() -
     assert (partition.replicas, partition.isr) == ([2, 1], [2])
 
 
-def test_a_fenced_broker_may_go_at_once() -> None:
+def test_a_fenced_broker_may_shut_down_immediately() -> None:
     cluster = Cluster()
     cluster.heartbeat(1, want_fence=True)
     assert cluster.heartbeat(1, want_shut_down=True).should_shut_down
 
 
-def test_a_heartbeat_of_a_past_life_is_stale() -> None:
+def test_a_heartbeat_with_an_old_broker_epoch_is_refused_as_stale() -> None:
     cluster = Cluster()
     cluster.register(1, incarnation=2)
     epoch = cluster.image.brokers[1].epoch
@@ -249,7 +249,7 @@ def test_a_heartbeat_of_a_past_life_is_stale() -> None:
     assert refusal.value.code == ErrorCode.STALE_BROKER_EPOCH
 
 
-def test_a_failed_directory_takes_its_replicas_out() -> None:
+def test_replicas_in_a_failed_log_directory_leave_the_isr() -> None:
     cluster = Cluster(brokers=0)
     both = [b"directory one...", b"directory two..."]
     cluster.register(1, directories=both)
@@ -266,7 +266,7 @@ def test_a_failed_directory_takes_its_replicas_out() -> None:
     assert cluster.image.brokers[1].log_dirs == [both[1]]
 
 
-def test_a_broker_that_is_back_without_a_directory_does_not_lead_what_lay_there() -> None:
+def test_an_unfenced_broker_does_not_lead_partitions_in_its_offline_directory() -> None:
     cluster = Cluster(brokers=0)
     both = [b"directory one...", b"directory two..."]
     cluster.register(1, directories=both)
@@ -316,7 +316,7 @@ def test_a_cordoned_broker_gets_no_new_replicas_but_keeps_its_own() -> None:
     assert len(cluster.image.topics["t"].partitions[0].isr) == 2
 
 
-def test_rather_online_than_complete_only_where_the_topic_says_so() -> None:
+def test_an_out_of_sync_replica_is_elected_only_if_the_topic_allows_unclean_elections() -> None:
     cluster = Cluster(brokers=2)
     cluster.commit(
         [ConfigRecord(resource_type=4, resource_name="", name="min.insync.replicas", value="1")]
@@ -339,7 +339,7 @@ def test_rather_online_than_complete_only_where_the_topic_says_so() -> None:
     assert (loose.leader, loose.isr, loose.leader_recovery_state) == (2, [2], 1)
 
 
-def test_producer_ids_are_given_in_blocks_to_the_living() -> None:
+def test_producer_id_blocks_go_only_to_registered_brokers_with_a_current_epoch() -> None:
     cluster = Cluster()
     epoch = cluster.image.brokers[1].epoch
     starts = []
@@ -357,7 +357,7 @@ def test_producer_ids_are_given_in_blocks_to_the_living() -> None:
         assert result.records == ()
 
 
-def test_a_forgotten_broker_that_registers_again_may_have_lost_its_records() -> None:
+def test_an_unregistered_broker_that_registers_again_is_no_longer_an_eligible_leader() -> None:
     cluster = Cluster(brokers=2)
     cluster.create(
         topic("t", -1, -1, assignments=[(0, [1, 2])], configs={"min.insync.replicas": "2"})
@@ -376,7 +376,7 @@ def test_a_forgotten_broker_that_registers_again_may_have_lost_its_records() -> 
     assert (partition.leader, partition.isr, partition.leader_recovery_state) == (2, [2], 0)
 
 
-def test_nobody_is_the_last_known_leader_of_a_partition_that_had_none() -> None:
+def test_a_leaderless_partition_records_no_last_known_leader_after_an_unclean_restart() -> None:
     cluster = Cluster(levels={**LEVELS.fresh, ELIGIBLE_LEADER_REPLICAS: 0})
     cluster.create(topic("t"))
     cluster.heartbeat(1, want_fence=True)
@@ -388,7 +388,7 @@ def test_nobody_is_the_last_known_leader_of_a_partition_that_had_none() -> None:
     assert (partition.leader, partition.isr, partition.last_known_elr) == (-1, [], [])
 
 
-def test_who_was_eligible_before_the_feature_was_switched_off_does_not_lead() -> None:
+def test_an_elr_member_that_restarted_uncleanly_after_elr_was_disabled_is_not_elected() -> None:
     cluster = Cluster(brokers=2)
     cluster.create(
         topic("t", -1, -1, assignments=[(0, [1, 2])], configs={"min.insync.replicas": "2"})
@@ -408,7 +408,7 @@ def test_who_was_eligible_before_the_feature_was_switched_off_does_not_lead() ->
     assert (partition.leader, partition.isr) == (-1, [1])
 
 
-def test_who_was_eligible_leads_after_the_feature_was_switched_off_whoever_comes_first() -> None:
+def test_an_elr_member_is_still_elected_after_elr_is_disabled() -> None:
     cluster = Cluster(brokers=2)
     cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2])]))
     cluster.heartbeat(1, want_fence=True)
@@ -424,7 +424,7 @@ def test_who_was_eligible_leads_after_the_feature_was_switched_off_whoever_comes
     assert partition.leader_recovery_state == 0
 
 
-def test_who_was_eligible_is_in_snapshots_after_the_feature_was_switched_off_too() -> None:
+def test_the_elr_stays_in_snapshots_after_the_feature_is_disabled() -> None:
     cluster = Cluster(brokers=2)
     cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2])]))
     cluster.heartbeat(1, want_fence=True)
@@ -438,7 +438,7 @@ def test_who_was_eligible_is_in_snapshots_after_the_feature_was_switched_off_too
     assert loaded == cluster.image
 
 
-def test_who_was_eligible_is_no_more_when_the_feature_is_switched_on_again() -> None:
+def test_enabling_elr_again_clears_the_stale_elr() -> None:
     """The leader may have gone on alone meanwhile."""
     cluster = Cluster(brokers=2)
     cluster.create(

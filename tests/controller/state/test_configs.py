@@ -207,7 +207,7 @@ def test_a_refused_resource_has_kafkas_error_and_is_left_alone(
         ),
     ],
 )
-def test_operations_follow_each_other(
+def test_config_operations_apply_in_sequence(
     cluster: Cluster, changes: list[Change], value: str | None
 ) -> None:
     for change in changes:
@@ -215,12 +215,12 @@ def test_operations_follow_each_other(
     assert cluster.image.configs.get((TOPIC, "t"), {}).get(changes[0][0]) == value
 
 
-def test_deleting_what_is_not_set_is_fine_even_if_nobody_knows_it(cluster: Cluster) -> None:
+def test_deleting_an_unset_or_unknown_config_succeeds(cluster: Cluster) -> None:
     assert alter(cluster, resource(TOPIC, "t", ("nope", DELETE, None))) == [(0, None)]
     assert alter(cluster, resource(TOPIC, "t")) == [(0, None)]
 
 
-def test_a_resource_that_comes_twice_is_refused_twice(cluster: Cluster) -> None:
+def test_a_resource_listed_twice_is_refused_in_both_entries(cluster: Cluster) -> None:
     twice = [resource(TOPIC, "t", ("retention.ms", SET, value)) for value in ("5", "6")]
     other = resource(TOPIC, "u", ("retention.ms", SET, "7"))
     refusal = (ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
@@ -238,7 +238,7 @@ def test_validate_only_changes_nothing(cluster: Cluster) -> None:
     assert (TOPIC, "t") not in cluster.image.configs
 
 
-def test_groups_metrics_and_brokers_have_configs_too(cluster: Cluster) -> None:
+def test_group_client_metrics_and_broker_configs_can_be_altered(cluster: Cluster) -> None:
     asked = [
         resource(GROUP, "g", ("consumer.session.timeout.ms", SET, "50000")),
         resource(METRICS, "m", ("interval.ms", SET, "1000")),
@@ -250,7 +250,7 @@ def test_groups_metrics_and_brokers_have_configs_too(cluster: Cluster) -> None:
     assert cluster.image.configs[BROKER, "1"] == {"log.cleaner.threads": "2"}
 
 
-def test_values_between_keys_are_checked_together_with_those_already_set(cluster: Cluster) -> None:
+def test_cross_key_validation_includes_the_configs_that_are_already_set(cluster: Cluster) -> None:
     alter(cluster, resource(TOPIC, "t", ("max.compaction.lag.ms", SET, "5")))
     assert alter(cluster, resource(TOPIC, "t", ("min.compaction.lag.ms", SET, "10"))) == [
         (
@@ -271,7 +271,7 @@ def test_an_unchanged_value_is_written_again_only_for_a_broker(cluster: Cluster)
     assert len(cluster.log) == length + 1
 
 
-def test_another_min_isr_clears_the_eligible_leaders(cluster: Cluster) -> None:
+def test_changing_min_insync_replicas_clears_the_elr(cluster: Cluster) -> None:
     alter(cluster, resource(TOPIC, "t", ("min.insync.replicas", SET, "2")))
     assert cluster.log[-1] == ClearElrRecord(topic_name="t")
     alter(cluster, resource(BROKER, "", ("min.insync.replicas", SET, "2")))
@@ -279,7 +279,9 @@ def test_another_min_isr_clears_the_eligible_leaders(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("operation", [SET, DELETE])
-def test_directories_are_cordoned_only_where_records_can_say_it(operation: ConfigOperation) -> None:
+def test_cordoned_log_dirs_is_refused_below_metadata_version_4_3(
+    operation: ConfigOperation,
+) -> None:
     cluster = Cluster(levels={"metadata.version": 29})
     assert alter(cluster, resource(BROKER, "1", ("cordoned.log.dirs", operation, ""))) == [
         (
@@ -291,7 +293,7 @@ def test_directories_are_cordoned_only_where_records_can_say_it(operation: Confi
     assert cluster.image.configs == {}
 
 
-def test_without_eligible_leader_replicas_a_broker_has_its_own_min_isr() -> None:
+def test_min_insync_replicas_can_be_set_per_broker_when_elr_is_disabled() -> None:
     cluster = Cluster(levels={"metadata.version": 30})
     for name in ("", "1"):
         for operation, value in ((SET, "2"), (DELETE, None)):

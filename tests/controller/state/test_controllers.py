@@ -30,7 +30,7 @@ def cluster_at(level: int) -> Cluster:
     return cluster
 
 
-def test_it_is_gone_from_the_image_and_from_snapshots() -> None:
+def test_an_unregistered_controller_is_removed_from_the_image_and_from_snapshots() -> None:
     cluster = cluster_at(CONTROLLER_UNREGISTRATION_SINCE)
     result = decide_unregister_controller(
         cluster.context(), UnregisterControllerRequest(controller_id=2)
@@ -84,7 +84,9 @@ def test_it_is_gone_from_the_image_and_from_snapshots() -> None:
         ),
     ],
 )
-def test_who_is_not_removed(level: int, controller_id: int, code: ErrorCode, message: str) -> None:
+def test_an_invalid_controller_unregistration_is_refused_with_kafkas_error(
+    level: int, controller_id: int, code: ErrorCode, message: str
+) -> None:
     with pytest.raises(RequestError) as refusal:
         decide_unregister_controller(
             cluster_at(level).context(), UnregisterControllerRequest(controller_id=controller_id)
@@ -92,6 +94,6 @@ def test_who_is_not_removed(level: int, controller_id: int, code: ErrorCode, mes
     assert (refusal.value.code, refusal.value.message) == (code, message)
 
 
-def test_nobody_is_removed_twice() -> None:
+def test_replaying_the_removal_of_an_unknown_controller_raises() -> None:
     with pytest.raises(KeyError):
         MetadataImage().replay(UnregisterControllerRecord(controller_id=2), 0)

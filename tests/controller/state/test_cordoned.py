@@ -58,7 +58,7 @@ def reassign(context: DecisionContext, replicas: list[int]) -> Answer:
 
 
 @pytest.mark.parametrize("ask", [create, grow, reassign])
-def test_a_cordoned_broker_is_refused_since_4_4(
+def test_a_manual_assignment_to_a_cordoned_broker_is_refused_since_kafka_4_4(
     ask: Callable[[DecisionContext, list[int]], Answer],
 ) -> None:
     cluster = Cluster(brokers=2)

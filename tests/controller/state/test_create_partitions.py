@@ -89,7 +89,7 @@ def test_a_refused_topic_has_kafkas_error(
     assert len(cluster.image.topics["t"].partitions) == 2
 
 
-def test_topics_grow_alone_and_each_is_answered_for(cluster: Cluster) -> None:
+def test_each_topic_in_a_request_succeeds_or_fails_independently(cluster: Cluster) -> None:
     answers = grow(cluster, more("t", 5), more("u", 1), more("v", 1), more("w", 2), more("w", 3))
     assert {name: code for name, code, _ in answers} == {
         "t": ErrorCode.NONE,
@@ -100,7 +100,7 @@ def test_topics_grow_alone_and_each_is_answered_for(cluster: Cluster) -> None:
     assert sorted(cluster.image.topics["t"].partitions) == [0, 1, 2, 3, 4]
 
 
-def test_by_hand_and_only_validated(cluster: Cluster) -> None:
+def test_a_manual_assignment_is_applied_unless_validate_only_is_set(cluster: Cluster) -> None:
     assert grow(cluster, more("t", 4, [[1], [1]]), validate_only=True) == [("t", 0, None)]
     assert len(cluster.image.topics["t"].partitions) == 2
     assert grow(cluster, more("t", 4, [[1], [1]])) == [("t", 0, None)]
@@ -125,7 +125,9 @@ def test_a_request_for_more_than_10_000_partitions_is_refused_as_a_whole(
     assert grow(cluster, *asked) == [(each.name, code, message) for each in asked]
 
 
-def test_what_a_request_cannot_have_does_not_count(cluster: Cluster) -> None:
+def test_refused_topics_do_not_count_toward_the_partition_limit_of_a_request(
+    cluster: Cluster,
+) -> None:
     answers = grow(
         cluster,
         *(more("t", 9_002), more("u", 1_001), more("absent", 10_003)),
@@ -159,7 +161,7 @@ def test_new_partitions_have_as_many_replicas_as_the_first() -> None:
     ("timeout_ms", "code"),
     [(-1, ErrorCode.REQUEST_TIMED_OUT), (0, ErrorCode.REQUEST_TIMED_OUT), (1, ErrorCode.NONE)],
 )
-def test_a_request_without_time_is_over_before_it_begins(
+def test_a_request_with_a_non_positive_timeout_times_out_and_adds_no_partitions(
     cluster: Cluster, timeout_ms: int, code: ErrorCode
 ) -> None:
     request = CreatePartitionsRequest(topics=[more("t", 5)], timeout_ms=timeout_ms)

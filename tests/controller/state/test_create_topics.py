@@ -143,7 +143,9 @@ def test_a_refused_topic_has_kafkas_error(
     assert (result.num_partitions, result.replication_factor) == (-1, -1)
 
 
-def test_good_and_bad_topics_of_a_request_stand_alone(cluster: Cluster) -> None:
+def test_valid_topics_are_created_although_others_in_the_request_are_refused(
+    cluster: Cluster,
+) -> None:
     metadata = topic("__cluster_metadata")
     asked = [metadata, topic("a"), topic("there"), topic("b"), topic("b"), topic("c", 0)]
     results = {each.name: each.error_code for each in cluster.create(*asked).topics}
@@ -157,12 +159,14 @@ def test_good_and_bad_topics_of_a_request_stand_alone(cluster: Cluster) -> None:
     assert sorted(cluster.image.topics) == ["a", "dotted.name", "there"]
 
 
-def test_a_name_that_comes_twice_is_answered_once_and_made_never(cluster: Cluster) -> None:
+def test_a_duplicate_topic_name_gets_a_single_error(cluster: Cluster) -> None:
     (result,) = cluster.create(topic("b"), topic("b")).topics
     assert result.error_message == "Duplicate topic name."
 
 
-def test_the_answer_tells_partitions_replicas_id_and_all_configs(cluster: Cluster) -> None:
+def test_the_response_has_the_partition_count_replication_factor_id_and_configs(
+    cluster: Cluster,
+) -> None:
     (result,) = cluster.create(topic("t", 3, configs={"retention.ms": "7"})).topics
     assert (result.num_partitions, result.replication_factor) == (3, 1)
     assert result.topic_id == cluster.image.topics["t"].topic_id
@@ -176,7 +180,9 @@ def test_the_answer_tells_partitions_replicas_id_and_all_configs(cluster: Cluste
     assert cluster.image.configs[2, "t"] == {"retention.ms": "7"}
 
 
-def test_minus_one_means_the_brokers_defaults(cluster: Cluster) -> None:
+def test_partitions_and_replication_factor_of_minus_one_use_the_broker_defaults(
+    cluster: Cluster,
+) -> None:
     settings = SETTINGS.__class__(
         node_id=1, cluster_id="c", directory_id=directory_of(1), num_partitions=5
     )
@@ -187,14 +193,14 @@ def test_minus_one_means_the_brokers_defaults(cluster: Cluster) -> None:
     assert (made.num_partitions, made.replication_factor) == (5, 1)
 
 
-def test_of_a_config_that_is_given_twice_the_last_counts(cluster: Cluster) -> None:
+def test_the_last_value_of_a_duplicate_config_is_used(cluster: Cluster) -> None:
     asked = topic("t", configs={"retention.ms": "1"})
     asked.configs += topic("t", configs={"retention.ms": "2"}).configs
     cluster.create(asked)
     assert cluster.image.configs[2, "t"] == {"retention.ms": "2"}
 
 
-def test_validate_only_answers_and_does_nothing(cluster: Cluster) -> None:
+def test_validate_only_reports_results_and_creates_nothing(cluster: Cluster) -> None:
     before = cluster.image.copy()
     response = cluster.create(topic("a"), topic("there"), validate_only=True)
     assert [each.error_code for each in response.topics] == [0, ErrorCode.TOPIC_ALREADY_EXISTS]
@@ -216,7 +222,7 @@ def test_validate_only_answers_and_does_nothing(cluster: Cluster) -> None:
         ([topic("t", 9_999)], "Unable to perform excessively large batch operation."),
     ],
 )
-def test_very_many_partitions_are_refused_with_all_topics_of_the_request(
+def test_too_many_partitions_fail_every_topic_in_the_request(
     cluster: Cluster, asked: list[CreatableTopic], message: str
 ) -> None:
     for result in cluster.create(*asked, topic("small")).topics:
@@ -234,7 +240,7 @@ def test_a_new_partition_is_led_by_its_first_live_replica_in_its_directory() -> 
     assert (partition.leader_epoch, partition.partition_epoch) == (0, 0)
 
 
-def test_without_a_live_broker_nothing_can_be_placed() -> None:
+def test_a_topic_cannot_be_created_when_all_brokers_are_fenced() -> None:
     cluster = Cluster()
     cluster.heartbeat(1, want_fence=True)
     (result,) = cluster.create(topic("t")).topics
@@ -249,7 +255,7 @@ def test_without_a_live_broker_nothing_can_be_placed() -> None:
     )
 
 
-def test_replica_lists_of_different_lengths_do_not_go_together() -> None:
+def test_a_manual_assignment_with_unequal_replica_counts_is_refused() -> None:
     cluster = Cluster(brokers=2)
     (result,) = cluster.create(topic("t", -1, -1, assignments=[(0, [1]), (1, [1, 2])])).topics
     assert result.error_message == (
@@ -262,7 +268,7 @@ def test_replica_lists_of_different_lengths_do_not_go_together() -> None:
     ("timeout_ms", "code"),
     [(-1, ErrorCode.REQUEST_TIMED_OUT), (0, ErrorCode.REQUEST_TIMED_OUT), (1, ErrorCode.NONE)],
 )
-def test_a_request_without_time_is_over_before_it_begins(
+def test_a_request_with_a_non_positive_timeout_times_out_and_creates_nothing(
     cluster: Cluster, timeout_ms: int, code: ErrorCode
 ) -> None:
     result = decide_create_topics(

@@ -34,7 +34,9 @@ def delete(
     return sorted(rows, key=lambda row: (row[0] or "", row[1]))
 
 
-def test_by_name(cluster: Cluster) -> None:
+def test_topics_are_deleted_by_name_and_unknown_or_duplicate_names_are_refused(
+    cluster: Cluster,
+) -> None:
     ids = {name: each.topic_id for name, each in cluster.image.topics.items()}
     names = ["t0", "absent", "t1", "t1", ""]
     request = DeleteTopicsRequest(
@@ -49,12 +51,12 @@ def test_by_name(cluster: Cluster) -> None:
     assert sorted(cluster.image.topics) == ["t1", "t2", "t3", "t4", "t5"]
 
 
-def test_in_a_list_of_names_as_before_version_6(cluster: Cluster) -> None:
+def test_topics_are_deleted_through_the_name_list_of_versions_before_6(cluster: Cluster) -> None:
     answers = delete(cluster, DeleteTopicsRequest(topic_names=["t0", "absent"], timeout_ms=1_000))
     assert [each[2] for each in answers] == [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.NONE]
 
 
-def test_by_id(cluster: Cluster) -> None:
+def test_topics_are_deleted_by_id_and_invalid_entries_are_refused(cluster: Cluster) -> None:
     ids = {name: each.topic_id for name, each in cluster.image.topics.items()}
     request = DeleteTopicsRequest(
         timeout_ms=1_000,
@@ -101,7 +103,7 @@ def test_where_deletion_is_disabled_nothing_is_deleted(cluster: Cluster) -> None
     ]
 
 
-def test_a_deleted_name_is_free_at_once(cluster: Cluster) -> None:
+def test_the_name_of_a_deleted_topic_can_be_reused_immediately(cluster: Cluster) -> None:
     old = cluster.image.topics["t0"].topic_id
     delete(cluster, DeleteTopicsRequest(topic_names=["t0"], timeout_ms=1_000))
     (result,) = cluster.create(topic("t0")).topics
@@ -113,7 +115,7 @@ def test_a_deleted_name_is_free_at_once(cluster: Cluster) -> None:
     ("timeout_ms", "told"),
     [(-1, ErrorCode.REQUEST_TIMED_OUT), (0, ErrorCode.REQUEST_TIMED_OUT), (1, ErrorCode.NONE)],
 )
-def test_a_request_without_time_is_over_before_it_begins(
+def test_a_request_with_a_non_positive_timeout_times_out_and_deletes_nothing(
     cluster: Cluster, timeout_ms: int, told: ErrorCode
 ) -> None:
     request = DeleteTopicsRequest(topic_names=["t0"], timeout_ms=timeout_ms)
@@ -121,7 +123,9 @@ def test_a_request_without_time_is_over_before_it_begins(
     assert ("t0" in cluster.image.topics) == (told != ErrorCode.NONE)
 
 
-def test_the_order_of_answers_does_not_tell_the_absent_from_the_others(cluster: Cluster) -> None:
+def test_results_are_shuffled_so_their_order_does_not_reveal_which_topics_exist(
+    cluster: Cluster,
+) -> None:
     names = ["t0", "absent", "t1", "absent too", "t2"]
     request = DeleteTopicsRequest(topic_names=names, timeout_ms=1_000)
     orders = set()

@@ -38,7 +38,7 @@ def cluster_of_two() -> Cluster:
     return cluster
 
 
-def test_a_broker_with_several_directories_tells_where_a_replica_lies() -> None:
+def test_assigning_a_replica_to_a_directory_updates_the_partition_once() -> None:
     cluster = cluster_of_two()
     partitions = cluster.image.topics["t"].partitions
     assert partitions[0].directories == [UNASSIGNED_DIRECTORY, directory_of(2)]
@@ -51,7 +51,7 @@ def test_a_broker_with_several_directories_tells_where_a_replica_lies() -> None:
     assert len(cluster.log) == length, "no news, no record"
 
 
-def test_what_the_controller_does_not_know_is_said_of_each() -> None:
+def test_unknown_topics_partitions_and_replicas_get_per_partition_errors() -> None:
     cluster = cluster_of_two()
     assert assign(cluster, ONE, 0, 7) == [ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
     assert assign(cluster, ONE, 0, topic_id=b"i" * 16) == [ErrorCode.UNKNOWN_TOPIC_ID]
@@ -59,7 +59,7 @@ def test_what_the_controller_does_not_know_is_said_of_each() -> None:
     assert assign(cluster, directory_of(3), 0, broker=3) == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
 
 
-def test_a_failure_nobody_foresees_costs_one_replica(
+def test_an_unexpected_exception_fails_only_its_own_partition(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     cluster = cluster_of_two()
@@ -85,7 +85,7 @@ def test_a_failure_nobody_foresees_costs_one_replica(
 
 
 @pytest.mark.parametrize("directory", [LOST_DIRECTORY, b"directory none.."])
-def test_a_replica_in_a_directory_that_is_not_online_is_lost(directory: bytes) -> None:
+def test_a_replica_assigned_to_an_offline_directory_leaves_the_isr(directory: bytes) -> None:
     cluster = cluster_of_two()
     assert assign(cluster, directory, 0) == [ErrorCode.NONE]
     partition = cluster.image.topics["t"].partitions[0]
@@ -93,7 +93,7 @@ def test_a_replica_in_a_directory_that_is_not_online_is_lost(directory: bytes) -
     assert partition.directories == [directory, directory_of(2)]
 
 
-def test_a_broker_that_has_not_told_of_its_directories_yet_loses_no_replica() -> None:
+def test_a_replica_stays_in_the_isr_if_its_broker_has_registered_no_directories_yet() -> None:
     """The cluster has just come to the metadata.version that knows of them."""
     cluster = Cluster(levels={METADATA_VERSION: DIRECTORY_ASSIGNMENT_SINCE - 1})
     level = FeatureUpdateKey(
@@ -106,7 +106,7 @@ def test_a_broker_that_has_not_told_of_its_directories_yet_loses_no_replica() ->
     assert (partition.leader, partition.isr, partition.directories) == (1, [1], [ONE])
 
 
-def test_a_replica_that_is_back_leads_where_nobody_did() -> None:
+def test_the_last_in_sync_replica_leads_again_when_its_directory_is_back() -> None:
     cluster = cluster_of_two()
     partition = cluster.image.topics["t"].partitions[0]
     for broker in (2, 1):
@@ -118,7 +118,7 @@ def test_a_replica_that_is_back_leads_where_nobody_did() -> None:
     assert (partition.leader, partition.isr) == (1, [1])
 
 
-def test_a_broker_of_another_life_is_refused() -> None:
+def test_a_directory_assignment_with_a_wrong_broker_epoch_is_refused() -> None:
     cluster = cluster_of_two()
     request = AssignReplicasToDirsRequest(
         broker_id=1, broker_epoch=cluster.image.brokers[1].epoch + 1
@@ -128,7 +128,7 @@ def test_a_broker_of_another_life_is_refused() -> None:
     assert refusal.value.code == ErrorCode.STALE_BROKER_EPOCH
 
 
-def test_below_the_level_that_knows_of_directories_it_is_not_supported() -> None:
+def test_directory_assignment_is_unsupported_at_older_metadata_versions() -> None:
     cluster = cluster_of_two()
     cluster.image.features["metadata.version"] = 16
     with pytest.raises(RequestError) as refusal:

@@ -58,7 +58,9 @@ def leader(cluster: Cluster, index: int) -> int:
 
 
 @pytest.mark.parametrize("election_type", [PREFERRED, UNCLEAN])
-def test_no_election_is_needed(cluster: Cluster, election_type: int) -> None:
+def test_a_partition_led_by_its_preferred_replica_returns_election_not_needed(
+    cluster: Cluster, election_type: int
+) -> None:
     needless = error(ErrorCode.ELECTION_NOT_NEEDED)
     assert elect(cluster, [("t", [0, 1, 0]), ("t", [])], election_type) == [
         ("t", 0, *needless),
@@ -68,13 +70,15 @@ def test_no_election_is_needed(cluster: Cluster, election_type: int) -> None:
     assert elect(cluster, None, election_type) == []
 
 
-def test_no_partitions(cluster: Cluster) -> None:
+def test_an_empty_partition_list_returns_no_results(cluster: Cluster) -> None:
     # Not even the type is looked at.
     assert elect(cluster, [], 7) == []
 
 
 @pytest.mark.parametrize("election_type", [PREFERRED, UNCLEAN])
-def test_what_is_not_there(cluster: Cluster, election_type: int) -> None:
+def test_unknown_topics_and_partitions_return_unknown_topic_or_partition(
+    cluster: Cluster, election_type: int
+) -> None:
     unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     assert elect(cluster, [("nope", [0]), ("t", [9, -1]), ("", [0])], election_type) == [
         ("nope", 0, unknown, "No such topic as nope"),
@@ -86,7 +90,7 @@ def test_what_is_not_there(cluster: Cluster, election_type: int) -> None:
 
 @pytest.mark.parametrize("election_type", [2, -1, 127])
 @pytest.mark.parametrize("topics", [None, [TopicPartitions(topic="t", partitions=[0])]])
-def test_an_unknown_kind_of_election(
+def test_an_unknown_election_type_is_an_invalid_request(
     cluster: Cluster, election_type: int, topics: list[TopicPartitions] | None
 ) -> None:
     request = ElectLeadersRequest(election_type=election_type, topic_partitions=topics)
@@ -95,13 +99,15 @@ def test_an_unknown_kind_of_election(
     assert caught.value.code == ErrorCode.INVALID_REQUEST
 
 
-def test_the_preferred_replica_leads_again(cluster: Cluster) -> None:
+def test_a_preferred_election_moves_leadership_to_the_preferred_replica(cluster: Cluster) -> None:
     change(cluster, 0, leader=2, isr=[2, 1])
     assert elect(cluster, None) == [("t", 0, ErrorCode.NONE, None)]
     assert leader(cluster, 0) == 1
 
 
-def test_the_preferred_replica_is_not_in_sync(cluster: Cluster) -> None:
+def test_a_preferred_election_fails_if_the_preferred_replica_is_out_of_sync(
+    cluster: Cluster,
+) -> None:
     change(cluster, 0, leader=2, isr=[2])
     refused = error(ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE)
     assert elect(cluster, [("t", [0, 1])]) == [
@@ -112,14 +118,14 @@ def test_the_preferred_replica_is_not_in_sync(cluster: Cluster) -> None:
     assert leader(cluster, 0) == 2
 
 
-def test_a_live_replica_leads_at_the_price_of_data(cluster: Cluster) -> None:
+def test_an_unclean_election_picks_a_live_replica_outside_the_isr(cluster: Cluster) -> None:
     change(cluster, 0, leader=NO_LEADER, isr=[3])  # who is no replica, and so cannot lead
     assert elect(cluster, [("t", [0])], UNCLEAN) == [("t", 0, ErrorCode.NONE, None)]
     assert leader(cluster, 0) in (1, 2)
     assert cluster.image.topics["t"].partitions[0].leader_recovery_state == 1
 
 
-def test_nobody_is_alive(cluster: Cluster) -> None:
+def test_an_unclean_election_fails_if_all_replicas_are_fenced(cluster: Cluster) -> None:
     for broker_id in (1, 2):
         cluster.heartbeat(broker_id, want_fence=True)
     assert leader(cluster, 0) == NO_LEADER
@@ -128,7 +134,9 @@ def test_nobody_is_alive(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("timeout_ms", [0, -1])
-def test_without_any_time_there_is_no_election(cluster: Cluster, timeout_ms: int) -> None:
+def test_a_request_with_a_non_positive_timeout_times_out_and_elects_no_leader(
+    cluster: Cluster, timeout_ms: int
+) -> None:
     request = ElectLeadersRequest(
         topic_partitions=[TopicPartitions(topic="t", partitions=[0, 9])], timeout_ms=timeout_ms
     )
@@ -142,7 +150,7 @@ def test_without_any_time_there_is_no_election(cluster: Cluster, timeout_ms: int
     ]
 
 
-def test_a_millisecond_is_time_enough(cluster: Cluster) -> None:
+def test_a_request_with_a_timeout_of_1_ms_is_processed(cluster: Cluster) -> None:
     request = ElectLeadersRequest(
         topic_partitions=[TopicPartitions(topic="t", partitions=[9])], timeout_ms=1
     )

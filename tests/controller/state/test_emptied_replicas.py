@@ -31,7 +31,9 @@ def restart_empty(cluster, broker_id, previous_epoch=-1):
 
 @pytest.mark.parametrize("elr", [0, 1])
 @pytest.mark.parametrize(("emptied", "leader"), [([1], 3), ([1, 3], 2), ([3, 1], 2)])
-def test_the_partition_waits_for_the_best_replica_with_data(elr, emptied, leader):
+def test_a_partition_stays_leaderless_until_the_best_replica_with_data_returns(
+    elr, emptied, leader
+):
     cluster, partition = stopped(elr)
     for broker_id in emptied:
         restart_empty(cluster, broker_id)
@@ -43,7 +45,7 @@ def test_the_partition_waits_for_the_best_replica_with_data(elr, emptied, leader
 
 @pytest.mark.parametrize("is_clean", [False, True])
 @pytest.mark.parametrize("was_lost", [False, True])
-def test_the_successor_is_elected_uncleanly(is_clean, was_lost):
+def test_the_successor_of_a_leader_that_lost_its_data_is_elected_uncleanly(is_clean, was_lost):
     cluster, partition = stopped()
     if was_lost:
         assign(cluster, LOST_DIRECTORY, 0)

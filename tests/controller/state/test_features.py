@@ -116,7 +116,7 @@ def to(name: str, level: int, upgrade_type: int = UPGRADE) -> FeatureUpdateKey:
         ),
     ],
 )
-def test_what_cannot_be_set_is_refused_with_all_that_came_with_it(
+def test_one_invalid_feature_update_fails_the_whole_request(
     update: FeatureUpdateKey, problem: str
 ) -> None:
     response, records = Cluster().update_features(to("share.version", 0, SAFE), update)
@@ -127,7 +127,7 @@ def test_what_cannot_be_set_is_refused_with_all_that_came_with_it(
     assert records == ()
 
 
-def test_a_configured_voter_that_nobody_has_met_may_not_know_the_level() -> None:
+def test_an_upgrade_is_refused_while_a_static_voter_has_not_registered() -> None:
     cluster = Cluster(levels=RELEASES["3.9"])
     settings = replace(SETTINGS, static_voters=(1, 2))
     request = UpdateFeaturesRequest(feature_updates=[to(MV, 25)])
@@ -147,13 +147,13 @@ def test_a_configured_voter_that_nobody_has_met_may_not_know_the_level() -> None
     assert result.response.error_code == ErrorCode.NONE
 
 
-def test_nothing_to_do_is_done() -> None:
+def test_an_empty_feature_update_succeeds_and_writes_nothing() -> None:
     response, records = Cluster().update_features()
     assert (response.error_code, response.error_message, records) == (0, None, ())
 
 
 @pytest.mark.parametrize("upgrade_type", [UPGRADE, SAFE, UNSAFE])
-def test_a_level_that_is_there_is_written_again(upgrade_type: int) -> None:
+def test_setting_a_feature_to_its_current_level_writes_the_record_again(upgrade_type: int) -> None:
     response, records = Cluster().update_features(to("group.version", 1, upgrade_type))
     assert response.error_code == 0
     assert records == (FeatureLevelRecord(name="group.version", feature_level=1),)
@@ -168,7 +168,7 @@ def test_a_feature_that_is_off_may_be_switched_off(upgrade_type: int) -> None:
 
 
 @pytest.mark.parametrize("upgrade_type", [SAFE, UNSAFE])
-def test_a_feature_goes_down_and_up(upgrade_type: int) -> None:
+def test_a_feature_can_be_downgraded_and_upgraded_again(upgrade_type: int) -> None:
     cluster = Cluster()
     cluster.update_features(to("transaction.version", 0, upgrade_type))
     assert "transaction.version" not in cluster.image.features
@@ -185,7 +185,7 @@ def test_validate_only_writes_nothing() -> None:
     assert (response.error_code, records) == (0, ())
 
 
-def test_of_a_feature_that_stands_there_twice_the_last_counts() -> None:
+def test_the_last_update_of_a_duplicate_feature_is_used() -> None:
     _, records = Cluster().update_features(to("group.version", 9), to("group.version", 1))
     assert records == (FeatureLevelRecord(name="group.version", feature_level=1),)
 
@@ -197,7 +197,7 @@ def test_of_a_feature_that_stands_there_twice_the_last_counts() -> None:
         *((14, 14), (13, 13), (12, 11), (10, 8), (8, 8)),
     ],
 )
-def test_metadata_version_goes_down_as_far_as_no_record_says_less(
+def test_metadata_version_can_be_downgraded_only_if_no_metadata_is_lost(
     current: int, lowest: int
 ) -> None:
     for level in range(7, current):
@@ -207,7 +207,7 @@ def test_metadata_version_goes_down_as_far_as_no_record_says_less(
         assert LEVELS.loses_metadata(current, level) == (level < lowest)
 
 
-def test_metadata_version_goes_up_to_any_level() -> None:
+def test_metadata_version_can_be_upgraded_to_any_supported_level() -> None:
     for level in range(7, 31):
         cluster = Cluster(levels=RELEASES["3.3"])
         response, records = cluster.update_features(to(MV, level))
@@ -215,7 +215,7 @@ def test_metadata_version_goes_up_to_any_level() -> None:
         assert records == (FeatureLevelRecord(name=MV, feature_level=level),)
 
 
-def test_eligible_leader_replicas_need_a_metadata_version() -> None:
+def test_enabling_elr_requires_a_recent_enough_metadata_version() -> None:
     cluster = Cluster(levels=RELEASES["3.9"])
     response, _ = cluster.update_features(to(ELR, 1))
     assert response.error_message is not None
@@ -232,7 +232,7 @@ def test_eligible_leader_replicas_need_a_metadata_version() -> None:
     assert cluster.image.elr_enabled
 
 
-def test_with_eligible_leader_replicas_min_isr_becomes_the_clusters() -> None:
+def test_enabling_elr_replaces_per_broker_min_isr_with_a_cluster_default() -> None:
     cluster = Cluster(levels=RELEASES["4.0"])
     own = ConfigRecord(
         resource_type=BROKER, resource_name="1", name="min.insync.replicas", value="2"
@@ -270,7 +270,7 @@ def test_every_broker_and_controller_must_support_the_level() -> None:
     assert response.error_message.endswith("Controller 9 only supports versions 7-24")
 
 
-def test_the_quorum_has_its_own_records_of_its_level() -> None:
+def test_kraft_version_is_upgraded_without_a_feature_record_and_cannot_be_downgraded() -> None:
     cluster = Cluster()
     assert cluster.update_features(to(KRAFT, 1), validate_only=True)[1] == ()
     assert cluster.kraft_version == 0

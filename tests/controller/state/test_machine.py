@@ -237,7 +237,7 @@ class Controller(RuleBasedStateMachine):
 
 
 @pytest.mark.slow
-def test_any_sequence_of_requests_keeps_the_metadata_sound() -> None:
+def test_any_sequence_of_requests_preserves_the_metadata_invariants() -> None:
     Controller.seen.clear()
     expected = {"with a leader", "without a leader", "topics in snapshots"}
     run_state_machine_as_test(
@@ -246,7 +246,7 @@ def test_any_sequence_of_requests_keeps_the_metadata_sound() -> None:
     assert expected <= (+Controller.seen).keys()
 
 
-def test_a_partition_that_has_a_leader_again_is_as_sound() -> None:
+def test_the_invariants_hold_when_a_partition_loses_and_regains_its_leader() -> None:
     state = Controller()
     state.create(name="a", partitions=2, replicas=1, seed=0, value=None)
     for broker_id in list(state.cluster.image.brokers):

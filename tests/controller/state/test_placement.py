@@ -39,7 +39,7 @@ def broker(broker_id: int, rack: str | None = None, *, fenced: bool = False) -> 
     st.integers(1, 5),
     st.integers(0, 1000),
 )
-def test_replicas_are_distinct_brokers_led_by_a_live_one(
+def test_placed_replicas_are_on_distinct_brokers_and_the_first_is_unfenced(
     cluster: dict[int, tuple[str | None, bool]], partitions: int, factor: int, seed: int
 ) -> None:
     brokers = [broker(i, rack, fenced=fenced) for i, (rack, fenced) in cluster.items()]
@@ -57,7 +57,7 @@ def test_replicas_are_distinct_brokers_led_by_a_live_one(
 
 
 @given(st.integers(1, 8), st.integers(1, 5), st.integers(1, 4), st.integers(0, 1000))
-def test_without_racks_leaders_and_replicas_are_even(
+def test_without_racks_leaders_and_replicas_are_spread_evenly(
     brokers: int, rounds: int, factor: int, seed: int
 ) -> None:
     factor = min(factor, brokers)
@@ -70,14 +70,14 @@ def test_without_racks_leaders_and_replicas_are_even(
 
 
 @given(st.integers(0, 1000))
-def test_replicas_stand_in_different_racks_while_there_are_any(seed: int) -> None:
+def test_replicas_are_placed_in_different_racks(seed: int) -> None:
     brokers = [broker(i, "abc"[i % 3]) for i in range(9)]
     for replicas in place_replicas(brokers, 20, 3, random.Random(seed)):
         assert {each % 3 for each in replicas} == {0, 1, 2}
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_racks_take_turns_by_name_in_whatever_order_brokers_came(seed: int) -> None:
+def test_rack_placement_does_not_depend_on_the_order_of_brokers(seed: int) -> None:
     racks = [None, "a", "b", "c"]
     brokers = [broker(index, rack) for index, rack in enumerate(racks)]
     placed = place_replicas(brokers, 4, 2, random.Random(seed))
@@ -87,5 +87,5 @@ def test_racks_take_turns_by_name_in_whatever_order_brokers_came(seed: int) -> N
     assert placed == [[(first + i) % 4, (first + i + 1) % 4] for i in range(4)]
 
 
-def test_one_broker_takes_everything() -> None:
+def test_a_single_broker_gets_every_partition() -> None:
     assert place_replicas([broker(7)], 3, 1, random.Random(1)) == [[7], [7], [7]]

@@ -123,7 +123,7 @@ def join_isr(cluster: Cluster, name: str, isr: list[int]) -> None:
         ),
     ],
 )
-def test_targets_that_change_nothing(
+def test_an_invalid_or_unchanged_reassignment_writes_no_record(
     cluster: Cluster, target: list[int] | None, code: ErrorCode, message: str | None
 ) -> None:
     before = len(cluster.log)
@@ -131,7 +131,7 @@ def test_targets_that_change_nothing(
     assert len(cluster.log) == before
 
 
-def test_what_is_not_there(cluster: Cluster) -> None:
+def test_reassigning_an_unknown_topic_or_partition_is_refused(cluster: Cluster) -> None:
     unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     assert alter(cluster, ("nope", [(0, [1]), (1, None)]), ("t", [(9, [1]), (-1, None)])) == [
         ("nope", 0, unknown, "Unable to find a topic named nope."),
@@ -141,7 +141,7 @@ def test_what_is_not_there(cluster: Cluster) -> None:
     ]
 
 
-def test_each_mention_has_its_answer(cluster: Cluster) -> None:
+def test_a_partition_listed_twice_gets_a_result_for_each_entry(cluster: Cluster) -> None:
     none, nothing_pending = ErrorCode.NONE, ErrorCode.NO_REASSIGNMENT_IN_PROGRESS
     assert alter(cluster, ("t", [(0, [1]), (0, None)]), ("t", [(1, None)]), ("t", [])) == [
         ("t", 0, none, None),
@@ -150,14 +150,14 @@ def test_each_mention_has_its_answer(cluster: Cluster) -> None:
     ]
 
 
-def test_no_topics_have_the_defaults_of_an_answer(cluster: Cluster) -> None:
+def test_an_empty_request_gets_a_default_response(cluster: Cluster) -> None:
     request = AlterPartitionReassignmentsRequest(allow_replication_factor_change=False)
     response = decide_alter_partition_reassignments(cluster.context(), request).response
     assert (response.error_message, response.responses) == ("", [])
     assert response.allow_replication_factor_change
 
 
-def test_replicas_are_added_before_others_go(cluster: Cluster) -> None:
+def test_a_reassignment_adds_new_replicas_before_it_removes_old_ones(cluster: Cluster) -> None:
     assert alter(cluster, ("t", [(0, [2, 3])])) == [("t", 0, ErrorCode.NONE, None)]
     now = partition(cluster, "t")
     assert (now.replicas, now.adding_replicas, now.removing_replicas) == ([2, 3, 1], [2, 3], [1])
@@ -166,13 +166,13 @@ def test_replicas_are_added_before_others_go(cluster: Cluster) -> None:
     assert moving(cluster) == [("t", 0, [2, 3, 1], [2, 3], [1])]
 
 
-def test_replicas_that_are_in_sync_may_change_places_at_once(cluster: Cluster) -> None:
+def test_reordering_in_sync_replicas_completes_immediately(cluster: Cluster) -> None:
     alter(cluster, ("two", [(0, [2, 1])]))
     assert partition(cluster, "two").replicas == [2, 1]
     assert moving(cluster) == []
 
 
-def test_replicas_may_go_at_once(cluster: Cluster) -> None:
+def test_a_reassignment_that_only_removes_replicas_completes_immediately(cluster: Cluster) -> None:
     epoch = partition(cluster, "two").leader_epoch
     alter(cluster, ("two", [(0, [2])]))
     now = partition(cluster, "two")
@@ -181,7 +181,7 @@ def test_replicas_may_go_at_once(cluster: Cluster) -> None:
     assert moving(cluster) == []
 
 
-def test_fewer_replicas_are_in_sync_before_others_go(cluster: Cluster) -> None:
+def test_replicas_are_not_removed_until_the_remaining_ones_are_in_sync(cluster: Cluster) -> None:
     cluster.create(topic("three", -1, -1, assignments=[(0, [1, 2, 3])]))
     join_isr(cluster, "three", [1, 3])
     alter(cluster, ("three", [(0, [1, 2])]))
@@ -190,7 +190,7 @@ def test_fewer_replicas_are_in_sync_before_others_go(cluster: Cluster) -> None:
     assert moving(cluster) == [("three", 0, [1, 2, 3], [], [3])]
 
 
-def test_a_replica_that_went_and_comes_again_has_no_records_to_lead_with(cluster: Cluster) -> None:
+def test_a_removed_and_re_added_replica_is_not_an_eligible_leader(cluster: Cluster) -> None:
     configs = {"min.insync.replicas": "2"}
     cluster.create(topic("few", -1, -1, assignments=[(0, [1, 2, 3])], configs=configs))
     alter(cluster, ("few", [(0, [1])]))
@@ -206,7 +206,7 @@ def test_a_replica_that_went_and_comes_again_has_no_records_to_lead_with(cluster
     assert (now.isr, now.leader, now.leader_recovery_state) == ([1], 1, 0)
 
 
-def test_a_cancelled_move_leaves_what_was(cluster: Cluster) -> None:
+def test_cancelling_a_reassignment_restores_the_original_replicas(cluster: Cluster) -> None:
     before = partition(cluster, "t")
     alter(cluster, ("t", [(0, [2, 3])]))
     assert alter(cluster, ("t", [(0, None)])) == [("t", 0, ErrorCode.NONE, None)]
@@ -215,7 +215,7 @@ def test_a_cancelled_move_leaves_what_was(cluster: Cluster) -> None:
     assert moving(cluster) == []
 
 
-def test_a_move_is_not_cancelled_at_the_price_of_data(cluster: Cluster) -> None:
+def test_a_cancellation_that_needs_an_unclean_election_is_refused(cluster: Cluster) -> None:
     alter(cluster, ("t", [(0, [2, 3])]))
     join_isr(cluster, "t", [2])
     assert alter(cluster, ("t", [(0, None)])) == [
@@ -231,7 +231,9 @@ def test_a_move_is_not_cancelled_at_the_price_of_data(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("target", [[2], [2, 3, 4]])
-def test_the_replication_factor_may_be_kept(cluster: Cluster, target: list[int]) -> None:
+def test_a_replication_factor_change_is_refused_if_the_request_disallows_it(
+    cluster: Cluster, target: list[int]
+) -> None:
     refused = f"The replication factor is changed from 2 to {len(target)}"
     code = ErrorCode.INVALID_REPLICATION_FACTOR
     assert alter(cluster, ("two", [(0, target)]), may_resize=False) == [("two", 0, code, refused)]
@@ -241,7 +243,7 @@ def test_the_replication_factor_may_be_kept(cluster: Cluster, target: list[int])
     assert alter(cluster, ("two", [(0, target)]), may_resize=False) == [("two", 0, code, refused)]
 
 
-def test_only_what_moves_is_listed(cluster: Cluster) -> None:
+def test_only_partitions_being_reassigned_are_listed(cluster: Cluster) -> None:
     alter(cluster, ("t", [(1, [2])]))
     found = [("t", 1, [2, 1], [2], [1])]
     assert moving(cluster) == found
@@ -251,7 +253,9 @@ def test_only_what_moves_is_listed(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("timeout_ms", [0, -1])
-def test_without_any_time_nothing_moves(cluster: Cluster, timeout_ms: int) -> None:
+def test_a_request_with_a_non_positive_timeout_times_out_and_reassigns_nothing(
+    cluster: Cluster, timeout_ms: int
+) -> None:
     target = ReassignablePartition(partition_index=0, replicas=[2])
     request = AlterPartitionReassignmentsRequest(
         timeout_ms=timeout_ms, topics=[ReassignableTopic(name="t", partitions=[target])]
@@ -263,7 +267,7 @@ def test_without_any_time_nothing_moves(cluster: Cluster, timeout_ms: int) -> No
     assert (answer.error_code, answer.error_message) == (ErrorCode.REQUEST_TIMED_OUT, None)
 
 
-def test_a_millisecond_is_time_enough(cluster: Cluster) -> None:
+def test_a_request_with_a_timeout_of_1_ms_is_processed(cluster: Cluster) -> None:
     target = ReassignablePartition(partition_index=0, replicas=[2])
     request = AlterPartitionReassignmentsRequest(
         timeout_ms=1, topics=[ReassignableTopic(name="t", partitions=[target])]

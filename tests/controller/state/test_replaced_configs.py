@@ -47,7 +47,7 @@ def alter(
     return [(each.error_code, each.error_message) for each in result.response.responses]
 
 
-def test_what_is_not_given_goes(cluster: Cluster) -> None:
+def test_alter_configs_removes_the_keys_that_the_request_omits(cluster: Cluster) -> None:
     alter(cluster, resource(TOPIC, "t", ("retention.ms", "5"), ("segment.ms", "6")))
     alter(cluster, resource(TOPIC, "t", ("segment.ms", "6"), ("flush.ms", "7")))
     assert cluster.image.configs[TOPIC, "t"] == {"segment.ms": "6", "flush.ms": "7"}
@@ -55,7 +55,7 @@ def test_what_is_not_given_goes(cluster: Cluster) -> None:
     assert not cluster.image.configs.get((TOPIC, "t"))
 
 
-def test_what_stays_the_same_is_not_written_but_for_brokers(cluster: Cluster) -> None:
+def test_an_unchanged_value_is_written_again_only_for_a_broker(cluster: Cluster) -> None:
     for kind, name, key, value, written in (
         (TOPIC, "t", "retention.ms", "5", 0),
         (BROKER, "1", "log.cleaner.threads", "2", 1),
@@ -67,7 +67,7 @@ def test_what_stays_the_same_is_not_written_but_for_brokers(cluster: Cluster) ->
         assert len(again.records) == written
 
 
-def test_validation_alone_changes_nothing(cluster: Cluster) -> None:
+def test_validate_only_changes_no_config(cluster: Cluster) -> None:
     before = dict(cluster.image.configs)
     good = resource(TOPIC, "t", ("retention.ms", "5"))
     bad = resource(TOPIC, "u", ("retention.ms", "x"))
@@ -76,7 +76,7 @@ def test_validation_alone_changes_nothing(cluster: Cluster) -> None:
     assert cluster.image.configs == before
 
 
-def test_resources_stand_alone(cluster: Cluster) -> None:
+def test_a_duplicate_resource_is_refused_and_the_others_are_altered(cluster: Cluster) -> None:
     twice = (ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
     assert alter(
         cluster,
@@ -88,7 +88,7 @@ def test_resources_stand_alone(cluster: Cluster) -> None:
     assert (TOPIC, "t") not in cluster.image.configs
 
 
-def test_another_minimum_of_the_isr_clears_who_is_eligible(cluster: Cluster) -> None:
+def test_changing_min_insync_replicas_clears_the_elr(cluster: Cluster) -> None:
     asked = resource(TOPIC, "t", ("min.insync.replicas", "1"))
     for request in (asked, resource(TOPIC, "t")):
         result = decide_alter_configs(cluster.context(), AlterConfigsRequest(resources=[request]))

@@ -48,7 +48,7 @@ def test_a_broker_that_loses_all_connections_is_fenced_soon() -> None:
     assert fenced_at(cluster) == 3_200
 
 
-def test_a_broker_that_connects_again_has_its_whole_session() -> None:
+def test_a_broker_that_reconnects_keeps_its_full_session_timeout() -> None:
     cluster = two_brokers()
     lose_both(cluster)
     cluster.contacts.connected(2, beats=False)
@@ -56,7 +56,7 @@ def test_a_broker_that_connects_again_has_its_whole_session() -> None:
     assert fenced_at(cluster) == 10_000
 
 
-def test_a_refusal_tells_of_a_broker_that_has_no_connection() -> None:
+def test_a_refused_connection_expires_the_session_only_of_a_disconnected_broker() -> None:
     cluster = two_brokers()
     assert not cluster.contacts.refused(2, EPOCH, 3_000)
     assert cluster.contacts.refused(1, EPOCH, 3_000)
@@ -71,13 +71,13 @@ def test_a_broker_that_refuses_new_connections_is_fenced_at_once() -> None:
     assert fenced_at(cluster) == 3_050
 
 
-def test_what_an_earlier_epoch_saw_does_not_count() -> None:
+def test_disconnects_from_an_earlier_broker_epoch_do_not_shorten_the_session() -> None:
     cluster = two_brokers()
     lose_both(cluster, EPOCH - 1)
     assert fenced_at(cluster) == 10_000
 
 
-def test_a_new_life_may_begin_once_the_last_is_neither_connected_nor_listens() -> None:
+def test_a_new_incarnation_registers_once_the_old_one_is_disconnected_and_not_listening() -> None:
     cluster = two_brokers()
     with pytest.raises(RequestError) as refusal:
         cluster.send(registration(2, incarnation=9))
@@ -94,7 +94,7 @@ def test_a_new_life_may_begin_once_the_last_is_neither_connected_nor_listens() -
     assert not cluster.image.brokers[2].fenced
 
 
-def test_a_broker_that_is_heard_of_again_has_not_vacated_its_addresses() -> None:
+def test_a_heartbeat_keeps_a_broker_that_was_not_listening_from_being_replaced() -> None:
     cluster = two_brokers()
     epoch = cluster.image.brokers[2].epoch
     cluster.sessions.vacate(2, epoch)  # it did not listen yet
