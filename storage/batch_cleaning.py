@@ -209,23 +209,21 @@ class BatchCleaner:
 def _with_records(
     header: BatchHeader, data: bytes, kept: list[Keyed], horizon_ms: int | None
 ) -> Kept:
-    """Rebuild the batch with the `kept` records.
+    """Rebuild the batch with the `kept` records, and give it `horizon_ms` unless it has a horizon.
 
-    A delete horizon replaces the base timestamp.
+    As in MemoryRecordsBuilder, the base timestamp is the delete horizon, or else the timestamp of
+    the first record.
     """
-    if horizon_ms is None:
-        content: Buffer = b"".join([data[start:end] for start, end, *_ in kept])
-        base_timestamp = header.base_timestamp
-        flags = header.attributes & DELETE_HORIZON_MASK
-    else:
-        content = _moved_in_time(data, kept, header.base_timestamp - horizon_ms)
-        base_timestamp = horizon_ms
-        flags = DELETE_HORIZON_MASK
-    max_timestamp = header.max_timestamp
+    if header.delete_horizon_ms is not None:
+        horizon_ms = header.delete_horizon_ms
     if header.timestamp_type is TimestampType.CREATE_TIME:
-        max_timestamp = header.base_timestamp + max(
-            timestamp_delta for _, _, _, timestamp_delta, _, _ in kept
-        )
+        timestamps = [header.base_timestamp + record[3] for record in kept]
+    else:
+        timestamps = [header.max_timestamp] * len(kept)
+    base_timestamp = timestamps[0] if horizon_ms is None else horizon_ms
+    max_timestamp = max(timestamps)
+    content = _with_timestamps(data, kept, timestamps, base_timestamp)
+    flags = 0 if horizon_ms is None else DELETE_HORIZON_MASK
     batch = encode_batch(
         content,
         base_offset=header.base_offset,
@@ -244,14 +242,19 @@ def _with_records(
     return Kept(batch, max_timestamp)
 
 
-def _moved_in_time(data: bytes, kept: list[Keyed], by_ms: int) -> bytearray:
-    """Re-encode the records with `by_ms` added to their timestamp deltas."""
+def _with_timestamps(
+    data: bytes, kept: list[Keyed], timestamps: list[int], base_timestamp: int
+) -> bytearray:
+    """Join the records, with timestamp deltas that count from `base_timestamp`."""
     content = bytearray()
-    for start, end, _, timestamp_delta, _, _ in kept:
+    for (start, end, _, old_delta, _, _), timestamp in zip(kept, timestamps, strict=True):
+        if timestamp - base_timestamp == old_delta:
+            content += data[start:end]
+            continue
         _, attributes_at = read_varint(data, start)
         _, rest_at = read_varint(data, attributes_at + 1, VARLONG_BYTES_MAX)
         body = bytearray(data[attributes_at : attributes_at + 1])
-        append_varint(body, timestamp_delta + by_ms)
+        append_varint(body, timestamp - base_timestamp)
         body += data[rest_at:end]
         append_varint(content, len(body))
         content += body

@@ -26,7 +26,7 @@ from kbroker.storage.compression import Codec
 from kbroker.storage.dirty_part import dirty_part
 from kbroker.storage.errors import CleaningAborted, CorruptBatch, DiskFull
 from kbroker.storage.flush import flush
-from kbroker.storage.formats import records
+from kbroker.storage.formats import header_of, records
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.origin import Origin
 from kbroker.storage.retention import delete_old_segments
@@ -295,6 +295,33 @@ def end(log: Log, producer_id: int, *, is_commit: bool) -> None:
 def left(log: Log) -> list[int]:
     """The offsets of the records, markers too."""
     return [record.offset for batch in log.batches(0) for record in records(batch)]
+
+
+@pytest.mark.parametrize(
+    ("timestamp_type", "last_value", "base_timestamp", "timestamps"),
+    [
+        ("CreateTime", b"2", NOW_MS - 300, [NOW_MS - 300, NOW_MS - 500]),
+        ("CreateTime", None, NOW_MS + HOUR_MS, [NOW_MS - 300, NOW_MS - 500]),
+        ("LogAppendTime", b"2", NOW_MS, [NOW_MS, NOW_MS]),
+    ],
+)
+def test_a_compacted_batch_takes_its_base_timestamp_from_its_first_record_or_its_horizon(
+    timestamp_type, last_value, base_timestamp, timestamps
+):
+    disk = new_disk()
+    log = open_at(disk, replace(COMPACT, message_timestamp_type=timestamp_type))
+    written = [
+        NewRecord(NOW_MS - 900, b"a", b"1"),
+        NewRecord(NOW_MS - 300, b"b", b"1"),
+        NewRecord(NOW_MS - 500, b"a", last_value),
+    ]
+    log.append(memoryview(build_batch(written)), leader_epoch=0, now_ms=NOW_MS)
+    log.roll(NOW_MS)
+    assert clean(disk, log, NOW_MS)
+    (batch,) = log.batches(0)
+    assert header_of(batch).base_timestamp == base_timestamp
+    assert header_of(batch).max_timestamp == timestamps[0]
+    assert [record.timestamp for record in records(batch)] == timestamps
 
 
 def test_a_tombstone_is_removed_only_after_delete_retention_ms() -> None:
