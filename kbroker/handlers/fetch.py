@@ -21,7 +21,7 @@ from kbroker.errors import code_of, refusal
 from kbroker.partitions.fetch_sessions import FetchContext, FetchPartition
 from kbroker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.partitions.partition import NO_LEADER_EPOCH
-from kbroker.requests.leaders import current_leader
+from kbroker.requests.leaders import current_leader, leader_endpoints
 from kbroker.requests.nearest_replica import nearest_replica
 from kbroker.storage.errors import OffsetOutOfRange, StorageError
 from kbroker.storage.log_reader import aborted_transactions
@@ -498,22 +498,9 @@ class _Reader:
                 elif self._is_settled(want):
                     session.due.pop(want, None)
         if self.failed and self.ctx.api_version >= 16 and self.replica_id < 0:
-            self._add_endpoints(response)
+            leader_ids = (answer.current_leader.leader_id for _, answer in self.answers)
+            response.node_endpoints = leader_endpoints(leader_ids, NodeEndpoint, self.ctx)
         return response
-
-    def _add_endpoints(self, response: FetchResponse) -> None:
-        leaders = {
-            answer.current_leader.leader_id
-            for _, answer in self.answers
-            if answer.current_leader.leader_id >= 0
-        }
-        for node_id in sorted(leaders):
-            endpoint = self.ctx.services.endpoint(node_id, self.ctx.connection)
-            if endpoint is not None:
-                host, port, rack = endpoint
-                response.node_endpoints.append(
-                    NodeEndpoint(node_id=node_id, host=host, port=port, rack=rack)
-                )
 
 
 def _wanted(request: FetchRequest, ctx: RequestContext, by_id: bool) -> dict[Key, FetchPartition]:

@@ -22,7 +22,7 @@ from kbroker.controller.topic_names import INTERNAL_TOPICS
 from kbroker.errors import code_of, refusal
 from kbroker.partitions.partition import ACKS_ALL, ACKS_LEADER, ACKS_NONE
 from kbroker.requests.later import Later
-from kbroker.requests.leaders import Leader, current_leader
+from kbroker.requests.leaders import Leader, current_leader, leader_endpoints
 from kbroker.requests.parts import NAME, TOPIC_ID, each_once
 from kbroker.requests.services import CloseConnection
 from kbroker.requests.transactional import Admitted, NotAdmitted, admit
@@ -355,12 +355,10 @@ def _hint_leader(
     answer.current_leader = LeaderIdAndEpoch(
         leader_id=leader.leader_id, leader_epoch=leader.leader_epoch
     )
-    endpoint = ctx.services.endpoint(leader.leader_id, ctx.connection)
-    if endpoint is not None and all(n.node_id != leader.leader_id for n in response.node_endpoints):
-        host, port, rack = endpoint
-        response.node_endpoints.append(
-            NodeEndpoint(node_id=leader.leader_id, host=host, port=port, rack=rack)
-        )
+    leader_ids = [each.node_id for each in response.node_endpoints]
+    if leader.leader_id not in leader_ids:
+        leader_ids.append(leader.leader_id)
+        response.node_endpoints = leader_endpoints(leader_ids, NodeEndpoint, ctx)
 
 
 def _first_error(response: ProduceResponse) -> ErrorCode:

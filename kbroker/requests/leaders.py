@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 from kbroker.controller.model import NO_LEADER
+from kbroker.java_order import hash_map_order
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
     from kbroker.partitions.partition import Partition
     from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeResponse
     from kbroker.wire.messages.share_fetch import ShareFetchResponse
 
     from .services import RequestContext, Services
+
+E = TypeVar("E")
 
 _MOVED: Final = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
@@ -42,7 +47,7 @@ def add_share_leaders(
 ) -> None:
     """Name the leader of each partition that has moved, and say where those leaders are."""
     services = ctx.services
-    endpoints = {}
+    leader_ids = []
     for answered in response.responses:
         topic = services.image.topics_by_id.get(answered.topic_id)
         for each in answered.partitions:
@@ -51,9 +56,17 @@ def add_share_leaders(
             replica = services.partitions.get_by_id(topic.topic_id, each.partition_index)
             node_id, epoch = current_leader(replica, topic.name, each.partition_index, services)
             each.current_leader.leader_id, each.current_leader.leader_epoch = node_id, epoch
-            if endpoint := services.endpoint(node_id, ctx.connection):
-                host, port, rack = endpoint
-                endpoints[node_id] = endpoint_class(
-                    node_id=node_id, host=host, port=port, rack=rack
-                )
-    response.node_endpoints = list(endpoints.values())
+            leader_ids.append(node_id)
+    response.node_endpoints = leader_endpoints(leader_ids, endpoint_class, ctx)
+
+
+def leader_endpoints(
+    leader_ids: Iterable[int], endpoint_class: Callable[..., E], ctx: RequestContext
+) -> list[E]:
+    """Return the endpoint of each known leader once, in the order of Kafka's hash map."""
+    endpoints = []
+    for node_id in hash_map_order(sorted(set(leader_ids)), int):
+        if endpoint := ctx.services.endpoint(node_id, ctx.connection):
+            host, port, rack = endpoint
+            endpoints.append(endpoint_class(node_id=node_id, host=host, port=port, rack=rack))
+    return endpoints

@@ -354,6 +354,18 @@ def test_acks_0_is_silent_and_closes_the_connection_when_it_fails(path: DataPath
         produce.handle(request(None, acks=0), path.context(0, 9))
 
 
+def test_the_endpoints_of_several_leaders_come_once_each_in_the_order_of_a_hash_map(path):
+    wanted = request(batch(b"a"))
+    wanted.topic_data = []
+    for leader in (3, 17):
+        path.cluster.add_broker(leader)
+    for number, leader in enumerate((3, 2, 17, 3)):
+        path.cluster.add_topic(f"t{number}", leader=leader, replicas=(leader,))
+        wanted.topic_data += request(batch(b"a"), topic=f"t{number}").topic_data
+    response = produce.handle(wanted, path.context(0, LATEST))
+    assert [each.node_id for each in response.node_endpoints] == [17, 2, 3]
+
+
 def waiting(path: DataPath, wanted: ProduceRequest) -> Later[ProduceResponse]:
     result = produce.handle(wanted, path.context(0, LATEST))
     assert isinstance(result, Later)
