@@ -26,7 +26,6 @@ class Plan(NamedTuple):
     group_id: str | None = None  # the owner of the backlog; None spreads the whole source
     by_key: bool = False  # records with the same key keep their order
     moves_group: bool = False  # the group's offsets in the source follow the positions
-    from_beginning: bool = False  # the moved group may have no offsets in the source
 
     @property
     def moved_group_id(self) -> str | None:
@@ -86,18 +85,14 @@ async def agreed_options(cluster: Cluster, plan: Plan, positions_id: str) -> Sto
 
 
 async def check_moved_group(cluster: Cluster, plan: Plan) -> None:
-    """Raise ClientError if the group to be moved has members, or looks mistyped."""
-    group_id = plan.moved_group_id
-    if group_id is None:
-        return
-    await check_without_members(cluster, group_id)
-    if plan.from_beginning:
-        return
-    if not any(topic == plan.source for topic, _ in await committed_offsets(cluster, group_id)):
-        raise ClientError(
-            f"Group {group_id!r} has no offsets in {plan.source!r}. Check its name, or add "
-            "--from-beginning if it has not processed any record yet."
-        )
+    """Raise ClientError if the group to be moved has members."""
+    if plan.moved_group_id is not None:
+        await check_without_members(cluster, plan.moved_group_id)
+
+
+async def has_offsets(cluster: Cluster, group_id: str, topic: str) -> bool:
+    """Return True if the group has committed an offset in the topic."""
+    return any(name == topic for name, _ in await committed_offsets(cluster, group_id))
 
 
 async def has_members(cluster: Cluster, group_id: str) -> bool:

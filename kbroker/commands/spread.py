@@ -8,7 +8,7 @@ import time
 from typing import TYPE_CHECKING, Final
 
 from kbroker.client.spread import Progress, spread
-from kbroker.client.spread_plan import Plan, check_moved_group
+from kbroker.client.spread_plan import Plan, check_moved_group, has_offsets
 from kbroker.client.spread_target import create_target, go_back
 from kbroker.commands.shared.output import count_text, is_terminal, json_line
 from kbroker.commands.shared.progress import meter
@@ -57,7 +57,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--from-beginning",
         action="store_true",
-        help="with --commit: accept a GROUP that has no offsets in SOURCE, and spread all records",
+        help="with --commit: do not warn or ask if GROUP has no offsets in SOURCE",
     )
     parser.add_argument(
         "--back",
@@ -89,19 +89,39 @@ def run(arguments: argparse.Namespace) -> int:
         raise UserError("--back cannot be combined with --partitions, --by-key or --commit.")
     as_json = arguments.json or not is_terminal()
     plan = Plan(
-        arguments.source,
-        arguments.target,
-        arguments.group,
-        arguments.by_key,
-        arguments.commit,
-        arguments.from_beginning,
+        arguments.source, arguments.target, arguments.group, arguments.by_key, arguments.commit
     )
+    if arguments.commit and not arguments.from_beginning:
+        _confirm_group(arguments, plan, may_ask=not as_json and sys.stdin.isatty())
     if arguments.back:
         with_cluster(arguments, lambda cluster: _go_back(cluster, plan, arguments, as_json=as_json))
     else:
         wanted = arguments.partitions
         with_cluster(arguments, lambda cluster: _spread(cluster, plan, wanted, as_json=as_json))
     return 0
+
+
+def _confirm_group(arguments: argparse.Namespace, plan: Plan, *, may_ask: bool) -> None:
+    """Warn of a group without offsets in the source, which is usually a mistyped name.
+
+    Raises UserError if a user who was asked does not want to go on.
+    """
+
+    async def is_known(cluster: Cluster) -> bool:
+        await cluster.topic(plan.source)
+        await check_moved_group(cluster, plan)
+        return await has_offsets(cluster, arguments.group, plan.source)
+
+    if with_cluster(arguments, is_known):
+        return
+    _warn(
+        f"Group {arguments.group!r} has no offsets in {plan.source!r}, so all records are spread. "
+        "Check its name; --from-beginning says that this is intended."
+    )
+    if may_ask:
+        print("Go on? [y/N] ", end="", flush=True)
+        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+            raise UserError("Nothing was spread.")
 
 
 async def _spread(cluster: Cluster, plan: Plan, partitions: str | None, *, as_json: bool) -> None:

@@ -41,6 +41,10 @@ class Terminal:
         captured = self._run(words, typed, status)
         return captured[1] if status else captured[0]
 
+    def run_with_errors(self, *words: str) -> tuple[str, str]:
+        """Run a command that succeeds, and return its standard output and standard error."""
+        return self._run(words, "", 0)
+
     def run_json(self, *words: str) -> Any:
         """Run a command with `--json` and return the parsed output."""
         return json.loads(self._run((*words, "--json"), "", 0)[0])

@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 import json
+import os
+import pty
+import sys
 from typing import TYPE_CHECKING
 
 import pytest
+
+from kbroker.cli import main
 
 if TYPE_CHECKING:
     from .conftest import Terminal
@@ -74,18 +79,38 @@ def test_invalid_spread_arguments_are_explained(
     assert terminal.run("spread", *words.split(), status=1) == f"kbroker: {sentence}\n"
 
 
-def test_spread_refuses_a_group_without_offsets_unless_from_beginning_is_given(terminal):
-    terminal.run("topics", "create", "fresh:1")
-    terminal.run("produce", "fresh", typed="a\nb\n")
-    words = ("spread", "fresh", "fresh-wide", "--partitions=2", "--group=new", "--commit")
-    assert "Group 'new' has no offsets in 'fresh'" in terminal.run(*words, status=1)
-    assert "fresh-wide" not in terminal.run("topics", "list")
-    terminal.run(*words, "--from-beginning")
-    read = terminal.run("consume", "fresh-wide", "--group=new", "--max=2", "--timeout=30")
+@pytest.mark.parametrize("is_intended", [False, True])
+def test_a_script_that_moves_a_group_without_offsets_gets_a_warning_and_goes_on(
+    terminal, is_intended
+):
+    name = f"fresh-{is_intended}"
+    terminal.run("topics", "create", f"{name}:1")
+    terminal.run("produce", name, typed="a\nb\n")
+    words = ["spread", name, f"{name}-wide", "--partitions=2", f"--group={name}", "--commit"]
+    _, warnings = terminal.run_with_errors(*words, *["--from-beginning"] * is_intended)
+    assert (f"Group '{name}' has no offsets in '{name}'" in warnings) is not is_intended
+    read = terminal.run("consume", f"{name}-wide", f"--group={name}", "--max=2", "--timeout=30")
     assert sorted(read.split()) == ["a", "b"]
 
 
-def test_a_resumed_spread_must_use_the_options_of_the_first_run(terminal):
+@pytest.mark.parametrize(("reply", "status"), [("y", 0), ("", 1), ("no", 1)])
+def test_a_user_at_a_terminal_is_asked_before_a_group_without_offsets_is_moved(
+    terminal, monkeypatch, reply, status
+):
+    name = f"asked-{reply}"
+    terminal.run("topics", "create", f"{name}:1")
+    words = ["spread", name, f"{name}-wide", "--partitions=2", f"--group={name}", "--commit"]
+    keyboard, screen = pty.openpty()
+    with open(keyboard, "wb", 0) as typing, open(screen) as stdin, open(os.dup(screen), "w") as out:
+        typing.write(f"{reply}\n".encode())
+        with monkeypatch.context() as patch:
+            patch.setattr(sys, "stdin", stdin)
+            patch.setattr(sys, "stdout", out)
+            assert main(words) == status
+    assert (f"{name}-wide" in terminal.run("topics", "list")) is (status == 0)
+
+
+def test_a_resumed_run_must_have_the_options_of_the_first(terminal):
     terminal.run("topics", "create", "resumed:1")
     terminal.run("produce", "resumed", "--key=k", typed="a\n")
     words = ("spread", "resumed", "resumed-wide")

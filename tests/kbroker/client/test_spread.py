@@ -166,7 +166,7 @@ async def test_only_what_a_group_has_not_processed_and_its_offsets_go_along() ->
 async def test_a_group_with_consumers_is_left_alone() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(100))
-        plan = Plan("orders", "wide", "billing", moves_group=True, from_beginning=True)
+        plan = Plan("orders", "wide", "billing", moves_group=True)
         async with joined(cluster, "billing", "orders", BEGINNING) as member:
             await member.join()
             with pytest.raises(ClientError, match=r"^Group 'billing' has members"):
@@ -176,7 +176,7 @@ async def test_a_group_with_consumers_is_left_alone() -> None:
 
 async def test_a_target_that_is_read_is_not_deleted() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
-        plan = Plan("orders", "wide", "billing", moves_group=True, from_beginning=True)
+        plan = Plan("orders", "wide", "billing", moves_group=True)
         await run(cluster, plan)
         async with joined(cluster, "billing", "wide", BEGINNING) as member:
             await member.join()
@@ -407,9 +407,7 @@ async def test_killed_at_any_message_it_goes_on(
     monkeypatch.setattr(records, "FETCH_BYTES_MAX", 3000)
     machine = Machine()
     rng = random.Random(by_key)
-    plan = Plan(
-        "orders", "wide", group_id="billing", by_key=by_key, moves_group=True, from_beginning=True
-    )
+    plan = Plan("orders", "wide", group_id="billing", by_key=by_key, moves_group=True)
     kills = 0
     keys = {"listeners": f"PLAINTEXT://{ADDRESS[0]}:{ADDRESS[1]}"}
     async with machine.broker(SOURCE, settings=keys):
