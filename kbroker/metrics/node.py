@@ -121,7 +121,9 @@ def _log_samples(parts: Parts) -> Iterator[Sample]:
         yield families.LOG_SIZE.sample(log.size, **labels)
         yield families.LOG_START.sample(log.log_start_offset, **labels)
         yield families.LOG_END.sample(log.log_end_offset, **labels)
-        uncleanable[os.path.dirname(log.directory.path)] += parts.cleaner.is_uncleanable(log)
+        uncleanable[os.path.dirname(log.directory.path)] += parts.replicas.cleaner.is_uncleanable(
+            log
+        )
     for path, count in uncleanable.items():
         printable = path.encode(errors="backslashreplace").decode()
         yield families.UNCLEANABLE.sample(count, logDirectory=printable)

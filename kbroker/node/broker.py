@@ -261,7 +261,7 @@ class Broker:
     async def _serve(self, node: Node, parts: Parts) -> AsyncIterator[None]:
         """Run every task that outlives the client connections."""
         async with trio.open_nursery() as logs:
-            await logs.start(parts.flusher.run)
+            await logs.start(parts.replicas.flusher.run)
             if self._authentication is not None:
                 await self._authentication.start(logs)
             async with trio.open_nursery() as state:
@@ -270,7 +270,7 @@ class Broker:
                         yield
                 else:
                     await state.start(parts.member.run)
-                    await logs.start(parts.maintenance.run)
+                    await logs.start(parts.replicas.maintenance.run)
                     yield
                     if _has_others(parts.controller.image, self._config.node_id):
                         await trio.sleep(LINGER_S)
@@ -305,10 +305,10 @@ class Broker:
             raise StartupError(f"cannot register with the controller: {error}") from error
         # Start heartbeats now: the next steps may outlast the broker's session.
         await state.start(registration.run)
-        await state.start(parts.assignments.run)
-        await state.start(parts.withdrawals.run)
-        await state.start(parts.isr_changes.run)
-        await state.start(parts.fetchers.run)
+        await state.start(parts.replicas.assignments.run)
+        await state.start(parts.replicas.withdrawals.run)
+        await state.start(parts.replicas.isr_changes.run)
+        await state.start(parts.replicas.fetchers.run)
         parts.store.set_strays_aside(partial(_has_replica, controller.image, self._config.node_id))
         await self._create_topics(parts)
         if users := self._config.kbroker_scram_users:
@@ -317,10 +317,10 @@ class Broker:
             await set_users(users, parts.member.channel, controller.image)
         await groups.wait_loaded(LOADED_AT_START_BYTES)
         await parts.transactions.wait_loaded(LOADED_AT_START_BYTES)
-        await logs.start(parts.maintenance.run)
-        await logs.start(parts.cleaner.run)
-        await logs.start(parts.failures.run)
-        await state.start(parts.moves.run)
+        await logs.start(parts.replicas.maintenance.run)
+        await logs.start(parts.replicas.cleaner.run)
+        await logs.start(parts.replicas.failures.run)
+        await state.start(parts.replicas.moves.run)
         async with self._serve_clients(parts):
             yield
             if _has_others(controller.image, self._config.node_id):

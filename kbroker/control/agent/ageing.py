@@ -35,7 +35,11 @@ SETTLE_S: Final = 30.0
 
 def set_clock(parts: Parts, clock: Fields) -> None:
     """Apply the hub's clock to the coordinators, the cleaner and all logs."""
-    for part in (parts.groups.get().runtime, parts.transactions.get().runtime, parts.cleaner):
+    for part in (
+        parts.groups.get().runtime,
+        parts.transactions.get().runtime,
+        parts.replicas.cleaner,
+    ):
         part.advanced_ms = clock["advanced_ms"]
     for partition in parts.table:
         steps = clock["ageing"].get((partition.topic_id, partition.index))
@@ -112,11 +116,11 @@ async def age_logs(parts: Parts) -> None:
             if _is_roll_due(partition.log, now_ms):
                 _roll(partition.log, now_ms)
             partition.log.remove_expired_producers(now_ms)
-    await parts.maintenance.delete_old_segments()
+    await parts.replicas.maintenance.delete_old_segments()
     if parts.services.config.log_cleaner_enable:
         for partition in parts.table:
             if partition.log.config.compacts:
-                await parts.cleaner.clean_now(partition, is_forced=False)
+                await parts.replicas.cleaner.clean_now(partition, is_forced=False)
 
 
 async def compact(parts: Parts, topic: str) -> None:
@@ -128,7 +132,7 @@ async def compact(parts: Parts, topic: str) -> None:
         if not partition.log.config.compacts:
             raise ControlError(f"Topic {topic!r} does not have cleanup.policy=compact.")
         _roll(partition.log, parts.services.clock.wall_ms())
-        if not await parts.cleaner.clean_now(partition, is_forced=True):
+        if not await parts.replicas.cleaner.clean_now(partition, is_forced=True):
             raise ControlError(f"{topic}-{partition.index} cannot be compacted; see the log.")
 
 
