@@ -40,11 +40,6 @@ class Deletions:
     def __len__(self) -> int:
         return len(self._heap)
 
-    @property
-    def next_due_ms(self) -> int | None:
-        """The time of the next deletion, or None if there is none."""
-        return self._heap[0].due_ms if self._heap else None
-
     def add(self, path: str, due_ms: int, *, is_dir: bool = False) -> None:
         heapq.heappush(self._heap, Deletion(due_ms, path, is_dir))
 

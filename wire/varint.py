@@ -51,14 +51,3 @@ def continue_unsigned(buffer: Buffer, position: int, first: int) -> tuple[int, i
                 break
             return value, position
     raise ProtocolError(f"varint before {position} is longer than 32 bits")
-
-
-def encode_signed(value: int) -> bytes:
-    """Encode a value in -2**31..2**31-1 as a zigzag varint."""
-    return encode_unsigned((value << 1 ^ value >> 31) & 0xFFFFFFFF)
-
-
-def decode_signed(buffer: Buffer, position: int) -> tuple[int, int]:
-    """Return (value, next position) for a zigzag varint. Raises like `decode_unsigned`."""
-    value, position = decode_unsigned(buffer, position)
-    return value >> 1 ^ -(value & 1), position

@@ -56,7 +56,7 @@ if TYPE_CHECKING:
     from .config_schema import ConfigSchema
     from .sessions import BrokerSessions
 
-FENCE, UNFENCE, UNCHANGED = 1, -1, 0
+FENCE, UNFENCE = 1, -1
 
 
 def decide_broker_registration(

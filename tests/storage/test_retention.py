@@ -132,7 +132,6 @@ def test_files_are_renamed_at_once_and_unlinked_after_the_delay() -> None:
     assert names.file_name(0, names.LOG) + names.DELETED in deleted
     assert names.file_name(2, names.SNAPSHOT) + names.DELETED in deleted
     waiting = log.directory.deletions
-    assert waiting.next_due_ms == NOW_MS + 500
     assert waiting.take_expired(NOW_MS + 499) == []
     for deletion in waiting.take_expired(NOW_MS + 500):
         deletion.run(disk)

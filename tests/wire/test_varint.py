@@ -17,12 +17,6 @@ def test_an_unsigned_varint_round_trips(value: int) -> None:
     assert varint.decode_unsigned(b"." + encoded + b".", 1) == (value, 1 + len(encoded))
 
 
-@given(st.integers(-(2**31), 2**31 - 1))
-def test_a_signed_varint_round_trips(value: int) -> None:
-    encoded = varint.encode_signed(value)
-    assert varint.decode_signed(encoded, 0) == (value, len(encoded))
-
-
 @pytest.mark.parametrize(
     ("value", "encoded"),
     [
@@ -37,13 +31,6 @@ def test_a_signed_varint_round_trips(value: int) -> None:
 )
 def test_unsigned_varints_are_encoded_as_kafka_encodes_them(value: int, encoded: str) -> None:
     assert varint.encode_unsigned(value).hex() == encoded
-
-
-@pytest.mark.parametrize(
-    ("value", "encoded"), [(0, "00"), (-1, "01"), (1, "02"), (-64, "7f"), (64, "8001")]
-)
-def test_zigzag_keeps_small_numbers_short(value: int, encoded: str) -> None:
-    assert varint.encode_signed(value).hex() == encoded
 
 
 @pytest.mark.parametrize(
