@@ -28,6 +28,12 @@ _PROBE_BYTES = 128 * 1024  # the kernel's read-ahead unit, cached as a whole
 _BUFFERS_MAX = 64  # per call; Linux allows 1024
 
 
+def creation_mode(path: str) -> int:
+    """Return the mode of a new file. The cluster's metadata hold credentials and passwords."""
+    is_metadata = "/__cluster_metadata-0/" in path or "/bootstrap.checkpoint" in path
+    return 0o600 if is_metadata else 0o644
+
+
 class OsFile:
     """A file of the operating system."""
 
@@ -200,7 +206,8 @@ class OsDisk:
 
     def open(self, path: str, *, create: bool = False) -> OsFile:
         try:
-            fd = os.open(path, os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT if create else 0), 0o644)
+            flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT if create else 0)
+            fd = os.open(path, flags, creation_mode(path))
             return OsFile(path, fd, os.fstat(fd).st_size)
         except OSError as error:
             raise disk_error(path, error) from error

@@ -93,9 +93,13 @@ class Companions:
             return self._hosted.broker(settings)
         hub_file = settings.config.kbroker_control_file
         if hub_file is not None and os.path.exists(hub_file):
-            from .hosted import node_of_hub
+            from kbroker.control.hosting import cluster_node
 
-            return node_of_hub(hub_file, settings)
+            from .hub_file import read_hub_file
+
+            if (hub := read_hub_file(hub_file)) is not None:
+                address, is_temporary = hub
+                return cluster_node(address, settings, is_temporary=is_temporary)
         return Broker(settings)
 
     def run_cluster(

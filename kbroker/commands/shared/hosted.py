@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import os
-import shutil
 from contextlib import ExitStack, asynccontextmanager, closing
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -12,13 +9,9 @@ from typing import TYPE_CHECKING, Any
 import trio
 
 from kbroker.control import TOKEN_VARIABLE, URL_VARIABLE
-from kbroker.control.hosting import HubPort, cluster_node, open_hub, plant, single_broker
+from kbroker.control.hosting import HubPort, open_hub, plant, single_broker
 from kbroker.control.link import plain_nursery
-from kbroker.control.messages import HubAddress
 from kbroker.control.seed import read_seed
-from kbroker.local.inputs import UserError
-from kbroker.local.temporary import make_temporary_directory
-from kbroker.local.text_files import read_text
 from kbroker.registry import REGISTRY_URL_VARIABLE, require_registry
 from kbroker.web import (
     CONSOLE_TOKEN_VARIABLE,
@@ -27,10 +20,11 @@ from kbroker.web import (
     require_extra,
 )
 
+from .hub_file import HUB_FILE_KEY, write_hub_file
+
 if TYPE_CHECKING:
     import argparse
     from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-    from contextlib import AbstractAsyncContextManager
 
     from starlette.types import ASGIApp
 
@@ -44,8 +38,6 @@ if TYPE_CHECKING:
 
     # Bound servers, each with what creates its application.
     Services = list[tuple[WebServer, Callable[[Hub], ASGIApp]]]
-
-HUB_FILE_KEY = "kbroker.control.file"
 
 
 class Hosted:
@@ -181,37 +173,11 @@ class Hosted:
             services = self._bind_services(stack)
             metrics = self._bind_metrics(stack)
             port = stack.enter_context(closing(HubPort()))
-            path = _write_hub_file(stack, port.address, options.get("directory") is None)
+            path = write_hub_file(stack, port.address, options.get("directory") is None)
             keys = {**settings, HUB_FILE_KEY: path}
             return run_cluster(
                 ports, keys, with_services, serve=serve_node, around=with_hub, **options
             )
-
-
-def node_of_hub(path: str, settings: BrokerSettings) -> AbstractAsyncContextManager[Agent]:
-    """Run a node under the hub that a file names. Raises UserError if it is no such file."""
-    try:
-        port, secret, is_temporary = json.loads(read_text(path, HUB_FILE_KEY))
-    except (ValueError, TypeError) as error:
-        raise UserError(f"{HUB_FILE_KEY} {path} was not written by kbroker.") from error
-    return cluster_node(HubAddress(port, secret), settings, is_temporary=is_temporary)
-
-
-def _write_hub_file(stack: ExitStack, address: HubAddress, is_temporary: bool) -> str:
-    """Keep the secret in a private directory, where a node that is started by hand finds it."""
-    directory, launcher = make_temporary_directory(), os.getpid()
-
-    @stack.callback
-    def remove() -> None:
-        if os.getpid() == launcher:
-            shutil.rmtree(directory, ignore_errors=True)
-
-    try:
-        with open(f"{directory}/hub", "w") as file:
-            json.dump([*address, is_temporary], file)
-    except OSError as error:
-        raise UserError(f"Cannot write to {directory}: {error.strerror}.") from error
-    return file.name
 
 
 @asynccontextmanager

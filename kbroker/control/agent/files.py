@@ -13,6 +13,7 @@ from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.storage.directory_contents import is_kafkas_file
 from kbroker.storage.disk import LOCK_FILE_NAME
 from kbroker.storage.names import LOG, parse_partition_dir
+from kbroker.storage.os_disk import creation_mode
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -62,7 +63,8 @@ def write_files(log_dirs: Iterable[str], files: Files) -> None:
         if content is None:
             os.mkdir(path)
         else:
-            with open(path, "wb") as file:
+            flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+            with open(os.open(path, flags, creation_mode(path)), "wb") as file:
                 file.write(content)
 
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.config import ConfigError
 from kbroker.config.properties import load_properties, properties_text
 from kbroker.local.inputs import UserError
+from kbroker.local.private_files import write_private
 from kbroker.local.secure import SECURE_DIR
 from kbroker.local.secure.clients import command_config
 from kbroker.storage.errors import StorageError
@@ -85,8 +86,9 @@ def write_nodes(
         text = _HEADER + properties_text({**cluster_keys(len(ports)), **settings, **keys})
         try:
             OsDisk().make_dir(node.directory)
-            OsDisk().write_file_atomic(node.config, text.encode("ascii"))
-        except StorageError as error:
+            write_private(node.config, text.encode("ascii"))  # the settings may hold passwords
+            OsDisk().fsync_dir(node.directory)
+        except (StorageError, OSError) as error:
             raise UserError(
                 f"Cannot write the configuration of node {node.id}: {error}."
             ) from error

@@ -7,23 +7,23 @@ may open the directory at the same time, and a start that was interrupted leaves
 from __future__ import annotations
 
 import json
+import logging
 import os
 import secrets
 import socket
-import tempfile
 from contextlib import suppress
 from dataclasses import asdict, dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config.properties import properties_text
 from kbroker.local.inputs import UserError
+from kbroker.local.private_files import NotPrivate, is_shared, open_private, write_private
 
 from . import SECRETS_FILE, USERS
 from .clients import CA_FILE, command_config, login_settings
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Iterator, Sequence
 
 _LOCAL_HOSTS: Final = ("localhost", "127.0.0.1", "::1", "host.docker.internal")
 
@@ -51,9 +51,15 @@ def open_directory(directory: str, hosts: Sequence[str] = ()) -> Secrets:
         if not os.path.exists(path):
             _create(directory, hosts)
         found = _read(path)
+        if is_shared(directory):
+            logging.getLogger("kbroker").warning(
+                "other users can replace the clients' files in %s", directory
+            )
         for name, text in _client_files(directory, found):
-            if not os.path.exists(name) or Path(name).read_bytes() != os.fsencode(text):
-                _write(name, text, os.replace)
+            if not _holds(name, content := os.fsencode(text)):
+                write_private(name, content)
+    except NotPrivate as error:
+        raise UserError(str(error)) from error
     except OSError as error:
         raise UserError(f"Cannot keep secrets in {directory}: {error.strerror}.") from error
     for host in hosts:
@@ -90,13 +96,11 @@ def _create(directory: str, hosts: Sequence[str]) -> None:
         (SECRETS_FILE, json.dumps(asdict(created), indent=2)),
     ):
         with suppress(FileExistsError):  # another node was first
-            _write(f"{directory}/{name}", text, os.link)
+            write_private(f"{directory}/{name}", text.encode(), os.link)
 
 
 def _read(path: str) -> Secrets:
-    with open(path, "rb") as file:
-        if os.fstat(file.fileno()).st_mode & 0o077:
-            raise UserError(f"Other users have access to {path}. Use chmod 600 on it.")
+    with open_private(path) as file:
         try:
             found = Secrets(**json.load(file))
             texts = [found.ca, found.broker, found.salt, found.token_key, *found.hosts]
@@ -107,6 +111,15 @@ def _read(path: str) -> Secrets:
         except (ValueError, TypeError, KeyError, AttributeError):
             pass  # reported below, without the content
     raise UserError(f"{path} is damaged. Delete its directory to get new secrets.")
+
+
+def _holds(path: str, content: bytes) -> bool:
+    """Return True if a file has this content and is private."""
+    try:
+        with open_private(path) as file:
+            return file.read() == content
+    except (OSError, NotPrivate):
+        return False
 
 
 def _client_files(directory: str, found: Secrets) -> Iterator[tuple[str, str]]:
@@ -120,13 +133,3 @@ def _client_files(directory: str, found: Secrets) -> Iterator[tuple[str, str]]:
             f"{directory}/{user}.kafka-python.json",
             json.dumps(settings["kafka-python"], indent=2),
         )
-
-
-def _write(path: str, text: str, publish: Callable[[str, str], None]) -> None:
-    descriptor, temporary = tempfile.mkstemp(prefix=".", dir=os.path.dirname(path))
-    try:
-        with open(descriptor, "wb") as file:
-            file.write(os.fsencode(text))
-        publish(temporary, path)
-    finally:
-        Path(temporary).unlink(missing_ok=True)

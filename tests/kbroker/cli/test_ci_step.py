@@ -227,9 +227,12 @@ def test_a_path_that_log_dirs_cannot_hold_is_refused(tmp_path, name):
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_configuration_that_cannot_be_replaced_stays_whole(tmp_path):
+def test_a_configuration_that_cannot_be_replaced_stays_whole(tmp_path, monkeypatch):
+    def fail(descriptor):
+        raise OSError("the disk is full")
+
     node, _ = write_nodes(str(tmp_path), PORTS, {"num.partitions": "2"}, [])
-    os.mkdir(node.config + ".tmp")
+    monkeypatch.setattr(os, "fsync", fail)
     with pytest.raises(UserError, match="Cannot write the configuration of node 1"):
         write_nodes(str(tmp_path), PORTS, {"num.partitions": "3"}, [])
     assert load_properties(node.config)["num.partitions"] == "2"

@@ -1,0 +1,87 @@
+"""Files that hold a secret or grant control belong to the user alone."""
+
+import json
+import os
+import stat
+
+import pytest
+
+from kbroker.commands.shared.hub_file import read_hub_file
+from kbroker.control.agent.files import write_files
+from kbroker.local.cluster.files import write_nodes
+from kbroker.local.cluster.layout import Ports
+from kbroker.local.inputs import UserError
+from kbroker.local.secure.directory import open_directory
+from kbroker.storage.os_disk import OsDisk
+
+
+@pytest.fixture(autouse=True)
+def permissive_umask():
+    previous = os.umask(0)
+    yield
+    os.umask(previous)
+
+
+def mode(path):
+    return stat.S_IMODE(os.stat(path).st_mode)
+
+
+def become_another_user(monkeypatch):
+    uid = os.geteuid()
+    monkeypatch.setattr(os, "geteuid", lambda: uid + 1)
+
+
+def test_a_nodes_configuration_replaces_a_readable_one_with_a_private_one(tmp_path):
+    (tmp_path / "node1").mkdir()
+    (tmp_path / "node1/server.properties").touch()
+    (node,) = write_nodes(str(tmp_path), [Ports(1, 2)], {"ssl.key.password": "sesame"}, [])
+    assert mode(node.config) == 0o600
+
+
+def test_the_metadata_files_are_private_also_when_a_snapshot_restores_them(tmp_path):
+    (tmp_path / "__cluster_metadata-0").mkdir()
+    private = [f"{tmp_path}/bootstrap.checkpoint", f"{tmp_path}/__cluster_metadata-0/0.log"]
+    paths = [*private, f"{tmp_path}/meta.properties"]
+    for path in paths:
+        OsDisk().write_file_atomic(path, b"sesame", sync=False)
+    assert list(map(mode, paths)) == [0o600, 0o600, 0o644]
+    write_files([str(tmp_path)], dict.fromkeys([f"{tmp_path}/__cluster_metadata-0"]))
+    write_files([], dict.fromkeys(paths, b"restored"))
+    assert list(map(mode, paths)) == [0o600, 0o600, 0o644]
+
+
+def test_the_secrets_of_another_user_are_refused(tmp_path, monkeypatch):
+    open_directory(str(tmp_path))
+    become_another_user(monkeypatch)
+    with pytest.raises(UserError, match=r"secrets\.json belongs to another user"):
+        open_directory(str(tmp_path))
+
+
+def test_client_files_become_private_again_and_a_shared_directory_is_reported(tmp_path, caplog):
+    open_directory(str(tmp_path))
+    assert not caplog.text
+    (tmp_path / "admin.properties").chmod(0o644)
+    tmp_path.chmod(0o777)
+    open_directory(str(tmp_path))
+    assert mode(tmp_path / "admin.properties") == 0o600
+    assert "other users can replace" in caplog.text
+
+
+@pytest.mark.parametrize("fault", [None, "owner", "mode", "directory", "pipe", "ended"])
+def test_a_hub_file_counts_only_if_it_is_private_and_its_command_runs(
+    tmp_path, monkeypatch, caplog, fault
+):
+    path = tmp_path / "hub"
+    path.write_text(json.dumps([1234, "sesame", False]))
+    path.chmod(0o644 if fault == "mode" else 0o600)
+    if fault != "ended":
+        monkeypatch.setattr("kbroker.commands.shared.hub_file.locking_process", lambda fd: 7)
+    if fault == "owner":
+        become_another_user(monkeypatch)
+    elif fault == "directory":
+        tmp_path.chmod(0o777)
+    elif fault == "pipe":
+        path.unlink()
+        os.mkfifo(path, 0o600)
+    assert read_hub_file(str(path)) == (None if fault else ((1234, "sesame"), False))
+    assert ("kbroker.control.file is ignored" in caplog.text) == (fault not in (None, "ended"))
