@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING
 
 from compat.behaviour.topic_requests import now_ms
@@ -32,13 +31,10 @@ from kbroker.wire.messages.produce import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from pathlib import Path
 
     from compat.brokers import BrokerProcess
     from compat.raw import RawClient
-
-AWAIT_S = 60.0
 
 
 class TwoDirectories:
@@ -119,11 +115,3 @@ def produce_one(
     response = raw.ask(request, 12, ProduceResponse)
     answer = response.responses[0].partition_responses[0]
     return ErrorCode(answer.error_code), answer.base_offset
-
-
-def await_that(holds: Callable[[], bool], timeout_s: float = AWAIT_S) -> None:
-    """Poll; AssertionError if it does not come about."""
-    deadline = time.monotonic() + timeout_s
-    while not holds():
-        assert time.monotonic() < deadline, f"it never happened in {timeout_s} s"
-        time.sleep(0.02)

@@ -16,6 +16,7 @@ from compat.apache import ToolError
 from compat.authentication.secure_node import OAUTH
 from compat.clients.conftest import create_topic
 from tests.kbroker.security.authentication.secured_broker import MECHANISMS, PASSWORD, login
+from tests.kit.waiting import attempts
 
 TOPIC = "logins"
 CERTIFICATE = "certificate"
@@ -125,10 +126,10 @@ def test_librdkafka_connects_only_with_valid_credentials(right, wrong):
     assert consumer.poll(PATIENCE_S).value() == VALUE
     consumer.close()
     refused = confluent_kafka.Producer(settings(wrong) | {"error_cb": errors.append})
-    deadline = time.monotonic() + PATIENCE_S
-    while not any(each.name() == "_AUTHENTICATION" or "alert" in each.str() for each in errors):
-        assert time.monotonic() < deadline, errors
+    for _ in attempts(lambda: errors):
         refused.poll(0.1)
+        if any(each.name() == "_AUTHENTICATION" or "alert" in each.str() for each in errors):
+            break
 
 
 def test_kafka_python_connects_only_with_valid_credentials(right, wrong):

@@ -7,7 +7,6 @@ from contextlib import ExitStack
 
 import pytest
 
-from compat.late import comes_to
 from compat.raw import ConnectionClosed, RawClient
 from kbroker.security.authentication.sasl.scram import ScramClient
 from kbroker.security.authentication.sasl.unsecured_tokens import unsecured_token
@@ -29,6 +28,7 @@ from kbroker.wire.messages.renew_delegation_token import RenewDelegationTokenReq
 from kbroker.wire.messages.sasl_authenticate import SaslAuthenticateRequest
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest
 from tests.kbroker.security.authentication.secured_broker import MECHANISMS, PASSWORD, SCRAM
+from tests.kit.waiting import comes_to
 
 GENERAL = (
     "Authentication failed during authentication due to invalid credentials with SASL mechanism "

@@ -11,12 +11,12 @@ from pathlib import Path
 import pytest
 
 from compat.clients.conftest import create_topic
-from compat.late import comes_to
 from kbroker.config import ConfigError
 from kbroker.security.authentication.settings import SecuritySettings
 from kbroker.security.authentication.tls.stores import load_identities, load_trusted
 from kbroker.testing import broker
 from tests.kbroker.security.authentication.secured_broker import SCRAM, login
+from tests.kit.waiting import comes_to
 
 
 @pytest.fixture

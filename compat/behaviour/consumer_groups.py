@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -16,6 +15,7 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequestTopicPartitions,
     ConsumerGroupHeartbeatResponse,
 )
+from tests.kit.waiting import attempts
 
 from .topic_requests import assert_error, assert_none
 
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatResponse
 
-SETTLED_S = 60
 PAUSE_S = 0.1
 JOINING, LEAVING, LEAVING_FOR_NOW = 0, -1, -2
 
@@ -131,12 +130,11 @@ def _told(owned: Partitions) -> list[ConsumerGroupHeartbeatRequestTopicPartition
 
 def settle(condition: Callable[[], bool], *members: Member) -> None:
     """Heartbeats of all, in turn, until it holds: the coordinator assigns when it likes to."""
-    deadline = time.monotonic() + SETTLED_S
-    while not condition():
-        assert time.monotonic() < deadline, [(one.epoch, one.owned) for one in members]
+    for _ in attempts(lambda: [(one.epoch, one.owned) for one in members], interval_s=PAUSE_S):
+        if condition():
+            return
         for one in members:
             one.beat()
-        time.sleep(PAUSE_S)
 
 
 def describe(raw: RawClient, group: str, version: int = 1) -> DescribedGroup:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING
 
 from kbroker.wire.codec import encode
@@ -39,13 +38,13 @@ from kbroker.wire.messages.sync_group import (
     SyncGroupResponse,
 )
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
+from tests.kit.waiting import read_until
 
 from .topic_requests import assert_none
 
 if TYPE_CHECKING:
     from compat.raw import RawClient
 
-READY_TIMEOUT_S = 120
 RETRIABLE = {
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
@@ -55,14 +54,13 @@ RETRIABLE = {
 
 def coordinate(raw: RawClient, group: str) -> None:
     """Wait until the group has a coordinator that answers."""
-    deadline = time.monotonic() + READY_TIMEOUT_S
-    while True:
-        request = FindCoordinatorRequest(coordinator_keys=[group])
-        found = raw.ask(request, 6, FindCoordinatorResponse).coordinators[0]
-        if not found.error_code and fetch_offsets(raw, group).error_code not in RETRIABLE:
-            return
-        assert time.monotonic() < deadline, found
-        time.sleep(0.05)
+    request = FindCoordinatorRequest(coordinator_keys=[group])
+    read_until(
+        lambda: raw.ask(request, 6, FindCoordinatorResponse).coordinators[0],
+        lambda found: (
+            not found.error_code and fetch_offsets(raw, group).error_code not in RETRIABLE
+        ),
+    )
 
 
 def subscription(*topics: str) -> bytes:

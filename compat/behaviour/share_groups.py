@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import base64
-import time
 import uuid
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from compat.late import comes_to
 from kbroker.storage.batch import BatchHeader, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
@@ -48,6 +46,7 @@ from kbroker.wire.messages.share_group_heartbeat import (
     ShareGroupHeartbeatRequest,
     ShareGroupHeartbeatResponse,
 )
+from tests.kit.waiting import attempts, comes_to
 
 from .consumer_groups import Partitions, assigned_by
 from .topic_requests import assert_none, whole_batches
@@ -61,7 +60,6 @@ VERSION = 1  # of ShareFetch and ShareAcknowledge: the first that is stable
 ACCEPT, RELEASE, REJECT = 1, 2, 3
 JOINING, LEAVING = 0, -1
 OPENING, CLOSING = 0, -1
-WAIT_S = 60
 GROUP_RESOURCE = 32
 SET, DELETE = 0, 1
 
@@ -200,11 +198,10 @@ class ShareMember:
 
 def await_that(condition: Callable[[], bool], step: Callable[[], None]) -> None:
     """Take the step again and again until it holds."""
-    deadline = time.monotonic() + WAIT_S
-    while not condition():
-        assert time.monotonic() < deadline
+    for _ in attempts(condition.__qualname__, interval_s=0.05):
+        if condition():
+            return
         step()
-        time.sleep(0.05)
 
 
 def lag(raw: RawClient, group: str, topic: str) -> int:

@@ -7,7 +7,7 @@ looks every 15 s), so all the topics are written first, and the wait for them is
 
 from __future__ import annotations
 
-import time
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -16,6 +16,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 
 from compat.raw import RawClient
 from kbroker.storage.compression import Codec
+from tests.kit.waiting import WaitTimeout, attempts
 
 from .compacting import EAGER, ROLL, Stored, Topic, compacted_topic, stored, write
 from .topic_requests import (
@@ -84,13 +85,12 @@ def cleaned(broker: Broker, unique: Callable[[str], str]) -> dict[str, Topic]:
         for case, topic in topics.items():
             for batch in BATCHES:
                 write(raw, topic.name, *batch, codec=CASES[case].codec)
-        deadline = time.monotonic() + COMPACTED_S
-        while any(stored(raw, topics[case]) != CASES[case].stays for case in topics):
-            if time.monotonic() > deadline:
-                break  # the tests say which
-            for topic in topics.values():
-                write(raw, topic.name, (ROLL, b""), codec=Codec.NONE)
-            time.sleep(1)
+        with suppress(WaitTimeout):  # the tests say which topic was not compacted
+            for _ in attempts("not compacted", timeout_s=COMPACTED_S, interval_s=1):
+                if all(stored(raw, topics[case]) == CASES[case].stays for case in topics):
+                    break
+                for topic in topics.values():
+                    write(raw, topic.name, (ROLL, b""), codec=Codec.NONE)
     return topics
 
 
@@ -139,10 +139,10 @@ def test_a_stock_consumer_reads_across_compaction_gaps(
     consumer.assign([TopicPartition(topic.name, 0, OFFSET_BEGINNING)])
     seen: Stored = []
     try:
-        deadline = time.monotonic() + 60
         at = 0
-        while at < end:
-            assert time.monotonic() < deadline, seen
+        for _ in attempts(lambda: seen, interval_s=0):
+            if at >= end:
+                break
             message = consumer.poll(1)
             if message is None:
                 continue

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 import pytest
 
 from compat import apache
-from compat.late import comes_to
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -22,6 +21,7 @@ from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
+from tests.kit.waiting import comes_to
 
 from .topic_requests import assert_error, assert_none, describe, make_topic
 

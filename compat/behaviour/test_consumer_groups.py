@@ -5,13 +5,11 @@ An assignment comes when the coordinator has made it, so members send heartbeats
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Consumer
 
-from compat.late import comes_to
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from kbroker.wire.messages.consumer_group_heartbeat import (
@@ -30,6 +28,8 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
+from tests.kit.batches import batch
+from tests.kit.waiting import attempts, comes_to
 
 from .classic_members import (
     PARTITIONS,
@@ -48,7 +48,7 @@ from .consumer_groups import (
     settle,
 )
 from .groups import commit, fetch_offsets, heartbeat, leave, sync
-from .topic_requests import assert_error, assert_none, batch, make_topic, produce
+from .topic_requests import assert_error, assert_none, make_topic, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -118,12 +118,11 @@ def test_a_partition_is_revoked_before_it_is_assigned_to_another_member(
     before = one.epoch
     two.join()
     assert two.owned == frozenset()  # all are still the other's
-    deadline = time.monotonic() + 30
-    while (asked := assigned_by(one.ask(one.epoch))) is None:
+    for _ in attempts("the first member is not asked to revoke", interval_s=0.1):
+        if (asked := assigned_by(one.ask(one.epoch))) is not None:
+            break
         two.beat()
         assert two.owned == frozenset()
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
     assert len(asked) == PARTITIONS // 2
     two.beat()
     assert two.owned == frozenset()  # the other was told, and has not yet said that it did
@@ -324,10 +323,10 @@ def test_a_librdkafka_consumer_shares_partitions_with_a_raw_protocol_member(
     )
     consumer.subscribe([topic])
     seen = set()
-    deadline = time.monotonic() + 60
     try:
-        while len(seen) < PARTITIONS:
-            assert time.monotonic() < deadline, seen
+        for _ in attempts(lambda: seen, interval_s=0):
+            if len(seen) == PARTITIONS:
+                break
             message = consumer.poll(1)
             if message is not None:
                 assert message.error() is None
@@ -337,8 +336,9 @@ def test_a_librdkafka_consumer_shares_partitions_with_a_raw_protocol_member(
         member = new_member("one")
         member.join()
         half = PARTITIONS // 2
-        while len(member.owned) != half or len(consumer.assignment()) != half:
-            assert time.monotonic() < deadline, member.owned
+        for _ in attempts(lambda: member.owned, interval_s=0):
+            if len(member.owned) == len(consumer.assignment()) == half:
+                break
             consumer.poll(0.1)
             member.beat()
         parts = {one.partition for one in consumer.assignment()}
@@ -368,11 +368,11 @@ def test_a_group_is_upgraded_and_downgraded_online(
     assert group_type(raw, group) == "consumer"
     # The classic one hears of the rebalance by its heartbeat, as ever, and joins again.
     share: set[int] = set()
-    deadline = time.monotonic() + 60
-    while {partition for _, partition in member.owned} | share != set(range(PARTITIONS)) or (
-        len(share) != PARTITIONS // 2
-    ):
-        assert time.monotonic() < deadline, (member.owned, share)
+    for attempt in attempts("the partitions are not shared evenly", interval_s=0.1):
+        attempt.result = member.owned, share
+        owned = {partition for _, partition in member.owned}
+        if owned | share == set(range(PARTITIONS)) and len(share) == PARTITIONS // 2:
+            break
         member.beat()
         code = heartbeat(raw, group, classic.generation_id, classic.member_id)
         if code == ErrorCode.REBALANCE_IN_PROGRESS:
@@ -382,7 +382,6 @@ def test_a_group_is_upgraded_and_downgraded_online(
             share = classic_share(done.assignment)
         else:
             assert_none(code)
-        time.sleep(0.1)
     assert len(member.owned) == PARTITIONS // 2
     kinds = {one.member_id: one.member_type for one in describe(raw, group).members}
     assert kinds == {classic.member_id: 0, "new": 1}

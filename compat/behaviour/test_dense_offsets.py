@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.storage.compression import Codec
+from tests.kit.batches import batch
 
 from .topic_requests import (
     EARLIEST,
     LATEST,
     assert_none,
-    batch,
     fetch,
     fetch_request,
     list_offset,

@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING
 
 import pytest
 
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
+from tests.kit.batches import batch
+from tests.kit.waiting import read_until
 
 from .topic_requests import (
     EARLIEST,
     LATEST,
     assert_error,
     assert_none,
-    batch,
     list_offset,
     make_topic,
     produce,
@@ -34,14 +34,11 @@ pytestmark = [pytest.mark.item(5)]
 def new_producer(raw: RawClient, version: int = 4) -> int:
     """A fresh producer id."""
     request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
-    deadline = time.monotonic() + 120
-    while True:
-        response = raw.ask(request, version, InitProducerIdResponse)
-        # Apache Kafka has no producer ids yet right after its start.
-        if response.error_code != ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
-            break
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
+    # Apache Kafka has no producer ids yet right after its start.
+    response = read_until(
+        lambda: raw.ask(request, version, InitProducerIdResponse),
+        lambda found: found.error_code != ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+    )
     assert_none(response.error_code)
     assert response.producer_epoch == 0
     return response.producer_id

@@ -9,6 +9,8 @@ import pytest
 
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
+from tests.kit.batches import batch
+from tests.kit.waiting import until
 
 from .groups import commit, coordinate, fetch_offsets, heartbeat, join, join_request, sync
 from .topic_requests import (
@@ -16,7 +18,6 @@ from .topic_requests import (
     LATEST,
     assert_error,
     assert_none,
-    batch,
     fetch,
     fetch_request,
     list_offset,
@@ -27,7 +28,7 @@ from .topic_requests import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Iterator
 
     from compat.conftest import NewBroker
 
@@ -51,20 +52,13 @@ def hasty(new_broker: NewBroker) -> Iterator[RawClient]:
         yield raw
 
 
-def await_that(condition: Callable[[], bool], timeout_s: float = 120) -> None:
-    deadline = time.monotonic() + timeout_s
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
-
-
 def test_segments_older_than_retention_ms_are_deleted(hasty: RawClient) -> None:
     topic_id = make_topic(hasty, "old", retention_ms=str(HOUR_MS), segment_bytes=str(1 << 20))
     now = now_ms()
     stamps = [now - 3 * HOUR_MS, now - 3 * HOUR_MS, now]
     for stamp in stamps:  # a segment each
         assert_none(produce(hasty, "old", batch(bytes(900_000), timestamps=[stamp])).error_code)
-    await_that(lambda: list_offset(hasty, "old", EARLIEST).offset == 2)
+    until(lambda: list_offset(hasty, "old", EARLIEST).offset == 2)
     assert list_offset(hasty, "old", LATEST).offset == 3
     found = list_offset(hasty, "old", now - 4 * HOUR_MS)
     assert (found.timestamp, found.offset) == (now, 2)
@@ -80,7 +74,7 @@ def test_retention_bytes_deletes_old_segments_but_not_the_active_one(hasty: RawC
     make_topic(hasty, "big", retention_bytes="1500000", segment_bytes=str(1 << 20))
     for _ in range(4):
         assert_none(produce(hasty, "big", batch(bytes(900_000))).error_code)
-    await_that(lambda: list_offset(hasty, "big", EARLIEST).offset == 2)
+    until(lambda: list_offset(hasty, "big", EARLIEST).offset == 2)
     time.sleep(1.5)
     assert list_offset(hasty, "big", EARLIEST).offset == 2
 
@@ -89,7 +83,7 @@ def test_a_fully_expired_log_is_emptied_and_keeps_its_end_offset(hasty: RawClien
     """The active segment too: it is rolled first, and the log goes on at the same offset."""
     make_topic(hasty, "all", retention_ms="1000")
     assert_none(produce(hasty, "all", batch(b"a", b"b")).error_code)
-    await_that(lambda: list_offset(hasty, "all", EARLIEST).offset == 2)
+    until(lambda: list_offset(hasty, "all", EARLIEST).offset == 2)
     assert produce(hasty, "all", batch(b"c")).base_offset == 2
 
 

@@ -16,11 +16,11 @@ from kbroker.wire.messages.delete_topics import (
     DeleteTopicState,
 )
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from tests.kit.batches import batch
 
 from .topic_requests import (
     assert_error,
     assert_none,
-    batch,
     bytes_of,
     fetch,
     fetch_request,

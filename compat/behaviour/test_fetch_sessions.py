@@ -14,8 +14,9 @@ from kbroker.wire.messages.fetch import (
     FetchTopic,
     ForgottenTopic,
 )
+from tests.kit.batches import batch
 
-from .topic_requests import FETCH_VERSION, assert_error, assert_none, batch, make_topic, produce
+from .topic_requests import FETCH_VERSION, assert_error, assert_none, make_topic, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable

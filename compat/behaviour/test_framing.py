@@ -13,12 +13,12 @@ from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsRe
 from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.produce import ProduceResponse
+from tests.kit.batches import batch
 
 from .topic_requests import (
     FETCH_VERSION,
     PRODUCE_VERSION,
     assert_none,
-    batch,
     fetch_request,
     make_topic,
     produce_request,

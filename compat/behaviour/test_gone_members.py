@@ -14,6 +14,7 @@ import pytest
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
+from tests.kit.waiting import until
 
 from .groups import describe_group, heartbeat, join_request, stable_member, sync
 from .topic_requests import assert_error, assert_none
@@ -27,7 +28,6 @@ pytestmark = [pytest.mark.item(22)]
 
 SESSION_MS = 6000  # the least that brokers take, group.min.session.timeout.ms
 ALMOST_S = SESSION_MS / 1000 - 1
-TIMEOUT_S = 120
 JOIN_VERSION, LEAVE_VERSION = 9, 5
 
 
@@ -52,10 +52,7 @@ def stay(raw: RawClient) -> None:
 
 def await_rebalance(raw: RawClient, group: str, joined: JoinGroupResponse) -> None:
     """Send heartbeats until one says that there is a rebalance."""
-    deadline = time.monotonic() + TIMEOUT_S
-    while not (code := heartbeat(raw, group, joined.generation_id, joined.member_id)):
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
+    code = until(lambda: heartbeat(raw, group, joined.generation_id, joined.member_id))
     assert_error(code, ErrorCode.REBALANCE_IN_PROGRESS)
 
 

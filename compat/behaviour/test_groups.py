@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 import time
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
@@ -20,6 +21,7 @@ from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
+from tests.kit.waiting import attempts, comes_to, read_until, until
 
 from .groups import (
     RETRIABLE,
@@ -52,19 +54,16 @@ def test_the_first_find_coordinator_succeeds_or_fails_with_a_retriable_error(
 ) -> None:
     broker = new_broker()
     with RawClient(broker.host, broker.port) as raw:
-        deadline = time.monotonic() + 120
-        while True:
-            request = FindCoordinatorRequest(coordinator_keys=["first"])
+        request = FindCoordinatorRequest(coordinator_keys=["first"])
+        for _ in attempts("no coordinator is available"):
             found = raw.ask(request, 4, FindCoordinatorResponse).coordinators[0]
             if not found.error_code:
                 break
             assert_error(found.error_code, ErrorCode.COORDINATOR_NOT_AVAILABLE)
-            assert time.monotonic() < deadline
-            time.sleep(0.02)
         assert (found.host, found.port) == (broker.host, broker.port)
-        while (code := fetch_offsets(raw, "first").error_code) in RETRIABLE:
-            assert time.monotonic() < deadline
-            time.sleep(0.02)
+        code = read_until(
+            lambda: fetch_offsets(raw, "first").error_code, lambda code: code not in RETRIABLE
+        )
         assert_none(code)
         code = heartbeat(raw, "first", 1, "nobody")
         assert_error(code, ErrorCode.UNKNOWN_MEMBER_ID)
@@ -218,14 +217,9 @@ def sync_request(group: str, joined: JoinGroupResponse):  # type: ignore[no-unty
     )
 
 
-def await_code(
-    raw: RawClient, group: str, joined: JoinGroupResponse, code: ErrorCode, timeout_s: float = 60
-) -> None:
+def await_code(raw: RawClient, group: str, joined: JoinGroupResponse, code: ErrorCode) -> None:
     """Send heartbeats until one is answered so."""
-    deadline = time.monotonic() + timeout_s
-    while heartbeat(raw, group, joined.generation_id, joined.member_id) != code:
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
+    comes_to(lambda: heartbeat(raw, group, joined.generation_id, joined.member_id), code)
 
 
 def test_a_member_that_does_not_rejoin_within_the_rebalance_timeout_is_removed(
@@ -362,7 +356,6 @@ def test_many_groups_form_at_once(
     for group in groups:
         coordinate(raw, group)
     outcomes: dict[tuple[str, int], tuple[str, int, bytes]] = {}
-    deadline = time.monotonic() + 60
 
     def member(group: str, number: int) -> None:
         instance = f"static-{number}" if number % 2 else None
@@ -382,11 +375,9 @@ def test_many_groups_form_at_once(
                     outcomes[group, number] = (member_id, joined.generation_id, done.assignment)
                     return
                 # Stay until another comes.
-                while not (
-                    code := heartbeat(own, group, joined.generation_id, member_id, instance)
-                ):
-                    assert time.monotonic() < deadline
-                    time.sleep(0.05)
+                code = until(
+                    partial(heartbeat, own, group, joined.generation_id, member_id, instance)
+                )
                 assert_error(code, ErrorCode.REBALANCE_IN_PROGRESS)
 
     threads = [

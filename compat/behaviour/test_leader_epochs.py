@@ -15,8 +15,9 @@ from kbroker.wire.messages.offset_for_leader_epoch import (
     OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 )
+from tests.kit.batches import batch
 
-from .topic_requests import await_leaders, batch, describe, list_offset, make_topic, produce
+from .topic_requests import await_leaders, describe, list_offset, make_topic, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from compat.late import comes_to
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
@@ -24,12 +23,13 @@ from kbroker.wire.messages.metadata import (
     MetadataResponseBroker,
 )
 from kbroker.wire.messages.produce import ProduceResponse
+from tests.kit.batches import batch
+from tests.kit.waiting import comes_to
 
 from .topic_requests import (
     LATEST,
     assert_error,
     assert_none,
-    batch,
     describe,
     fetch_request,
     list_offset,

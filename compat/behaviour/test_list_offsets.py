@@ -8,17 +8,9 @@ import pytest
 
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
+from tests.kit.batches import batch
 
-from .topic_requests import (
-    EARLIEST,
-    LATEST,
-    assert_error,
-    batch,
-    list_offset,
-    make_topic,
-    now_ms,
-    produce,
-)
+from .topic_requests import EARLIEST, LATEST, assert_error, list_offset, make_topic, now_ms, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable

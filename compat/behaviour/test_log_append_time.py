@@ -8,9 +8,9 @@ import pytest
 
 from kbroker.storage.batch import TimestampType, verify_crc
 from kbroker.storage.compression import Codec
+from tests.kit.batches import batch
 
 from .topic_requests import (
-    batch,
     bytes_of,
     fetch,
     fetch_request,

@@ -12,16 +12,10 @@ import pytest
 
 from compat.behaviour.topic_requests import make_topic
 from compat.brokers import ApacheKafka, BrokerProcess, Kbroker
-from compat.log_dirs import (
-    TwoDirectories,
-    alter,
-    await_that,
-    leader_and_offline,
-    lies,
-    produce_one,
-)
+from compat.log_dirs import TwoDirectories, alter, leader_and_offline, lies, produce_one
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
+from tests.kit.waiting import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -56,7 +50,7 @@ def test_moving_a_partition_between_log_directories_keeps_its_offsets_and_leader
             (home,) = lies(raw, "moves", 0)
             target = two.other(home)
             assert alter(raw, target, "moves", 0) is ErrorCode.NONE
-            await_that(lambda to=target: lies(raw, "moves", 0) == {to: False})
+            until(lambda to=target: lies(raw, "moves", 0) == {to: False})
             assert produce_one(raw, "moves", 0) == (ErrorCode.NONE, 20 + turn)
             assert leader_and_offline(raw, "moves", 0) == (ErrorCode.NONE, 1, [])
         assert alter(raw, "/no/such/directory", "moves", 0) is ErrorCode.LOG_DIR_NOT_FOUND
@@ -75,7 +69,7 @@ def test_a_failed_log_directory_takes_only_its_own_partitions_offline(two: TwoDi
         gone = next(i for i in range(2) if lies(raw, "fails", i) == {two.second: False})
         kept = 1 - gone
         two.take_second_away()
-        await_that(lambda: leader_and_offline(raw, "fails", gone)[1] == -1)
+        until(lambda: leader_and_offline(raw, "fails", gone)[1] == -1)
         assert leader_and_offline(raw, "fails", gone) == (ErrorCode.LEADER_NOT_AVAILABLE, -1, [1])
         assert produce_one(raw, "fails", gone) == (ErrorCode.KAFKA_STORAGE_ERROR, -1)
         assert produce_one(raw, "fails", kept) == (ErrorCode.NONE, 1)
@@ -83,7 +77,7 @@ def test_a_failed_log_directory_takes_only_its_own_partitions_offline(two: TwoDi
         assert alter(raw, two.first, "fails", gone) is ErrorCode.KAFKA_STORAGE_ERROR
     two.broker.restart()
     with RawClient(two.broker.host, two.broker.port) as raw:
-        await_that(lambda: leader_and_offline(raw, "fails", kept)[1] == 1)
+        until(lambda: leader_and_offline(raw, "fails", kept)[1] == 1)
         time.sleep(1)
         assert leader_and_offline(raw, "fails", gone) == (ErrorCode.LEADER_NOT_AVAILABLE, -1, [1])
         # Apache Kafka answers one or the other, as its start comes upon the directory.
@@ -95,5 +89,5 @@ def test_a_failed_log_directory_takes_only_its_own_partitions_offline(two: TwoDi
     two.give_second_back()
     two.broker.start()
     with RawClient(two.broker.host, two.broker.port) as raw:
-        await_that(lambda: leader_and_offline(raw, "fails", gone)[1] == 1)
-        await_that(lambda: produce_one(raw, "fails", gone) == (ErrorCode.NONE, 1))
+        until(lambda: leader_and_offline(raw, "fails", gone)[1] == 1)
+        until(lambda: produce_one(raw, "fails", gone) == (ErrorCode.NONE, 1))

@@ -6,15 +6,16 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from compat.late import comes_to
 from kbroker.storage.batch import ControlType, control_type
 from kbroker.wire.messages.describe_producers import (
     DescribeProducersRequest,
     DescribeProducersResponse,
     TopicRequest,
 )
+from tests.kit.batches import batch
+from tests.kit.waiting import comes_to
 
-from .topic_requests import batch, fetch, fetch_request, headers_of, make_topic, produce, records_of
+from .topic_requests import fetch, fetch_request, headers_of, make_topic, produce, records_of
 from .transactions import ends
 
 if TYPE_CHECKING:

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from compat.late import comes_to
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from kbroker.wire.messages.delete_topics import (
@@ -33,6 +32,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
+from tests.kit.waiting import comes_to
 
 from .groups import commit, coordinate, fetch_offsets, join, join_request, sync
 from .topic_requests import assert_error, assert_none, make_topic

@@ -12,13 +12,13 @@ from kbroker.storage.batch import batch_crc
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceResponse
+from tests.kit.batches import batch
 
 from .topic_requests import (
     LATEST,
     PRODUCE_VERSION,
     assert_error,
     assert_none,
-    batch,
     bytes_of,
     describe,
     fetch,

@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from compat.late import comes_to
 from kbroker.storage.batch import BatchHeader, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from tests.kit.batches import batch
+from tests.kit.waiting import comes_to
 
 from .topic_requests import (
     LATEST,
@@ -18,7 +19,6 @@ from .topic_requests import (
     READ_UNCOMMITTED,
     assert_error,
     assert_none,
-    batch,
     fetch,
     fetch_request,
     list_offset,

@@ -12,17 +12,10 @@ from kbroker.wire.messages.metadata import (
     MetadataRequestTopic,
     MetadataResponse,
 )
+from tests.kit.batches import batch
 
 from .groups import coordinate, join, join_request
-from .topic_requests import (
-    assert_error,
-    assert_none,
-    await_leaders,
-    batch,
-    describe,
-    make_topic,
-    produce,
-)
+from .topic_requests import assert_error, assert_none, await_leaders, describe, make_topic, produce
 
 if TYPE_CHECKING:
     from compat.conftest import NewBroker

@@ -22,6 +22,7 @@ from kbroker.wire.messages.share_group_describe import (
     ShareGroupDescribeResponse,
 )
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from tests.kit.batches import batch
 
 from .consumer_groups import assigned_by
 from .share_groups import (
@@ -34,7 +35,7 @@ from .share_groups import (
     configure,
     lag,
 )
-from .topic_requests import assert_error, assert_none, batch, describe, make_topic, produce
+from .topic_requests import assert_error, assert_none, describe, make_topic, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

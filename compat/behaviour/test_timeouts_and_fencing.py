@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from compat.late import comes_to
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -18,6 +17,7 @@ from kbroker.wire.messages.list_transactions import (
     ListTransactionsResponse,
 )
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
+from tests.kit.waiting import comes_to
 
 from .groups import fetch_offsets
 from .topic_requests import (

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING
 
 import pytest
 
-from compat.late import comes_to
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_partitions import (
@@ -40,8 +38,10 @@ from kbroker.wire.messages.metadata import (
     MetadataRequestTopic,
     MetadataResponse,
 )
+from tests.kit.batches import batch
+from tests.kit.waiting import comes_to
 
-from .topic_requests import assert_error, assert_none, batch, describe, make_topic, produce
+from .topic_requests import assert_error, assert_none, await_leaders, describe, make_topic, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -217,15 +217,8 @@ def test_create_partitions_grows_a_topic_and_refuses_invalid_requests(
     assert_error(grow(name, 3, [[99]]), ErrorCode.INVALID_REPLICA_ASSIGNMENT)
     assert_none(grow(name, 3, [[node]]))
     assert_none(grow(name, 5))
-    await_partitions(raw, name, 5)
+    await_leaders(raw, name, 5)
     assert_none(produce(raw, name, batch(b"v"), partition=4).error_code)
-
-
-def await_partitions(raw: RawClient, name: str, count: int) -> None:
-    """Apache Kafka answers before its brokers know."""
-    from .topic_requests import await_leaders
-
-    await_leaders(raw, name, count)
 
 
 def test_topics_are_deleted_by_name_and_by_id(raw: RawClient, unique: Callable[[str], str]) -> None:
@@ -290,10 +283,7 @@ def test_metadata_auto_creates_a_requested_topic_with_a_valid_name(
         ErrorCode.NONE,
     }
     assert first.error_code in allowed
-    deadline = time.monotonic() + 120
-    while describe(raw, name).error_code:
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
+    comes_to(lambda: describe(raw, name).error_code, ErrorCode.NONE)
     bad = MetadataRequest(topics=[MetadataRequestTopic(name="no/slash")])
     answer = raw.ask(bad, 12, MetadataResponse).topics[0]
     assert_error(answer.error_code, ErrorCode.INVALID_TOPIC_EXCEPTION)

@@ -6,8 +6,6 @@ import time
 from typing import TYPE_CHECKING
 
 from kbroker.storage.batch import HEADER, BatchHeader, Record, records
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
     CreatableTopic,
@@ -42,15 +40,15 @@ from kbroker.wire.messages.produce import (
     ProduceResponse,
     TopicProduceData,
 )
+from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Iterator
 
     from compat.raw import RawClient
 
 PRODUCE_VERSION = 12  # the last by topic name
 FETCH_VERSION = 17
-READY_TIMEOUT_S = 120
 EARLIEST, LATEST = -2, -1
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
 
@@ -82,16 +80,13 @@ def await_leaders(
     Apache Kafka answers a CreateTopics before they have their leaders and while Metadata may still
     show a topic of that name that was deleted, and Metadata before the leader knows that it is one.
     """
-    deadline = time.monotonic() + READY_TIMEOUT_S
-    while True:
-        found = describe(raw, name)
+    for attempt in attempts(f"{name} has no leaders"):
+        attempt.result = found = describe(raw, name)
         is_it = topic_id in (None, found.topic_id)
         if is_it and not found.error_code and len(found.partitions) == partitions:
             answers = [list_offset(raw, name, LATEST, partition=p) for p in range(partitions)]
             if not any(answer.error_code for answer in answers):
                 return
-        assert time.monotonic() < deadline, found
-        time.sleep(0.02)
 
 
 def describe(raw: RawClient, name: str) -> MetadataResponseTopic:
@@ -100,26 +95,6 @@ def describe(raw: RawClient, name: str) -> MetadataResponseTopic:
         topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=False
     )
     return raw.ask(request, 12, MetadataResponse).topics[0]
-
-
-def batch(
-    *values: bytes | None,
-    key: bytes | None = b"k",
-    timestamps: Iterable[int] | None = None,
-    producer: tuple[int, int, int] = (-1, -1, -1),
-    codec: Codec = Codec.NONE,
-    is_transactional: bool = False,
-) -> bytes:
-    """A batch of these values; `producer` is id, epoch and base sequence."""
-    stamps = list(timestamps) if timestamps is not None else [now_ms()] * len(values)
-    return build_batch(
-        [NewRecord(stamp, key, value) for stamp, value in zip(stamps, values, strict=True)],
-        producer_id=producer[0],
-        producer_epoch=producer[1],
-        base_sequence=producer[2],
-        codec=codec,
-        is_transactional=is_transactional,
-    )
 
 
 def produce_request(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING, TypeVar
 
 from kbroker.wire.errors import ErrorCode
@@ -29,13 +28,14 @@ from kbroker.wire.messages.txn_offset_commit import (
     TxnOffsetCommitRequestTopic,
     TxnOffsetCommitResponse,
 )
+from tests.kit.batches import batch
+from tests.kit.waiting import read_until
 
 from .topic_requests import (
     LATEST,
     READ_COMMITTED,
     READ_UNCOMMITTED,
     assert_none,
-    batch,
     list_offset,
     produce,
 )
@@ -65,11 +65,8 @@ RETRIABLE = {
 
 
 def retried(ask: Callable[[], R], code: Callable[[R], int]) -> R:
-    """Ask until the answer is not one that clients retry; the last answer."""
-    deadline = time.monotonic() + RETRIED_S
-    while code(answer := ask()) in RETRIABLE and time.monotonic() < deadline:
-        time.sleep(0.02)
-    return answer
+    """Repeat a request until its error is not one that clients retry, and return the response."""
+    return read_until(ask, lambda answer: code(answer) not in RETRIABLE, timeout_s=RETRIED_S)
 
 
 def coordinate_transactions(raw: RawClient, transactional_id: str) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from itertools import islice
 from typing import TYPE_CHECKING
 
@@ -26,6 +25,7 @@ from kbroker.wire.messages.produce import (
     ProduceResponse,
     TopicProduceData,
 )
+from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -84,10 +84,9 @@ def add_partitions(broker: BrokerProcess, name: str, count: int) -> Topics:
 
 def await_leaders(broker: BrokerProcess, topics: Topics) -> None:
     """Return when every partition has a leader."""
-    deadline = time.monotonic() + TIMEOUT_S
     waiting = dict(topics)
     with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
-        while waiting:
+        for _ in attempts(lambda: f"{len(waiting)} topics have no leaders", interval_s=POLL_S):
             request = MetadataRequest(
                 topics=[MetadataRequestTopic(name=name) for name in waiting],
                 allow_auto_topic_creation=False,
@@ -96,25 +95,19 @@ def await_leaders(broker: BrokerProcess, topics: Topics) -> None:
                 led = sum(1 for each in topic.partitions if each.leader_id >= 0)
                 if topic.name and led == waiting[topic.name]:
                     del waiting[topic.name]
-            if waiting:
-                if time.monotonic() > deadline:
-                    raise TimeoutError(f"{len(waiting)} topics have no leaders")
-                time.sleep(POLL_S)
+            if not waiting:
+                return
 
 
 def produce_to_all(broker: BrokerProcess, topics: Topics) -> None:
     """One record to each partition. A broker that says it leads and does not yet is asked again."""
     records = batch(1, _RECORD_BYTES)
-    deadline = time.monotonic() + TIMEOUT_S
     with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
         for name, count in topics.items():
             left = list(range(count))
-            while left:
-                left = _produce(client, name, left, records)
-                if left:
-                    if time.monotonic() > deadline:
-                        raise TimeoutError(f"{len(left)} partitions of {name} take no records")
-                    time.sleep(POLL_S)
+            for _ in attempts(f"partitions of {name} take no records", interval_s=POLL_S):
+                if not (left := _produce(client, name, left, records)):
+                    break
 
 
 def _produce(client: RawClient, topic: str, indexes: list[int], records: bytes) -> list[int]:

@@ -14,7 +14,6 @@ import struct
 import subprocess
 import sys
 import tempfile
-import time
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
@@ -30,6 +29,7 @@ from kbroker.wire.messages.find_coordinator import (
     FindCoordinatorRequest,
     FindCoordinatorResponse,
 )
+from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -191,12 +191,10 @@ def cpu_ratios(plain: BrokerProcess, other: BrokerProcess, sizes: Sizes, group: 
 
 def _await_coordinators(broker: BrokerProcess, entries: list[Entry]) -> None:
     """Send each commit until it is taken: a coordinator is elected, and loads its groups."""
-    deadline = time.monotonic() + admin.TIMEOUT_S
     find = FindCoordinatorRequest(key="bench")  # which makes the topic of the groups
     with RawClient(broker.host, broker.port) as client:
         client.ask(find, FIND_COORDINATOR, FindCoordinatorResponse)
         for entry in entries:
-            while struct.unpack_from(">h", client.exchange(entry.request), entry.error_at)[0]:
-                if time.monotonic() > deadline:
-                    raise TimeoutError("a group has no coordinator")
-                time.sleep(admin.POLL_S)
+            for _ in attempts("a group has no coordinator", interval_s=admin.POLL_S):
+                if not struct.unpack_from(">h", client.exchange(entry.request), entry.error_at)[0]:
+                    break

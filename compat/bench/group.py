@@ -34,6 +34,7 @@ from kbroker.wire.messages.sync_group import (
     SyncGroupRequestAssignment,
     SyncGroupResponse,
 )
+from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
     from compat.bench.sizes import Sizes
@@ -43,7 +44,6 @@ TOPIC = "bench-group"
 GROUP = "bench"
 TIMEOUT_MS = 60_000
 JOIN, SYNC, HEARTBEAT, LEAVE, FIND_COORDINATOR = 5, 3, 3, 3, 2  # versions
-COORDINATOR_TIMEOUT_S = 30
 COORDINATOR_POLL_S = 0.05
 
 
@@ -59,19 +59,17 @@ class Member:
 
     def introduce(self) -> None:
         """Get a member id (KIP-394)."""
-        deadline = time.monotonic() + COORDINATOR_TIMEOUT_S
-        while not self.member_id:
+        for attempt in attempts("no member id", interval_s=COORDINATOR_POLL_S):
             self.begin_join()
             response = self.client.receive(self._under_way, JOIN, JoinGroupResponse)
             if response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
                 self.member_id = response.member_id
-            elif time.monotonic() > deadline:
-                raise TimeoutError(f"no member id: {ErrorCode(response.error_code).name}")
-            else:  # the coordinator loads, or its topic is being made
-                self.client.ask(
-                    FindCoordinatorRequest(key=GROUP), FIND_COORDINATOR, FindCoordinatorResponse
-                )
-                time.sleep(COORDINATOR_POLL_S)
+                return
+            attempt.result = ErrorCode(response.error_code)
+            # The coordinator loads, or its topic is being made.
+            self.client.ask(
+                FindCoordinatorRequest(key=GROUP), FIND_COORDINATOR, FindCoordinatorResponse
+            )
 
     def begin_join(self) -> None:
         topic = TOPIC.encode()

@@ -7,7 +7,6 @@ import re
 import struct
 import subprocess
 import sys
-import time
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -15,6 +14,7 @@ from compat import apache
 from compat.bench.process_stats import cpu_s
 from compat.brokers import POLL_INTERVAL_S, REPOSITORY
 from compat.raw import RawClient
+from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from compat.brokers import BrokerProcess
 
 _PERF_SUMMARY = re.compile(r"^(\d+) records sent, ([\d.]+) records/sec", re.MULTILINE)
-_LEADER_TIMEOUT_S = 30
 _RUN_TIMEOUT_S = 1800
 
 
@@ -110,10 +109,9 @@ def create_topic(broker: BrokerProcess, topic: str) -> None:
     name = topic.encode()
     header = struct.pack(">hhih5s", 3, 4, 1, 5, b"bench")  # Metadata v4
     frame = header + struct.pack(">ih", 1, len(name)) + name + b"\x01"
-    deadline = time.monotonic() + _LEADER_TIMEOUT_S
     # What follows the name of a topic that can be used: not internal, at least one partition.
     with RawClient(broker.host, broker.port) as client:
-        while True:
+        for _ in attempts(f"{topic} has no leader", interval_s=POLL_INTERVAL_S):
             response = client.exchange(frame)
             after = response.rfind(name) + len(name)
             error = struct.unpack_from(">h", response, response.rfind(name) - 4)[0]
@@ -122,9 +120,6 @@ def create_topic(broker: BrokerProcess, topic: str) -> None:
                 partitions_error, _, leader = struct.unpack_from(">hii", response, after + 5)
                 if not partitions_error and leader >= 0:
                     return
-            if time.monotonic() > deadline:
-                raise TimeoutError(f"{topic} has no leader after {_LEADER_TIMEOUT_S} s")
-            time.sleep(POLL_INTERVAL_S)
 
 
 def _python(module: str, *arguments: object) -> dict[str, Any]:

@@ -17,6 +17,7 @@ from compat.bench.frames import (
 )
 from compat.brokers import POLL_INTERVAL_S
 from compat.raw import RawClient
+from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -24,7 +25,6 @@ if TYPE_CHECKING:
 
     from compat.brokers import Broker
 
-_LEADER_TIMEOUT_S = 30.0
 IN_FLIGHT = 8  # requests of `send_all` that are under way
 
 
@@ -43,14 +43,11 @@ def send_all(client: RawClient, topic: str, frames: Iterable[bytes]) -> None:
 
 def produce_first(client: RawClient, topic: str, frame: bytes) -> None:
     """Retry a Produce request until it succeeds: a broker may say that it leads before it does."""
-    deadline = time.monotonic() + _LEADER_TIMEOUT_S
-    while True:
+    for attempt in attempts(f"{topic} takes no records", interval_s=POLL_INTERVAL_S):
         try:
             return check_produced(topic, client.exchange(frame))
-        except AnswerError:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(POLL_INTERVAL_S)
+        except AnswerError as error:
+            attempt.result = error
 
 
 class Probe:

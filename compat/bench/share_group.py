@@ -10,11 +10,12 @@ from typing import TYPE_CHECKING
 from compat import apache
 from compat.behaviour.groups import coordinate
 from compat.behaviour.share_groups import ShareMember, configure
-from compat.behaviour.topic_requests import batch, make_topic, produce
+from compat.behaviour.topic_requests import make_topic, produce
 from compat.bench.findings import Findings
 from compat.bench.load import Work
 from compat.bench.process_stats import cpu_s, rss_bytes
 from compat.raw import RawClient
+from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from compat.bench.sizes import Sizes

@@ -29,6 +29,7 @@ from kbroker.wire.messages.describe_transactions import (
 from kbroker.wire.messages.end_txn import EndTxnRequest, EndTxnResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
+from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -179,11 +180,12 @@ def _insist(
     code_of: Callable[[ResponseT], int] = attrgetter("error_code"),
 ) -> ResponseT:
     """Ask until the answer has no error code. ValueError for one that does not pass."""
-    deadline = time.monotonic() + admin.TIMEOUT_S
-    while code := code_of(response := client.ask(request, version, response_class)):
+    code = ErrorCode.NONE
+    for _ in attempts(
+        lambda: f"a transaction is held up: {ErrorCode(code).name}", interval_s=admin.POLL_S
+    ):
+        if not (code := code_of(response := client.ask(request, version, response_class))):
+            break
         if code not in _FOR_A_WHILE:
             raise ValueError(f"a transaction was refused: {ErrorCode(code).name}")
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"a transaction is held up: {ErrorCode(code).name}")
-        time.sleep(admin.POLL_S)
     return response

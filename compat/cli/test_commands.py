@@ -16,6 +16,7 @@ import pytest
 from compat.apache import chosen
 from kbroker.controller.features import METADATA_VERSION
 from kbroker.controller.releases import metadata_level, release_levels
+from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -142,14 +143,12 @@ def test_groups_commands_agree_with_kafkas_tool_on_a_group_with_members(
         for _ in range(2)
     ]
     try:
-        deadline = time.monotonic() + WAIT_S
-        while True:
+        for attempt in attempts("the group is not balanced, or lags", interval_s=0.3):
             (shape,) = ours_json("groups", "describe", group)
+            attempt.result = shape
             shares = sorted(len(member["partitions"]) for member in shape["members"])
             if shares == [2, 2] and shape["lag"] == 0:
                 break
-            assert time.monotonic() < deadline, shape
-            time.sleep(0.3)
         described = theirs("consumer-groups", "--describe", "--group", group)
         rows = sorted(line.split() for line in described.splitlines() if topic in line)
         assert rows == [

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import re
-import time
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from compat.apache import ToolError, run_tool
+from tests.kit.waiting import comes_to, until
 
 from .conftest import kbroker
 
@@ -18,9 +18,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from compat.brokers import BrokerProcess
-
-
-WAIT_S = 60
 
 
 def test_replicas_move_to_another_log_directory(
@@ -51,10 +48,7 @@ def test_replicas_move_to_another_log_directory(
         }
 
     def await_arrival() -> None:
-        deadline = time.monotonic() + WAIT_S
-        while any(by_ours("moved", "--future").values()):
-            assert time.monotonic() < deadline
-            time.sleep(0.1)
+        until(lambda: not any(by_ours("moved", "--future").values()), interval_s=0.1)
 
     for target, other in ((first, second), (second, first)):
         kbroker(at, "log-dirs", "move", "moved", "--broker", 1, "--to", target)
@@ -92,9 +86,7 @@ def test_feature_levels_are_downgraded_and_upgraded_by_both_kbroker_and_kafkas_t
     def expect(**changed: int) -> None:
         """Both see the levels of the beginning with these changes, sooner or later."""
         wanted = before | {name.replace("_", "."): level for name, level in changed.items()}
-        deadline = time.monotonic() + WAIT_S
-        while by_ours() != wanted:  # Apache Kafka answers before its broker has heard of it
-            assert time.monotonic() < deadline, by_ours()
+        comes_to(by_ours, wanted)  # Apache Kafka answers before its broker has heard of it
         # There the levels of metadata.version have names.
         assert by_theirs() == {n: level for n, level in wanted.items() if n != "metadata.version"}
 

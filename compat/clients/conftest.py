@@ -11,7 +11,7 @@ from confluent_kafka.cimpl import NewTopic
 
 from compat.clients.java_client import JavaClient
 from compat.conftest import CLIENTS, missing_java
-from compat.late import comes_to
+from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

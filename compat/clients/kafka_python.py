@@ -10,6 +10,7 @@ from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.structs import OffsetAndMetadata
 
 from compat.clients.records import Fetched, Position, Record
+from tests.kit.waiting import attempts
 
 _TIMEOUT_S = 60.0
 
@@ -117,10 +118,10 @@ class KafkaPython:
                 called.set()
 
             consumer.commit_async(offsets, callback=committed)
-            deadline = time.monotonic() + _TIMEOUT_S
-            while not called.is_set() and time.monotonic() < deadline:
+            for _ in attempts("no callback", interval_s=0):
                 consumer.poll(timeout_ms=100)
-            assert called.is_set(), "no callback"
+                if called.is_set():
+                    break
             assert not isinstance(outcomes[0], Exception), outcomes
         consumer.close()
 

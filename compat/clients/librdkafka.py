@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import time
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 from compat.clients.records import Fetched, Position, Record
+from tests.kit.waiting import attempts
 
 _TIMEOUT_S = 60.0
 
@@ -94,8 +94,7 @@ class Librdkafka:
     def offset_range(self, bootstrap: str, topic: str, partition: int) -> tuple[int, int]:
         consumer = _consumer(bootstrap)
         where = TopicPartition(topic, partition)
-        deadline = time.monotonic() + _TIMEOUT_S
-        while True:
+        for _ in attempts(f"{where} has no leader", interval_s=0.1):
             try:
                 found = consumer.get_watermark_offsets(where, timeout=_TIMEOUT_S, cached=False)
                 break
@@ -103,8 +102,6 @@ class Librdkafka:
                 # This call does not retry by itself, as every other does.
                 if error.args[0].code() != KafkaError.NOT_LEADER_FOR_PARTITION:
                     raise
-                assert time.monotonic() < deadline
-                time.sleep(0.1)
         consumer.close()
         assert found is not None
         return found
@@ -133,9 +130,10 @@ class Librdkafka:
                     raise KafkaException(done.error)
         else:
             consumer.commit(offsets=[where], asynchronous=True)
-            deadline = time.monotonic() + _TIMEOUT_S
-            while not outcomes and time.monotonic() < deadline:
+            for _ in attempts("no callback", interval_s=0):
                 consumer.poll(0.1)
+                if outcomes:
+                    break
             assert outcomes == [None], outcomes
         consumer.close()
 

@@ -11,12 +11,12 @@ import json
 import subprocess
 import sys
 import threading
-import time
 from typing import TYPE_CHECKING, Any
 
 from compat import apache
 from compat.brokers import REPOSITORY
 from compat.clients.member_program import REMOTE
+from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -172,14 +172,15 @@ def await_that(
     condition: Callable[[], bool], members: list[Member], timeout_s: float = 120
 ) -> None:
     """Wait until it holds; raises AssertionError with every member's events if it never does."""
-    deadline = time.monotonic() + timeout_s
-    while not condition():
+
+    def events() -> str:
+        return "".join(f"\n{member.client}: {member.events}" for member in members)
+
+    for _ in attempts(events, timeout_s=timeout_s, interval_s=0.05):
+        if condition():
+            return
         for member in members:
             member.check()
-        if time.monotonic() > deadline:
-            events = "\n".join(f"{member.client}: {member.events}" for member in members)
-            raise AssertionError(f"not so after {timeout_s} s:\n{events}")
-        time.sleep(0.05)
 
 
 def shared_out(members: list[Member], partitions: int) -> bool:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from compat.clients.records import Position
-from compat.late import comes_to_async
+from tests.kit.waiting import comes_to_asyncio
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -47,16 +47,16 @@ def test_creates_describes_and_deletes_topics(broker: Broker, unique: Callable[[
         assert [error[:2] for error in response.topic_errors] == [(name, 0)]
         again = await admin.create_topics([NewTopic(name, 2, 1)])
         assert again.topic_errors[0][1] == 36  # TOPIC_ALREADY_EXISTS
-        await comes_to_async(listed, True)
+        await comes_to_asyncio(listed, True)
         await admin.create_partitions({name: NewPartitions(4)})
 
         async def partitions() -> list[int]:
             return [len(topic["partitions"]) for topic in await admin.describe_topics([name])]
 
-        await comes_to_async(partitions, [4])
+        await comes_to_asyncio(partitions, [4])
         response = await admin.delete_topics([name])
         assert [tuple(one) for one in response.topic_error_codes] == [(name, 0)]
-        await comes_to_async(listed, False)
+        await comes_to_asyncio(listed, False)
 
     run(broker, work)
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from compat.clients.records import Position
-from compat.late import comes_to
+from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -20,7 +20,7 @@ from confluent_kafka.admin import (
 from confluent_kafka.cimpl import NewPartitions, NewTopic
 
 from compat.clients.records import Position, sample_records
-from compat.late import comes_to
+from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable

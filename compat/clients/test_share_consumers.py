@@ -12,18 +12,18 @@ from compat.behaviour.groups import coordinate
 from compat.behaviour.share_groups import configure, lag
 from compat.behaviour.topic_requests import (
     assert_none,
-    batch,
     fetch,
     fetch_request,
     make_topic,
     produce,
     whole_batches,
 )
-from compat.late import comes_to
 from compat.raw import RawClient
 from kbroker import testing
 from kbroker.storage.batch import records
 from kbroker.wire.messages.share_fetch import ShareFetchRequest
+from tests.kit.batches import batch
+from tests.kit.waiting import comes_to
 
 pytestmark = [
     pytest.mark.java,

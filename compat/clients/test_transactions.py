@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from compat.late import comes_to
+from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable

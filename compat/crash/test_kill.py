@@ -17,6 +17,7 @@ from compat.chance import seeded
 from compat.clients.conftest import create_topic
 from compat.clients.librdkafka import Librdkafka
 from compat.clients.writer import Writer
+from tests.kit.waiting import until
 
 if TYPE_CHECKING:
     import random
@@ -104,10 +105,7 @@ def kill_under_load(broker: BrokerProcess, writers: list[Writer], rng: random.Ra
 
 
 def await_that(acknowledged: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 120
-    while not acknowledged():
-        assert time.monotonic() < deadline, "no acknowledgement since the last start"
-        time.sleep(0.005)
+    until(acknowledged, "no acknowledgement since the last start", interval_s=0.005)
 
 
 def kill_soon(broker: BrokerProcess, after_s: float) -> None:

@@ -64,7 +64,7 @@ def requests(names: Names) -> Requests:
 def _records(names: Names) -> Requests:
     peer = names.peer
     plain = names.topics(partition_data=[{"records": batch(peer, b"v")}])
-    in_transaction = batch(peer, b"v", producer=(1 << 40, 0, 0), transactional=True)
+    in_transaction = batch(peer, b"v", producer=(1 << 40, 0, 0), is_transactional=True)
     transactional = names.topics(partition_data=[{"records": in_transaction}])
     fetched = names.topics(partitions=[{"partition_max_bytes": 1}])
     topics = names.topics(partitions=[{"timestamp": -1}], partition_indexes=[0])

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_topics import (
@@ -37,9 +35,10 @@ from kbroker.wire.messages.produce import (
     ProduceResponse,
     TopicProduceData,
 )
+from tests.kit import batches
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Mapping
 
     from .peer import Peer
 
@@ -134,26 +133,10 @@ def await_end(peer: Peer, name: str) -> None:
     )
 
 
-def batch(
-    peer: Peer,
-    *values: bytes | None,
-    key: bytes | None = b"k",
-    stamps: Sequence[int] | None = None,
-    producer: tuple[int, int, int] = (-1, -1, -1),
-    codec: Codec = Codec.NONE,
-    **more: bool,
-) -> bytes:
-    """A batch of these values; `producer` is id, epoch and base sequence."""
-    times = stamps if stamps is not None else [peer.now_ms + i for i in range(len(values))]
-    return build_batch(
-        [NewRecord(stamp, key, value) for stamp, value in zip(times, values, strict=True)],
-        producer_id=producer[0],
-        producer_epoch=producer[1],
-        base_sequence=producer[2],
-        codec=codec,
-        is_transactional=more.get("transactional", False),
-        is_control=more.get("control", False),
-    )
+def batch(peer: Peer, *values: bytes | None, **options: Any) -> bytes:
+    """Build a batch whose records are a millisecond apart, from the scenario's start on."""
+    options.setdefault("timestamps", [peer.now_ms + i for i in range(len(values))])
+    return batches.batch(*values, **options)
 
 
 def produce_request(

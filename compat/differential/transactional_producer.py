@@ -128,7 +128,7 @@ class Producer:
 
     def send(self, step: str, topic: Topic, version: int, sequence: int = 0) -> None:
         records = batch(
-            self.peer, b"v", producer=(self.id, self.epoch, sequence), transactional=True
+            self.peer, b"v", producer=(self.id, self.epoch, sequence), is_transactional=True
         )
         request = produce_request(topic, records, version=version)
         request.transactional_id = self.name

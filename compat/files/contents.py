@@ -16,7 +16,6 @@ from compat.behaviour.groups import commit, coordinate
 from compat.behaviour.topic_requests import (
     assert_error,
     assert_none,
-    batch,
     describe,
     fetch,
     fetch_request,
@@ -69,6 +68,8 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesRequest,
     UpdateFeaturesResponse,
 )
+from tests.kit.batches import batch
+from tests.kit.waiting import attempts, comes_to, read_until, until
 
 if TYPE_CHECKING:
     from compat.brokers import BrokerProcess
@@ -158,9 +159,10 @@ class Contents:
         """An idempotent producer repeats its last batch, leaves a gap, and goes on."""
         if self._turn == 0:
             request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0)
-            deadline = time.monotonic() + WAIT_S
-            while (found := raw.ask(request, 5, InitProducerIdResponse)).error_code:
-                assert time.monotonic() < deadline, found
+            found = read_until(
+                lambda: raw.ask(request, 5, InitProducerIdResponse),
+                lambda found: not found.error_code,
+            )
             self._producer = (found.producer_id, found.producer_epoch)
         else:
             repeated = produce(raw, "sequence", self._last[0])
@@ -189,11 +191,11 @@ class Contents:
         assert_none(answer.error_code)
         assert answer.low_watermark == start
         checkpoint = broker.data / "log-start-offset-checkpoint"
-        deadline = time.monotonic() + WAIT_S
         line = f"trimmed 0 {start}"
-        while not checkpoint.exists() or line not in checkpoint.read_text().splitlines():
-            assert time.monotonic() < deadline, f"no {line!r} in {checkpoint}"
-            time.sleep(0.05)
+        until(
+            lambda: checkpoint.exists() and line in checkpoint.read_text().splitlines(),
+            f"no {line!r} in {checkpoint}",
+        )
 
     def _delete_a_topic(self, broker: BrokerProcess, raw: RawClient) -> None:
         """Its files may be there for a while yet; clients do not see it."""
@@ -202,9 +204,7 @@ class Contents:
         assert_none(produce(raw, name, batch(b"x")).error_code)
         request = DeleteTopicsRequest(topics=[DeleteTopicState(name=name)], timeout_ms=10_000)
         assert_none(raw.ask(request, 6, DeleteTopicsResponse).responses[0].error_code)
-        deadline = time.monotonic() + WAIT_S
-        while describe(raw, name).error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
-            assert time.monotonic() < deadline
+        comes_to(lambda: describe(raw, name).error_code, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
     def _configure(self, raw: RawClient) -> None:
         """Configurations of every kind of resource; some are taken away again."""
@@ -240,9 +240,9 @@ class Contents:
         request = UpdateFeaturesRequest(feature_updates=[update])
         answer = raw.ask(request, 2, UpdateFeaturesResponse)
         assert not answer.error_code, answer
-        deadline = time.monotonic() + WAIT_S
-        while finalized(raw)["transaction.version"] != level:  # Apache Kafka answers before
-            assert time.monotonic() < deadline
+        comes_to(
+            lambda: finalized(raw)["transaction.version"], level
+        )  # Apache Kafka answers before
 
     def _commit(self, raw: RawClient) -> None:
         """Positions with metadata and epochs; and a group that is deleted again."""
@@ -365,11 +365,9 @@ class Contents:
         if broker.name != "apache":
             return
         topic_id = describe(raw, "compacted").topic_id
-        deadline = time.monotonic() + WAIT_S
-        while True:
+        for _ in attempts("Apache Kafka's cleaner has not cleaned"):
             time.sleep(0.3)  # segment.ms, so that what is written next rolls
             assert_none(produce(raw, "compacted", batch(b"v", key=b"roll")).error_code)
             found = headers_of(fetch(raw, fetch_request(topic_id, 0)))
             if sum(one.record_count for one in found) < found[-1].next_offset:
                 return
-            assert time.monotonic() < deadline, "Apache Kafka's cleaner has not cleaned"

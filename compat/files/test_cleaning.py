@@ -17,6 +17,7 @@ from compat.raw import RawClient
 from kbroker.storage.checkpoints import CLEANER_OFFSET_CHECKPOINT, read_offsets
 from kbroker.storage.compression import Codec
 from kbroker.storage.os_disk import OsDisk
+from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -27,7 +28,6 @@ pytestmark = pytest.mark.full
 
 TURNS = 4
 KEYS = 20
-COMPACTED_S = 120
 KINDS: tuple[type[BrokerProcess], ...] = (Kbroker, ApacheKafka)
 SETTINGS = {"log.cleaner.backoff.ms": "200", "log.initial.task.delay.ms": "200"}
 # Tombstones go with the second cleaning after this, whoever does it.
@@ -92,14 +92,13 @@ def change(broker: BrokerProcess, raw: RawClient, expected: Values, turn: int) -
 
 def await_compacted(raw: RawClient, topic: Topic, expected: Values) -> None:
     """Until each key is there once."""
-    deadline = time.monotonic() + COMPACTED_S
-    while True:
+
+    def roll_and_read() -> Counter:
         write(raw, "t", (ROLL, b""), codec=Codec.NONE)
         time.sleep(0.5)
-        found = [(key, value) for _, key, value in stored(raw, topic)]
-        if Counter(found) == Counter(expected.items()):
-            return
-        assert time.monotonic() < deadline, found
+        return Counter((key, value) for _, key, value in stored(raw, topic))
+
+    comes_to(roll_and_read, Counter(expected.items()))
 
 
 def latest(raw: RawClient, topic: Topic) -> Values:

@@ -19,7 +19,7 @@ from compat.clients.conftest import create_topic
 from compat.clients.librdkafka import Librdkafka
 from compat.clients.records import CODECS, Position, sample_records
 from compat.files.using import LATER, PARTITIONS, levels, metadata_version_of, use
-from compat.late import comes_to
+from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -13,13 +13,13 @@ from compat.behaviour.consumer_groups import LEAVING_FOR_NOW, Member, assigned_b
 from compat.behaviour.groups import commit, coordinate, fetch_offsets, sync
 from compat.behaviour.topic_requests import assert_none, make_topic
 from compat.brokers import ApacheKafka, Kbroker
-from compat.late import comes_to
 from compat.raw import RawClient
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,
 )
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
+from tests.kit.waiting import comes_to
 
 pytestmark = pytest.mark.full
 

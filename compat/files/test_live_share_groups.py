@@ -14,10 +14,11 @@ from compat.behaviour.share_groups import (
     configure,
     lag,
 )
-from compat.behaviour.topic_requests import assert_none, batch, make_topic, produce
+from compat.behaviour.topic_requests import assert_none, make_topic, produce
 from compat.brokers import ApacheKafka, Kbroker
-from compat.late import comes_to
 from compat.raw import RawClient
+from tests.kit.batches import batch
+from tests.kit.waiting import comes_to
 
 pytestmark = pytest.mark.full
 

@@ -6,7 +6,6 @@ from compat.apache import chosen
 from compat.behaviour.groups import commit, coordinate, fetch_offsets
 from compat.behaviour.topic_requests import assert_none, make_topic
 from compat.brokers import ApacheKafka, Kbroker
-from compat.late import comes_to
 from compat.raw import RawClient
 from kbroker.coordinators.group.streams.tasks import Tasks, by_subtopology
 from kbroker.wire.messages import streams_group_heartbeat as wire
@@ -15,6 +14,7 @@ from kbroker.wire.messages.streams_group_describe import (
     StreamsGroupDescribeRequest,
     StreamsGroupDescribeResponse,
 )
+from tests.kit.waiting import comes_to
 
 pytestmark = pytest.mark.full
 

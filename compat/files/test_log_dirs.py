@@ -21,9 +21,10 @@ from compat.brokers import ApacheKafka, Kbroker
 from compat.clients.conftest import create_topic
 from compat.clients.librdkafka import Librdkafka
 from compat.clients.records import assert_same, sample_records
-from compat.log_dirs import TwoDirectories, alter, await_that, lies, produce_one
+from compat.log_dirs import TwoDirectories, alter, lies, produce_one
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
+from tests.kit.waiting import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -101,7 +102,7 @@ def test_twenty_log_directory_moves_under_load_lose_no_record(two: TwoDirectorie
                 for index, target in enumerate(targets):
                     assert alter(raw, target, "moves", index) is ErrorCode.NONE
                 for index, target in enumerate(targets):
-                    await_that(partial(is_only_in, raw, "moves", index, target))
+                    until(partial(is_only_in, raw, "moves", index, target))
         assert not writer.failed
         assert min(writer.acknowledged) > 100
     for partition, count in enumerate(writer.acknowledged):
@@ -146,7 +147,7 @@ def test_kafkas_reassignment_tool_moves_a_partition_between_log_directories(
             throttle = ("--replica-alter-log-dirs-throttle", "10000000")
             output = run_tool("reassign-partitions", *base, "--execute", *throttle)
             assert f"log directory to {two.other(home)} for replica tools-0" in output
-            await_that(partial(is_only_in, raw, "tools", 0, two.other(home)))
+            until(partial(is_only_in, raw, "tools", 0, two.other(home)))
             output = run_tool("reassign-partitions", *base, "--verify")
             assert "completed successfully" in output or "complete" in output
             described = run_tool(
@@ -193,7 +194,7 @@ def test_kbroker_and_apache_kafka_take_over_each_others_two_log_directories(
                 moved = next(iter(sent))
                 (home,) = lies(raw, moved, 0)
                 assert alter(raw, two.other(home), moved, 0) is ErrorCode.NONE
-                await_that(partial(is_only_in, raw, moved, 0, two.other(home)))
+                until(partial(is_only_in, raw, moved, 0, two.other(home)))
             broker.stop()
         finally:
             broker.kill()
@@ -250,11 +251,11 @@ def test_a_full_file_system_refuses_writes_and_recovers_once_space_is_free(
             assert read_back(broker, written) == written
             # Room by moving away from it.
             assert alter(raw, two.first, "full", full) is ErrorCode.NONE
-            await_that(partial(is_only_in, raw, "full", full, two.first))
+            until(partial(is_only_in, raw, "full", full, two.first))
             assert produce_one(raw, "full", full, b"-1")[0] is ErrorCode.NONE
             written[full].append(-1)
             assert read_back(broker, written) == written
-            await_that(lambda: not list(small.glob("*-delete")))
+            until(lambda: not list(small.glob("*-delete")))
         ballast.write_bytes(b"")
         fill_up(ballast)
         with RawClient(broker.host, broker.port) as raw:

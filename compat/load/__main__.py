@@ -13,6 +13,7 @@ from compat import apache
 from compat.brokers import ApacheKafka, BrokerError, BrokerProcess, Kbroker
 from compat.load import __doc__ as package_doc
 from compat.load import abuse, soak
+from tests.kit.waiting import WaitTimeout
 
 if TYPE_CHECKING:
     from compat.load.report import Verdict
@@ -39,7 +40,7 @@ def main() -> int:
         if broker.stop():
             print(f"the broker ended with an error:\n{broker.log_tail()}", file=sys.stderr)
             return 1
-    except (ValueError, BrokerError) as error:
+    except (ValueError, BrokerError, WaitTimeout) as error:
         print(f"{error}; the broker's log ends:\n{broker.log_tail(2000)}", file=sys.stderr)
         return 1
     finally:

@@ -10,14 +10,17 @@ from __future__ import annotations
 
 import json
 import time
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field
 from typing import TYPE_CHECKING
 
-from compat.behaviour.topic_requests import batch, make_topic, produce
+from compat.behaviour.topic_requests import make_topic, produce
 from compat.load.report import Verdict, table, verdicts
 from compat.load.sampling import Sample, Sampler
 from compat.load.tasks import CitizenProcess, Helper
 from compat.raw import RawClient
+from tests.kit.batches import batch
+from tests.kit.waiting import WaitTimeout, until
 
 if TYPE_CHECKING:
     from compat.brokers import BrokerProcess
@@ -200,9 +203,8 @@ def await_gone(sampler: Sampler, fds_apart: int) -> None:
 
     A machine that is busy needs its time to close thousands of connections.
     """
-    deadline = time.monotonic() + GONE_MAX_S
-    while sampler.look().fds_apart > fds_apart and time.monotonic() < deadline:
-        time.sleep(0.2)
+    with suppress(WaitTimeout):
+        until(lambda: sampler.look().fds_apart <= fds_apart, timeout_s=GONE_MAX_S, interval_s=0.2)
     time.sleep(GONE_S)
 
 

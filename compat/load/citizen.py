@@ -15,17 +15,11 @@ import sys
 import threading
 import time
 
-from compat.behaviour.topic_requests import (
-    batch,
-    describe,
-    fetch,
-    fetch_request,
-    produce,
-    records_of,
-)
+from compat.behaviour.topic_requests import describe, fetch, fetch_request, produce, records_of
 from compat.load.sampling import percentile
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
+from tests.kit.batches import batch
 
 _PATIENCE_S = 60.0
 _FETCH_BYTES = 1 << 20

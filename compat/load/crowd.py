@@ -20,10 +20,11 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from compat.behaviour.topic_requests import PRODUCE_VERSION, batch, fetch_request, produce_request
+from compat.behaviour.topic_requests import PRODUCE_VERSION, fetch_request, produce_request
 from kbroker.wire import codec, frame
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
+from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message

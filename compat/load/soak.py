@@ -19,6 +19,7 @@ from compat.load.report import Verdict, table, verdicts
 from compat.load.sampling import look, quarters
 from compat.load.tasks import CitizenProcess, Helper
 from compat.raw import RawClient
+from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
     from compat.brokers import BrokerProcess
@@ -43,7 +44,6 @@ TOPICS = {
 GROUP = "soak"
 SETTLE_SHARE = 0.2  # of the run, before retention has begun everywhere and caches are warm
 SAMPLES_MIN = 8
-PATIENCE_S = 120.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,12 +204,10 @@ class _Worker(Helper):
 
     def has_done(self, what: str) -> None:
         """Wait until it has done something, or something of that kind: a client's start and a
-        member's stay take their time. ValueError if that never comes."""
-        deadline = time.monotonic() + PATIENCE_S
-        while not (self._done[what] if what else self._done.total()):
-            if time.monotonic() > deadline:
-                raise ValueError(f"{self._name} has done nothing")
-            time.sleep(0.1)
+        member's stay take their time. WaitTimeout if that never comes."""
+        for _ in attempts(f"{self._name} has done nothing", interval_s=0.1):
+            if self._done[what] if what else self._done.total():
+                return
             self.figures()
 
 

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import os
 import subprocess
-import time
 from typing import TYPE_CHECKING
 
 import pytest
@@ -20,7 +19,6 @@ from compat.behaviour.groups import commit, coordinate, fetch_offsets
 from compat.behaviour.topic_requests import (
     EARLIEST,
     LATEST,
-    batch,
     fetch,
     fetch_request,
     list_offset,
@@ -48,6 +46,8 @@ from kbroker.wire.messages.delete_topics import (
     DeleteTopicsResponse,
     DeleteTopicState,
 )
+from tests.kit.batches import batch
+from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -61,7 +61,6 @@ RECORD_BYTES = 100_000
 SPARE_RECORDS = 100  # of the topic that may be deleted
 SEGMENT_BYTES = "1048576"  # the least that a topic may have
 TOPIC, SPARE, GROUP = "full", "spare", "readers"
-FREED_TIMEOUT_S = 60.0
 SETTINGS = {
     "group.initial.rebalance.delay.ms": "0",
     "log.retention.check.interval.ms": "1000",
@@ -177,11 +176,10 @@ def committed(raw: RawClient) -> int:
 
 def await_room(raw: RawClient, number: int) -> None:
     """Until the record that did not fit is written."""
-    deadline = time.monotonic() + FREED_TIMEOUT_S
-    while error := write(raw, TOPIC, number):
+    for _ in attempts("no room after it was freed", interval_s=0.2):
+        if not (error := write(raw, TOPIC, number)):
+            return
         assert ErrorCode(error) is ErrorCode.KAFKA_STORAGE_ERROR
-        assert time.monotonic() < deadline, "no room after it was freed"
-        time.sleep(0.2)
 
 
 def create_topic(raw: RawClient, name: str) -> int:

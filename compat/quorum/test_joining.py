@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-import time
 from typing import TYPE_CHECKING
 
 import pytest
 
 from compat import apache
-from compat.quorum.node_requests import PATIENCE_S, TURNS_MAX, create, leader, names
+from compat.quorum.node_requests import TURNS_MAX, create, leader, names
 from compat.quorum.nodes import joining_nodes
+from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -73,10 +73,7 @@ def test_a_controller_joins_leads_and_leaves(tmp_path: Path, first_is_ours: bool
         assert voters(second) == {2}
         create(second, "after")
         created = {"before", "together", "led", "after"}
-        deadline = time.monotonic() + PATIENCE_S
-        while names(second) != created:
-            assert time.monotonic() < deadline, names(second) ^ created
-            time.sleep(0.1)
+        comes_to(lambda: names(second) ^ created, set(), interval_s=0.1)
     finally:
         first.kill()
         second.kill()

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-import time
 from typing import TYPE_CHECKING
 
 import pytest
 
 from compat import apache
-from compat.quorum.node_requests import PATIENCE_S, TURNS_MAX, create, leader, names
+from compat.quorum.node_requests import TURNS_MAX, create, leader, names
 from compat.quorum.nodes import Node, nodes
+from tests.kit.waiting import read_until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -54,10 +54,11 @@ def test_kbroker_and_apache_kafka_each_lead_a_mixed_quorum_and_their_logs_agree(
         active.start()
     else:
         pytest.fail(f"in {TURNS_MAX} elections only one kind has won")
-    deadline = time.monotonic() + PATIENCE_S
-    while any(names(node) != created for node in cluster):
-        assert time.monotonic() < deadline, [names(node) ^ created for node in cluster]
-        time.sleep(0.1)
+    read_until(
+        lambda: [names(node) ^ created for node in cluster],
+        lambda differing: not any(differing),
+        interval_s=0.1,
+    )
     described = apache.run_tool(
         "metadata-quorum", "--bootstrap-server", cluster[0].bootstrap, "describe", "--replication"
     )

@@ -75,7 +75,7 @@ def test_a_node_restarted_with_an_empty_disk_loses_no_record_and_leaders_rebalan
         shutil.rmtree(cluster[-1].data)
         start(cluster)
         cluster_admin.in_sync(cluster)
-        cluster_admin.until(cluster, unbalanced)
+        cluster_admin.await_state(cluster, unbalanced)
         assert_all_records(cluster)
 
 
@@ -185,7 +185,7 @@ def test_a_broker_with_a_full_metadata_disk_is_fenced_until_there_is_space(tmp_p
             partitions = (await client.topic("t")).partitions
             return ", ".join(str(each) for each in partitions if sorted(each.isr) != [2, 3])
 
-        cluster_admin.until(brokers[1:], not_fenced)
+        cluster_admin.await_state(brokers[1:], not_fenced)
         write(brokers)
         (disk / "filler").unlink()
         cluster_admin.in_sync(brokers[1:])

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-import time
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, TypeVar
 
@@ -21,6 +20,7 @@ from kbroker.wire.messages.alter_partition_reassignments import (
     ReassignablePartition,
     ReassignableTopic,
 )
+from tests.kit.waiting import read_until
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
@@ -82,18 +82,16 @@ def ask(cluster: Sequence[Node], what: Callable[[Cluster], Awaitable[T]]) -> T:
     return trio.run(run)
 
 
-def until(cluster: Sequence[Node], holds: Callable[[Cluster], Awaitable[str]]) -> None:
-    """Ask again and again until nothing is missing. AssertionError with what is, in the end."""
-    deadline = time.monotonic() + PATIENCE_S
-    while True:
+def await_state(cluster: Sequence[Node], holds: Callable[[Cluster], Awaitable[str]]) -> None:
+    """Call `holds` until it reports nothing missing. Raises WaitTimeout with what still is."""
+
+    def missing() -> str:
         try:
-            missing = ask(cluster, holds)
+            return ask(cluster, holds)
         except ClientError as error:
-            missing = str(error)
-        if not missing:
-            return
-        assert time.monotonic() < deadline, f"not in {PATIENCE_S:.0f} s: {missing}"
-        time.sleep(0.1)
+            return str(error)
+
+    read_until(missing, lambda what: not what, timeout_s=PATIENCE_S, interval_s=0.1)
 
 
 def create(cluster: Sequence[Node], name: str, partitions: int, **configs: str) -> None:
@@ -122,7 +120,7 @@ def in_sync(cluster: Sequence[Node]) -> None:
             if set(each.isr) != set(each.replicas) or each.leader < 0
         )
 
-    until(cluster, lacking)
+    await_state(cluster, lacking)
 
 
 def elect_preferred(cluster: Sequence[Node]) -> None:
@@ -159,4 +157,4 @@ def settled(cluster: Sequence[Node]) -> None:
     async def moving(client: Cluster) -> str:
         return ", ".join(map(str, await cluster_state.list_reassignments(client)))
 
-    until(cluster, moving)
+    await_state(cluster, moving)

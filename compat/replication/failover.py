@@ -34,6 +34,7 @@ from compat.quorum.node_requests import leader as active_controller
 from compat.replication import cluster_admin
 from compat.replication.load import CLIENTS
 from compat.replication.storm import compile_clients
+from tests.kit.waiting import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -114,10 +115,11 @@ class Clients:
 
     def go_on(self, since_s: float) -> None:
         """Until there are new acknowledgements everywhere."""
-        deadline = time.monotonic() + cluster_admin.PATIENCE_S
-        while not all(moments and moments[-1] > since_s for moments in self._all()):
-            assert time.monotonic() < deadline, "some acknowledgements never came"
-            time.sleep(0.02)
+        until(
+            lambda: all(moments and moments[-1] > since_s for moments in self._all()),
+            "some acknowledgements never came",
+            timeout_s=cluster_admin.PATIENCE_S,
+        )
 
     def _all(self) -> Iterable[list[float]]:
         yield from (self.acknowledged(partition) for partition in range(NODES))

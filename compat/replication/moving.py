@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import json
-import time
 from typing import TYPE_CHECKING
 
 from compat.replication import cluster_admin
+from tests.kit.waiting import read_until
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -32,10 +32,10 @@ def move(
     plan.write_text(generated.partition("Proposed partition reassignment configuration\n")[2])
     arguments = [*common, "--reassignment-json-file", str(plan)]
     tools.run("reassign-partitions", *arguments, "--execute")
-    deadline = time.monotonic() + cluster_admin.PATIENCE_S
-    while "is still in progress" in (
-        said := tools.run("reassign-partitions", *arguments, "--verify")
-    ):
-        assert time.monotonic() < deadline, said
-        time.sleep(0.2)
+    said = read_until(
+        lambda: tools.run("reassign-partitions", *arguments, "--verify"),
+        lambda said: "is still in progress" not in said,
+        timeout_s=cluster_admin.PATIENCE_S,
+        interval_s=0.2,
+    )
     return said

@@ -93,7 +93,7 @@ def many(cluster: list[Node], _mb: int) -> None:
         waiting = [each for each in client.topics["speed"].partitions if each.leader in gone]
         return f"{len(waiting)} partitions without a leader" if waiting else ""
 
-    cluster_admin.until(cluster, led_by_others)
+    cluster_admin.await_state(cluster, led_by_others)
     say("all of them led again after a kill", seconds=time.monotonic() - killed_s)
 
 

@@ -6,7 +6,6 @@ import json
 import re
 import subprocess
 import threading
-import time
 from typing import TYPE_CHECKING
 
 import pytest
@@ -14,6 +13,7 @@ from confluent_kafka import Producer
 
 from compat import apache
 from compat.replication import cluster_admin
+from tests.kit.waiting import read_until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -54,15 +54,6 @@ def tool(tools: ToolProcess, cluster: list[Node]) -> Tool:
     )
 
 
-def until(says: Callable[[], str], holds: Callable[[str], bool]) -> str:
-    """Metadata reach a node some milliseconds after what they tell has happened."""
-    deadline = time.monotonic() + cluster_admin.PATIENCE_S
-    while not holds(said := says()):
-        assert time.monotonic() < deadline, said
-        time.sleep(0.1)
-    return said
-
-
 def listed(said: str) -> set[str]:
     """The partitions that `topics --describe` lists."""
     found = re.findall(r"Topic: (\S+)\s+Partition: (\d+)", said)
@@ -82,7 +73,7 @@ def test_kafkas_tools_show_under_replicated_partitions_and_cancel_a_reassignment
     tool("topics", "--create", "--topic", PAIR, "--replica-assignment", "1:2")
 
     cluster[2].kill()
-    lacking = until(
+    lacking = read_until(
         lambda: tool("topics", "--describe", "--under-replicated-partitions"),
         lambda said: len(listed(said)) == PARTITIONS + 1,
     )
@@ -107,7 +98,7 @@ def test_kafkas_tools_show_under_replicated_partitions_and_cancel_a_reassignment
     assert "No partition reassignments found." in tool("reassign-partitions", "--list")
 
     cluster[2].start()
-    until(
+    read_until(
         lambda: tool("topics", "--describe", "--under-replicated-partitions"),
         lambda said: not listed(said),
     )
@@ -145,7 +136,7 @@ def test_kafkas_reassignment_tool_moves_partitions_between_brokers(
     try:
         started = tool("reassign-partitions", *plan, "--execute", "--throttle", "50000000")
         assert "The inter-broker throttle limit was set to 50000000 B/s" in started
-        verified = until(
+        verified = read_until(
             lambda: tool("reassign-partitions", *plan, "--verify"),
             lambda said: "still in progress" not in said,
         )

@@ -22,6 +22,7 @@ from compat import apache
 from compat.chance import seeded
 from compat.clients.committed import read_committed
 from compat.clients.conftest import create_topic
+from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -86,15 +87,12 @@ def ask(port: int, method: str, path: str, content: object = None) -> object:
         {"Content-Type": "application/json"},
         method=method,
     )
-    deadline = time.monotonic() + START_S
-    while True:
+    for attempt in attempts("Kafka Connect refuses the request", timeout_s=START_S, interval_s=0.5):
         try:
             with urllib.request.urlopen(request, timeout=30) as answer:
                 return json.load(answer)
         except (urllib.error.URLError, OSError) as error:
-            refusal = error.read().decode() if isinstance(error, urllib.error.HTTPError) else error
-            assert time.monotonic() < deadline, refusal
-            time.sleep(0.5)
+            attempt.result = error.read() if isinstance(error, urllib.error.HTTPError) else error
 
 
 def test_kafka_connect_delivers_each_line_of_a_file_exactly_once_despite_kills(

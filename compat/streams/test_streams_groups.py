@@ -12,12 +12,12 @@ from compat import apache
 from compat.behaviour.groups import fetch_offsets
 from compat.clients.committed import read_committed
 from compat.clients.writer import Writer
-from compat.late import comes_to
 from compat.raw import RawClient
 from kbroker.wire.messages.streams_group_describe import (
     StreamsGroupDescribeRequest,
     StreamsGroupDescribeResponse,
 )
+from tests.kit.waiting import comes_to
 
 from .application import GROUP, PARTITIONS, SHUT_DOWN, Application
 

@@ -9,9 +9,9 @@ from confluent_kafka import Consumer, ShareConsumer, TopicPartition
 
 from compat.brokers import ApacheKafka
 from kbroker.local.cluster.layout import FreePorts, node_keys
-from tests.kbroker.control.clients import until
 from tests.kbroker.web.serving import KBROKER, SMALL, fetch, started
 from tests.kit.ports import free_ports
+from tests.kit.waiting import until
 
 pytestmark = pytest.mark.full
 

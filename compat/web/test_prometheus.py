@@ -3,7 +3,6 @@
 import json
 import shutil
 import subprocess
-import time
 from contextlib import contextmanager, suppress
 from urllib.parse import urlencode, urlsplit
 
@@ -11,9 +10,10 @@ import pytest
 from confluent_kafka import Producer
 from playwright.sync_api import expect
 
-from tests.kbroker.control.clients import TIMEOUT_S, send
+from tests.kbroker.control.clients import send
 from tests.kbroker.web.serving import fetch, started
 from tests.kit.ports import free_ports
+from tests.kit.waiting import attempts
 
 from .browser import click, shows, submit
 
@@ -28,15 +28,15 @@ def prometheus(folder, metrics_url):
     address = f"127.0.0.1:{free_ports(1)[0]}"
 
     def wait_for(query):
-        deadline = time.monotonic() + TIMEOUT_S
-        while time.monotonic() < deadline:
+        path = f"/api/v1/query?{urlencode({'query': query})}"
+        for _ in attempts(
+            lambda: f"no result for {query} in:\n{fetch(metrics_url, '/metrics')[1]}",
+            interval_s=0.2,
+        ):
             with suppress(ConnectionError):  # it is still starting
-                path = f"/api/v1/query?{urlencode({'query': query})}"
                 status, text, _ = fetch(f"http://{address}", path)
                 if status == 200 and json.loads(text)["data"]["result"]:
                     return
-            time.sleep(0.2)
-        raise AssertionError(f"no result for {query} in:\n{fetch(metrics_url, '/metrics')[1]}")
 
     options = ["--config.file=prometheus.yml", "--storage.tsdb.path=data", "--log.level=warn"]
     command = ["prometheus", f"--web.listen-address={address}", *options]

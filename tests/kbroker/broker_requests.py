@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.clock import SystemClock
 from kbroker.storage.batch import batches, records
-from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.messages.describe_quorum import (
     DescribeQuorumRequest,
     DescribeQuorumRequestPartitionData,
@@ -14,6 +12,7 @@ from kbroker.wire.messages.describe_quorum import (
     DescribeQuorumResponse,
 )
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from tests.sim.broker import Client
@@ -21,20 +20,14 @@ if TYPE_CHECKING:
 
 def one(value: bytes, producer: tuple[int, int, int] = (-1, -1, -1)) -> bytes:
     """A batch of one record."""
-    producer_id, epoch, sequence = producer
-    return build_batch(
-        [NewRecord(SystemClock().wall_ms(), b"key", value)],
-        producer_id=producer_id,
-        producer_epoch=epoch,
-        base_sequence=sequence,
-    )
+    return batch(value, key=b"key", producer=producer)
 
 
 async def values(client: Client, topic: str) -> list[bytes | None]:
     """All of them: a fetch ends with its segment, so ask until nothing comes."""
     found: list[bytes | None] = []
     while view := await client.fetch(topic, len(found)):
-        found += [record.value for _, batch in batches(view) for record in records(batch)]
+        found += [record.value for _, each in batches(view) for record in records(each)]
     return found
 
 

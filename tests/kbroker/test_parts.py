@@ -53,7 +53,6 @@ from tests.kbroker.parts.world import (
     UNKNOWN,
     Parts,
     World,
-    batch,
     codes,
     groups_apart,
     members,
@@ -61,6 +60,7 @@ from tests.kbroker.parts.world import (
     topics,
     topics_with_offsets,
 )
+from tests.kit.batches import batch
 from tests.sim.broker import Machine
 from tests.sim.clock import patient_clock
 
@@ -194,7 +194,7 @@ HOSTILE_LENGTHS = {
 
 def with_length(length: bytes) -> bytes:
     """A batch with a right CRC whose only record says that it is so long."""
-    hostile = bytearray(batch())
+    hostile = bytearray(batch(b"value", key=b"key"))
     hostile[HEADER : HEADER + 1] = length
     struct.pack_into(">i", hostile, LENGTH_AT, len(hostile) - LOG_OVERHEAD)
     struct.pack_into(">I", hostile, CRC_AT, batch_crc(memoryview(hostile)))
@@ -213,7 +213,7 @@ async def test_a_malformed_batch_fails_only_its_own_partition(
 ) -> None:
     caplog.set_level(logging.ERROR)
     async with Machine().broker(TopicSpec("t", 3, configs)) as client:
-        records = (batch(), with_length(length), batch())
+        records = (batch(b"value", key=b"key"), with_length(length), batch(b"value", key=b"key"))
         response = await client.call(
             produce.ProduceRequest(
                 acks=-1,

@@ -15,7 +15,7 @@ def test_a_wait_that_times_out_fails_with_its_explanation():
         until(lambda: False, "no leader", timeout_s=0)
     with pytest.raises(WaitTimeout, match="loading"):
         read_until(lambda: "loading", lambda state: state == "ready", timeout_s=0)
-    with pytest.raises(WaitTimeout, match="1 != 2"):
+    with pytest.raises(WaitTimeout, match="expected 2; last result: 1"):
         comes_to(lambda: 1, 2, timeout_s=0)
 
 

@@ -19,21 +19,28 @@ INTERVAL_S = 0.02
 class WaitTimeout(AssertionError):
     """A condition did not come true in time."""
 
-    def __init__(self, timeout_s, explain):
+    def __init__(self, timeout_s, explain, *results):
         detail = explain() if callable(explain) else explain
+        detail = "; last result: ".join([str(detail), *map(repr, results)])
         super().__init__(f"still waiting after {timeout_s:g} s: {detail}")
+
+
+class Attempt:
+    """Holds the `result` that the body of a loop last set."""
 
 
 def attempts(explain, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
     """Repeat the body of a `for` loop until it breaks or returns. Raises WaitTimeout.
 
-    Use it where one attempt takes several statements, and `until` otherwise.
+    Use it where one attempt takes several statements, and `until` otherwise. If the body sets
+    `attempt.result`, the failure shows the last one.
     """
     deadline = time.monotonic() + timeout_s
+    attempt = Attempt()
     while True:
-        yield
+        yield attempt
         if time.monotonic() > deadline:
-            raise WaitTimeout(timeout_s, explain)
+            raise WaitTimeout(timeout_s, explain, *vars(attempt).values())
         time.sleep(interval_s)
 
 
@@ -62,27 +69,25 @@ def read_until(read, holds, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
 
     Raises WaitTimeout with the last result.
     """
-    found = None
-    for _ in attempts(lambda: found, timeout_s=timeout_s, interval_s=interval_s):
-        if holds(found := read()):
-            return found
+    for attempt in attempts(_name_of(holds), timeout_s=timeout_s, interval_s=interval_s):
+        attempt.result = read()
+        if holds(attempt.result):
+            return attempt.result
 
 
 def comes_to(read, expected, *, timeout_s=TIMEOUT_S, interval_s=INTERVAL_S):
     """Call `read` until it returns `expected`. Raises WaitTimeout with both values."""
-    found = None
-    for _ in attempts(
-        lambda: f"{found!r} != {expected!r}", timeout_s=timeout_s, interval_s=interval_s
-    ):
-        if (found := read()) == expected:
+    for attempt in attempts(f"expected {expected!r}", timeout_s=timeout_s, interval_s=interval_s):
+        attempt.result = read()
+        if attempt.result == expected:
             return
 
 
 async def comes_to_asyncio(read, expected):
     """Do as `comes_to` with an async `read`, under asyncio."""
-    found = None
-    for _ in attempts(lambda: f"{found!r} != {expected!r}", interval_s=0):
-        if (found := await read()) == expected:
+    for attempt in attempts(f"expected {expected!r}", interval_s=0):
+        attempt.result = await read()
+        if attempt.result == expected:
             return
         await asyncio.sleep(INTERVAL_S)
 

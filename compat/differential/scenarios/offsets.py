@@ -51,14 +51,14 @@ def filled(peer: Peer) -> Topic:
     fill(
         peer,
         topic,
-        batch(peer, b"a", b"b", b"c", stamps=[base, base + 10, base + 20]),
-        batch(peer, b"d", b"e", stamps=[base + 15, base + 5], codec=Codec.LZ4),
-        batch(peer, b"f", b"g", b"h", stamps=[base + 30, base + 30, base + 30]),
-        batch(peer, b"i", b"j", stamps=[base + 100, base + 50], codec=Codec.GZIP),
-        batch(peer, b"k", stamps=[base + 60]),
-        batch(peer, b"l", stamps=[base + 100]),
+        batch(peer, b"a", b"b", b"c", timestamps=[base, base + 10, base + 20]),
+        batch(peer, b"d", b"e", timestamps=[base + 15, base + 5], codec=Codec.LZ4),
+        batch(peer, b"f", b"g", b"h", timestamps=[base + 30, base + 30, base + 30]),
+        batch(peer, b"i", b"j", timestamps=[base + 100, base + 50], codec=Codec.GZIP),
+        batch(peer, b"k", timestamps=[base + 60]),
+        batch(peer, b"l", timestamps=[base + 100]),
     )
-    fill(peer, topic, batch(peer, b"a", b"b", stamps=[-1, -1]), partition=2)
+    fill(peer, topic, batch(peer, b"a", b"b", timestamps=[-1, -1]), partition=2)
     return topic
 
 

@@ -293,7 +293,7 @@ def limits(peer: Peer) -> None:
             ("negative", [-5, -5]),
         ):
             for topic in (strict, stamped):
-                records = batch(peer, b"a", b"b", stamps=stamps)
+                records = batch(peer, b"a", b"b", timestamps=stamps)
                 request = produce_request(topic, records, version=version)
                 peer.probe(f"{v}{label} {topic.name[-7:]}", request, version)
     read_back(peer, "compacted", compact)

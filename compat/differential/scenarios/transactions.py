@@ -128,7 +128,7 @@ def records(peer: Peer) -> None:
         now, one.epoch = one.epoch, old
         one.send(v + "fenced", topic, version, 2)
         one.epoch = now
-        nameless = batch(peer, b"v", producer=(one.id, now, 0), transactional=True)
+        nameless = batch(peer, b"v", producer=(one.id, now, 0), is_transactional=True)
         peer.probe(v + "no name", produce_request(topic, nameless, version=version), version)
 
 

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import os
-import socket
 import subprocess
 import sys
 from typing import TYPE_CHECKING
 
 import pytest
+
+from tests.kit.ports import free_ports
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -88,14 +88,6 @@ def test_settings_without_effect_are_combined_in_one_warning(tmp_path: Path) -> 
         "use: num.io.threads; "
         "keys of older Kafka releases: zookeeper.connect; keys of plugins: super.users",
     ]
-
-
-def free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for each in sockets:
-            each.bind(("127.0.0.1", 0))
-        return [each.getsockname()[1] for each in sockets]
 
 
 def listed(port: int) -> str:

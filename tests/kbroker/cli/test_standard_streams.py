@@ -13,7 +13,6 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -24,6 +23,8 @@ from kbroker.cli import COMMANDS, main
 from kbroker.commands.shared.arguments import Parser
 from kbroker.testing import broker
 from tests.kbroker.web.serving import SMALL, started
+from tests.kit.ports import free_ports
+from tests.kit.waiting import attempts
 
 from . import forks
 from .forks import CLOSED, FULL, UNREAD, Case
@@ -466,19 +467,13 @@ SERVED_OVER = [
 ]
 
 
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as bound:
-        port: int = bound.getsockname()[1]
-        return port
-
-
 class Serving:
     """A `kbroker serve` process with the given stream states."""
 
     def __init__(self, streams: Streams, folder: Path) -> None:
         self.streams = streams
         self.log_dir = folder / "data"
-        self.port = free_port()
+        self.port = free_ports(1)[0]
         self._out, self._err = folder / "out", folder / "err"
         ends: list[int] = []
         redirections = []
@@ -507,15 +502,12 @@ class Serving:
         return f"ready: 127.0.0.1:{self.port}"
 
     def wait_until_served(self) -> None:
-        deadline = time.monotonic() + TIMEOUT_S
-        while True:
+        for _ in attempts("the port is not served", interval_s=0.05):
             try:
                 socket.create_connection(("127.0.0.1", self.port)).close()
                 return
             except ConnectionRefusedError:
-                assert time.monotonic() < deadline
                 assert self.process.poll() is None
-                time.sleep(0.05)
 
     def descriptors(self) -> list[str]:
         return [os.readlink(f"/proc/{self.process.pid}/fd/{number}") for number in range(3)]

@@ -93,11 +93,3 @@ def ask(kafka, request, version=None):
             await connection.close()
 
     return trio.run(exchange)
-
-
-def until(condition):
-    for _ in range(TIMEOUT_S * 50):
-        if condition():
-            return
-        threading.Event().wait(0.02)
-    raise AssertionError("the condition did not come true")

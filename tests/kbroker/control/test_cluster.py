@@ -6,8 +6,9 @@ import pytest
 
 from kbroker.testing import ControlError
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from tests.kit.waiting import until
 
-from .clients import TIMEOUT_S, ask, send, until, values
+from .clients import TIMEOUT_S, ask, send, values
 
 pytestmark = [
     pytest.mark.slow,

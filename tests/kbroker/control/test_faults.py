@@ -18,8 +18,9 @@ from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequestTopic,
 )
 from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
+from tests.kit.waiting import until
 
-from .clients import TIMEOUT_S, ask, send, until, values
+from .clients import TIMEOUT_S, ask, send, values
 
 pytestmark = pytest.mark.kafka(
     topics={"t": 3, "u": 1}, settings={"offsets.topic.num.partitions": 1}

@@ -17,8 +17,9 @@ from kbroker.local.inputs import UserError
 from kbroker.web.guards import BODY_BYTES_MAX
 from kbroker.web.server import loopback_address
 from tests.kbroker.web.serving import KBROKER, SMALL, started
+from tests.kit.waiting import until
 
-from .clients import TIMEOUT_S, until
+from .clients import TIMEOUT_S
 
 pytestmark = pytest.mark.slow
 

@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 from kbroker.controller.model import PartitionImage
 from kbroker.partitions.partition import Partition
 from kbroker.requests.services import RequestContext
-from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.log_opening import open_log
 from kbroker.storage.os_disk import OsDisk
 from tests.kbroker.broker_parts import NOW_MS, Isrs, WallClock, connection, new_services
 from tests.kbroker.cluster_image import NODE_ID, ClusterImage, directory_id, topic_id
+from tests.kit import batches
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -86,15 +86,8 @@ def partition_state(
 def batch(
     *values: bytes, timestamp: int = NOW_MS, producer: tuple[int, int, int] = (-1, -1, -1)
 ) -> memoryview:
-    """One batch; `producer` is (id, epoch, first sequence)."""
-    producer_id, epoch, sequence = producer
+    """Build a batch without keys, writable as the records of a decoded request are."""
+    stamps = range(timestamp, timestamp + len(values))
     return memoryview(
-        bytearray(
-            build_batch(
-                [NewRecord(timestamp + i, None, value) for i, value in enumerate(values)],
-                producer_id=producer_id,
-                producer_epoch=epoch,
-                base_sequence=sequence,
-            )
-        )
+        bytearray(batches.batch(*values, key=None, timestamps=stamps, producer=producer))
     )

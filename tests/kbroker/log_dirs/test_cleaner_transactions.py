@@ -7,7 +7,7 @@ from kbroker.storage.batch import records
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.origin import Origin
 from tests.kbroker.broker_parts import NOW_MS
-from tests.kbroker.partitions.topic_logs import new_topic_logs, until
+from tests.kbroker.partitions.topic_logs import let_time_pass_until, new_topic_logs
 
 
 async def test_a_record_of_an_open_transaction_replaces_no_value(autojump_clock, nursery, caplog):
@@ -24,7 +24,7 @@ async def test_a_record_of_an_open_transaction_replaces_no_value(autojump_clock,
     append(b"key", b"open", producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
     append(b"other", b"last")
     nursery.start_soon(LogCleaner(rig.table, rig.store, rig.config, rig.clock).run)
-    await until(lambda: "is compacted" in caplog.text)
+    await let_time_pass_until(lambda: "is compacted" in caplog.text)
 
     kept = [each.value.strip() for batch in rig.partition.log.batches(0) for each in records(batch)]
     assert kept == [b"committed", b"open", b"last"]

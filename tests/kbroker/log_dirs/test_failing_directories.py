@@ -12,17 +12,10 @@ from kbroker.node.errors import BrokerStopped
 from kbroker.node.settings import TopicSpec
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker_requests import one
+from tests.kit.waiting import until_async
 from tests.sim.broker import DATA
 
-from .two_dirs import (
-    OTHER,
-    Admin,
-    TwoDirs,
-    create,
-    is_leaderless,
-    set_rate,
-    until_async,
-)
+from .two_dirs import OTHER, Admin, TwoDirs, create, is_leaderless, set_rate
 
 
 async def test_a_directory_that_fails_takes_its_partitions_and_no_other() -> None:

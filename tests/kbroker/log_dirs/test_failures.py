@@ -20,7 +20,7 @@ from kbroker.storage.checkpoints import MetaProperties
 from kbroker.storage.log_dir_opening import open_log_dir
 from tests.kbroker.broker_parts import CLUSTER_ID, NOW_MS, NobodyThere, WallClock
 from tests.kbroker.cluster_image import NODE_ID, ClusterImage
-from tests.kbroker.partitions.topic_logs import until
+from tests.kbroker.partitions.topic_logs import let_time_pass_until
 from tests.sim.disk import SimDisk
 
 POLL_S = 5.0  # replica.high.watermark.checkpoint.interval.ms
@@ -85,9 +85,9 @@ async def test_a_reported_directory_is_examined_and_no_other(
     if is_broken:
         rig.disk.fail_next("fsync", errno.EIO, f"{directory}/")
     rig.store.report_failure(path)
-    await until(lambda: bool(rig.failed or rig.found_well))
+    await let_time_pass_until(lambda: bool(rig.failed or rig.found_well))
     assert rig.failed == rig.store.offline_paths == ([directory] if is_broken else [])
-    await until(lambda: trio.current_time() > POLL_S)
+    await let_time_pass_until(lambda: trio.current_time() > POLL_S)
     assert rig.found_well == (set() if is_broken else {directory})
 
 
@@ -97,7 +97,7 @@ async def test_a_report_is_followed_once(
     rig = ThreeLogDirs()
     await nursery.start(rig.watch.run)
     rig.store.report_failure("/a/t-0")
-    await until(lambda: rig.found_well == {"/a"})
+    await let_time_pass_until(lambda: rig.found_well == {"/a"})
     rig.disk.trace.clear()
     await trio.sleep(3 * POLL_S)
     assert rig.found_well == set()
@@ -111,6 +111,6 @@ async def test_a_directory_that_is_gone_is_noticed_though_nobody_reports_it(
     rig.disk.unlink("/c/meta.properties")
     await trio.sleep(POLL_S - 1)
     assert rig.failed == []
-    await until(lambda: rig.failed == ["/c"])
+    await let_time_pass_until(lambda: rig.failed == ["/c"])
     assert rig.store.offline_paths == ["/c"]
     assert rig.found_well == {"/c"}

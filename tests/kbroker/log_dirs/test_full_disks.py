@@ -27,6 +27,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestGroup,
     OffsetFetchResponse,
 )
+from tests.kit.waiting import until_async
 from tests.sim.broker import DATA
 
 from .two_dirs import (
@@ -40,7 +41,6 @@ from .two_dirs import (
     has_no_room,
     is_leaderless,
     set_rate,
-    until_async,
 )
 
 

@@ -16,7 +16,7 @@ from kbroker.node.publisher import PARTITIONS_A_TURN
 from kbroker.storage.checkpoints import read_offsets
 from kbroker.storage.origin import Origin
 from tests.kbroker.handlers.data_path import batch
-from tests.kbroker.partitions.topic_logs import TopicLogs, new_topic_logs, until
+from tests.kbroker.partitions.topic_logs import TopicLogs, let_time_pass_until, new_topic_logs
 
 HOUR_MS = 3_600_000
 SMALL_SEGMENTS = {"internal.segment.bytes": "600"}
@@ -65,7 +65,7 @@ async def test_deleted_files_go_after_their_delay(
     await trio.sleep(3)
     assert rig.files(".deleted")
     rig.clock.now_ms += 60_000
-    await until(lambda: rig.files(".deleted") == [])
+    await let_time_pass_until(lambda: rig.files(".deleted") == [])
 
 
 async def test_a_deleted_topic_leaves_the_disk(
@@ -80,7 +80,7 @@ async def test_a_deleted_topic_leaves_the_disk(
     assert names[0].endswith("-delete")
     await nursery.start(rig.maintenance.run)
     rig.clock.now_ms += 61_000
-    await until(lambda: not rig.disk.exists(f"/data/{names[0]}"))
+    await let_time_pass_until(lambda: not rig.disk.exists(f"/data/{names[0]}"))
 
 
 async def test_flush_ms_flushes_what_has_waited(
@@ -97,7 +97,7 @@ async def test_flush_ms_flushes_what_has_waited(
     await trio.sleep(2)
     assert rig.partition.log.unflushed_records == 3
     rig.clock.now_ms += 6000
-    await until(lambda: rig.partition.log.unflushed_records == 0)
+    await let_time_pass_until(lambda: rig.partition.log.unflushed_records == 0)
 
 
 async def test_checkpoints_are_written_when_something_moved(
@@ -111,9 +111,9 @@ async def test_checkpoints_are_written_when_something_moved(
     moved, flushed = (
         f"/data/{name}-offset-checkpoint" for name in ("replication", "recovery-point")
     )
-    await until(lambda: read_offsets(rig.disk, moved) == {("t", 0): 3})
-    await until(lambda: read_offsets(rig.disk, flushed).get(("t", 0), 0) > 0)
-    await until(lambda: rig.disk.exists("/data/log-start-offset-checkpoint"))
+    await let_time_pass_until(lambda: read_offsets(rig.disk, moved) == {("t", 0): 3})
+    await let_time_pass_until(lambda: read_offsets(rig.disk, flushed).get(("t", 0), 0) > 0)
+    await let_time_pass_until(lambda: rig.disk.exists("/data/log-start-offset-checkpoint"))
     calls = rig.disk.calls
     await trio.sleep(70)
     assert rig.disk.calls == calls
@@ -139,7 +139,7 @@ async def test_a_large_checkpoint_lets_others_have_their_turn(
     nursery.start_soon(look)
     await nursery.start(rig.maintenance.run)
     path = "/data/replication-offset-checkpoint"
-    await until(lambda: len(read_offsets(rig.disk, path)) == 100)
+    await let_time_pass_until(lambda: len(read_offsets(rig.disk, path)) == 100)
     steps = [before - after for before, after in pairwise([*left, 0])]
     assert max(steps) <= 20  # tasks take turns in any order
 
@@ -207,7 +207,7 @@ async def test_a_high_watermark_that_was_not_written_is_written_though_it_moves_
     rig.append(3)
     rig.disk.fail_next("append", errno.ENOSPC, "replication-offset-checkpoint")
     path = "/data/replication-offset-checkpoint"
-    await until(lambda: read_offsets(rig.disk, path) == {("t", 0): 3})
+    await let_time_pass_until(lambda: read_offsets(rig.disk, path) == {("t", 0): 3})
 
 
 async def test_what_found_no_room_is_opened_when_there_is_some(
@@ -305,7 +305,7 @@ async def test_a_checkpoint_that_cannot_be_written_puts_the_directory_under_susp
     rig.append(1)
     await nursery.start(rig.maintenance.run)
     path = "/data/replication-offset-checkpoint"
-    await until(lambda: read_offsets(rig.disk, path) == {("t", 0): 1})
+    await let_time_pass_until(lambda: read_offsets(rig.disk, path) == {("t", 0): 1})
     reported = rig.store.failures.take()
     assert bool(reported) == suspects
     assert all(each.startswith("/data") for each in reported)

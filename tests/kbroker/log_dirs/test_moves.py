@@ -31,7 +31,11 @@ from kbroker.wire.messages.assign_replicas_to_dirs import (
 from tests.kbroker.broker_parts import CLUSTER_ID, NOW_MS, Isrs, WallClock
 from tests.kbroker.cluster_image import NODE_ID, ClusterImage, topic_id
 from tests.kbroker.handlers.data_path import batch
-from tests.kbroker.partitions.topic_logs import begin_transaction, end_transaction, until
+from tests.kbroker.partitions.topic_logs import (
+    begin_transaction,
+    end_transaction,
+    let_time_pass_until,
+)
 from tests.sim.disk import SimDisk, SimFile
 
 if TYPE_CHECKING:
@@ -166,9 +170,9 @@ async def test_the_controller_is_told_again_when_the_log_fails_at_the_end_of_its
     rig.append(1)
     rig.disk.fail_next("read_at", path_part="/home/t-0/")
     rig.controller.may_answer.set()
-    await until(lambda: rig.partition.offline)
+    await let_time_pass_until(lambda: rig.partition.offline)
     assert rig.moves.get(rig.partition) is None
-    await until(lambda: len(rig.controller.told) == 2)
+    await let_time_pass_until(lambda: len(rig.controller.told) == 2)
     assert [directory for _, directory in rig.controller.told] == [TARGET, HOME]
 
 
@@ -182,7 +186,7 @@ async def test_what_comes_at_the_end_of_a_move_comes_along(
     await rig.controller.was_told.wait()
     rig.append(2)
     rig.controller.may_answer.set()
-    await until(lambda: rig.moves.get(rig.partition) is None)
+    await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
     assert rig.partition.log.directory.log_dir == "/target"
     assert rig.partition.log.log_end_offset == 5
     assert [directory for _, directory in rig.controller.told] == [TARGET]
@@ -198,7 +202,7 @@ async def test_a_follower_that_lacks_records_asks_for_them_after_a_move_too(
     await rig.start(nursery)
     rig.controller.may_answer.set()
     rig.moves.begin(rig.partition, rig.target)
-    await until(lambda: rig.moves.get(rig.partition) is None)
+    await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
     assert rig.partition.log.directory.log_dir == "/target"
     assert position(rig.partition, 1).fetch_offset == 1
 
@@ -210,7 +214,7 @@ async def test_transactions_do_not_gather_in_a_copy(nursery: trio.Nursery) -> No
     rig.controller.may_answer.set()
     await rig.start(nursery)
     rig.moves.begin(rig.partition, rig.target)
-    await until(lambda: rig.moves.get(rig.partition) is None)
+    await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
     assert rig.partition.log.directory.log_dir == "/target"
     assert rig.partition.log.producers.first_unstable_offset is None
 
@@ -285,7 +289,7 @@ async def test_a_move_may_be_taken_back_in_the_moment_when_the_controller_has_ag
     rig.moves.begin(rig.partition, rig.target)
     move = rig.moves.get(rig.partition)
     assert move is not None
-    await until(lambda: move.accepted is not None)
+    await let_time_pass_until(lambda: move.accepted is not None)
     assert move.accepted is not None
     move.accepted.set()
     rig.moves.cancel(rig.partition)
@@ -310,9 +314,9 @@ async def test_a_replica_that_is_replaced_at_the_end_of_its_move_is_known_where_
     await rig.controller.was_told.wait()
     rig.append(2 * COPIED_AT_ONCE_BYTES // 900)
     rig.controller.may_answer.set()
-    await until(lambda: not rig.assignments.is_due(rig.partition.topic_id, 0))
+    await let_time_pass_until(lambda: not rig.assignments.is_due(rig.partition.topic_id, 0))
     withdrawals.withdraw(rig.partition)
-    await until(lambda: rig.moves.get(rig.partition) is None)
+    await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
     assert rig.partition.log.directory.log_dir == "/target"
     told = [directory for _, directory in rig.controller.told]
     assert told == [TARGET, LOST_DIRECTORY, TARGET]

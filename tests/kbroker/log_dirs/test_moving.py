@@ -20,6 +20,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from tests.kbroker.broker_requests import one
 from tests.kbroker.scene import NOW_MS, TrioClock, pass_time
+from tests.kit.waiting import until_async
 from tests.sim.broker import DATA, ConnectionEnded
 from tests.sim.disk import PowerLoss
 
@@ -34,7 +35,6 @@ from .two_dirs import (
     has_copied,
     has_no_room,
     set_rate,
-    until_async,
 )
 
 CRASH_SEEDS = int(os.environ.get("KBROKER_CRASH_SEEDS", "25"))

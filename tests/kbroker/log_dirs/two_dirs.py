@@ -5,8 +5,6 @@ from __future__ import annotations
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
-import trio
-
 from kbroker.storage.batch import batches, records
 from kbroker.storage.names import parse_partition_dir
 from kbroker.wire.errors import ErrorCode
@@ -52,10 +50,11 @@ from kbroker.wire.messages.metadata import (
     MetadataResponsePartition,
 )
 from tests.kbroker.broker_requests import one
+from tests.kit.waiting import until_async
 from tests.sim.broker import DATA, Machine
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable, Mapping
+    from collections.abc import AsyncIterator, Mapping
 
     from kbroker.clock import Clock
     from kbroker.node.settings import TopicSpec
@@ -181,15 +180,6 @@ class Admin:
         request = DeleteTopicsRequest(topics=[DeleteTopicState(name=topic)], timeout_ms=5000)
         response = await self.client.call(request, DeleteTopicsResponse)
         return ErrorCode(response.responses[0].error_code)
-
-
-async def until_async(holds: Callable[[], object]) -> None:
-    """Poll an async condition; AssertionError if it does not come about."""
-    for _ in range(2000):
-        if await holds():  # type: ignore[misc]
-            return
-        await trio.sleep(0.005)
-    raise AssertionError("it never happened")
 
 
 def create(topic: str, partitions: int) -> tuple[CreateTopicsRequest, type[CreateTopicsResponse]]:

@@ -16,8 +16,9 @@ from kbroker.storage.errors import DiskError, OutOfDescriptors
 from kbroker.storage.origin import Origin
 from tests.kbroker.broker_parts import NOW_MS, new_directory
 from tests.kbroker.handlers.data_path import batch
+from tests.kbroker.partitions.topic_logs import let_time_pass_until
 
-from .topic_logs import TopicLogs, new_topic_logs, until
+from .topic_logs import TopicLogs, new_topic_logs
 
 if TYPE_CHECKING:
     from kbroker.storage.log import Log
@@ -43,10 +44,10 @@ async def test_what_is_requested_before_it_runs_is_synced_then(nursery: trio.Nur
     await trio.testing.wait_all_tasks_blocked()
     assert rig.partition.high_watermark == 0
     await nursery.start(rig.flusher.run)
-    await until(lambda: rig.partition.high_watermark == 2)
+    await let_time_pass_until(lambda: rig.partition.high_watermark == 2)
     assert rig.partition.log.recovery_point == 2
     rig.append(1)
-    await until(lambda: rig.partition.high_watermark == 3)
+    await let_time_pass_until(lambda: rig.partition.high_watermark == 3)
 
 
 async def test_a_failed_fsync_takes_the_partition_offline_for_good(nursery: trio.Nursery) -> None:
@@ -87,10 +88,10 @@ async def test_a_sync_without_a_descriptor_waits_for_one(
     other.append(batch(b"x"), NOW_MS, Origin.CLIENT)
     assert other.log.segments.active.is_open
     await nursery.start(rig.flusher.run)
-    await until(lambda: other.high_watermark == 1)
+    await let_time_pass_until(lambda: other.high_watermark == 1)
     rig.disk.fail_next("fsync", errno.EMFILE)
     rig.append(1)
-    await until(lambda: rig.partition.high_watermark == 1)
+    await let_time_pass_until(lambda: rig.partition.high_watermark == 1)
     assert not other.log.segments.active.is_open  # it was asked to give back what it can
     assert rig.partition.log.recovery_point == 1
 
@@ -109,7 +110,7 @@ async def test_leader_epochs_that_have_no_room_wait_for_it(
     await trio.sleep(0.1 * (2**6 - 1) + 6 * 5 - 0.05)  # twelve pauses, of 5 s at most
     assert rig.partition.high_watermark == 0
     await trio.sleep(0.1)
-    await until(lambda: rig.partition.high_watermark == 1)
+    await let_time_pass_until(lambda: rig.partition.high_watermark == 1)
     assert not rig.partition.offline
     rig.disk.power_loss(Random(1))
     assert rig.disk.read_file(f"/data{EPOCHS}").split() == [b"0", b"1", b"7", b"0"]  # epoch 7
@@ -121,7 +122,7 @@ async def test_a_sync_that_has_no_room_fails_the_log(nursery: trio.Nursery) -> N
     await nursery.start(rig.flusher.run)
     rig.disk.fail_next("fsync", errno.ENOSPC, ".log")
     rig.append(1)
-    await until(lambda: rig.partition.offline)
+    await let_time_pass_until(lambda: rig.partition.offline)
     assert rig.partition.log.is_offline
     assert rig.partition.high_watermark == 0
 
@@ -185,7 +186,9 @@ async def test_a_log_that_moves_while_it_is_synced_is_synced_where_it_lies_then(
     log = "/data/t-0/00000000000000000000.log"
     gate = rig.disk.hold_syncs(log)
     rig.flusher.request(rig.partition)
-    await until(lambda: rig.disk.exists(f"/data{EPOCHS}"))  # the next sync is that of the log
+    await let_time_pass_until(
+        lambda: rig.disk.exists(f"/data{EPOCHS}")
+    )  # the next sync is that of the log
     committed = rig.partition.high_watermark
     rig.partition.replace_log(copy_of(rig))
     if fails:
@@ -194,6 +197,6 @@ async def test_a_log_that_moves_while_it_is_synced_is_synced_where_it_lies_then(
     gate.set()
     await trio.sleep(0.05)
     assert rig.partition.high_watermark == committed == (0 if overrides else 1)
-    await until(lambda: rig.partition.log.recovery_point == 1)
-    await until(lambda: rig.partition.high_watermark == 1)
+    await let_time_pass_until(lambda: rig.partition.log.recovery_point == 1)
+    await let_time_pass_until(lambda: rig.partition.high_watermark == 1)
     assert not rig.partition.offline

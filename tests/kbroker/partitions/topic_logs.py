@@ -26,6 +26,7 @@ from tests.kbroker.broker_parts import (
 )
 from tests.kbroker.cluster_image import NODE_ID, ClusterImage
 from tests.kbroker.handlers.data_path import batch
+from tests.kit.waiting import until_async
 from tests.sim.disk import SimDisk
 
 if TYPE_CHECKING:
@@ -130,10 +131,6 @@ async def new_topic_logs(overrides: Mapping[str, str]) -> TopicLogs:
     return rig
 
 
-async def until(condition: Callable[[], bool]) -> None:
-    """Let (virtual) time pass until worker threads have done their part."""
-    for _ in range(10_000):
-        if condition():
-            return
-        await trio.sleep(0.5)
-    raise AssertionError("it never happened")
+async def let_time_pass_until(condition: Callable[[], bool]) -> None:
+    """Let (virtual) time pass let_time_pass_until worker threads have done their part."""
+    await until_async(condition, timeout_s=5000, interval_s=0.5)

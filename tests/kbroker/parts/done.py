@@ -16,13 +16,8 @@ from tests.kbroker.parts.requests import (
     metadata_request,
     offset_fetch_request,
 )
-from tests.kbroker.parts.world import (
-    DIRS,
-    Parts,
-    World,
-    batch,
-    codes,
-)
+from tests.kbroker.parts.world import DIRS, Parts, World, codes
+from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from kbroker.wire.codes import ResourceType
@@ -38,7 +33,7 @@ async def is_written(world: World, parts: Parts, response: Any) -> None:
     for part in parts.good:
         topic, index = (parts.topic, part) if isinstance(part, int) else (part, 0)
         records = await world.client.fetch(topic, offsets[part], index=index)
-        assert len(records) == len(batch())
+        assert len(records) == len(batch(b"value", key=b"key"))
 
 
 async def is_created(world: World, parts: Parts, response: Any) -> None:

@@ -37,16 +37,8 @@ from kbroker.wire.messages import (
     txn_offset_commit,
     write_txn_markers,
 )
-from tests.kbroker.parts.world import (
-    DIRS,
-    GROUP,
-    INDEXES,
-    MANY,
-    Parts,
-    batch,
-    ids,
-    places,
-)
+from tests.kbroker.parts.world import DIRS, GROUP, INDEXES, MANY, Parts, ids, places
+from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message
@@ -61,7 +53,8 @@ def produce_request(parts: Parts, *, by_id: bool = False) -> Message:
                 name="" if by_id else name,
                 topic_id=ids(parts)[name] if by_id else bytes(16),
                 partition_data=[
-                    produce.PartitionProduceData(index=index, records=batch()) for index in indexes
+                    produce.PartitionProduceData(index=index, records=batch(b"value", key=b"key"))
+                    for index in indexes
                 ],
             )
             for name, indexes in places(parts)

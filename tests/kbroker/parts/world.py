@@ -9,9 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import trio
 
-from kbroker.clock import SystemClock
 from kbroker.coordinators.runtime.finder import partition_for
-from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import Struct
@@ -23,6 +21,7 @@ from kbroker.wire.messages import (
     join_group,
     offset_commit,
 )
+from tests.kit.batches import batch
 from tests.sim.broker import DATA, Machine
 
 if TYPE_CHECKING:
@@ -105,10 +104,6 @@ class World:
         return type(self.client)(await self.machine.network.connect(*address))
 
 
-def batch() -> bytes:
-    return build_batch([NewRecord(SystemClock().wall_ms(), b"key", b"value")])
-
-
 # What is there before a request, and the parts of it.
 
 
@@ -151,7 +146,7 @@ async def topics(world: World, configs: dict[str, str] | None = None) -> Parts:
         known_as[topic.topic_id] = topic.name
         known_as[f"{topic.name}-0"] = topic.name
     for name in names:
-        assert (await world.client.produce(name, batch()))[0] is ErrorCode.NONE
+        assert (await world.client.produce(name, batch(b"value", key=b"key")))[0] is ErrorCode.NONE
     return Parts(names, known_as)
 
 
@@ -168,7 +163,9 @@ async def new_partitions(world: World) -> Parts:
 
 async def _with_a_record(world: World, topic: str) -> Parts:
     for index in INDEXES:
-        assert (await world.client.produce(topic, batch(), index=index))[0] is ErrorCode.NONE
+        assert (await world.client.produce(topic, batch(b"value", key=b"key"), index=index))[
+            0
+        ] is ErrorCode.NONE
     return Parts(INDEXES, {f"{topic}-{index}": index for index in INDEXES}, topic)
 
 

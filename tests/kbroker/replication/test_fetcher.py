@@ -20,7 +20,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import EpochEndOffset, FetchResponse, PartitionData
 from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 from tests.kbroker.cluster_image import NODE_ID
-from tests.kbroker.partitions.topic_logs import TopicLogs, until
+from tests.kbroker.partitions.topic_logs import TopicLogs, let_time_pass_until
 from tests.storage.logs import assigned
 
 from .leader import SESSION, TOPIC_ID, Leader
@@ -306,7 +306,7 @@ async def truncating(rig: Follower) -> trio.Event:
     name = f"/data/t-0/{0:020}.log"
     gate = rig.disk.hold_syncs(name)
     asked.answer(diverging(5, 3))
-    await until(lambda: rig.partition.log_end_offset == 3)
+    await let_time_pass_until(lambda: rig.partition.log_end_offset == 3)
     return gate  # type: ignore[return-value]
 
 
@@ -340,7 +340,7 @@ async def cut_on_a_full_disk(rig: Follower) -> Asked:
     """
     (await rig.leader.asked()).answer(some((0, 1, 5), (1, 1, 6)), some((0, 1, 7), index=1))
     asked = await rig.leader.asked()
-    await until(lambda: not rig.partition.flushing)
+    await let_time_pass_until(lambda: not rig.partition.flushing)
     rig.disk.limit("/data/t-0", 0)
     asked.answer(diverging(5, 1))
     return await rig.leader.asked()
@@ -374,10 +374,10 @@ async def test_a_cut_is_not_synced_again_after_a_sync_that_found_no_room(
     async with following(1, {"flush.messages": "1"}) as rig:
         (await rig.leader.asked()).answer(some((0, 1, 5), (1, 1, 6)))
         asked = await rig.leader.asked()
-        await until(lambda: not rig.partition.flushing)
+        await let_time_pass_until(lambda: not rig.partition.flushing)
         rig.disk.fail_next("fsync", errno.ENOSPC, f"{0:020}.log")
         asked.answer(diverging(5, 1))
-        await until(lambda: rig.partition.offline)
+        await let_time_pass_until(lambda: rig.partition.offline)
 
 
 async def test_after_a_late_cut_nothing_behind_it_counts_as_synced(
@@ -386,7 +386,7 @@ async def test_after_a_late_cut_nothing_behind_it_counts_as_synced(
     async with following(1, {"flush.messages": "1"}) as rig:
         (await rig.leader.asked()).answer(some((0, 5, 6)))
         asked = await rig.leader.asked()
-        await until(lambda: not rig.partition.flushing)
+        await let_time_pass_until(lambda: not rig.partition.flushing)
         for write in rig.store.offset_checkpoints():
             write()
         points = f"/data/{RECOVERY_POINT_CHECKPOINT}"

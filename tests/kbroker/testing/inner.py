@@ -6,8 +6,9 @@ import os
 import socket
 import subprocess
 import sys
-import time
 from typing import TYPE_CHECKING, NamedTuple
+
+from tests.kit.waiting import comes_to, until
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -96,19 +97,19 @@ def brokers_of(pid: int) -> list[int]:
 
 def wait_until_gone(folder: Path) -> None:
     """Wait until no command line contains `folder`, as that of a session's template does."""
-    deadline = time.monotonic() + 60
-    while left := [each for each in processes() if str(folder) in each.command]:
-        assert time.monotonic() < deadline, left
-        time.sleep(0.05)
+    comes_to(
+        lambda: [each for each in processes() if str(folder) in each.command], [], interval_s=0.05
+    )
 
 
 def wait_until_ended(pids: Iterable[int]) -> None:
     """Wait until the processes have exited, including those that have lost their command line."""
     waited = set(pids)
-    deadline = time.monotonic() + 60
-    while left := [each for each in processes() if each.pid in waited and each.state[0] != "Z"]:
-        assert time.monotonic() < deadline, left
-        time.sleep(0.05)
+    comes_to(
+        lambda: [each for each in processes() if each.pid in waited and each.state[0] != "Z"],
+        [],
+        interval_s=0.05,
+    )
 
 
 def answers(kafka: Kafka) -> bool:
@@ -124,7 +125,4 @@ def answers(kafka: Kafka) -> bool:
 
 def wait_for(pid: int) -> None:
     """Wait until a broker process, which is not a child of this one, has been reaped."""
-    deadline = time.monotonic() + 60
-    while pid in brokers_of(os.getpid()):
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
+    until(lambda: pid not in brokers_of(os.getpid()), f"broker {pid} still runs")

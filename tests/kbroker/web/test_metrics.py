@@ -7,7 +7,8 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from kbroker.metrics.families import FAMILIES
-from tests.kbroker.control.clients import TIMEOUT_S, send, until
+from tests.kbroker.control.clients import TIMEOUT_S, send
+from tests.kit.waiting import until
 
 from .serving import SMALL, Served, fetch, started
 
