@@ -1,8 +1,8 @@
-"""Apache Kafka itself, as a judge: its jars by Maven coordinates, its tools as command lines.
+"""Apache Kafka as the reference: its jars by Maven coordinates, its tools as command lines.
 
-`--kafka 4.3` chooses the release, for pytest and for every program of compat/: its jars, tools and
-brokers judge, and kbroker is started as that release. A `version` that is given here is for a
-directory that another one wrote, or is to go on with.
+`--kafka 4.3` chooses the release, for pytest and for every program in compat/. Its jars, tools and
+brokers are the reference, and kbroker is started as that release. The `version` parameters here
+select another release, for directories that pass between releases.
 
 The jars come from Maven Central on first use (`mvn` and Java 17 or newer are needed) and stay in
 ~/.cache/kbroker/apache-kafka/<version>/libs. $KBROKER_KAFKA_LIBS names a folder that has those of
@@ -63,13 +63,13 @@ TOOLS = {
     "verifiable-producer": "org.apache.kafka.tools.VerifiableProducer",
 }
 
-# Of those the releases since 4.4 have another class.
+# Tools whose class has another name since Kafka 4.4.
 _MOVED = {
     "configs": "org.apache.kafka.tools.ConfigCommand",
     "storage": "org.apache.kafka.tools.StorageTool",
 }
 
-# What a JVM that lives a second or two wants: no second compiler, no collector threads.
+# Flags for a JVM that runs for a second or two: no second compiler, no collector threads.
 SHORT_RUN = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData")
 # These tools read no input and leave no threads behind, so they can share one JVM.
 _SHARING = frozenset(
@@ -91,18 +91,18 @@ class ToolError(Exception):
 
 
 def chosen() -> Release:
-    """The release that judges, and that kbroker is started as."""
+    """Return the reference release, which kbroker is also started as."""
     return _chosen
 
 
 def choose(release: Release) -> None:
-    """Once, before anything is started."""
+    """Set the reference release. Call it once, before anything is started."""
     global _chosen
     _chosen = release
 
 
 def add_option(parser: argparse.ArgumentParser) -> None:
-    """`--kafka RELEASE`, of which `choose` is to be told."""
+    """Add the option `--kafka RELEASE`, whose value the caller passes to `choose`."""
     parser.add_argument("--kafka", **OPTION)
 
 
@@ -113,7 +113,7 @@ def _release(text: str) -> Release:
         raise argparse.ArgumentTypeError(str(error)) from error
 
 
-# Of `--kafka`, for argparse and for pytest.
+# The arguments of `--kafka`, for argparse and for pytest.
 OPTION: Mapping[str, Any] = {
     "type": _release,
     "default": DEFAULT,
@@ -123,7 +123,7 @@ OPTION: Mapping[str, Any] = {
 
 
 def libs(version: str | None = None) -> Path:
-    """The folder that holds the jars of a version and their dependencies, fetched if need be.
+    """Return the folder with a version's jars and their dependencies, fetching them if needed.
 
     Raises CalledProcessError if Maven fails, FileNotFoundError if there is no `mvn` or the folder
     that $KBROKER_KAFKA_LIBS names has no kafka-clients jar.
@@ -139,12 +139,12 @@ def libs(version: str | None = None) -> Path:
 
 
 def streams_libs() -> Path:
-    """The same for programs of Kafka Streams, of the chosen release."""
+    """Return the folder with the chosen release's jars for Kafka Streams programs."""
     return _fetched(_chosen.version, "kafka-streams", folder="streams")
 
 
 def connect_libs() -> tuple[Path, Path]:
-    """The same for Kafka Connect of the chosen release, and for its file connector.
+    """Return the jar folders of the chosen release's Kafka Connect and of the file connector.
 
     The connector is of 4.3, which runs on later releases too.
     """
@@ -153,7 +153,7 @@ def connect_libs() -> tuple[Path, Path]:
 
 
 def client_libs(version: str | None = None) -> Path:
-    """The same for programs that need only Java's client, be it an old one."""
+    """Return the folder with the jars of the Java client alone, in any version."""
     return _fetched(version or _chosen.version, "kafka-clients", folder="clients")
 
 
@@ -163,8 +163,9 @@ def _fetched(version: str, *artifacts: str, folder: str = "") -> Path:
 
 
 def jars(cache: Path, artifacts: Iterable[tuple[str, str, str]]) -> Path:
-    """The folder in `cache` that holds these artifacts of Maven's (group, name, version) and what
-    they need, fetched if need be. CalledProcessError if Maven fails.
+    """Fetch Maven artifacts (group, name, version) into `cache` once, and return their folder.
+
+    Raises CalledProcessError if Maven fails.
     """
 
     def fetch() -> None:
@@ -198,7 +199,7 @@ def java_command(
     classes: Path | None = None,
     version: str | None = None,
 ) -> list[str]:
-    """The command line that runs a class of the jars, or of the folder `classes`.
+    """Return the command line that runs a class from the jars, or from the folder `classes`.
 
     `flags` go to the JVM, and those of $KAFKA_OPTS after them.
     """
@@ -215,7 +216,7 @@ def tool_command(
     flags: Iterable[str] = (),
     version: str | None = None,
 ) -> list[str]:
-    """The command line of a tool by the name of its shell script (see TOOLS)."""
+    """Return the command line of a tool, by the name of its shell script (see TOOLS)."""
     return java_command(
         main_class(name, libs(version)), *args, heap=heap, flags=flags, version=version
     )
@@ -223,7 +224,7 @@ def tool_command(
 
 @functools.cache
 def main_class(name: str, folder: Path) -> str:
-    """The class of a tool in the jars of a folder."""
+    """Return the main class of a tool in the jars of a folder."""
     if name in _MOVED:
         for jar in folder.glob("kafka-tools-[0-9]*.jar"):
             with zipfile.ZipFile(jar) as held:

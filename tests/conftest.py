@@ -1,4 +1,4 @@
-"""For all tests. None of them is about time: on a busy machine they take longer, and pass."""
+"""Settings and fixtures for all tests. No test measures time, so all pass on a busy machine."""
 
 from __future__ import annotations
 
@@ -28,9 +28,7 @@ settings.load_profile("kbroker")
 
 @pytest.fixture(autouse=True, scope="session")
 def _interruptible() -> None:
-    """What a shell starts in the background ignores SIGINT, what nohup starts ignores SIGHUP, and
-    all that they start does too.
-    """
+    """Restore SIGINT and SIGHUP, which background jobs and nohup ignore for all their children."""
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
     if hasattr(signal, "SIGHUP") and signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
@@ -39,7 +37,7 @@ def _interruptible() -> None:
 
 @pytest.fixture
 def busy_threads(monkeypatch: pytest.MonkeyPatch) -> BusyThreads:
-    """Counts the worker threads that the test has at work."""
+    """Track the worker threads that the test is running."""
     threads = BusyThreads(trio.to_thread.run_sync)
     monkeypatch.setattr(trio.to_thread, "run_sync", threads.run_sync)
     return threads
@@ -47,7 +45,7 @@ def busy_threads(monkeypatch: pytest.MonkeyPatch) -> BusyThreads:
 
 @pytest.fixture
 def autojump_clock(busy_threads: BusyThreads) -> trio.testing.MockClock:
-    """In place of pytest-trio's: virtual time waits for worker threads."""
+    """Replace pytest-trio's clock with one whose virtual time waits for worker threads."""
     return patient_clock(busy_threads)
 
 
@@ -87,7 +85,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def pytest_collection_finish() -> None:
-    """What was collected stays to the end: hundreds of megabytes that no collection need walk."""
+    """Freeze the collected tests, so that the garbage collector does not walk them again."""
     gc.collect()
     gc.freeze()
     gc.enable()
@@ -95,7 +93,7 @@ def pytest_collection_finish() -> None:
 
 @pytest.fixture(autouse=True)
 def _short_turns() -> Iterator[None]:
-    """No task of ours holds up the event loop, whatever the test is about."""
+    """Fail any test during which one of the product's tasks blocks the event loop."""
     yield
     faults, turns.faults = turns.faults, []
     assert not faults, "\n".join(faults)

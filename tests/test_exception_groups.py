@@ -1,4 +1,4 @@
-"""What Python before 3.11.4 does with `except*`: whatever is raised in one comes out in a group."""
+"""No `except*` handler may raise: before Python 3.11.4, its exception is wrapped in a group."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def handlers(text: str) -> list[ast.ExceptHandler]:
 
 
 def what_may_raise(handler: ast.ExceptHandler) -> list[str]:
-    """`raise`, `assert`, and calls of anything but a logger."""
+    """Return a handler's `raise`, `assert` and `await`, and its calls other than logging."""
     found = []
     for node in (inner for statement in handler.body for inner in ast.walk(statement)):
         is_call = isinstance(node, ast.Call) and not (

@@ -1,6 +1,6 @@
-"""That a broker gets time, randomness and threads only from where a simulation replaces them.
+"""The broker gets time, randomness and threads only from modules that a simulation replaces.
 
-What the order of sets may reach is checked by mypy (`tests/sim/set_order.py`).
+Dependence on set order is checked by mypy (`tests/sim/set_order.py`).
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ NOT_SIMULATED = (
     "kbroker/docs.py",
     "wire/generate.py",
 )
-# Modules that bring what differs from run to run, or wait outside of Trio's and storage's calls.
+# Modules that are not deterministic, or that block outside Trio's and storage's calls.
 BANNED = {"asyncio", "concurrent", "datetime", "multiprocessing", "queue", "random", "secrets"}
 BANNED |= {"select", "selectors", "signal", "socket", "subprocess", "tempfile", "threading"}
 BANNED |= {"time", "uuid"}
@@ -41,8 +41,8 @@ SEAMS = {
     "kbroker/security/authentication/tls/authority.py": {"datetime"},  # two fixed dates
     "kbroker/clock.py": {"time"},
     "kbroker/config/listeners.py": {"socket"},  # this machine's name
-    "kbroker/coordinators/runtime/deadlines.py": {"id"},  # what is kept by it has its own order
-    "kbroker/handlers/join_group.py": {"socket"},  # how an address is written, as below
+    "kbroker/coordinators/runtime/deadlines.py": {"id"},  # its entries have their own order
+    "kbroker/handlers/join_group.py": {"socket"},  # only formats an address, as below
     "kbroker/node/broker.py": {"random", "os.getpid"},  # the latter for kbroker.pid.file
     "kbroker/server/overrides.py": {"socket"},
     "kbroker/server/readiness.py": {"select", "selectors"},  # for transports with a descriptor
@@ -54,7 +54,7 @@ SEAMS = {
 
 
 def unseeded(tree: ast.Module) -> Iterator[tuple[int, str]]:
-    """Line and name of what a simulation could not repeat."""
+    """Yield the line and name of each use that a simulation could not repeat."""
     for node in ast.walk(tree):
         if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
             node.body = []
@@ -73,7 +73,7 @@ def unseeded(tree: ast.Module) -> Iterator[tuple[int, str]]:
                 if name in BANNED_CALLS and id(node) in called:
                     yield node.lineno, name
                 if name == "trio.to_thread.run_sync" and id(node) not in called:
-                    yield node.lineno, name  # kept, it would be the real one
+                    yield node.lineno, name  # a stored reference would bypass the simulation
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""What no test does: swallow its own checks, borrow from another test, or ignore its clock."""
+"""No test swallows its own assertions, imports another test module, or ignores its clock."""
 
 from __future__ import annotations
 
@@ -13,19 +13,19 @@ if TYPE_CHECKING:
 
 ROOT = Path(__file__).resolve().parent.parent
 FILES = [path for folder in ("tests", "compat") for path in sorted((ROOT / folder).rglob("*.py"))]
-# What takes a check that failed along with what it is meant for.
+# Exception types that also catch a failed assertion.
 BROAD = {"AssertionError", "Exception", "BaseException", "ExceptionGroup", "BaseExceptionGroup"}
 
 
 def names_in(node: ast.expr | None) -> set[str]:
-    """Of the exceptions that a handler names; a bare one takes all."""
+    """Return the names of the exceptions that a handler catches. A bare one catches all."""
     if node is None:
         return {"BaseException"}
     return {ast.unparse(each).rpartition(".")[2] for each in getattr(node, "elts", [node])}
 
 
 def is_broad(node: ast.With | ast.AsyncWith) -> bool:
-    """Of `suppress(...)` and `pytest.raises(...)`."""
+    """Return whether a `with` uses `suppress` or `pytest.raises` with a broad exception type."""
     for item in node.items:
         call = item.context_expr
         if isinstance(call, ast.Call):
@@ -46,7 +46,7 @@ def swallows(node: ast.AST) -> bool:
 
 
 def swallowed(tree: ast.Module) -> Iterator[int]:
-    """The lines of checks within what takes their failure."""
+    """Yield the lines of assertions whose failure would be caught."""
     for node in ast.walk(tree):
         if not swallows(node):
             continue
@@ -57,7 +57,7 @@ def swallowed(tree: ast.Module) -> Iterator[int]:
 
 
 def borrowed(tree: ast.Module) -> Iterator[str]:
-    """The modules of tests that are imported."""
+    """Yield the names of imported test modules."""
     for node in ast.walk(tree):
         names: list[str] = []
         if isinstance(node, ast.ImportFrom):

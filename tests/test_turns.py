@@ -1,4 +1,4 @@
-"""That a turn of the event loop which is too long, or waits, is found."""
+"""The tests detect a task that blocks the event loop, by computing or by waiting."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def of_the_product(work: Callable[[], object]) -> Callable[[], Awaitable[object]]:
-    """A coroutine function that does the work, as if it stood in the broker."""
+    """Return a coroutine function that runs `work` and appears to be the broker's code."""
     names: dict[str, Callable[[Callable[[], object]], Awaitable[object]]] = {}
     text = "async def serve(work): work()"
     exec(compile(text, f"{ROOT}/kbroker/server/server.py", "exec"), names)
@@ -30,7 +30,7 @@ def of_the_product(work: Callable[[], object]) -> Callable[[], Awaitable[object]
 
 
 async def found(work: Callable[[], object]) -> str:
-    """What is said of a task of the broker that does this in one turn."""
+    """Run `work` in one turn of a broker task, and return the faults that are reported."""
     assert not turns.faults
     async with trio.open_nursery() as nursery:
         nursery.start_soon(of_the_product(work))

@@ -1,14 +1,12 @@
-"""Holds the tests to short turns of the event loop: whatever a task of ours does between two
-checkpoints, nobody else is served.
+"""Fail a test in which one of the product's tasks blocks the event loop.
 
-A turn is too long at 100 ms of CPU time, or in proportion more where the processor is slow at that
-moment; the garbage collector's share, which is the whole test session's, does not count. What waits
-instead of computing shows in no CPU time, so the calls that may wait are not made at all in such a
-turn: name look-ups, fsyncs, sleeps, other processes. Reads and writes of files are, for they meet
-the page cache; so is all that a task of a test does itself.
+A turn is the work of a task between two checkpoints. It is too long at 100 ms of CPU time, or
+proportionally more while the CPU is slow. Garbage collection does not count. Waiting uses no CPU
+time, so calls that may wait are forbidden in a turn: name look-ups, fsyncs, sleeps and
+subprocesses. File reads and writes are allowed, since they hit the page cache. The tasks of tests
+themselves are not checked.
 
-With KBROKER_TURNS=wall a turn of 100 ms by the clock on the wall is too long as well. That takes a
-machine on which nothing else runs.
+With KBROKER_TURNS=wall, 100 ms of wall time is also too long. That needs an idle machine.
 """
 
 from __future__ import annotations
@@ -35,12 +33,12 @@ if TYPE_CHECKING:
 
 TURN_S_MAX = 0.1
 ADDITIONS = 100_000
-ADDITIONS_S = 0.004  # that they take on a machine for which TURN_S_MAX is meant
+ADDITIONS_S = 0.004  # on a machine for which TURN_S_MAX is meant
 WALL = os.environ.get("KBROKER_TURNS") == "wall"
 OFF = os.environ.get("KBROKER_TURNS") == "off"
 ROOT = str(Path(__file__).parent.parent)
 OURS = tuple(f"{ROOT}/{folder}/" for folder in ("kbroker", "wire", "storage", "controller"))
-# Tasks that hold up nobody but themselves: a command's, and that in which a broker starts and ends.
+# Tasks that block no client: a command's, and the one that starts and stops a broker.
 ALONE = tuple(
     f"{ROOT}/kbroker/{name}"
     for name in ("client/", "commands/", "testing/", "control/agent/agent.py")
@@ -53,22 +51,22 @@ WAITING_EVENTS = frozenset(
         *("os.fork", "shutil.rmtree", "urllib.Request"),
     )
 )
-# What no audit hook is told of. Of disks the methods, so that a simulated one waits as a real one.
+# Calls without an audit event. Disk methods are listed, so that a simulated disk counts too.
 WAITING_FUNCTIONS = (
     (time, "sleep"),
     *((OsFile, "fsync"), (OsDisk, "fsync_dir")),
     *((SimFile, "fsync"), (SimDisk, "fsync_dir")),
 )
 START_OVER = "kbroker/metadata_log/log.py:MetadataLog.start_over_at"
-# Where a call may wait all the same: below these functions, or all of a file.
+# Waiting is allowed below these functions, or anywhere in these files.
 MAY_WAIT = frozenset(
     (
-        # Before anybody is served: logs are opened after a crash.
+        # Before any client is served: logs are opened after a crash.
         *("storage/log_opening.py", "storage/log_dir.py:LogDir.promote_found_future"),
-        # Once, where a segment follows one that a crash had mended.
+        # Once, when a segment follows one that recovery has truncated.
         "storage/durability.py:Durability.sync_before_roll",
         "kbroker/log_dirs/moves.py:Moves.resume",
-        # A copy takes its log's place between two requests, and may begin anew once.
+        # A future log replaces the current one between two requests, and may restart once.
         "kbroker/log_dirs/moves.py:Moves._exchange",
         "storage/truncation.py:truncate_fully_and_start_at",
         # After an election, where a follower's metadata log gives way to its leader's.
@@ -82,8 +80,9 @@ MAY_WAIT = frozenset(
 
 
 def slowness(cpu_s: float) -> float:
-    """How many times slower than it should this machine computes now; only looked at after a turn
-    that may have been too long.
+    """Return how many times slower than the reference this machine is now.
+
+    It is measured only after a turn that may have been too long.
     """
     if cpu_s <= TURN_S_MAX:
         return 1.0
@@ -103,7 +102,7 @@ class _Turn(threading.local):
 
 
 class Turns(trio.abc.Instrument):
-    """What was wrong, of all event loops of the session; `watch` puts it to use."""
+    """Collects the faults of all event loops in the session, once `watch` is called."""
 
     def __init__(self) -> None:
         self.faults: list[str] = []
@@ -131,10 +130,10 @@ class Turns(trio.abc.Instrument):
             )
 
     def waits(self, what: str) -> None:
-        """Something is about to be called that may wait."""
+        """Report a call that may wait, unless it is made where that is allowed."""
         task = self._turn.task
         if task is not None:
-            self._turn.task = None  # what this calls is of the test
+            self._turn.task = None  # the calls below are the checker's own
             frames = _frames()
             if not any(MAY_WAIT & {path, f"{path}:{name}"} for path, name, _ in frames):
                 callers = " < ".join(f"{path}:{line} {name}" for path, name, line in frames[:8])
@@ -166,7 +165,7 @@ class Turns(trio.abc.Instrument):
         return call
 
     def watch(self) -> None:
-        """Every event loop that this process starts from here on. For good: an audit hook stays."""
+        """Watch every event loop that this process starts from now on. This cannot be undone."""
         if OFF:
             return
         run: Callable[..., Any] = trio.run
@@ -190,7 +189,7 @@ class Turns(trio.abc.Instrument):
 
 
 def is_ours(task: trio.lowlevel.Task) -> bool:
-    """Whether the task runs a function of the product, and not one of a test."""
+    """Return whether the task runs a function of the product, rather than of a test."""
     code = getattr(task.coro, "cr_code", None)
     if code is None:
         return False
@@ -204,7 +203,7 @@ def _path(file_name: str) -> str:
 
 
 def _frames() -> list[tuple[str, str, int]]:
-    """Path, function and line of our frames on this thread's stack, innermost first."""
+    """Return path, function and line of the product's frames on this stack, innermost first."""
     frame: FrameType | None = sys._getframe()
     found = []
     while frame is not None:

@@ -102,7 +102,7 @@ class Files:
 
 
 class SecureNode(Node):
-    """Its SASL_SSL listener takes signed tokens, and its SASL_PLAINTEXT listener unsigned ones."""
+    """A node whose SASL_SSL listener takes signed tokens, and SASL_PLAINTEXT unsigned ones."""
 
     def __init__(self, folder, files, *, is_ours):
         ports = self.ports = dict(zip(LISTENERS, free_ports(len(LISTENERS)), strict=True))

@@ -1,5 +1,5 @@
-"""Behaviours that break on brokers that imitate Kafka, asked for frame by frame.
+"""Behaviours that brokers imitating Kafka often get wrong, tested request by request.
 
-One module for each of the points that test authors and client authors have met on other brokers;
-`dNN` in a module's name counts them. What is expected is what Apache Kafka answers.
+Each module covers a problem that client authors have met on other brokers. The expected responses
+are Apache Kafka's.
 """

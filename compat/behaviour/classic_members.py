@@ -34,7 +34,7 @@ def group_type(raw: RawClient, group: str) -> str:
 
 def classic_request(group: str, topic: str, member_id: str = "") -> JoinGroupRequest:
     request = join_request(group, member_id, session_timeout_ms=45_000, topics=(topic,))
-    # What a consumer of today sends: what it owns, in version 3.
+    # Current consumers send version 3, which includes the owned partitions.
     metadata = b"\0\3" + encode(ConsumerProtocolSubscription(topics=[topic]), 3)
     request.protocols = [JoinGroupRequestProtocol(name="range", metadata=metadata)]
     return request
@@ -50,7 +50,7 @@ def classic_join(raw: RawClient, request: JoinGroupRequest) -> JoinGroupResponse
 
 
 def classic_share(assignment: bytes) -> set[int]:
-    """The partitions of the one topic."""
+    """Decode a classic assignment and return the partitions of its one topic."""
     told = decode(ConsumerProtocolAssignment, 0, assignment, 2)
     return {partition for one in told.assigned_partitions for partition in one.partitions}
 

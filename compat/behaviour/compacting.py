@@ -1,4 +1,4 @@
-"""Topics that are compacted soon, and what is left of them."""
+"""Create topics that are compacted quickly, and read what remains of them."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ EAGER = {
     "min.cleanable.dirty.ratio": "0.01",
     "min.compaction.lag.ms": "0",
 }
-ROLL = b"roll"  # key of what is written only to have older segments closed
+ROLL = b"roll"  # the key of records that only make the segment roll
 
 Stored = list[tuple[int, bytes | None, bytes | None]]  # offset, key, value
 
@@ -52,7 +52,7 @@ class Topic:
 
 
 def compacted_topic(raw: RawClient, name: str, config: dict[str, str]) -> Topic:
-    """Skips where the broker says that it has no compaction."""
+    """Create a compacted topic. Skips the test if the broker refuses compaction."""
     configs = [CreatableTopicConfig(name=key, value=value) for key, value in config.items()]
     one = CreatableTopic(name=name, num_partitions=1, replication_factor=1, configs=configs)
     (made,) = raw.ask(CreateTopicsRequest(topics=[one]), 7, CreateTopicsResponse).topics
@@ -70,7 +70,7 @@ def write(raw: RawClient, topic: str, *records: tuple[bytes, bytes | None], code
 
 
 def stored(raw: RawClient, topic: Topic) -> Stored:
-    """All records, aborted ones too, but for what was written to close segments."""
+    """Return all records, including aborted ones, except those with the key ROLL."""
     end = list_offset(raw, topic.name, LATEST).offset
     found: Stored = []
     offset = 0

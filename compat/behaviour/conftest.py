@@ -34,7 +34,7 @@ def group(raw: RawClient, unique: Callable[[str], str]) -> str:
 
 @pytest.fixture
 def connect(broker: Broker) -> Iterator[Callable[[], RawClient]]:
-    """More connections: a join that waits keeps its own busy."""
+    """Provide a function that opens more connections, since a waiting join blocks its own."""
     opened: list[RawClient] = []
 
     def new() -> RawClient:
@@ -48,7 +48,7 @@ def connect(broker: Broker) -> Iterator[Callable[[], RawClient]]:
 
 @pytest.fixture(params=[1, 2], ids=["TV1", "TV2"])
 def transaction_version(request: pytest.FixtureRequest, transactions: int) -> int:
-    """What clients go by: a broker at version 2 serves those that know only 1 as well."""
+    """Provide the transaction.version that the client uses. Brokers at 2 also serve version 1."""
     version: int = request.param
     if version > max(transactions, 1):
         pytest.skip(f"transaction.version {version} is not finalized")
@@ -59,7 +59,7 @@ def transaction_version(request: pytest.FixtureRequest, transactions: int) -> in
 def new_producer(
     raw: RawClient, unique: Callable[[str], str], transaction_version: int
 ) -> Iterator[NewProducer]:
-    """`new_producer()`: a transactional id of its own; what it leaves open is ended afterwards."""
+    """Provide a factory of transactional producers, and abort open transactions afterwards."""
     made: list[TransactionalProducer] = []
 
     def new(transactional_id: str | None = None, timeout_ms: int = 60_000) -> TransactionalProducer:

@@ -34,7 +34,7 @@ Partitions = frozenset[tuple[bytes, int]]  # topic id and partition
 
 @dataclass
 class Member:
-    """One that does as it is told: it takes and gives back what its heartbeats are answered."""
+    """A member that takes and revokes partitions as its heartbeat responses say."""
 
     raw: RawClient
     group: str
@@ -53,7 +53,9 @@ class Member:
         assignor: str | None = None,
         version: int = 1,
     ) -> ConsumerGroupHeartbeatResponse:
-        """One heartbeat, which changes nothing here; a full one says all that a join has to."""
+        """Send one heartbeat without updating this member. A full one has all the fields of
+        a join.
+        """
         is_full = is_full or epoch == JOINING
         wanted = self.owned if owned is None and is_full else owned
         request = ConsumerGroupHeartbeatRequest(
@@ -75,7 +77,7 @@ class Member:
         return response
 
     def beat(self) -> ConsumerGroupHeartbeatResponse:
-        """A heartbeat; what it is assigned is owned from then on, and the broker told so."""
+        """Send a heartbeat, adopt any new assignment, and acknowledge it."""
         response = self.ask(self.epoch)
         self._take(response)
         return response
@@ -98,7 +100,7 @@ class Member:
             self.own(assigned)
 
     def own(self, assigned: Partitions) -> None:
-        """Take and give up what an assignment says, and tell the broker."""
+        """Adopt an assignment and acknowledge it to the broker."""
         acknowledged = self.ask(self.epoch, owned=assigned)
         assert_none(acknowledged.error_code)
         self.epoch = acknowledged.member_epoch
@@ -109,7 +111,7 @@ class Member:
 def assigned_by(
     response: ConsumerGroupHeartbeatResponse | ShareGroupHeartbeatResponse,
 ) -> Partitions | None:
-    """None where the assignment is not sent, as it has not changed."""
+    """Return a response's assignment, or None if it is unchanged and so not sent."""
     if response.assignment is None:
         return None
     return frozenset(
@@ -129,7 +131,7 @@ def _told(owned: Partitions) -> list[ConsumerGroupHeartbeatRequestTopicPartition
 
 
 def settle(condition: Callable[[], bool], *members: Member) -> None:
-    """Heartbeats of all, in turn, until it holds: the coordinator assigns when it likes to."""
+    """Send heartbeats of all members until the condition holds. Assignment is asynchronous."""
     for _ in attempts(lambda: [(one.epoch, one.owned) for one in members], interval_s=PAUSE_S):
         if condition():
             return

@@ -63,7 +63,7 @@ OPENING, CLOSING = 0, -1
 GROUP_RESOURCE = 32
 SET, DELETE = 0, 1
 
-Acknowledgements = dict[int, int]  # offset -> what becomes of it
+Acknowledgements = dict[int, int]  # offset -> acknowledge type
 
 
 @dataclass(frozen=True)
@@ -77,7 +77,7 @@ class Delivery:
 
 @dataclass
 class ShareMember:
-    """One connection, which a share session belongs to. All is of partition 0 of one topic."""
+    """A member with its own connection and share session, for partition 0 of one topic."""
 
     raw: RawClient
     group: str
@@ -89,7 +89,7 @@ class ShareMember:
     assigned: Partitions = field(default_factory=frozenset)
 
     def ask(self, epoch: int, *, topics: list[str] | None = None) -> ShareGroupHeartbeatResponse:
-        """One heartbeat, which changes nothing here."""
+        """Send one heartbeat without updating this member."""
         request = ShareGroupHeartbeatRequest(
             group_id=self.group,
             member_id=self.member_id,
@@ -102,7 +102,7 @@ class ShareMember:
         self._take(self.ask(self.epoch, topics=topics))
 
     def join(self) -> None:
-        """Join, and wait for an assignment: the coordinator makes it when it likes to."""
+        """Join the group and wait for the assignment, which is computed asynchronously."""
         self._take(self.ask(JOINING))
         self.await_assignment({self.topic_id})
 
@@ -115,7 +115,7 @@ class ShareMember:
     def fetch_response(
         self, epoch: int, acknowledgements: Acknowledgements | None = None, *, wait_ms: int = 500
     ) -> ShareFetchResponse:
-        """A ShareFetch of this session epoch, which changes nothing here."""
+        """Send a ShareFetch with this session epoch, without updating this member."""
         batches = [
             AcknowledgementBatch(first_offset=at, last_offset=at, acknowledge_types=[kind])
             for at, kind in sorted((acknowledgements or {}).items())
@@ -138,7 +138,7 @@ class ShareMember:
     def fetch(
         self, acknowledgements: Acknowledgements | None = None, *, wait_ms: int = 500
     ) -> list[Delivery]:
-        """What is acquired; the first fetch opens the session."""
+        """Fetch and return the acquired records. The first fetch opens the session."""
         response = self.fetch_response(self.session_epoch, acknowledgements, wait_ms=wait_ms)
         assert_none(response.error_code)
         self.session_epoch += 1
@@ -151,12 +151,12 @@ class ShareMember:
                 Delivery(at, values[at], acquired.delivery_count)
                 for acquired in partition.acquired_records
                 for at in range(acquired.first_offset, acquired.last_offset + 1)
-                if at in values  # markers are acquired with what they stand between
+                if at in values  # acquired ranges include markers
             ]
         return got
 
     def take(self, count: int) -> list[Delivery]:
-        """So many records, with as many fetches as it needs."""
+        """Fetch until `count` records are acquired, and return them by offset."""
         got: list[Delivery] = []
 
         def fetch() -> None:
@@ -166,7 +166,7 @@ class ShareMember:
         return sorted(got, key=lambda one: one.offset)
 
     def acknowledge(self, acknowledgements: Acknowledgements) -> int:
-        """The partition's error."""
+        """Send ShareAcknowledge and return the partition's error code."""
         batches = [
             AcknowledgedBatch(first_offset=at, last_offset=at, acknowledge_types=[kind])
             for at, kind in sorted(acknowledgements.items())
@@ -184,7 +184,7 @@ class ShareMember:
         return response.responses[0].partitions[0].error_code
 
     def close(self) -> None:
-        """Close the session, which gives back what it holds."""
+        """Close the session, which releases its records."""
         assert_none(self.fetch_response(CLOSING).error_code)
         self.session_epoch = OPENING
 
@@ -197,7 +197,7 @@ class ShareMember:
 
 
 def await_that(condition: Callable[[], bool], step: Callable[[], None]) -> None:
-    """Take the step again and again until it holds."""
+    """Repeat `step` until the condition holds."""
     for _ in attempts(condition.__qualname__, interval_s=0.05):
         if condition():
             return
@@ -205,7 +205,7 @@ def await_that(condition: Callable[[], bool], step: Callable[[], None]) -> None:
 
 
 def lag(raw: RawClient, group: str, topic: str) -> int:
-    """How many records of partition 0 are yet to be accepted or rejected; -1 if unknown."""
+    """Return how many records of partition 0 are not yet accepted or rejected, or -1 if unknown."""
     one = DescribeShareGroupOffsetsRequestTopic(topic_name=topic, partitions=[0])
     request = DescribeShareGroupOffsetsRequest(
         groups=[DescribeShareGroupOffsetsRequestGroup(group_id=group, topics=[one])]
@@ -218,9 +218,9 @@ def lag(raw: RawClient, group: str, topic: str) -> int:
 
 
 def configure(raw: RawClient, group: str, config: dict[str, str | None]) -> None:
-    """Set (None: unset) configs of a group, and wait until the broker shows them.
+    """Set a group's configs (None deletes one), and wait until the broker shows them.
 
-    What comes after them in the broker's metadata, such as a topic made now, comes after they hold.
+    They are then in effect for any later metadata change, such as a new topic.
     """
     changes = [
         AlterableConfig(name=key, config_operation=DELETE if value is None else SET, value=value)
@@ -246,7 +246,7 @@ def _configured(raw: RawClient, group: str, keys: dict[str, str]) -> dict[str, s
 
 
 def _values(partition: PartitionData) -> dict[int, bytes | None]:
-    """By offset, without those of markers."""
+    """Return the fetched values by offset, without transaction markers."""
     fetched = FetchedPartition(records=partition.records)
     return {
         record.offset: record.value
@@ -257,5 +257,5 @@ def _values(partition: PartitionData) -> dict[int, bytes | None]:
 
 
 def _uuid() -> str:
-    """As Kafka writes one: members of share groups are named by nothing else."""
+    """Return a random UUID in Kafka's text form, which share group member ids must have."""
     return base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")

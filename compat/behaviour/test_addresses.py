@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.item(31)]
 
 
 def addresses(host: str, port: int) -> set[str]:
-    """What the name stands for, of what this machine has at all."""
+    """Return the addresses of a host name that are usable on this machine."""
     found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
     return {str(address[0]) for *_, address in found if _usable(str(address[0]))}
 
@@ -53,7 +53,7 @@ def test_every_advertised_address_is_served(raw: RawClient) -> None:
 def test_a_localhost_listener_serves_every_address_that_the_name_resolves_to(
     request: pytest.FixtureRequest, tmp_path: Path
 ) -> None:
-    """Where one listens on the name; Apache Kafka takes one address of it, and is not asked."""
+    """This is for kbroker only: Apache Kafka binds just one address of a name."""
     if request.config.getoption("broker") != "kbroker":
         pytest.skip("of kbroker alone")
     broker: Broker = Kbroker(tmp_path / "broker")

@@ -1,8 +1,8 @@
-"""Compaction: the last record of each key stays, at its offset; what is gone leaves a gap.
+"""Compaction keeps the last record of each key at its offset, and leaves gaps.
 
-No API says whether a broker compacts. One that refuses `cleanup.policy=compact` says that it does
-not, and is not judged; one that takes it has promised. It compacts when it likes to (Apache Kafka
-looks every 15 s), so all the topics are written first, and the wait for them is one.
+No API says whether a broker compacts. The tests are skipped for a broker that refuses
+`cleanup.policy=compact`. Compaction can take a while (Apache Kafka checks every 15 s), so all
+topics are written first and share one wait.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ LAST: Stored = [(2, b"c", b"c2"), (4, b"a", b"a4"), (5, b"b", b"b5"), (7, b"d", 
 
 @dataclass(frozen=True)
 class Case:
-    """A topic, what is written to it and what is to stay."""
+    """A topic's config and codec, and the records that must remain after compaction."""
 
     config: dict[str, str]
     stays: Stored
@@ -76,7 +76,7 @@ CASES = {
 
 @pytest.fixture(scope="module")
 def cleaned(broker: Broker, unique: Callable[[str], str]) -> dict[str, Topic]:
-    """The topics of all cases, once each has come to what is to stay, or has had its time."""
+    """Write the topics of all cases, and wait until they are compacted or the time is up."""
     with RawClient(broker.host, broker.port) as raw:
         topics = {
             case: compacted_topic(raw, unique("compacted"), {**EAGER, **one.config})
@@ -105,7 +105,7 @@ def test_compaction_keeps_the_expected_records(
 def test_records_younger_than_min_compaction_lag_are_not_compacted(
     broker: Broker, cleaned: dict[str, Topic]
 ) -> None:
-    """While the topics beside it were compacted."""
+    """The other topics were compacted in the same time."""
     with RawClient(broker.host, broker.port) as raw:
         assert stored(raw, cleaned[YOUNG]) == CASES[YOUNG].stays
 
@@ -113,7 +113,7 @@ def test_records_younger_than_min_compaction_lag_are_not_compacted(
 def test_a_fetch_at_a_compacted_offset_returns_the_next_record(
     broker: Broker, cleaned: dict[str, Topic]
 ) -> None:
-    """A fetch from an offset that is gone gives what follows; the log begins where it began."""
+    """The log start offset does not move."""
     topic = cleaned["last"]
     with RawClient(broker.host, broker.port) as raw:
         assert list_offset(raw, topic.name, EARLIEST).offset == 0

@@ -80,7 +80,7 @@ def alter(
     validate_only: bool = False,
     version: int = 1,
 ) -> tuple[int, str | None]:
-    """Error and message."""
+    """Send IncrementalAlterConfigs and return the error code and message."""
     configs = [AlterableConfig(name=k, config_operation=o, value=v) for k, o, v in changes]
     wanted = AlterConfigsResource(resource_type=kind, resource_name=resource, configs=configs)
     request = IncrementalAlterConfigsRequest(resources=[wanted], validate_only=validate_only)
@@ -196,7 +196,7 @@ def test_changes_that_are_refused_change_nothing(
 @pytest.mark.item(27)
 def test_an_unknown_operation_is_an_error(raw: RawClient, topic: str) -> None:
     code, _ = alter(raw, topic, ("retention.ms", 9, "1"))
-    # Apache Kafka's parser throws; to name the fault is allowed, and better.
+    # Apache Kafka's parser throws. INVALID_REQUEST is allowed too, and is more helpful.
     assert code in (ErrorCode.UNKNOWN_SERVER_ERROR, ErrorCode.INVALID_REQUEST)
 
 
@@ -233,7 +233,7 @@ def test_a_cluster_wide_default_applies_to_topics(raw: RawClient, topic: str) ->
 
 
 def await_value(raw: RawClient, topic: str, key: str, value: str) -> DescribeConfigsResourceResult:
-    """Apache Kafka answers before its broker has applied the change."""
+    """Wait until a config has this value. Apache Kafka responds before its broker applies it."""
     comes_to(lambda: one(raw, topic, key).value, value)
     return one(raw, topic, key)
 

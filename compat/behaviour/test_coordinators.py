@@ -1,4 +1,4 @@
-"""Looking up the coordinator of a transaction: at every version, and without a trace on groups."""
+"""FindCoordinator for transactions: at every version, and without effect on groups."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Offsets are dense and rise, and nothing stands behind the last record."""
+"""Offsets are consecutive, and the log ends right after the last record."""
 
 from __future__ import annotations
 

@@ -32,7 +32,7 @@ pytestmark = [pytest.mark.item(5)]
 
 
 def new_producer(raw: RawClient, version: int = 4) -> int:
-    """A fresh producer id."""
+    """Get a new producer id."""
     request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
     # Apache Kafka has no producer ids yet right after its start.
     response = read_until(

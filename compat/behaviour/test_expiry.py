@@ -1,4 +1,4 @@
-"""What goes by itself: segments by size and time, positions of groups that nobody uses."""
+"""Expiry of segments by size and time, and of the offsets of unused groups."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ HOUR_MS = 3_600_000
 
 @pytest.fixture
 def hasty(new_broker: NewBroker) -> Iterator[RawClient]:
-    """A broker that looks for what has expired twice a second."""
+    """Connect to a new broker that checks for expiry twice a second."""
     broker = new_broker(
         {
             "log.retention.check.interval.ms": "500",
@@ -80,7 +80,7 @@ def test_retention_bytes_deletes_old_segments_but_not_the_active_one(hasty: RawC
 
 
 def test_a_fully_expired_log_is_emptied_and_keeps_its_end_offset(hasty: RawClient) -> None:
-    """The active segment too: it is rolled first, and the log goes on at the same offset."""
+    """The active segment is rolled first, so that it can be deleted too."""
     make_topic(hasty, "all", retention_ms="1000")
     assert_none(produce(hasty, "all", batch(b"a", b"b")).error_code)
     until(lambda: list_offset(hasty, "all", EARLIEST).offset == 2)

@@ -40,7 +40,7 @@ class Session:
     def ask(
         self, positions: dict[int, int] | None = None, forgotten: tuple[int, ...] = ()
     ) -> FetchResponse:
-        """Fetch, with new or changed positions only; then count the epoch on."""
+        """Fetch with only the new or changed positions, and advance the session epoch."""
         partitions = [
             FetchPartition(partition=p, fetch_offset=offset, partition_max_bytes=1 << 20)
             for p, offset in (positions or {}).items()
@@ -79,7 +79,7 @@ def topic(raw: RawClient, unique: Callable[[str], str]) -> tuple[str, bytes]:
 
 @pytest.fixture
 def session(raw: RawClient, topic: tuple[str, bytes]) -> Session:
-    """One that fetches every partition from 0."""
+    """Open a session that fetches every partition from offset 0."""
     session = Session(raw, topic[1])
     assert partitions_in(session.ask(dict.fromkeys(range(PARTITIONS), 0))) == {0, 1, 2, 3}
     assert session.session_id > 0
@@ -154,7 +154,7 @@ def test_a_sessionless_fetch_returns_every_partition(
 def test_a_changed_high_watermark_puts_a_partition_in_the_incremental_response(
     raw: RawClient, topic: tuple[str, bytes], session: Session
 ) -> None:
-    """Even where nothing is to be read: the partition is at its new end already."""
+    """This holds even without records to return: the fetch offset is already at the new end."""
     produce(raw, topic[0], batch(b"v"), partition=0)
     assert partitions_in(session.ask({0: 1})) == {0}
     assert partitions_in(session.ask()) == set()

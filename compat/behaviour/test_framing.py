@@ -1,4 +1,4 @@
-"""What is not served closes the connection; what is pipelined is answered in order."""
+"""Unsupported or malformed requests close the connection. Pipelined ones are served in order."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def test_a_malformed_frame_closes_the_connection(broker: Broker, data: bytes) ->
 def test_responses_come_in_the_order_of_the_requests(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
-    """Also behind a fetch that waits."""
+    """This also holds for requests after a waiting fetch."""
     topic = unique("ordered")
     topic_id = make_topic(raw, topic)
     started = time.monotonic()

@@ -1,6 +1,4 @@
-"""Members that are gone without a word, or whose word is stuck behind a JoinGroup that waits: who
-is in the group then, and how long the others wait.
-"""
+"""Members that disconnect, or whose LeaveGroup is queued behind a waiting JoinGroup."""
 
 from __future__ import annotations
 
@@ -36,12 +34,12 @@ def close(raw: RawClient) -> None:
 
 
 def end(raw: RawClient) -> None:
-    """Send no more, but read."""
+    """Shut down the sending side and keep reading."""
     raw._socket.shutdown(socket.SHUT_WR)
 
 
 def reset(raw: RawClient) -> None:
-    """As a kernel does whose process ends with something unread."""
+    """Reset the connection, as the kernel does when a process ends with unread data."""
     raw._socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     raw.close()
 
@@ -64,7 +62,7 @@ def rejoin(raw: RawClient, group: str, joined: JoinGroupResponse) -> JoinGroupRe
 
 
 def ask_to_join(raw: RawClient, group: str) -> str:
-    """The first of a member's two requests to join; its id."""
+    """Send the first JoinGroup of a dynamic member, and return the member id."""
     request = join_request(group, session_timeout_ms=SESSION_MS)
     answer = raw.ask(request, JOIN_VERSION, JoinGroupResponse)
     assert_error(answer.error_code, ErrorCode.MEMBER_ID_REQUIRED)
@@ -72,7 +70,7 @@ def ask_to_join(raw: RawClient, group: str) -> str:
 
 
 def begin_to_join(raw: RawClient, group: str) -> tuple[str, int]:
-    """Both of them; the member id, and the correlation id of the one that waits."""
+    """Send both JoinGroup requests. Return the member id and the second one's correlation id."""
     member_id = ask_to_join(raw, group)
     request = join_request(group, member_id, session_timeout_ms=SESSION_MS)
     return member_id, raw.send(request, JOIN_VERSION)

@@ -151,7 +151,7 @@ def test_a_heartbeat_is_refused_for_a_wrong_generation_member_or_group(
 ) -> None:
     joined = join(raw, join_request(group))
     member, generation = joined.member_id, joined.generation_id
-    assert_none(heartbeat(raw, group, generation, member))  # while it is to sync
+    assert_none(heartbeat(raw, group, generation, member))  # before SyncGroup
     sync(raw, group, joined, {member: b""})
     assert_none(heartbeat(raw, group, generation, member))
     assert_error(heartbeat(raw, group, generation + 1, member), ErrorCode.ILLEGAL_GENERATION)
@@ -218,7 +218,7 @@ def sync_request(group: str, joined: JoinGroupResponse):  # type: ignore[no-unty
 
 
 def await_code(raw: RawClient, group: str, joined: JoinGroupResponse, code: ErrorCode) -> None:
-    """Send heartbeats until one is answered so."""
+    """Send heartbeats until one returns this error code."""
     comes_to(lambda: heartbeat(raw, group, joined.generation_id, joined.member_id), code)
 
 

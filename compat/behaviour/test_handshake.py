@@ -1,4 +1,4 @@
-"""ApiVersions: what it lists, and how it answers a version of the future."""
+"""ApiVersions: the ranges that it lists, and its response to an unsupported version."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ NAMED = ApiVersionsRequest(client_software_name="compat", client_software_versio
 
 RELEASE = apache.chosen()
 LATEST = (RELEASE.api_versions(API_VERSIONS) or (0, 0))[1]
-# What every broker that is judged serves.
+# The APIs that every broker under test must serve.
 SERVED = (
     *range(4),
     *range(8, 17),
@@ -51,8 +51,8 @@ def test_api_versions_lists_the_features_of_a_fresh_cluster(raw: RawClient) -> N
     response = raw.ask(NAMED, LATEST, ApiVersionsResponse)
     finalized = {one.name: one.max_version_level for one in response.finalized_features}
     fresh = {"metadata.version": max(LEVELS), **RELEASE.default_levels(max(LEVELS))}
-    # Only a quorum whose voters may change begins with it. On a broker judged before, the test of
-    # Java's `features upgrade` has raised it for good.
+    # Only a dynamic quorum starts with kraft.version 1. An earlier run of the `kafka-features` test
+    # on the same broker raises it permanently.
     kraft = fresh.pop("kraft.version")
     assert finalized in (fresh, fresh | {"kraft.version": kraft})
     supported = {
@@ -66,7 +66,7 @@ def test_api_versions_lists_the_features_of_a_fresh_cluster(raw: RawClient) -> N
 def test_an_unsupported_api_versions_version_gets_a_version_0_error_response(
     raw: RawClient,
 ) -> None:
-    """With the range of ApiVersions itself, and the connection stays open."""
+    """The response lists the range of ApiVersions itself, and the connection stays open."""
     for version in (LATEST + 1, 99, 32767):
         head = struct.pack(">hhih", API_VERSIONS, version, 77, 6) + b"compat\0"
         frame = raw.exchange(head + encode(NAMED, LATEST))

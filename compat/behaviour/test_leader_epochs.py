@@ -30,7 +30,7 @@ pytestmark = [pytest.mark.item(14)]
 def end_of(
     raw: RawClient, topic: str, epoch: int, *, current: int = -1, version: int = 4
 ) -> tuple[int, int, int]:
-    """(error, epoch, end offset)"""
+    """Send OffsetForLeaderEpoch and return (error code, epoch, end offset)."""
     one = OffsetForLeaderPartition(partition=0, leader_epoch=epoch, current_leader_epoch=current)
     request = OffsetForLeaderEpochRequest(
         replica_id=-1, topics=[OffsetForLeaderTopic(topic=topic, partitions=[one])]

@@ -1,6 +1,6 @@
-"""Who asks a broker that does not lead a partition is told which one does (KIP-951).
+"""A broker that does not lead a partition returns the current leader (KIP-951).
 
-It takes several brokers: a cluster of one has nobody else to ask.
+These tests need a cluster of several brokers.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def brokers(raw: RawClient) -> dict[int, MetadataResponseBroker]:
 def topic(
     raw: RawClient, brokers: dict[int, MetadataResponseBroker], unique: Callable[[str], str]
 ) -> str:
-    """Of one replica, so that one broker leads it and the others have nothing of it."""
+    """Create a topic with one replica, so that the other brokers do not host it."""
     assert len(brokers) > 1
     one = CreatableTopic(name=unique("led"), num_partitions=1, replication_factor=1)
     made = raw.ask(CreateTopicsRequest(topics=[one]), 7, CreateTopicsResponse)
@@ -70,7 +70,7 @@ def topic_id(raw: RawClient, topic: str, leader: tuple[int, int]) -> bytes:
 
 @pytest.fixture
 def leader(raw: RawClient, topic: str) -> tuple[int, int]:
-    """Its id and epoch."""
+    """Wait for the partition's leader, and return its id and epoch."""
 
     def leads() -> bool:
         found = describe(raw, topic)
@@ -85,7 +85,7 @@ def leader(raw: RawClient, topic: str) -> tuple[int, int]:
 def other(
     brokers: dict[int, MetadataResponseBroker], topic: str, leader: tuple[int, int]
 ) -> Iterator[RawClient]:
-    """A connection to one that does not lead, once it has heard of the topic."""
+    """Connect to a broker that is not the leader, once it knows the topic."""
     one = next(one for one in brokers.values() if one.node_id != leader[0])
     with RawClient(one.host, one.port) as client:
         refused = ErrorCode.NOT_LEADER_OR_FOLLOWER

@@ -23,7 +23,7 @@ MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING = -3, -4, -5, -6
 
 
 def found(raw: RawClient, topic: str, timestamp: int, **options: int) -> tuple[int, int, int, int]:
-    """(error, timestamp, offset, leader epoch)"""
+    """Send ListOffsets and return (error code, timestamp, offset, leader epoch)."""
     answer = list_offset(raw, topic, timestamp, **options)
     return answer.error_code, answer.timestamp, answer.offset, answer.leader_epoch
 

@@ -1,4 +1,4 @@
-"""LogAppendTime: the answer and the stored batch carry the broker's clock."""
+"""LogAppendTime: the response and the stored batch carry the broker's time."""
 
 from __future__ import annotations
 

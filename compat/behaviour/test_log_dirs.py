@@ -1,6 +1,6 @@
-"""Two log directories: how a partition moves between them, what a broker says of one that fails.
+"""Two log directories: moving a partition between them, and the failure of one.
 
-What is expected is what Apache Kafka answers.
+The expected responses are Apache Kafka's.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ KINDS: dict[str, type[BrokerProcess]] = {"kbroker": Kbroker, "apache": ApacheKaf
 def two(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[TwoDirectories]:
-    """A broker of the kind that is judged, with two log directories of its own."""
+    """Start a broker of the kind under test with two log directories."""
     kind = KINDS[request.config.getoption("--broker")]
     made = TwoDirectories(kind, tmp_path_factory.mktemp("two"))
     made.broker.start()
@@ -80,7 +80,7 @@ def test_a_failed_log_directory_takes_only_its_own_partitions_offline(two: TwoDi
         until(lambda: leader_and_offline(raw, "fails", kept)[1] == 1)
         time.sleep(1)
         assert leader_and_offline(raw, "fails", gone) == (ErrorCode.LEADER_NOT_AVAILABLE, -1, [1])
-        # Apache Kafka answers one or the other, as its start comes upon the directory.
+        # Apache Kafka returns either, depending on when its startup finds the failed directory.
         error, _ = produce_one(raw, "fails", gone)
         assert error in (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.KAFKA_STORAGE_ERROR)
         error = alter(raw, two.first, "fails", gone)

@@ -30,7 +30,7 @@ pytestmark = [pytest.mark.item(18)]
 
 @pytest.fixture
 def topic(raw: RawClient, unique: Callable[[str], str]) -> tuple[str, bytes]:
-    """Its name and id; it has three partitions."""
+    """Create a topic with three partitions, and return its name and id."""
     name = unique("marked")
     return name, make_topic(raw, name, 3)
 
@@ -48,7 +48,7 @@ def test_a_marker_takes_one_offset(
     producer = new_producer()
     values = [b"%d" % i for i in range(count)]
     for start in (0, count + 1, 2 * (count + 1)):
-        # Where the next one begins says that the one before has no marker more.
+        # The next transaction's base offset shows that the previous one wrote a single marker.
         assert producer.send(name, *values).base_offset == start
         assert producer.end(committed=committed).error_code == 0
         comes_to(lambda end=start + count + 1: ends(raw, name), (start + count + 1,) * 2)
@@ -86,7 +86,7 @@ def test_a_transaction_writes_a_marker_to_each_of_its_partitions(
 def test_an_added_partition_gets_a_marker_even_without_records(
     raw: RawClient, new_producer: NewProducer, topic: tuple[str, bytes]
 ) -> None:
-    """And what was not has none."""
+    """A partition that was not added gets none."""
     name, _ = topic
     producer = new_producer()
     assert producer.add(name, 0, 2) == 0

@@ -1,4 +1,4 @@
-"""What a Produce may not hold: too much, no key where one is needed, damage, old formats."""
+"""Produce requests that are refused: oversized, without a required key, corrupt, old formats."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def test_a_batch_over_max_message_bytes_is_too_large(
     answer = produce(raw, name, exactly[:8] + batch(bytes(1000))[8:])
     assert_error(answer.error_code, ErrorCode.MESSAGE_TOO_LARGE)
     assert answer.base_offset == -1
-    # It is the batch as it comes that counts, compressed.
+    # The limit applies to the compressed size.
     assert_none(produce(raw, name, batch(bytes(100_000), codec=Codec.GZIP)).error_code)
 
 
@@ -109,7 +109,7 @@ def test_a_record_with_an_impossible_length_fails_only_its_own_partition(
     length: bytes,
     expected: tuple[ErrorCode, ...],
 ) -> None:
-    """The checksum is right: whoever decodes the record finds out."""
+    """The CRC is valid, so only decoding the record finds the error."""
     name = unique("three")
     make_topic(raw, name, 3)
     hostile = bytearray(batch(b"value"))
@@ -252,7 +252,7 @@ def test_a_few_trailing_bytes_after_the_batch_are_dropped(raw: RawClient, topic:
     sent = batch(b"v")
     assert_none(produce(raw, topic, sent + b"\0" * 5).error_code)
     found = fetch(raw, fetch_request(describe(raw, topic).topic_id, 0))
-    assert bytes_of(found)[16:] == sent[16:]  # what goes before are the offset and the epoch
+    assert bytes_of(found)[16:] == sent[16:]  # the broker sets the offset and the epoch
 
 
 def test_a_truncated_batch_is_refused(raw: RawClient, topic: str) -> None:

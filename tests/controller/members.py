@@ -1,6 +1,6 @@
-"""Several quorum nodes as they run: each with its driver, its log and its disk, on one virtual
-clock. What they say travels as Kafka's bytes. Nothing is lost but what a stopped node would have
-said.
+"""Quorum nodes, each with its real driver, log and simulated disk, on one virtual clock.
+
+Messages travel in Kafka's wire format. Only those of a stopped node are lost.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ LEVEL = 30  # metadata.version
 
 
 class _Sender(NamedTuple):
-    """Whom to answer, and to what."""
+    """The node and the request that a response goes back to."""
 
     member: Member
     token: int
@@ -55,7 +55,7 @@ class _Sender(NamedTuple):
 
 
 class Member:
-    """One node. Its disk outlives it."""
+    """One quorum node. Its disk survives restarts."""
 
     def __init__(
         self,
@@ -64,7 +64,7 @@ class Member:
         voters: VoterSet,
         turns: trio.lowlevel.ParkingLot,
     ) -> None:
-        """Whoever waits in `turns` is woken whenever one of the members has done something."""
+        """Tasks parked in `turns` are woken whenever any member makes progress."""
         self.id = node_id
         self.disk = SimDisk(random.Random(node_id))
         self.driver: Driver | None = None
@@ -178,16 +178,16 @@ class Member:
         assert self._nursery is not None
         self._nursery.start_soon(deliver, *what)
 
-    # What a controller does
+    # Controller operations
 
     async def write(self, *records: Message) -> None:
-        """As leader. Returns when they are committed and applied."""
+        """Append records as the leader, and wait until they are committed and applied."""
         assert self.driver is not None
         self.driver.append(records, encode_records(records, LEVEL))
         await self.driver.applier.wait_applied(self.driver.end_offset - 1)
 
     async def condense(self) -> None:
-        """Write a snapshot, and drop what it makes needless."""
+        """Write a snapshot and delete the log before it."""
         assert self.driver is not None
         image, history = self.image, self.driver.node.history
         writer = self.log.create_snapshot(SnapshotId(image.offset + 1, image.epoch), 0)
@@ -206,7 +206,7 @@ class Member:
 
 
 def members(count: int) -> list[Member]:
-    """Static voters 1 to `count`."""
+    """Create static voters with the ids 1 to `count`."""
     where = {i: Endpoint(f"node{i}", 9093) for i in range(1, count + 1)}
     voters = VoterSet({i: Voter(ReplicaKey(i), ((LISTENER, where[i]),)) for i in where})
     found: dict[Endpoint, Member] = {}
@@ -217,7 +217,7 @@ def members(count: int) -> list[Member]:
 
 
 async def leader_of(running: Sequence[Member]) -> Member:
-    """Wait until one of them can decide."""
+    """Wait until one of the members is the active leader, and return it."""
     while True:
         for member in running:
             if member.leads:
@@ -226,7 +226,7 @@ async def leader_of(running: Sequence[Member]) -> Member:
 
 
 async def agree(running: Sequence[Member]) -> None:
-    """Wait until all have applied the same."""
+    """Wait until all members have applied the leader's log, and assert that their images match."""
     leader = await leader_of(running)
     assert leader.driver is not None
     end_offset = leader.driver.end_offset

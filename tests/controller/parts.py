@@ -1,4 +1,4 @@
-"""What controller tests build from: a cluster's image, requests, a node on a simulated disk."""
+"""Building blocks for controller tests: a cluster image, requests, a node on a simulated disk."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ def registration(
 
 
 class Cluster:
-    """An image and what a controller keeps beside it, moved by hand: decide, replay."""
+    """A metadata image and broker sessions without Raft: the test decides and replays by hand."""
 
     def __init__(
         self,
@@ -117,7 +117,7 @@ class Cluster:
         return self.image.offset + 1
 
     def context(self, **changes: object) -> DecisionContext:
-        """What a decision knows at this moment, but for the changes."""
+        """Return the current decision context, with `changes` applied."""
         known = DecisionContext(
             wall_ms=0,
             image=self.image,
@@ -137,7 +137,7 @@ class Cluster:
         self.image.apply(records, self.end_offset, 1)
 
     def register(self, broker_id: int = 1, **fields: object) -> BrokerRegistrationResponse:
-        """As a new process does; that of the broker's last life is known to be gone."""
+        """Register a broker. With `incarnation`, first drop the session of its previous process."""
         if "incarnation" in fields:
             self.sessions.forget(broker_id)
         return self.send(registration(broker_id, **fields))  # type: ignore[arg-type]
@@ -167,7 +167,7 @@ class Cluster:
     def update_features(
         self, *updates: FeatureUpdateKey, validate_only: bool = False
     ) -> tuple[UpdateFeaturesResponse, tuple[Message, ...]]:
-        """The answer, and the records that went into the log."""
+        """Send UpdateFeatures, and return the response and the committed records."""
         result = decide_update_features(
             self.context(),
             UpdateFeaturesRequest(feature_updates=list(updates), validate_only=validate_only),
@@ -210,7 +210,7 @@ def topic(
 
 
 class Machine:
-    """A node whose disk survives it. `start` opens the directory and runs a controller in it."""
+    """A controller node whose simulated disk survives restarts."""
 
     def __init__(
         self,
@@ -219,9 +219,7 @@ class Machine:
         *,
         release: Release = DEFAULT,
     ) -> None:
-        """`levels`: those at which the directory is formatted; `release`: as which the node
-        answers.
-        """
+        """`levels` are the formatted feature levels. `release` is the Kafka release to imitate."""
         self.release = release
         self.rng = random.Random(seed)
         self.levels = levels
@@ -266,7 +264,7 @@ class Machine:
         )
 
     def reopened_log(self) -> MetadataLog:
-        """The log of a node that was closed."""
+        """Open the metadata log of a stopped node and return it."""
         self.open()
         return self.log
 
@@ -278,7 +276,7 @@ class Machine:
     async def running(
         self, *listeners: DeltaListener, on_open: Callable[[Controller], None] | None = None
     ) -> AsyncIterator[Controller]:
-        """A controller with one unfenced broker, until the block ends; then closed cleanly."""
+        """Run a controller with one unfenced broker, and close it cleanly when the block ends."""
         controller = self.open()
         for listener in listeners:
             controller.add_listener(listener)

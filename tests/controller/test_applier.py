@@ -1,4 +1,4 @@
-"""What is committed reaches the image and its listeners, and nothing else does."""
+"""Only committed records reach the metadata image and its listeners."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def image_of(*records: Message) -> MetadataImage:
 
 
 async def test_records_are_applied_only_up_to_the_committed_offset() -> None:
-    """The log may have more, and the quorum's node may know of more than the log has yet."""
+    """The log may hold uncommitted records, and Raft may be ahead of the log."""
     machine = Machine()
     machine.open()
     for offset in range(3):

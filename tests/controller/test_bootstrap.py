@@ -1,6 +1,4 @@
-"""What stands in a file before the log: the first leader writes it into the log, and only then it
-counts.
-"""
+"""Bootstrap records take effect only after the first leader has copied them into the log."""
 
 from __future__ import annotations
 
@@ -70,7 +68,7 @@ FORMATTED = Path(__file__).parent / "data"  # by Apache Kafka's own tool
 
 
 def formatted(records: Iterable[Message], *, control: bool = False) -> Machine:
-    """A directory as Kafka 4.4's `kafka-storage format` leaves it, with the voter if `control`."""
+    """Format a directory as Kafka 4.4's `kafka-storage` does. `control` adds the voter set."""
     me = Voter(ReplicaKey(1, DIRECTORY), (("CONTROLLER", Endpoint("h", 9093)),))
     batches = snapshot_batches(
         records,
@@ -101,7 +99,7 @@ def write_snapshot(machine: Machine, batches: Iterable[NewBatch]) -> None:
 
 
 def logged(machine: Machine) -> list[list[Message]]:
-    """The metadata records in the log of a node that was closed, batch by batch."""
+    """Return the metadata records in a stopped node's log, batch by batch."""
     log = machine.reopened_log()
     found = [
         [decode_record(value) for value in batch.values]
@@ -117,7 +115,7 @@ def level_records(machine: Machine) -> int:
 
 
 def image_of(machine: Machine, *, log_alone: bool) -> MetadataImage:
-    """What somebody reads from the directory who takes no bootstrap for state."""
+    """Replay a directory without its bootstrap file. `log_alone` deletes all snapshots first."""
     for name in machine.disk.list_dir(METADATA) if log_alone else ():
         if name.endswith(".checkpoint"):
             machine.disk.unlink(f"{METADATA}/{name}")
@@ -175,7 +173,7 @@ async def test_the_first_leader_copies_the_bootstrap_snapshot_into_the_log(level
 
 
 def unpacked(records: list[Message]) -> list[Message]:
-    """What stands in the bootstrap's transaction."""
+    """Return the records inside the bootstrap transaction."""
     assert records[0] == BeginTransactionRecord(name="Bootstrap records")
     assert records[-1] == EndTransactionRecord()
     return records[1:-1]
@@ -191,7 +189,7 @@ def unpacked(records: list[Message]) -> list[Message]:
 async def test_a_directory_formatted_by_kafka_4_4_starts_with_its_bootstrap_records(
     name: str, levels: Mapping[str, int], more: list[str]
 ) -> None:
-    """The files are those of its tool; its broker's log begins with the same batch."""
+    """Kafka's tool wrote the files, and its broker's log begins with the same batch."""
     is_dynamic = name.endswith("standalone")
     machine = with_meta(parse_uuid("tZlikYI6RYe7sb6cRHB04g"))  # the voter in the file
     content = (FORMATTED / f"apache-kafka-4.4.0-format-{name}.checkpoint").read_bytes()
@@ -219,12 +217,12 @@ async def test_a_directory_formatted_by_kafka_4_4_starts_with_its_bootstrap_reco
 def test_a_bootstrap_snapshot_with_records_takes_precedence_over_bootstrap_checkpoint(
     file: int | None, snapshot: int | None, level: int
 ) -> None:
-    """Kafka 4.3 for a dynamic quorum leaves the voters in the one, the records in the other."""
+    """For a dynamic quorum, Kafka 4.3 puts voters in the snapshot and records in the file."""
     machine = formatted(
         [] if snapshot is None else bootstrap_records({MV: snapshot}), control=snapshot is None
     )
     if file is not None:
-        # As 4.3 leaves it: its snapshots have the same form.
+        # Kafka 4.3's bootstrap.checkpoint has the form of a snapshot.
         named = SnapshotFile(machine.disk, DATA, BOOTSTRAP_SNAPSHOT, 0)
         for batch in bootstrap_batches({MV: file}, 0):
             named.append(batch)
@@ -246,15 +244,12 @@ def test_a_bootstrap_snapshot_with_a_newer_metadata_version_is_refused() -> None
 
 
 async def lacking(machine: Machine) -> Machine:
-    """The same log without its bootstrap, as a kbroker wrote it that took the snapshot for state.
-
-    `machine` is closed.
-    """
+    """Copy a stopped node's log without its bootstrap records, as an older kbroker wrote it."""
     read = machine.reopened_log()
     written = list(read.read(0, read.end_offset))
     machine.directory.close()
     other = with_meta()
-    other.log_config = MetadataLogConfig(retention_ms=-1)  # all of it is looked at in the end
+    other.log_config = MetadataLogConfig(retention_ms=-1)  # the whole log is checked at the end
     other.disk.write_file_atomic(SNAPSHOT, machine.disk.read_file(SNAPSHOT))
     log = other.reopened_log()
     bootstrap = next(batch for batch in written if not batch.is_control)
@@ -282,7 +277,8 @@ async def test_missing_bootstrap_records_are_added_to_the_log_once(level: int) -
         of_cluster = controller.image.configs.get((ResourceType.BROKER, CLUSTER_DEFAULT), {})
         assert of_cluster == ({"min.insync.replicas": "1"} if is_elr else {})
         await create(controller, "after")
-    # Replay from the beginning goes through records without a level: a snapshot spares Kafka that.
+    # The log begins with records that precede any metadata.version. A snapshot lets Kafka skip
+    # them.
     snapshot = machine.reopened_log().latest_snapshot()
     machine.directory.close()
     assert snapshot is not None
@@ -347,11 +343,11 @@ async def test_the_bootstrap_snapshot_is_not_read_once_a_later_snapshot_exists()
         assert controller.image.features == LEVELS.fresh
 
 
-# Files that make no sense.
+# Damaged files.
 
 
 def cut(content: bytes) -> bytes:
-    """Without its footer, which is the last batch."""
+    """Remove a snapshot's footer, which is its last batch."""
     return content[:-75]
 
 
@@ -392,6 +388,6 @@ def test_a_bootstrap_snapshot_without_a_footer_is_reported_as_truncated() -> Non
     machine.disk.write_file_atomic(SNAPSHOT, cut(machine.disk.read_file(SNAPSHOT)))
     with pytest.raises(CorruptFile, match="cut off"):
         machine.open()
-    # A bootstrap.checkpoint is as long as it is: what it sets counts.
+    # A bootstrap.checkpoint needs no footer.
     machine.disk.write_file_atomic(f"{DATA}/bootstrap.checkpoint", machine.disk.read_file(SNAPSHOT))
     assert read_bootstrap(machine.disk, DATA, None, LEVELS) == bootstrap_records(LEVELS.fresh)

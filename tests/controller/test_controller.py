@@ -1,4 +1,4 @@
-"""A quorum node as a whole, on a simulated disk: starts, restarts, order of answers, snapshots."""
+"""A whole controller on a simulated disk: startup, restarts, response order and snapshots."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ async def delete(controller: Controller, name: str) -> None:
 
 
 def snapshots(machine: Machine) -> list[str]:
-    """But for the one that formatting leaves."""
+    """List the snapshot files, without the bootstrap snapshot."""
     first = snapshot_name(BOOTSTRAP_SNAPSHOT)
     names = machine.disk.list_dir(METADATA)
     return [name for name in names if name.endswith(".checkpoint") and name != first]
@@ -167,7 +167,7 @@ async def test_concurrent_requests_share_an_fsync() -> None:
 
 
 class Steps(trio.abc.Instrument):
-    """How often any task has gone on."""
+    """Counts the steps of all Trio tasks."""
 
     count = 0
 
@@ -209,7 +209,7 @@ async def test_a_request_sees_a_min_isr_change_that_is_not_committed_yet(
         beat.want_fence = True
         await controller.handle(beat)
         partition = controller.image.topics["t"].partitions[0]
-        # What 1 commits alone from now on, 2 does not have.
+        # Broker 1 may commit alone from now on, so broker 2 is not eligible.
         assert (partition.isr, partition.elr) == ([1], [])
 
 
@@ -347,14 +347,14 @@ async def test_a_silent_broker_is_fenced_when_its_session_ends(
 async def test_a_paused_controller_does_not_fence_brokers_as_soon_as_it_resumes(
     mock_clock: trio.testing.MockClock,
 ) -> None:
-    """A node that was stopped for a while would fence itself, before it can beat again."""
+    """A paused node would otherwise fence its own broker before that can send a heartbeat."""
     machine = Machine()
     async with machine.running() as controller:
         await create(controller, "t")
         mock_clock.jump(60)
         await pass_time(mock_clock, 8)
         assert not controller.image.brokers[1].fenced
-        await pass_time(mock_clock, 2)  # nobody beats here
+        await pass_time(mock_clock, 2)  # without heartbeats
         await await_fenced(controller)
 
 
@@ -393,7 +393,7 @@ async def await_fenced(controller: Controller) -> None:
 
 
 async def pass_time(clock: trio.testing.MockClock, seconds: int) -> None:
-    """The clock moves, and what it has set off happens."""
+    """Advance the clock by one second at a time, and let the timers that expire run."""
     for _ in range(seconds):
         clock.jump(1)
         await trio.testing.wait_all_tasks_blocked()
@@ -453,7 +453,7 @@ async def test_the_snapshot_interval_starts_at_the_first_record_after_the_last_s
             await create(controller, f"t{number}")
             await trio.testing.wait_all_tasks_blocked()
             mock_clock.jump(0.5)
-            for _ in range(400):  # what a thread does takes no time of this clock
+            for _ in range(400):  # work in threads takes no virtual time
                 if snapshots(machine) != before:
                     break
                 await trio.to_thread.run_sync(time.sleep, 0.005)
@@ -481,12 +481,13 @@ async def test_old_snapshots_and_the_log_before_them_are_dropped() -> None:
 async def test_concurrent_snapshot_writes_leave_one_valid_snapshot(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """A stop may come while one is written; both clean up behind it."""
+    """A shutdown may write a snapshot during another write. Both then delete old files."""
     machine = Machine()
     call = machine.disk.call
 
     def slow(operation: str, path: str, part: Callable[[], object] | None = None) -> None:
-        is_first = snapshot_name(BOOTSTRAP_SNAPSHOT) in path  # of the formatting, in no thread
+        # Written by formatting, not in a thread.
+        is_first = snapshot_name(BOOTSTRAP_SNAPSHOT) in path
         if operation == "fsync" and ".checkpoint" in path and not is_first:
             trio.from_thread.run(trio.sleep, 0.01)
         call(operation, path, part)
@@ -552,7 +553,7 @@ async def test_a_start_that_replays_many_records_is_followed_by_a_snapshot(
 
 
 async def test_the_voter_set_from_the_log_is_kept_in_snapshots() -> None:
-    """As `kafka-storage format --standalone` leaves a directory: kraft.version 1, one voter."""
+    """The directory is as `kafka-storage format --standalone` leaves it, with one dynamic voter."""
     machine = Machine()
     machine.open()
     me = Voter(ReplicaKey(1, machine.directory_id), (("CONTROLLER", Endpoint("h", 9093)),))

@@ -1,4 +1,4 @@
-"""The power may go at any call to the disk: what was answered is there after the next start."""
+"""Acknowledged metadata changes survive a power loss at any disk call."""
 
 from __future__ import annotations
 
@@ -21,26 +21,26 @@ LIVES = 4
 
 
 class Promises:
-    """What clients were told, and what they asked for without an answer."""
+    """Topics that clients saw created or deleted, and those whose request got no response."""
 
     def __init__(self) -> None:
         self.present: set[str] = set()
         self.absent: set[str] = set()
         self.unknown: set[str] = set()
         self.number = 0
-        self.kept = 0  # answers that a later life was held to
+        self.kept = 0  # responses checked after a restart
 
     def check(self, names: set[str]) -> None:
         assert self.present <= names, f"lost: {self.present - names}"
         assert not self.absent & names, f"came back: {self.absent & names}"
         assert names <= self.present | self.unknown, f"invented: {names - self.present}"
         self.kept += len(self.present) + len(self.absent)
-        # The next life knows how the open questions were decided.
+        # After a restart, the outcome of the unanswered requests is known.
         self.present, self.absent, self.unknown = set(names), set(self.absent), set()
 
 
 async def live(machine: Machine, promises: Promises, rng: random.Random) -> None:
-    """Start, check, change things until the power goes."""
+    """Start the controller, check the promises, and change topics until the power fails."""
     controller = machine.open()
     async with trio.open_nursery() as nursery:
         await nursery.start(controller.run)

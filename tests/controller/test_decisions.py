@@ -1,4 +1,4 @@
-"""The table of decisions: its functions are there, and are of the API in whose row they stand."""
+"""The controller's decision table maps each API to the matching function."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def hints(function: Callable[..., object]) -> list[str]:
-    """Of its parameters and of what it returns, without the names of modules."""
+    """Return a function's parameter and return annotations, without module names."""
     return [re.sub(r"\w+\.", "", hint) for hint in function.__annotations__.values()]
 
 

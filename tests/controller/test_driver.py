@@ -1,4 +1,4 @@
-"""Drivers of several voters: what one writes, all apply, whatever happens to one of them."""
+"""Raft drivers of several voters: all apply the leader's records, even if one node fails."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ async def test_metadata_survives_repeated_restarts_of_the_whole_quorum(
 async def test_a_node_behind_the_log_start_loads_a_snapshot_and_notifies_listeners(
     autojump_clock: object,
 ) -> None:
-    """In pieces of 100 bytes; its listeners hear of the difference."""
+    """The snapshot is fetched in chunks of 100 bytes."""
     quorum = members(3)
     told: list[ImageDelta] = []
     away = quorum[2]
@@ -120,7 +120,7 @@ async def test_a_node_behind_the_log_start_loads_a_snapshot_and_notifies_listene
             await each.condense()
             await leader.write(topic(10 + each.id))
             await agree(quorum[:2])
-            await each.condense()  # which the log begins with now
+            await each.condense()  # moves the log start
         away.listeners.append(lambda delta, offset, epoch: told.append(delta))
         async with away.running():
             assert away.log.start.offset == 0
@@ -145,13 +145,13 @@ async def test_a_resigning_leader_is_replaced_immediately(autojump_clock: object
         assert trio.current_time() - began_s < 0.1
         await leader_of([each for each in quorum if each is not leader])
         assert trio.current_time() - began_s < 0.1
-        await leader.driver.resign()  # it leads no more
+        await leader.driver.resign()  # no longer the leader
 
 
 async def test_a_follower_with_a_full_disk_catches_up_once_space_is_free(
     autojump_clock: object,
 ) -> None:
-    """What it could not write is committed by the others meanwhile."""
+    """The other nodes commit the records meanwhile."""
     quorum = members(3)
     async with AsyncExitStack() as stack:
         for each in quorum:
@@ -212,7 +212,7 @@ async def test_records_damaged_in_transit_are_fetched_again(
 
 
 async def _write_with_retries(quorum: list[Member]) -> None:
-    """Another may lead meanwhile."""
+    """Write a topic, and retry if leadership changes."""
     while True:
         leader = await leader_of(quorum)
         try:

@@ -1,4 +1,4 @@
-"""The image: what single records do to it, what a delta tells, what a copy shares."""
+"""The metadata image: replaying single records, deltas, snapshots and copies."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a quorum node writes at each metadata.version, and as it rises while the node runs."""
+"""The records that a controller writes at each metadata.version, and across an upgrade."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ BEGIN_TRANSACTION, REGISTER_CONTROLLER = 23, 27
 
 
 def written(machine: Machine) -> list[tuple[int, int]]:
-    """Type and version of each record in the log of a node that was closed."""
+    """Return the type and version of each record in a stopped node's log."""
     log = machine.reopened_log()
     found = record_versions(log.read(0, log.end_offset))
     machine.directory.close()
@@ -53,7 +53,7 @@ def record_versions(batches: Iterable[LogBatch]) -> list[tuple[int, int]]:
 
 
 async def update(controller: Controller, **levels: int) -> UpdateFeaturesResponse:
-    """Features by name, with _ for dots."""
+    """Send UpdateFeatures. Keyword names stand for feature names, with _ for dots."""
     response = await controller.channel.send(
         UpdateFeaturesRequest(
             feature_updates=[
@@ -117,7 +117,7 @@ async def test_metadata_version_rises_while_the_node_runs(level: int) -> None:
         await create(controller, "old")
         assert (await update(controller, metadata_version=level)).error_code == 0
         assert controller.image.features == {MV: level}
-        # The answer comes when the controller is registered, if it can be.
+        # The response comes after the controller's registration, if the level supports it.
         assert list(controller.image.controllers) == ([1] if level >= 15 else [])
         again = registration(incarnation=1, directories=[machine.directory_id])
         again.incarnation_id = controller.image.brokers[1].incarnation_id
@@ -211,7 +211,7 @@ def test_a_cluster_with_unsupported_feature_levels_is_refused_and_left_unchanged
         machine.open()
     machine.directory.abandon()
     assert written_nothing(machine)
-    # And so where the log says it: nothing after such a record can be trusted.
+    # The same holds for a level in the log: no record after it can be trusted.
     name, level = list(levels.items())[-1]
     with pytest.raises(UnsupportedLevel, match=problem):
         MetadataImage(levels_of(RELEASES[release])).apply(

@@ -1,4 +1,4 @@
-"""The settings of a controller that nobody has set."""
+"""The controller's default settings."""
 
 from __future__ import annotations
 

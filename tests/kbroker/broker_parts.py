@@ -1,6 +1,4 @@
-"""A broker's parts without the broker: the real ones, on simulated seams, each as it is at a start
-unless a test gives its own.
-"""
+"""Build a broker's real parts on a simulated disk and network, without starting a broker."""
 
 from __future__ import annotations
 
@@ -52,7 +50,7 @@ NOW_MS = 1_700_000_000_000
 
 
 class WallClock:
-    """Stands still until it is moved."""
+    """A wall clock that moves only when the test moves it."""
 
     def __init__(self) -> None:
         self.now_ms = NOW_MS
@@ -62,8 +60,9 @@ class WallClock:
 
 
 class Isrs:
-    """What leaders ask their broker: brokers with the epochs that a test gives, and a clock that
-    stands still until it is moved. Keeps the changes of ISRs that were asked for.
+    """The broker as partition leaders see it: broker epochs and a clock that the test sets.
+
+    It records the ISR changes that leaders request.
     """
 
     def __init__(self) -> None:
@@ -85,7 +84,7 @@ class Isrs:
 
 
 class NobodyThere:
-    """A channel to a controller that no test has anything to ask."""
+    """A controller channel that fails the test if it is used."""
 
     async def send(self, request: Request[Any]) -> Any:
         raise AssertionError(f"nobody answers {request}")
@@ -110,14 +109,14 @@ def connection(peer_host: str = "client") -> ConnectionInfo:
 
 
 def new_directory(disk: Disk, path: str = "/data") -> LogDir:
-    """A log directory of this broker, just formatted."""
+    """Open and format a log directory for this broker."""
     directory = open_log_dir(disk, path, rng=random.Random(2), now_ms=NOW_MS)
     directory.format(MetaProperties(CLUSTER_ID, NODE_ID, directory_id(NODE_ID)))
     return directory
 
 
 def new_groups(config: BrokerConfig, image: MetadataImage, clock: Clock) -> GroupCoordinator:
-    """A coordinator of no partition; nobody may ask it for its topic."""
+    """Create a group coordinator that leads no partition and must not create its topic."""
     return GroupCoordinator(
         node_id=NODE_ID,
         config=config,
@@ -136,7 +135,7 @@ def new_services(
     clock: Clock | None = None,
     directories: Sequence[LogDir] = (),
 ) -> Services:
-    """What handlers may use. It serves no API yet, and knows no feature."""
+    """Create the services that handlers use, with no APIs and no features registered."""
     config = config or BrokerConfig({"node.id": str(NODE_ID)})
     image = image or MetadataImage()
     controller = controller or NobodyThere()
@@ -204,7 +203,7 @@ async def connect_nowhere(host: str, port: int) -> Any:
 
 
 def new_fetchers(services: Services, connect: Connect = connect_nowhere) -> Fetchers:
-    """`connect` leads to the other brokers, if there are some."""
+    """Create replica fetchers that reach other brokers through `connect`."""
     return Fetchers(
         Surroundings(
             config=services.config,

@@ -32,7 +32,7 @@ def topic_id(name: str) -> bytes:
 
 
 class ClusterImage:
-    """`image`, which the methods fill. Each returns what it has changed."""
+    """Builds `image` from records. Each method returns the delta that it caused."""
 
     def __init__(self) -> None:
         self.image = MetadataImage()
@@ -77,7 +77,7 @@ class ClusterImage:
         leader_epoch: int = 7,
         directories: Sequence[bytes] | None = None,
     ) -> ImageDelta:
-        """A topic of these partitions, or further partitions of one that there is."""
+        """Add a topic with these partitions, or add the partitions to an existing topic."""
         records: list[Message] = []
         if name not in self.image.topics:
             records.append(TopicRecord(name=name, topic_id=topic_id(name)))

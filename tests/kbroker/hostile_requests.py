@@ -1,6 +1,6 @@
-"""Requests as no client of good will sends them: every field of every version at its edges, with
-just enough sense among them (topics, groups and members that exist, whole batches) to get past the
-first check.
+"""Generate hostile requests, with boundary values in every field of every version.
+
+They name enough existing topics, groups and members to get past the first checks.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ TOPIC_NAMES: Final = (
     "__transaction_state",
     "__cluster_metadata",
 )
-# The others are there to be used.
+# Topics that requests may delete. The others must stay usable.
 DOOMED: Final = ("new", "new", "new2", "absent", "", "x" * 250, "__cluster_metadata")
 GROUPS: Final = ("g", "g", "g", "g", "h", "h", "", "\x00", "ключ", "x" * 1000)
 CONFIG_NAMES: Final = (
@@ -78,13 +78,13 @@ CONFIG_VALUES: Final = (
     None,
 )
 INDEXES: Final = (0, 0, 0, 1, 2, 3, -1, INT32_MAX, INT32_MIN)
-# The longest that a request may ask to wait here: a real one may ask for 24 days.
+# Waits are kept short here, although a real request may wait for 24 days.
 WAITS_MS: Final = (0, 0, 1, 500, 6000, -1, INT32_MIN)
 SESSIONS_MS: Final = (*(1000, 6000, 10_000) * 3, 0, -1, INT32_MAX, INT32_MIN)
 
 
 class Hostile:
-    """One stream of requests from one seed. `learn` what the broker gave out, to use it."""
+    """Generates requests from a seed. `learn` feeds it the ids that the broker handed out."""
 
     def __init__(self, rng: random.Random, topic_ids: Sequence[bytes]) -> None:
         self._rng = rng
@@ -94,7 +94,7 @@ class Hostile:
         self._producers: list[int] = [-1, -1, 0]
 
     def learn(self, response: Message) -> None:
-        """Take what the broker made up for later requests."""
+        """Remember the member, session and producer ids of a response for later requests."""
         for name, pool in (
             ("member_id", self._members),
             ("session_id", self._sessions),
@@ -106,11 +106,11 @@ class Hostile:
                 del pool[3:-8]
 
     def request(self, cls: type[Message], version: int) -> Message:
-        """Some request of this class."""
+        """Generate a random request of this class."""
         return cast("Message", self._struct(cls, version))
 
     def damaged(self, frame: bytes) -> bytes:
-        """Some bytes of it changed, left out or put in; its length is right again."""
+        """Change, remove or insert some bytes of a frame, and correct its length prefix."""
         rng = self._rng
         body = bytearray(frame[4:])
         for _ in range(rng.randint(1, 4)):
@@ -154,7 +154,7 @@ class Hostile:
         rng = self._rng
         if isinstance(field.element, type):
             return self._struct(field.element, version)
-        if rng.random() < 0.1:  # an edge of the type
+        if rng.random() < 0.1:  # a boundary of the type
             value = random_value(field, version, rng)
             if field.is_array:
                 assert isinstance(value, list | None)
@@ -182,12 +182,12 @@ class Hostile:
         return 0.4 if field.name in ("group_instance_id", "current_leader") else 0.1
 
     def _is_too_long(self, field: Field, value: object) -> bool:
-        """Waits of weeks are a client's right, and nothing to find out here."""
+        """Return whether the value is a timeout too long for the test to wait for."""
         is_wait = field.name.endswith(("timeout_ms", "wait_ms"))
         return is_wait and cast("int", value) > max(WAITS_MS)
 
     def _known(self, cls: str, field: Field) -> Sequence[object] | None:
-        """Values that mean something in a field of this name."""
+        """Return meaningful values for a field of this name, or None."""
         match field.name:
             case "name" | "topic_names" if cls.startswith("DeleteTopic"):
                 return DOOMED
@@ -202,7 +202,8 @@ class Hostile:
             case "name" if field.element == "string":
                 return TOPIC_NAMES
             case "resource_name":
-                # Not the group coordinator's: with its max.message.bytes at 1 it may well fail.
+                # Leave out the offsets topic: with max.message.bytes=1 its coordinator would
+                # rightly fail.
                 return (*TOPIC_NAMES[:-3], "1", "1", "2", "g")
             case "configuration_keys":
                 return CONFIG_NAMES

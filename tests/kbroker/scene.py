@@ -1,4 +1,4 @@
-"""A running broker in virtual time, with one empty topic: what settings do is seen in it."""
+"""A running broker in virtual time with one empty topic, for observing the effect of configs."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ NOW_MS = 1_700_000_000_000
 TOPIC = "t"
 NODE = "1"
 HOUR_S = 3600
-# Nothing of a broker that stands still happens by itself for a long virtual time.
+# With the defaults, background jobs would not run for a long virtual time.
 SETTINGS = {
     "log.initial.task.delay.ms": "0",
     "log.retention.check.interval.ms": "1000",
@@ -38,7 +38,7 @@ SETTINGS = {
 
 
 class TrioClock:
-    """Wall time that goes with Trio's, `ahead_ms` of NOW_MS."""
+    """A wall clock that follows Trio's clock, starting `ahead_ms` after NOW_MS."""
 
     ahead_ms = 0
 
@@ -97,7 +97,7 @@ class Scene:
 
 
 async def records_left(scene: Scene) -> int:
-    """Of eight with the same key, two in each segment."""
+    """Produce eight records with one key, two per segment, and return how many remain."""
     for _ in range(8):
         await scene.produce(400_000)
     await pass_time(30)
@@ -113,7 +113,7 @@ COMPACTED = {
 
 
 async def pass_time(seconds: int) -> None:
-    """At least so much, and what is done in threads, for which the clock does not wait."""
+    """Sleep at least this long, and wait for worker threads, which the virtual clock does not."""
     for _ in range(seconds):
         await trio.sleep(1)
         await trio.testing.wait_all_threads_completed()

@@ -54,14 +54,14 @@ CODE = ErrorCode.NOT_CONTROLLER
 
 
 def refusal(request: Message, version: int, code: ErrorCode, message: str | None) -> Message | None:
-    """As the row of the request's API makes it."""
+    """Build the error response that the API table gives for a request."""
     (row,) = [api for api in APIS if api.request is type(request)]
     return row.refuse(request, version, code, message)
 
 
 def test_every_handler_module_is_in_the_api_table() -> None:
     modules = [module.name for module in iter_modules(handlers.__path__)]
-    # Of the others, controllers serve the same, or pass all of them on.
+    # Controllers share the other handlers with brokers, or pass the requests on.
     rows = [*APIS, *(api for api in CONTROLLER_APIS if api.name == "Envelope")]
     names = [API_TABLE[api.key].module for api in rows]
     state = "share_group_state"  # five APIs of the same shape
@@ -94,7 +94,7 @@ def test_every_api_can_encode_an_error_response_at_every_version(api: Api) -> No
 
 
 def _codes(value: object) -> list[int]:
-    """All error codes in an answer."""
+    """Return all error codes in a response."""
     if isinstance(value, list):
         return [code for each in value for code in _codes(each)]
     names = getattr(type(value), "__slots__", ())
@@ -118,7 +118,7 @@ REQUESTS: list[tuple[Message, int]] = [
         2,
     ),
     (DescribeProducersRequest(topics=[TopicRequest(name="t", partition_indexes=[0, 1])]), 2),
-    # These have one for the whole, too.
+    # These also have a top-level error code.
     (
         ElectLeadersRequest(topic_partitions=[TopicPartitions(topic="t", partitions=[0, 1])]),
         1 + 2,

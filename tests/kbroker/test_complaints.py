@@ -1,4 +1,4 @@
-"""That trouble is told when it begins, and not by everyone who meets it."""
+"""A lasting problem is logged when it begins, and not by every request that meets it."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_a_lasting_problem_is_reported_once_and_again_only_after_a_quiet_period(
     complaints = Complaints(lambda: now_s)
     assert complaints.is_news("a")
     assert complaints.is_news("b")
-    for _ in range(10):  # it lasts for longer than a calm
+    for _ in range(10):  # the problem outlasts the quiet period
         now_s += CALM_S / 2
         assert not complaints.is_news("a")
     assert complaints.is_news("b")
@@ -59,7 +59,7 @@ def test_only_a_bounded_number_of_recent_problems_is_remembered() -> None:
 
 
 async def failures(client: Client) -> set[ErrorCode]:
-    """What every partition answers, written and read."""
+    """Produce to and fetch from every partition, and return the error codes."""
     found = set()
     record = NewRecord(NOW_MS, b"k", b"v" * 100)
     for index in range(PARTITIONS):

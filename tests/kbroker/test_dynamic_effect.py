@@ -1,6 +1,6 @@
-"""Every dynamic key that is not said to be without effect changes, while the broker runs, what a
-client or the disk shows: each is seen without it and with it, set on the topic, for the cluster and
-for the broker.
+"""Every effective dynamic config changes a running broker's behaviour.
+
+Each is observed unset, and set for the topic, the cluster and the broker.
 """
 
 from __future__ import annotations
@@ -113,7 +113,7 @@ async def segments_over_time(scene: Scene) -> object:
 
 
 async def segments_before_time(scene: Scene) -> object:
-    """One a second before it would roll without jitter: with some, nearly each rolls."""
+    """Count the segments after appends just before segment.ms: only jitter makes them roll."""
     for _ in range(8):
         await scene.produce()
         await trio.sleep(24)
@@ -121,7 +121,7 @@ async def segments_before_time(scene: Scene) -> object:
 
 
 async def index_entries(scene: Scene) -> object:
-    """Of the second segment, whose index is cut to its entries when the third begins."""
+    """Count the index entries of the second segment, which is trimmed when the third begins."""
     for _ in range(6):
         await scene.produce(400_000)
     return scene.machine.disk.size(scene.files(".index")[1]) // 8
@@ -149,7 +149,7 @@ async def deleted_files(scene: Scene) -> object:
 
 
 async def tombstones(scene: Scene) -> object:
-    """How many are left of one, with its log cleaned twice."""
+    """Write one tombstone and count those that remain after two compactions."""
     for key, value in ((b"a", None), (b"b", b""), (b"b", b""), (b"b", b""), (b"b", b"")):
         batch = build_batch([NewRecord(TrioClock().wall_ms(), key, value)])
         assert (await scene.client.produce(TOPIC, batch))[0] is ErrorCode.NONE
@@ -187,7 +187,7 @@ async def second_connection(scene: Scene) -> object:
 
 
 async def not_added(scene: Scene) -> object:
-    """To a transaction of a producer that has to add the partition itself."""
+    """Produce to a partition that was not added to the transaction, and return the error name."""
     producer = Producer(scene.client, "tx")
     assert await producer.init() is ErrorCode.NONE
     answer = await producer.send(TOPIC, b"value", version=11)
@@ -202,7 +202,7 @@ async def cordoned(scene: Scene) -> object:
 
 
 async def connections(scene: Scene) -> object:
-    """How many of twenty are served within a second."""
+    """Open twenty connections and count those that are served within a second."""
     clients = [Client(await scene.machine.network.connect(*scene.address)) for _ in range(20)]
     served: list[Client] = []
 
@@ -219,7 +219,7 @@ async def connections(scene: Scene) -> object:
 
 @dataclass(frozen=True)
 class Case:
-    """A key, a value that is not its default, and what is seen without and with it."""
+    """A config key, a non-default value, and what `look` observes without and with it."""
 
     key: str
     value: str
@@ -232,7 +232,7 @@ class Case:
 DAY_MS = 86_400_000
 SMALL_SEGMENTS = {"log.segment.bytes": "1048576"}
 GZIP, LZ4, ZSTD = ({"compression.type": codec_name} for codec_name in ("gzip", "lz4", "zstd"))
-ANOTHER = object()  # than without the key
+ANOTHER = object()  # any result other than the default's
 TOPIC_CASES = (
     Case("cleanup.policy", "compact", without_key, "NONE", "INVALID_RECORD"),
     Case("compression.type", "gzip", codec, "NONE", "GZIP"),
@@ -291,7 +291,7 @@ BROKER_CASES = (
         *("TRANSACTION_ABORTABLE", "NONE"),
     ),
 )
-# They speak of other replicas, which one node has not: no more have to be in sync than there are.
+# These concern other replicas, which a single node does not have.
 NOT_HERE = {
     "follower.replication.throttled.replicas",
     "leader.replication.throttled.replicas",
@@ -299,19 +299,19 @@ NOT_HERE = {
     "num.replica.fetchers",
     "unclean.leader.election.enable",
 }
-# Only how much is done at a time.
+# These only set how much work is done at a time.
 AT_A_TIME = {
     "log.cleaner.dedupe.buffer.size",
     "log.cleaner.io.buffer.load.factor",
     "log.cleaner.io.buffer.size",
     "log.cleaner.threads",
 }
-# Refused as dynamic values: listeners are those of the start (docs/differences.md).
+# Refused as dynamic values, because listeners are fixed at startup (docs/differences.md).
 REFUSED = {"listeners", "listener.security.protocol.map"}
 
 
 async def seen(case: Case, resource: ResourceType | None, name: str, key: str) -> object:
-    """What `look` sees where the key is set on the resource; None: where nothing is."""
+    """Return what `look` observes with the key set on the resource, or unset if that is None."""
     machine = Machine()
     settings = {"log.index.size.max.bytes": "4096", **SETTINGS, **case.beneath}
     async with machine.broker(
@@ -329,7 +329,7 @@ async def seen(case: Case, resource: ResourceType | None, name: str, key: str) -
 
 
 def ways(case: Case) -> list[tuple[ResourceType, str, str]]:
-    """Each resource, its name and the key, with which the case's value can be set."""
+    """Return each (resource type, resource name, key) through which the case's value can be set."""
     found: list[tuple[ResourceType, str, str]] = []
     key = case.key
     if case in TOPIC_CASES:

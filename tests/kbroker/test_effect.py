@@ -1,6 +1,6 @@
-"""A key that has a sentence has an effect: a broker that is started with another value shows
-something else to a client, on the disk or at its start. One without a sentence has none, and a
-start that sets it says so.
+"""Every config documented as effective changes what a client, the disk or startup shows.
+
+The other configs have no effect, and a broker that is started with one says so.
 
 Those that can change while the broker runs are in test_dynamic_effect.py.
 """
@@ -87,11 +87,11 @@ NEVER = "86400000"
 METADATA_LOG = "__cluster_metadata-0"
 
 
-# What is seen of groups.
+# Observations of groups.
 
 
 async def coordinate(scene: Scene) -> None:
-    """As clients do, which ask again while the coordinator's topic is being made."""
+    """Find the group's coordinator, and retry while the offsets topic is being created."""
     request = FindCoordinatorRequest(key=GROUP, key_type=0)
     for _ in range(20):
         found = await scene.client.call(request, FindCoordinatorResponse, 3)
@@ -190,7 +190,7 @@ async def offsets_codec(scene: Scene) -> object:
     return BatchHeader(commit).codec.name
 
 
-# Of transactions.
+# Observations of transactions.
 
 
 async def init_producer(scene: Scene) -> object:
@@ -227,7 +227,7 @@ async def left_for_long(scene: Scene) -> object:
     return ErrorCode((await producer.state()).error_code).name
 
 
-# Of topics and records.
+# Observations of topics and records.
 
 
 async def another(scene: Scene) -> Client:
@@ -235,7 +235,7 @@ async def another(scene: Scene) -> Client:
 
 
 async def created(scene: Scene) -> object:
-    """Its partitions, or why there is none."""
+    """Create a topic with defaults, and return its partition count or the error name."""
     wanted = CreatableTopic(name="new", num_partitions=-1, replication_factor=-1)
     request = CreateTopicsRequest(topics=[wanted], timeout_ms=5000)
     (topic,) = (await scene.client.call(request, CreateTopicsResponse)).topics
@@ -316,7 +316,7 @@ async def largest_push(scene: Scene) -> object:
     return answer.telemetry_max_bytes
 
 
-# Of the broker and its disk.
+# Observations of the broker and its disk.
 
 
 async def broker_row(scene: Scene) -> object:
@@ -339,7 +339,7 @@ async def metadata_dirs(scene: Scene) -> object:
 
 
 async def metadata_files(scene: Scene, suffix: str) -> int:
-    """Without the snapshot that formatting leaves."""
+    """Create three topics and count the new metadata files with this suffix."""
     for number in range(3):
         await metadata(scene.client, f"topic{number}", create=True)
         await pass_time(20)
@@ -379,7 +379,7 @@ async def checkpointed(scene: Scene, name: str) -> int:
 
 @dataclass(frozen=True)
 class Case:
-    """A key, another value than the broker's, and what is seen without and with it."""
+    """A config key, a non-default value, and what `look` observes without and with it."""
 
     key: str
     value: str
@@ -486,8 +486,8 @@ REFUSED = {
     "replica.selector.class": "org.example.Selector",
     "security.inter.broker.protocol": "SASL_SSL",
 }
-# What they do takes other nodes, real sockets, or a controller that is away: the tests of the parts
-# that read them show it.
+# These need other nodes, real sockets or an absent controller. The tests of the parts that read
+# them cover them.
 ELSEWHERE = {
     "group.coordinator.rebalance.protocols",
     "add.partitions.to.txn.retry.backoff.max.ms",
@@ -596,13 +596,13 @@ def test_every_broker_config_documented_as_effective_has_a_test_case() -> None:
 
 
 class WatchedConfig(BrokerConfig):
-    """Knows which keys were read since `watch`."""
+    """A config that records which keys are read after `watch`."""
 
     _read: set[str] | None = None
 
     def watch(self) -> set[str]:
         for key in BROKER_KEYS.values():
-            self.__dict__.pop(key.attribute, None)  # it would be read from there
+            self.__dict__.pop(key.attribute, None)  # drop the cached value
         self._read = set()
         return self._read
 

@@ -1,4 +1,4 @@
-"""What a client is told of an exception, and what of it is logged."""
+"""How exceptions become error responses, and which of them are logged."""
 
 from __future__ import annotations
 

@@ -1,5 +1,6 @@
-"""What a broker lets go of goes with its last reference: `kbroker serve` keeps what a start made
-out of the collector's sight, so a cycle in it would stay for good.
+"""Objects that a broker releases are freed by reference counting.
+
+`kbroker serve` freezes its startup objects, so a reference cycle among them would leak.
 """
 
 from __future__ import annotations
@@ -56,8 +57,8 @@ async def test_a_deleted_topics_objects_are_freed_without_the_garbage_collector(
     machine = Machine()
     async with machine.broker(TopicSpec("t", PARTITIONS)):
         pass
-    gc.collect()  # a broker that has stopped, whole as it was
-    async with machine.broker() as client:  # the topic is there from the start on
+    gc.collect()  # frees the stopped broker
+    async with machine.broker() as client:  # the topic exists from startup
         for index in range(PARTITIONS):
             await client.produce("t", bytes(batch_of(1)), index=index)
             await client.fetch("t", 0, index=index)
@@ -69,7 +70,7 @@ async def test_a_deleted_topics_objects_are_freed_without_the_garbage_collector(
         after = alive()
     for kind in OF_PARTITIONS:
         assert before[kind] - after[kind] == PARTITIONS, kind
-    images = 2  # the controller's, and the one of what is committed
+    images = 2  # the controller's and the committed one
     assert before[TopicImage] - after[TopicImage] == images
     assert before[PartitionImage] - after[PartitionImage] == images * PARTITIONS
 

@@ -1,8 +1,7 @@
-"""Clients that are gone while their request waits: what the broker still holds of them, and when
-it lets go.
+"""When the broker releases the state of clients that disconnect while a request waits.
 
-As Kafka, the broker reads nothing behind a request that waits, so it learns of a client's end when
-it answers, or when the connection has been idle for too long.
+Like Kafka, the broker reads nothing after a waiting request. So it notices the disconnect only when
+it responds, or when the connection has been idle for too long.
 """
 
 from __future__ import annotations
@@ -40,7 +39,7 @@ DAY_MS = 86_400_000
 
 
 class Office:
-    """A broker with one client that stays, and others that do not."""
+    """A broker with one permanent client, and visitors that disconnect."""
 
     def __init__(self, machine: Machine, client: Client) -> None:
         self.client = client
@@ -55,7 +54,7 @@ class Office:
         return await client.call(join_request(member_id), JoinGroupResponse)
 
     async def alone(self) -> str:
-        """The id of the only member of a stable group."""
+        """Form a stable group of one member and return the member id."""
         await self.coordinated()
         given = await self.join(self.client)
         joined = await self.join(self.client, given.member_id)
@@ -63,8 +62,10 @@ class Office:
         return joined.member_id
 
     async def coordinated(self) -> None:
-        """Returns when there is a coordinator. To make its topic takes the disk's threads, for
-        which the virtual clock does not wait: the first requests may run out of time.
+        """Wait until the group has a coordinator.
+
+        Creating the offsets topic uses disk threads, which the virtual clock does not wait for, so
+        the first requests may time out.
         """
         for _ in range(100):
             found = await self.client.call(
@@ -102,7 +103,7 @@ class Office:
         return len((await self.client.call(request, DescribeGroupsResponse)).groups[0].members)
 
     async def until_rebalance(self, joined: JoinGroupResponse) -> float:
-        """How long until a member that keeps its session is told to join again."""
+        """Send heartbeats until one fails, and return the seconds that have passed."""
         started = trio.current_time()
         while True:
             await trio.sleep(0.1)
@@ -112,18 +113,18 @@ class Office:
 
 @pytest.fixture
 async def office(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Office]:
-    monkeypatch.setattr("kbroker.server.workers.IDLE_MAX", 0)  # every task there is holds something
+    monkeypatch.setattr("kbroker.server.workers.IDLE_MAX", 0)  # keep no idle tasks
     machine = Machine()
     async with machine.broker(TopicSpec("t", 1)) as client:
         assert await client.produce("t", one(b"w")) == (ErrorCode.NONE, 0)
         office = Office(machine, client)
-        (await office.visitor()).stream.hang_up()  # the listener remembers the last one it let in
+        (await office.visitor()).stream.hang_up()  # the listener keeps its last connection
         await trio.testing.wait_all_tasks_blocked()
         yield office
 
 
 def held() -> tuple[int, int]:
-    """Tasks, and events that tasks could be waiting for."""
+    """Count the live Trio tasks and events."""
     gc.collect()
     root = trio.lowlevel.current_root_task()
     assert root is not None
@@ -197,7 +198,7 @@ async def test_a_pending_member_that_disconnects_delays_a_rebalance_until_its_se
 async def test_a_member_that_disconnects_during_join_group_is_removed_after_its_session(
     autojump_clock: object, office: Office
 ) -> None:
-    """It counts as joined, so that it holds up nobody before."""
+    """The member counts as joined, so it does not delay the first rebalance."""
     member_id = await office.alone()
     before = held()
     await join_and_hang_up(office)

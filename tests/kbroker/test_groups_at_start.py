@@ -1,4 +1,4 @@
-"""A start and its groups: little to load is there when clients come, much is loaded meanwhile."""
+"""Loading groups at startup: small partitions before clients connect, large ones meanwhile."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from tests.sim.clock import TickingClock
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-PARTITIONS = 200  # and as many records, and turns to load them, a commit
+PARTITIONS = 200  # so each commit has this many records to load
 TOPIC = TopicSpec("t", PARTITIONS)
 METADATA_BYTES = 30_000
 SETTINGS = {"offset.metadata.max.bytes": str(METADATA_BYTES), "offsets.topic.num.partitions": "5"}
@@ -72,7 +72,7 @@ async def commit(
 
 
 async def committed(client: Client, group_id: str) -> int | ErrorCode:
-    """The offset, or why it is not told."""
+    """Return the group's committed offset, or the error code."""
     request = OffsetFetchRequest(
         groups=[
             OffsetFetchRequestGroup(
@@ -99,7 +99,7 @@ async def list_groups(client: Client) -> int | list[str]:
 
 
 async def fill(machine: Machine, groups: Sequence[str], *, large: str | None = None) -> None:
-    """Groups with commits, one of them with more than is loaded at the start."""
+    """Commit offsets for the groups, and for `large` more than is loaded before startup ends."""
     async with machine.broker(TOPIC, settings=SETTINGS) as client:
         for group in groups:
             assert await find(client, group) == (ErrorCode.NONE, 1)
@@ -144,7 +144,7 @@ async def test_a_large_offsets_partition_loads_while_other_groups_are_served(
             pass
         assert found == 1_234
         assert await list_groups(client) == sorted(["large", *SMALL_GROUPS])
-        # Only those of the large one's partition have waited for it.
+        # Only the groups in the large group's partition had to wait.
         waited = [group for group, answer in answers.items() if answer != 4]
         assert len(SMALL_GROUPS) - len(waited) > 0
         assert [await committed(client, group) for group in waited] == [4] * len(waited)

@@ -1,6 +1,7 @@
-"""A hostile world against a whole broker: whatever a request says, it is answered with something
-that can be decoded, by an error code that fits, or its connection is closed; and the broker serves
-the next client as if nothing had been.
+"""Hostile requests against a whole broker.
+
+Each gets a decodable response with a fitting error code, or its connection is closed. The broker
+goes on serving other clients.
 """
 
 from __future__ import annotations
@@ -46,20 +47,20 @@ TOPICS = (
     TopicSpec("compacted", 1, {"cleanup.policy": "compact"}),
     TopicSpec("stamped", 1, {"message.timestamp.type": "LogAppendTime"}),
 )
-# Once it is unregistered, a broker refuses nearly all without a further look.
+# An unregistered broker would refuse nearly every request without examining it.
 ASKED = [api for api in apis_of(DEFAULT) if api.key != ApiKey.UNREGISTER_BROKER]
-# Virtual time after which a request counts as forgotten. None here asks to wait as long.
+# Virtual time after which a request counts as unanswered. No request here waits that long.
 FORGOTTEN_S = 100.0
 
 
 @pytest.fixture
 def clock(busy_threads: BusyThreads) -> trio.testing.MockClock:
-    """Jumps only when nothing has happened for a while, not even in a thread."""
+    """Provide a clock that jumps only after tasks and worker threads have been idle for a while."""
     return patient_clock(busy_threads, autojump_threshold=0.003)
 
 
 class World:
-    """A broker, and the seed of all that is done to it."""
+    """A broker and the seeded generator of its requests."""
 
     def __init__(self, seed: int) -> None:
         self.rng = random.Random(seed)
@@ -69,7 +70,7 @@ class World:
 
     @asynccontextmanager
     async def broker(self) -> AsyncIterator[None]:
-        """Serves to the end."""
+        """Run the broker, and check at the end that it still responds."""
         async with self._machine.broker(*TOPICS, settings=SETTINGS) as client:
             self._address = client.stream.transport.peer_address
             metadata = await client.call(MetadataRequest(topics=None), MetadataResponse)
@@ -81,14 +82,14 @@ class World:
         return await self._machine.network.connect(*self._address)
 
     def ask(self) -> Asked:
-        """Some request."""
+        """Generate a request of a random API and version."""
         api = self.rng.choice(ASKED)
         version = self.rng.randint(api.min_version, api.max_version)
         return Asked(api, version, self.hostile.request(api.request, version))
 
 
 class Asked:
-    """One request and what may be answered."""
+    """One request, with the checks of its response."""
 
     def __init__(self, api: Api, version: int, request: Message) -> None:
         self._api = api
@@ -105,7 +106,7 @@ class Asked:
         return struct.pack(">i", len(body)) + body
 
     async def answer(self, stream: MemoryStream, correlation_id: int) -> Message | None:
-        """The next response, which makes sense; None where the broker has closed the connection."""
+        """Read and check the next response. Return None if the broker closed the connection."""
         with trio.move_on_after(FORGOTTEN_S) as forgotten:
             answer = await next_frame(stream)
         assert not forgotten.cancelled_caught, f"no answer to {self}"
@@ -123,13 +124,13 @@ class Asked:
         return response
 
     def _fails_in_kafka_too(self) -> bool:
-        """A static member that takes a dynamic one's id may end in an IllegalStateException."""
+        """Return whether this is a static join, which may fail unexpectedly in Kafka too."""
         request = self._request
         return isinstance(request, JoinGroupRequest) and request.group_instance_id is not None
 
 
 async def next_frame(stream: MemoryStream) -> bytes | None:
-    """The next answer without its size; None at the end of the stream."""
+    """Read the next response without its size prefix. Return None at the end of the stream."""
     head = await _exactly(stream, 4)
     if not head:
         return None
@@ -150,7 +151,7 @@ async def _exactly(stream: MemoryStream, size: int) -> bytes:
 
 
 def _error_codes(value: object) -> Iterator[int]:
-    """Of a response, wherever they stand."""
+    """Yield all error codes in a response, at any depth."""
     if isinstance(value, list):
         for element in value:
             yield from _error_codes(element)
@@ -187,7 +188,7 @@ async def test_any_request_gets_a_response_or_closes_its_connection(
 async def test_requests_of_all_kinds_in_one_packet_are_answered_in_order(
     seed: int, clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Up to the first that closes the connection; some go away before they have read it all."""
+    """Responses end at the first request that closes the connection. Some clients leave early."""
     caplog.set_level(logging.ERROR)
     world = World(seed)
     answered = 0
@@ -234,7 +235,7 @@ async def test_damaged_requests_cause_no_logged_server_errors(
             packet = world.hostile.damaged(world.ask().framed(7))
             stream = await world.connect()
             await stream.send_all(packet)
-            with trio.move_on_after(1.0):  # it may ask to wait for weeks now, or for no answer
+            with trio.move_on_after(1.0):  # it may now wait for weeks, or expect no response
                 await next_frame(stream)
             await stream.aclose()
             assert not caplog.records, f"{packet!r}: {caplog.text}"

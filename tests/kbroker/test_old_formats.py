@@ -1,4 +1,4 @@
-"""Formats 0 and 1, and gzip with padding behind it, as the users of a broker see them."""
+"""Message formats 0 and 1, and gzip with trailing padding, as users of a broker see them."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ STOPS = ("clean", "unclean")
 
 
 def old_directory(folder: Path, stop: str) -> Path:
-    """The directory of a broker whose topic t has the old segments, without indexes."""
+    """Create a data directory whose topic t has old format segments without indexes."""
     data = folder / "data"
     with broker(topics=("t:1",), settings={**SETTINGS, "log.dirs": str(data)}):
         pass
@@ -206,7 +206,7 @@ def test_the_max_timestamp_offset_is_found_in_an_old_format_log(
 
 @pytest.mark.parametrize("magic", [0, 1])
 async def test_committed_offsets_are_loaded_from_old_format_batches(magic: int) -> None:
-    """Of __consumer_offsets as a broker of those days has written it."""
+    """The __consumer_offsets log is in the format that an old broker wrote."""
     machine = Machine()
     partition = OffsetCommitRequestPartition(
         partition_index=0, committed_offset=42, committed_metadata="note"
@@ -245,7 +245,7 @@ async def test_committed_offsets_are_loaded_from_old_format_batches(magic: int) 
 
 @pytest.mark.parametrize("start", [0, 22, 37, 59])
 async def test_old_format_batches_survive_a_move_to_another_log_directory(start: int) -> None:
-    """Also where the log starts within a batch."""
+    """This includes a log whose start offset is inside a batch."""
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1, {"retention.ms": "-1"})):
         (source,) = machine.holders("t")
@@ -283,7 +283,7 @@ async def test_old_format_batches_survive_a_move_to_another_log_directory(start:
 
 
 def padded(batch: bytes, padding: bytes) -> bytes:
-    """The batch with this behind its compressed records."""
+    """Append padding to a batch's compressed records, and fix its length and CRC."""
     made = bytearray(batch + padding)
     made[LENGTH_AT:LOG_OVERHEAD] = (len(made) - LOG_OVERHEAD).to_bytes(4, "big")
     made[CRC_AT : CRC_AT + 4] = batch_crc(memoryview(made)).to_bytes(4, "big")

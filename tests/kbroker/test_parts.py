@@ -1,7 +1,7 @@
-"""A part of a request that fails costs that part alone: the others are done, and answered as done.
+"""A failure in one item of a request fails only that item. The others succeed.
 
-Each API whose request has several parts is asked for three of them, and each of the broker's
-functions that is called for the one in the middle fails in its turn.
+Each API whose requests list items is sent three. Every broker function that is called for the
+middle item is then made to raise, one at a time.
 """
 
 from __future__ import annotations
@@ -87,23 +87,23 @@ def test_every_api_with_per_item_results_has_a_failure_isolation_case() -> None:
 
 @pytest.fixture
 def clock(busy_threads: BusyThreads) -> trio.testing.MockClock:
-    """Jumps only when nothing has happened for a while, not even in a thread."""
+    """Provide a clock that jumps only after tasks and worker threads have been idle for a while."""
     return patient_clock(busy_threads, autojump_threshold=0.003)
 
 
-# What is decided for all parts is written as one batch, all or none: the modules that make it.
+# These modules build one atomic batch for all items of a request.
 ONE_BATCH = ("controller/records.py", "coordinators/group/records.py")
 
 
 class Asked(NamedTuple):
-    """A request and what came of it."""
+    """A request's items and its response."""
 
     parts: Parts
     response: Any
     watch: Watch
 
     def check(self, case: Case, bad: ErrorCode) -> None:
-        """That the good parts are answered as ever, and the bad one like this."""
+        """Assert that the good items succeeded and the bad one has the error `bad`."""
         expected = {part: case.expected for part in self.parts.names}
         expected[self.parts.bad] = bad
         assert codes(self.response, self.parts) == expected, self.response
@@ -124,7 +124,7 @@ async def find_seams(world: World, case: Case) -> list[Seam]:
 
 
 async def fail(world: World, case: Case, seam: Seam, failure: Exception) -> bool:
-    """Ask while the seam fails, and look at the answer. False if it was not called so often."""
+    """Send the request with `seam` raising and check the response. Return False if it never ran."""
     asked = await ask(world, case, lambda parts: Watch(parts.all_names(), parts.bad, seam, failure))
     if not asked.watch.has_failed:
         assert case.waits, f"{seam} was not called"
@@ -140,7 +140,7 @@ async def fail(world: World, case: Case, seam: Seam, failure: Exception) -> bool
 
 
 async def refuses_all_and_does_nothing(world: World, case: Case, asked: Asked) -> None:
-    # The whole response has one code, or each part has it.
+    # The code is either at the top level or on every item.
     found = codes(asked.response, asked.parts)
     if found:
         assert found == dict.fromkeys(asked.parts.names, UNKNOWN)
@@ -160,10 +160,10 @@ async def test_an_unexpected_exception_fails_only_one_item_of_a_request(
     settings = {**SETTINGS, **case.settings}
     async with machine.broker(TopicSpec(MANY, 39), settings=settings) as client:
         world = World(machine, client)
-        await find_seams(world, case)  # what is done the first time only is done
+        await find_seams(world, case)  # warm up, to leave out first-time calls
         seams = await find_seams(world, case)
         if case.has_own_batches:
-            # A log that fails is offline from then on, and these groups have no other.
+            # A failed log stays offline, and these groups share a single log.
             seams = [each for each in seams if "/storage/" not in each.code.co_filename]
         assert seams
         assert not caplog.records, caplog.text
@@ -181,7 +181,7 @@ async def test_an_unexpected_exception_fails_only_one_item_of_a_request(
         assert failed > len(seams) // 2
 
 
-# With failures that come to pass by themselves.
+# Failures that occur without injection.
 
 
 HOSTILE_LENGTHS = {
@@ -193,7 +193,7 @@ HOSTILE_LENGTHS = {
 
 
 def with_length(length: bytes) -> bytes:
-    """A batch with a right CRC whose only record says that it is so long."""
+    """Build a batch with a valid CRC whose only record claims this length."""
     hostile = bytearray(batch(b"value", key=b"key"))
     hostile[HEADER : HEADER + 1] = length
     struct.pack_into(">i", hostile, LENGTH_AT, len(hostile) - LOG_OVERHEAD)
@@ -245,7 +245,7 @@ async def test_a_logger_change_succeeds_although_the_controller_cannot_write_a_t
 ) -> None:
     machine = Machine()
     logger = logging.getLogger("kbroker.moves")
-    monkeypatch.setattr(logger, "level", logging.NOTSET)  # and back at the end
+    monkeypatch.setattr(logger, "level", logging.NOTSET)  # restored after the test
     async with machine.broker(TopicSpec("t")) as client:
         machine.disk.fail_next("append", errno.ENOSPC, "__cluster_metadata")
         settings = (
@@ -293,7 +293,7 @@ async def test_metadata_returns_existing_topics_although_auto_creation_fails(
 async def test_offset_commit_reports_unknown_topics_although_the_commit_itself_fails(
     clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch, waits: bool
 ) -> None:
-    """Both while the commit is decided and while it waits for a flush."""
+    """The commit fails either while it is decided or while it waits for a flush."""
     machine = new_machine()
     settings = {**SETTINGS, "log.flush.interval.messages": "1"}
     async with machine.broker(settings=settings) as client:

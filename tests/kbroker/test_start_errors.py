@@ -1,6 +1,6 @@
-"""Data directories with which no broker can start: what it says, and that it leaves them alone.
+"""Data directories that a broker refuses at startup: its message, and that they stay unchanged.
 
-On the machine's own disk what can be made there, on the simulated one what the system refuses.
+Cases that can be set up on the real disk use it. OS errors come from the simulated disk.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ async def start(path: Path | str, **settings: str) -> None:
 
 @pytest.fixture(scope="module")
 def template(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A directory that a broker has used and left in order."""
+    """Create a data directory that a broker has used and shut down cleanly."""
     path = tmp_path_factory.mktemp("template") / "data"
     trio.run(start, path)
     return path
@@ -52,7 +52,7 @@ def used(tmp_path: Path, template: Path) -> Path:
 
 
 def tree(folder: Path) -> dict[str, bytes | str | None]:
-    """Everything there with its contents; where links lead to."""
+    """Map every path below a folder to its content, or to its target if it is a link."""
     found: dict[str, bytes | str | None] = {}
     for path in sorted(folder.rglob("*")):
         if path.name != ".lock":
@@ -65,7 +65,10 @@ def tree(folder: Path) -> dict[str, bytes | str | None]:
 
 
 async def assert_refused(data: Path, sentence: str, **settings: str) -> None:
-    """With the sentence, in which {data} and {folder} stand for paths; and nothing has changed."""
+    """Assert that startup fails with `sentence` and changes no file.
+
+    {data} and {folder} in the sentence stand for the directory and its parent.
+    """
     before = tree(data.parent)
     with pytest.raises(StartupError) as refused:
         await start(data, **settings)
@@ -90,7 +93,7 @@ def a_directory(name: str) -> Callable[[Path], object]:
 
 
 def copied(name: str, size: int, *, to: str) -> Callable[[Path], object]:
-    """The beginning of a file as another one."""
+    """Return a function that copies the first `size` bytes of a file to another file."""
     return lambda data: (data / to).write_bytes((data / name).read_bytes()[:size])
 
 

@@ -1,4 +1,4 @@
-"""Clients that push their metrics: what they are asked for, how often, and what is refused."""
+"""Client telemetry (KIP-714): subscriptions, push intervals and refused pushes."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class TelemetryClient:
         self.telemetry.on_metadata(delta)
 
     def get(self, instance_id: bytes = SEVENS) -> tuple[int, int, list[str]]:
-        """(id of the subscription, interval, metrics). RequestError."""
+        """Return (subscription id, interval, metrics). Raises RequestError if it is refused."""
         _, found = self.telemetry.subscribe(instance_id, "client-1", self.connection)
         return found.subscription_id, found.interval_ms, found.metrics
 
@@ -214,7 +214,7 @@ async def test_a_subscription_applies_only_to_clients_that_match_its_pattern(
 async def test_an_invalid_subscription_is_logged_and_ignored(
     rig: TelemetryClient, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Apache Kafka may have left what this broker would not have taken."""
+    """Apache Kafka may have stored a subscription that kbroker would refuse."""
     rig.configure("a", {"metrics": "m", "match": "nonsense"})
     rig.configure("b", {"metrics": "n"})
     assert rig.get()[2] == ["n"]
@@ -230,7 +230,7 @@ async def test_a_wildcard_subscription_replaces_all_other_metric_prefixes(
 
 
 async def test_requested_metrics_are_ordered_like_a_java_hash_set(rig: TelemetryClient) -> None:
-    """As java.util.HashSet lists them, so that a subscription has the same id everywhere."""
+    """The order goes into the subscription id, which must be the same on every broker."""
     rig.configure("a", {"metrics": "a,b,org.apache.kafka.producer.,org.apache.kafka.consumer.,c"})
     assert rig.get()[2] == [
         "org.apache.kafka.producer.",
@@ -263,7 +263,7 @@ async def test_the_oldest_client_instance_is_evicted_at_the_limit(rig: Telemetry
 
 
 async def ask(client: Client) -> int:
-    """The id of the subscription."""
+    """Send GetTelemetrySubscriptions and return the subscription id."""
     response = await client.call(
         GetTelemetrySubscriptionsRequest(client_instance_id=SEVENS),
         GetTelemetrySubscriptionsResponse,

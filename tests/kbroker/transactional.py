@@ -1,4 +1,4 @@
-"""A transactional producer that asks one broker, request by request, and is told each answer."""
+"""A transactional producer that sends single requests to one broker and returns each result."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ BUMPING, EXPLICIT = 5, 4  # versions of EndTxn
 async def read_committed(
     caller: Caller, topic: str, *, index: int = 0, min_bytes: int = 1, max_wait_ms: int = 0
 ) -> PartitionData:
-    """What there is from the beginning on."""
+    """Fetch a partition from offset 0 with read_committed isolation."""
     partition = FetchPartition(partition=index, fetch_offset=0, partition_max_bytes=1 << 20)
     request = FetchRequest(
         max_wait_ms=max_wait_ms,
@@ -58,7 +58,7 @@ async def read_committed(
 
 
 class Producer:
-    """With transaction.version 2, unless versions say otherwise."""
+    """A producer that uses transaction.version 2, unless older request versions are passed."""
 
     def __init__(self, caller: Caller, name: str, *, timeout_ms: int = 60_000) -> None:
         self.caller = caller
@@ -99,7 +99,7 @@ class Producer:
         sequence: int = 0,
         version: int = 12,
     ) -> list[PartitionProduceResponse]:
-        """To each of these topics, in one request."""
+        """Produce one record to each of the topics, in one request."""
         batch = build_batch(
             [NewRecord(1, None, value)],
             producer_id=self.id,
@@ -118,7 +118,7 @@ class Producer:
         return [each.partition_responses[0] for each in response.responses]
 
     async def add(self, topic: str, *indexes: int) -> list[ErrorCode]:
-        """As producers of transaction.version 1 do before they send."""
+        """Send AddPartitionsToTxn, as producers of transaction.version 1 do before they produce."""
         request = AddPartitionsToTxnRequest(
             v3_and_below_transactional_id=self.name,
             v3_and_below_producer_id=self.id,
@@ -133,7 +133,7 @@ class Producer:
         ]
 
     async def end(self, *, is_commit: bool = True, version: int = BUMPING) -> ErrorCode:
-        """Go on as the answer says."""
+        """Send EndTxn, and adopt the producer id and epoch of the response."""
         request = EndTxnRequest(
             transactional_id=self.name,
             producer_id=self.id,

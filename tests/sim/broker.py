@@ -57,14 +57,14 @@ class Caller:
         self._received = bytearray()
 
     async def call(self, request: Message, response: type[T], version: int | None = None) -> T:
-        """Send and receive. ConnectionEnded."""
+        """Send a request and return its response. Raises ConnectionEnded."""
         assert request.API_KEY is not None
         version = NEWEST_SERVED.get(request.API_KEY, 0) if version is None else version
         await self.send(request, version)
         return await self.receive(request.API_KEY, response, version)
 
     async def receive(self, api_key: int, response: type[T], version: int) -> T:
-        """The answer to the oldest request that has none yet. ConnectionEnded."""
+        """Read the response to the oldest outstanding request. Raises ConnectionEnded."""
         (size,) = struct.unpack(">i", await self._read(4))
         answer = memoryview(await self._read(size))
         correlation_id, position = frame.parse_response_header(api_key, version, answer)
@@ -73,7 +73,7 @@ class Caller:
         return codec.decode(response, version, answer, position)
 
     async def send(self, request: Message, version: int) -> None:
-        """Send only: several requests may wait for their answers. ConnectionEnded."""
+        """Send a request without waiting for its response. Raises ConnectionEnded."""
         assert request.API_KEY is not None
         self._correlation_id += 1
         body = frame.request_header(request.API_KEY, version, self._correlation_id, "sim")
@@ -100,7 +100,7 @@ class Caller:
     async def produce(
         self, topic: str, batch: bytes, *, index: int = 0, acks: int = -1
     ) -> tuple[ErrorCode, int]:
-        """(error, base offset) of one batch."""
+        """Produce one batch and return (error code, base offset)."""
         request = ProduceRequest(
             acks=acks,
             timeout_ms=10_000,
@@ -115,7 +115,7 @@ class Caller:
         return ErrorCode(answer.error_code), answer.base_offset
 
     async def fetch(self, topic: str, offset: int, *, index: int = 0) -> memoryview:
-        """The records from an offset on, as they are."""
+        """Fetch the raw batches from an offset on."""
         request = FetchRequest(
             max_wait_ms=0,
             min_bytes=1,
@@ -161,7 +161,7 @@ class Machine:
         settings: Mapping[str, str] | None = None,
         clock: Clock | None = None,
     ) -> AsyncIterator[Client]:
-        """A broker on this machine's data, and a client of it."""
+        """Start a broker on this machine's data and yield a client connected to it."""
         config = BrokerConfig(
             {
                 "listeners": "PLAINTEXT://broker:0",

@@ -13,10 +13,10 @@ if TYPE_CHECKING:
 
 
 class TickingClock(trio.abc.Clock):
-    """Each look at it moves it on by `tick_s`, so that work takes time wherever it runs.
+    """A clock that advances by `tick_s` whenever it is read, so that all work takes time.
 
-    Trio looks once or twice a turn of its loop, and whoever yields by time looks between two steps:
-    so turns are as long as they are cut. What sleeps is woken when enough looks have been taken.
+    Trio reads it once or twice per loop iteration, and code that yields by time reads it between
+    steps. Sleeping tasks wake once it has been read often enough.
     """
 
     def __init__(self, tick_s: float) -> None:
@@ -31,7 +31,7 @@ class TickingClock(trio.abc.Clock):
         return self.looks * self.tick_s
 
     def deadline_to_sleep_time(self, deadline: float) -> float:
-        return 0  # look again
+        return 0  # poll again
 
 
 # How long (of real time) the virtual time stands still for a worker thread: longer than any call
@@ -47,7 +47,7 @@ class BusyThreads:
         self._began: dict[object, float] = {}  # of each call: when, in real time
 
     async def run_sync(self, *args: Any, **kwargs: Any) -> Any:
-        """In place of `trio.to_thread.run_sync`."""
+        """Run `trio.to_thread.run_sync` and track the call."""
         call = object()
         self._began[call] = time.monotonic()
         try:
@@ -56,16 +56,16 @@ class BusyThreads:
             del self._began[call]
 
     def may_be_done_soon(self) -> bool:
-        """Whether there is a call that is not held up."""
+        """Return whether a call has been running for less than PATIENCE_S."""
         now = time.monotonic()
         return any(now - began < PATIENCE_S for began in self._began.values())
 
 
 def patient_clock(threads: BusyThreads, autojump_threshold: float = 0) -> trio.testing.MockClock:
-    """A clock that jumps when all tasks are blocked, but not while a worker thread is at work.
+    """Create a clock that jumps when all tasks are blocked, but not while a worker thread runs.
 
-    Trio takes a task that waits for a thread for blocked, so on a busy machine its own clock would
-    let every timeout expire before the thread has its turn.
+    Trio counts a task that waits for a thread as blocked. On a busy machine its own clock would let
+    every timeout expire before the thread gets to run.
     """
     clock = trio.testing.MockClock(autojump_threshold=autojump_threshold)
     jump = clock._autojump

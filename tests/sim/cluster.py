@@ -58,14 +58,14 @@ DATA = "/data"
 CLUSTER = "simulated"
 PORT = 9092
 HERE = "client"
-BEGAN_MS = 1_700_000_000_000  # of the wall clocks, when the world begins
+BEGAN_MS = 1_700_000_000_000  # the wall clock time at which the simulation starts
 SYNC_S = (0.0002, 0.004)
 CALL_S = (0.000002, 0.00002)
 LIMIT_S = 3600.0
 
 
 class NodeDisk(SimDisk):
-    """A disk whose calls take time: that of the thread that makes them, or of the event loop."""
+    """A disk whose calls take virtual time, in the calling thread or in the event loop."""
 
     def __init__(self, world: World, name: str) -> None:
         super().__init__(world.rng(f"disk of {name}"))
@@ -106,7 +106,7 @@ class NodeClock:
 
 
 class Node:
-    """One machine with the broker that runs on it, if one does."""
+    """One simulated machine, and the broker process that runs on it, if any."""
 
     def __init__(
         self, world: World, wires: Wires, node_id: int, settings: Mapping[str, str]
@@ -121,16 +121,16 @@ class Node:
         self.cluster_id = CLUSTER  # if its disk is new
         self.topics: tuple[TopicSpec, ...] = ()  # made by the next start
         self.process: Process | None = None
-        self.broker: Broker | None = None  # of the process that runs now, or ran last
+        self.broker: Broker | None = None  # of the current or the last process
         self.lives = 0
-        self.errors: list[BaseException] = []  # with which its processes ended by themselves
+        self.errors: list[BaseException] = []  # of processes that ended by themselves
         self.is_ready = False
         self.look_s = 1e-6
         self._world = world
         self._host = wires.host(self.name)
         self._here = wires.host(HERE)
         self._stopping = trio.Event()
-        self._changed = trio.Event()  # for the story
+        self._changed = trio.Event()  # wakes the test
 
     @property
     def is_running(self) -> bool:
@@ -138,7 +138,7 @@ class Node:
 
     @property
     def outcome(self) -> Outcome[object] | None:
-        """Of a process that has ended."""
+        """Return the outcome of the node's process, or None if it has not ended."""
         return None if self.process is None else self.process.outcome
 
     @property
@@ -147,24 +147,24 @@ class Node:
 
     @property
     def partitions(self) -> Iterable[Partition]:
-        """Its replicas, as its process has them in memory."""
+        """Return the replicas that the node's process has in memory."""
         parts = self._parts
         return () if parts is None else parts.table
 
     @property
     def raft(self) -> RaftNode | None:
-        """Its part in the quorum."""
+        """Return the node's Raft state, or None if it is not running."""
         parts = self._parts
         return None if parts is None else parts.controller._driver.node
 
     @property
     def image(self) -> MetadataImage | None:
-        """The metadata that its process has taken up."""
+        """Return the metadata image that the node's process has applied."""
         parts = self._parts
         return None if parts is None else parts.controller.image
 
     def format(self, initial: InitialVoters) -> None:
-        """An empty disk, for a quorum whose voters can change."""
+        """Format an empty disk for a dynamic quorum."""
         format_node(
             self.disk,
             LogPaths([DATA], DATA),
@@ -178,13 +178,13 @@ class Node:
         )
 
     def replace_disk(self) -> None:
-        """By an empty one that works, while no process runs."""
+        """Replace the disk with an empty, working one. The node must not be running."""
         self.disk.forget_failures()
         self.disk.remove_tree(DATA)
         self.disk.make_dir(DATA)
 
     def start(self) -> None:
-        """A new process on what the disk has."""
+        """Start a new process on the data that the disk holds."""
         assert not self.is_running, f"{self.name} runs"
         self._world.note(f"{self.name} starts")
         self.lives += 1
@@ -236,12 +236,12 @@ class Node:
             self._here.call(self._changed.set)
 
     async def settled(self) -> None:
-        """Until it serves clients or has ended."""
+        """Wait until the node serves clients or has ended."""
         while self.is_running and not self.is_ready:
             await self._change()
 
     async def ended(self) -> None:
-        """Until the process that runs now is gone."""
+        """Wait until the current process has ended."""
         process = self.process
         while self.is_running and self.process is process:
             await self._change()
@@ -252,13 +252,13 @@ class Node:
         await self._changed.wait()
 
     def stop(self) -> None:
-        """As SIGTERM does."""
+        """Ask the process to shut down, as SIGTERM does."""
         if self.is_running:
             self._world.note(f"{self.name} is told to stop")
             self._host.call(self._stopping.set)
 
     def kill(self) -> None:
-        """As SIGKILL does: what was written stays in the page cache."""
+        """Kill the process as SIGKILL does: its writes stay in the page cache."""
         if self.is_running:
             self._world.note(f"{self.name} is killed")
             self._host.process_ended()
@@ -266,7 +266,9 @@ class Node:
             self.disk.process_ended()
 
     def lose_power(self, rng: Random) -> None:
-        """What was not synced is lost, or torn. The next start has power again."""
+        """Cut the power, so that unsynced writes are lost or torn. The next start has
+        power again.
+        """
         self._world.note(f"{self.name} loses power")
         self._host.lose_power()
         self._end()
@@ -277,11 +279,11 @@ class Node:
             self.disk.is_gone = True
             self.process.kill()
             self.disk.is_gone = False
-            self.is_ready = False  # now: it may have become so in its last turns
+            self.is_ready = False  # it may have become ready in its last turns
             self._tell()
 
     def pause(self) -> None:
-        """As SIGSTOP does."""
+        """Pause the process, as SIGSTOP does."""
         if self.process is not None:
             self._world.note(f"{self.name} is paused")
             self.process.pause()
@@ -307,7 +309,7 @@ class SimCluster:
         return self.nodes[node_id - 1]
 
     async def ready(self, *node_ids: int) -> None:
-        """Until these nodes (none named: all) serve clients."""
+        """Wait until these nodes, by default all, serve clients."""
         for node in self.nodes:
             if not node_ids or node.id in node_ids:
                 await node.settled()
@@ -315,7 +317,7 @@ class SimCluster:
 
     @asynccontextmanager
     async def client(self, *node_ids: int) -> AsyncIterator[Cluster]:
-        """The client of kbroker's commands; it first asks these nodes (none: 1). ClientError."""
+        """Connect the CLI's client to these nodes, by default node 1. Raises ClientError."""
         addresses = [(self.node(each).name, PORT) for each in node_ids or (1,)]
         async with connect(addresses, self.here.open_stream) as client:
             yield client
@@ -332,10 +334,10 @@ def simulate(
     trace: Trace | None = None,
     limit_s: float = LIMIT_S,
 ) -> World:
-    """Run it to its end, with these nodes started (None: all). What it raises is raised here.
+    """Run `story` to its end with the `started` nodes, by default all, and reraise its error.
 
-    `settings`: the configuration of every node, or what gives it for a node's number. `prepare` is
-    called with each node that is started, before that.
+    `settings` is the configuration of every node, or a function of the node id. `prepare` is called
+    with each node before it is started.
     """
     world = World(seed, trace)
     with without_threads(_run_sync), _small_indexes():
@@ -361,7 +363,7 @@ def simulate(
 
 @contextmanager
 def _small_indexes() -> Iterator[None]:
-    """To lay out 10 MB for each index of the metadata log takes a tenth of a storm's time."""
+    """Shrink the metadata log's indexes: allocating 10 MB for each takes a tenth of a run."""
     before = metadata_log.INDEX_BYTES_MAX
     metadata_log.INDEX_BYTES_MAX = 4096
     try:

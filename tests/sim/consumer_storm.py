@@ -121,7 +121,7 @@ class Group:
                 raise Violation(member.conflict)
 
     async def check_offsets(self) -> bool:
-        """Check that every accepted commit is there. Return False if nobody can tell now."""
+        """Check that every accepted commit is stored. Return False if it cannot be checked now."""
         least = self.scene.model.commits_of(GROUP)
         if self.scene.has_deposed_coordinator:
             return False

@@ -42,7 +42,7 @@ class PowerLoss(Exception):
 
 
 class _Inode:
-    """A file, whatever its names. `forgotten`: an fsync failed, the seen bytes may be gone."""
+    """A file's content. `forgotten` is set after a failed fsync, when visible bytes may be lost."""
 
     def __init__(self) -> None:
         self.seen = bytearray()
@@ -130,7 +130,7 @@ class SimFile:
 
     def truncate(self, size: int) -> None:
         self._call("truncate")
-        self._inode.modified_ms = self._disk.now_ms  # be the size another or not
+        self._inode.modified_ms = self._disk.now_ms  # even if the size stays the same
         self._disk.resize(self._inode, size)
         self.size = size
 
@@ -193,7 +193,7 @@ class SimFile:
 
 
 class SimLock:
-    """A directory taken."""
+    """A lock on a directory."""
 
     def __init__(self, disk: SimDisk, path: str) -> None:
         self._disk = disk
@@ -209,7 +209,7 @@ class SimLock:
 
 
 class SimDisk:
-    """The disk. `rng` decides what a crash in the middle of a call has done of it."""
+    """A simulated disk. `rng` decides how much of a call takes effect at a power loss."""
 
     def __init__(self, rng: Random, *, capacity: int | None = None) -> None:
         self.rng = rng
@@ -217,11 +217,11 @@ class SimDisk:
         self.has_syncfs = True
         self.now_ms = 0
         self.lives = 0  # power losses so far
-        self.calls = 0  # that change something
-        self.crash_at: int | None = None  # the number of such a call
+        self.calls = 0  # only those that change something
+        self.crash_at: int | None = None  # the value of `calls` at which the power fails
         self.locked: set[str] = set()
         self.trace: list[str] = []  # of the calls since the last power loss
-        self.refused: set[str] = set()  # paths for which there was no room
+        self.refused: set[str] = set()  # paths that got ENOSPC
         self._root = _Directory()
         self._failures: list[tuple[str, int, str]] = []
         self._broken: dict[str, int] = {}
@@ -231,31 +231,31 @@ class SimDisk:
 
     @property
     def has_no_power(self) -> bool:
-        """It went out, and `power_loss` has not been called yet."""
+        """Return whether the power has failed and `power_loss` has not been called yet."""
         return self.crash_at is not None and self.calls >= self.crash_at
 
     def break_down(self, path: str, error: int = errno.EIO) -> None:
-        """From now on every call on what lies there fails, until `mend`."""
+        """Make every call below `path` fail, until `mend` is called."""
         self._broken[path] = error
 
     def mend(self, path: str) -> None:
-        """The same disk with all that it had."""
+        """Undo `break_down`. The data below `path` is intact."""
         del self._broken[path]
 
     def limit(self, path: str, capacity: int | None) -> None:
-        """What lies there has a disk of its own, of so many bytes (None: no end)."""
+        """Give `path` a file system of its own with `capacity` bytes, or unlimited for None."""
         self._volumes[path] = capacity if capacity is not None else 1 << 40
 
     def fail_next(self, operation: str, error: int = errno.EIO, path_part: str = "") -> None:
-        """The next call of `operation` on a path that has `path_part` fails with this errno."""
+        """Make the next `operation` on a path that contains `path_part` fail with this errno."""
         self._failures.append((operation, error, path_part))
 
     def forget_failures(self) -> None:
-        """Those of `fail_next` that have not come to pass."""
+        """Cancel the failures of `fail_next` that have not happened yet."""
         self._failures.clear()
 
     def power_loss(self, rng: Random) -> None:
-        """Everything unsynced goes its own way; the machine is on again."""
+        """Keep, tear or drop each unsynced change at random, and restore the power."""
         self.lives += 1
         self.crash_at = None
         self.locked.clear()
@@ -264,7 +264,9 @@ class SimDisk:
         self._lose(self._root, rng, set())
 
     def process_ended(self) -> None:
-        """What it wrote is seen by the next one. Its handles and mappings are dead."""
+        """Invalidate the process's handles and mappings. Its writes stay visible to the
+        next one.
+        """
         self.lives += 1
         self.locked.clear()
         self._unmap(self._root)
@@ -297,7 +299,7 @@ class SimDisk:
                 node.forgotten = None
 
     def call(self, operation: str, path: str, part: Callable[[], object] | None = None) -> None:
-        """One call begins; `part` does some of it, for a crash in the middle."""
+        """Begin a call and inject its faults. `part` does some of it if the power fails now."""
         broken = self._broken_by(path)
         if broken is not None:
             raise disk_error(path, OSError(broken, os.strerror(broken)))
@@ -315,7 +317,7 @@ class SimDisk:
             raise PowerLoss
 
     def wrote(self, path: str, position: int, content: bytes) -> None:
-        """For a simulation that keeps a trace."""
+        """Do nothing. A simulation that keeps a trace overrides this."""
 
     def _broken_by(self, path: str) -> int | None:
         for root, error in self._broken.items():
@@ -324,7 +326,7 @@ class SimDisk:
         return None
 
     def check_room(self, path: str, more: int) -> None:
-        """DiskError if `more` bytes do not fit."""
+        """Raise DiskError if `more` bytes do not fit."""
         is_full = self.capacity is not None and self._used(self._root) + more > self.capacity
         for root, capacity in self._volumes.items():
             if path.startswith(f"{root}/") and self.used(root) + more > capacity:
@@ -334,7 +336,7 @@ class SimDisk:
             raise disk_error(path, OSError(errno.ENOSPC, os.strerror(errno.ENOSPC)))
 
     def used(self, path: str = "/") -> int:
-        """Bytes in all files there."""
+        """Return the total size of the files below `path`."""
         return self._used(self._directory(path))
 
     def _used(self, directory: _Directory) -> int:
@@ -344,28 +346,28 @@ class SimDisk:
         )
 
     def resize(self, inode: _Inode, size: int) -> None:
-        """Cut or extend what is seen; a mapping of it must have been released."""
+        """Truncate or extend a file's visible content. Any mapping of it must be released first."""
         if size < len(inode.seen):
             del inode.seen[size:]
         else:
             inode.seen.extend(bytes(size - len(inode.seen)))
 
     def evict(self, path: str) -> None:
-        """The page cache forgets the file."""
+        """Drop a file from the page cache."""
         self._inode(path).warmed = []
 
     def hold_reads(self, path: str) -> threading.Event:
-        """The page cache forgets the file, and reads of it wait until the event is set."""
+        """Drop a file from the page cache, and block its reads until the returned event is set."""
         self.evict(path)
         gate = self._inode(path).gate = threading.Event()
         return gate
 
     def hold_syncs(self, path: str) -> threading.Event:
-        """Syncs of the file wait until the event is set."""
+        """Block a file's syncs until the returned event is set."""
         gate = self._inode(path).sync_gate = threading.Event()
         return gate
 
-    # What is there, for who looks from outside: it takes no time, and does not fail.
+    # Inspection for tests: these take no time and never fail.
 
     def names(self, path: str) -> list[str]:
         return sorted(self._directory(path).seen)
@@ -547,7 +549,7 @@ def _surviving(inode: _Inode, rng: Random) -> bytes:
     seen = seen.ljust(size, b"\0")[:size]
     durable = durable.ljust(size, b"\0")[:size]
     pieces = []
-    # Now and then all or nothing: in a large file a mix is all one would ever see.
+    # Sometimes keep all or nothing, or a large file would always end up as a mix.
     keep = rng.choice((0.0, 0.5, 0.5, 0.9, 1.0))
     for at in range(0, size, SECTOR):
         new, old = seen[at : at + SECTOR], durable[at : at + SECTOR]

@@ -1,4 +1,4 @@
-"""What befalls the nodes of a storm: faults from a seed, each of which has an end."""
+"""The faults of a randomized simulation, drawn from a seed. Each fault ends after a while."""
 
 from __future__ import annotations
 
@@ -18,15 +18,14 @@ if TYPE_CHECKING:
     from .replicas import Replicas
 
 STORM_S = 10.0
-# A value that a client of a storm has written, or the record of a topic that it has created: where
-# a bit is flipped, a checksum tells.
+# Matches a value or a topic record that a client wrote. A checksum detects a flipped bit in it.
 VALUE = re.compile(rb"[pc]\d:\d|\x01\x02\x00.t\d+")
 SLOW_SYNC_S = (0.01, 1.0)
 
 
 @dataclass(frozen=True)
 class Fault:
-    """What befalls a node, when (seconds after the start), and for how long."""
+    """A fault of one node, with its start (seconds into the run) and its duration."""
 
     at_s: float
     kind: str
@@ -35,12 +34,12 @@ class Fault:
 
 
 def syncs(seed: int) -> bool:
-    """Whether the brokers of this seed sync each record: a node alone may lose power only then."""
+    """Return whether this seed's brokers sync each record, so that one node may lose power."""
     return seed % 2 == 0
 
 
 def min_isr(seed: int) -> int:
-    """How many replicas have a record before it is acknowledged, where there are several."""
+    """Return this seed's min.insync.replicas, for clusters of several nodes."""
     return 1 + seed // 2 % 2
 
 
@@ -51,14 +50,14 @@ SHARED_KINDS = ("flipped byte",)  # of nodes that fetch from each other
 
 
 def faults_of(seed: int, nodes: int = 1, last_s: float = STORM_S) -> Iterator[Fault]:
-    """Of few kinds in each storm, and half of them soon after another: so they meet.
+    """Yield a seed's faults. They are of few kinds, and half begin soon after another, to overlap.
 
-    They begin within `last_s`, and each is over not much later.
+    They begin within `last_s`, and each ends not much later.
     """
     rng = Random(f"{seed} faults")
     has_power_losses = syncs(seed) or (nodes > 1 and min_isr(seed) > 1)
     kinds = ["power" if has_power_losses else "kill"]
-    # What a failed sync has left in memory is lost with the power, whoever acknowledged it since.
+    # After a failed sync, a power loss would lose records that were acknowledged later.
     others = (*KINDS, *DISK_KINDS, "kill" if has_power_losses else "failed sync")
     kinds += rng.sample(others if nodes == 1 else (*others, *SHARED_KINDS), 3)
     at_s = 0.0
@@ -73,19 +72,19 @@ def faults_of(seed: int, nodes: int = 1, last_s: float = STORM_S) -> Iterator[Fa
 
 
 class Losses:
-    """Which nodes may end without a word, where a power loss takes what they have not synced.
+    """Decides which nodes may lose power or be killed without losing acknowledged records.
 
-    What was acknowledged is with as many replicas as `min_isr` says, and survives while fewer of
-    them lose it. A node that was killed counts as one that has lost something: nobody can tell.
+    An acknowledged record is on `min_isr` replicas, and survives while fewer than that lose it. A
+    killed node counts as having lost data, because the controller cannot tell the difference.
     """
 
     def __init__(self, replicas: Replicas, seed: int) -> None:
         self._replicas = replicas
         self._syncs = syncs(seed)
-        self._lost: int | None = None  # who has not got back yet what was lost
+        self._lost: int | None = None  # the node that has not caught up since its loss
 
     def allow(self, node_id: int, kind: str) -> bool:
-        """Whether it may happen now, of `power` and `kill`; it does then."""
+        """Return whether a `power` or `kill` fault may happen now, and note it if so."""
         if self._syncs:
             return True
         are_whole = not self._replicas.missing
@@ -97,22 +96,22 @@ class Losses:
 
 
 def any_loss(node_id: int, kind: str) -> bool:
-    """Where all that counts is synced."""
+    """Allow every loss, for runs in which all relevant data is synced."""
     return True
 
 
 async def befall(
     cluster: SimCluster, fault: Fault, may_lose: Callable[[int, str], bool] = any_loss
 ) -> None:
-    """Let it happen, and end. `may_lose`: `Losses.allow`."""
+    """Inject a fault at its time, and end it. `may_lose` is usually `Losses.allow`."""
     await trio.sleep(fault.at_s)
     rng = cluster.world.rng(repr(fault))
     node, network = cluster.node(fault.node), cluster.network
     there = [fault.node]
     clients: list[int | str] = ["client"]
     others: list[int | str] = [each.id for each in cluster.nodes if each is not node]
-    here = rng.choice((clients, others or clients, clients + others))  # whom a cut concerns
-    if fault.kind == "power" and rng.random() < 0.5:  # with much that waits for the disk
+    here = rng.choice((clients, others or clients, clients + others))  # the other side of a cut
+    if fault.kind == "power" and rng.random() < 0.5:  # with many unsynced writes
         node.disk.sync_s = SLOW_SYNC_S
         await trio.sleep(rng.uniform(0, 2))
         node.disk.sync_s = SYNC_S
@@ -126,7 +125,7 @@ async def befall(
         case "stop":
             node.stop()
             await node.ended()
-        case "unheard stop":  # what it answers before is lost
+        case "unheard stop":  # its last responses are lost
             network.cut(there, clients, one_way=True)
             await trio.sleep(rng.uniform(0, 1))
             network.reset(fault.node)
@@ -176,7 +175,7 @@ async def befall(
 
 
 async def started(node: Node) -> None:
-    """See that a process runs there."""
+    """Start the node unless it is running."""
     await node.settled()
     if not node.is_ready:
         node.start()

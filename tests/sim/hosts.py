@@ -31,12 +31,12 @@ if TYPE_CHECKING:
     from .world import World
 
 WINDOW_BYTES = 64 * 1024
-BACKLOG_AGAIN_S = 1.0  # until a connection is asked for again where the queue was full
-SENT_AGAIN_S_MAX = 0.5  # after a way is healed
+BACKLOG_AGAIN_S = 1.0  # until a connection is retried after a full backlog
+SENT_AGAIN_S_MAX = 0.5  # after a link is healed
 
 
 class Wires:
-    """The network: who can reach whom, and how fast. Hosts are named; nodes also by number."""
+    """The network's links and their speed. Hosts are given by name, and nodes also by number."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -59,13 +59,13 @@ class Wires:
     def cut(
         self, some: Iterable[int | str], others: Iterable[int | str], *, one_way: bool = False
     ) -> None:
-        """Nothing gets from `some` to `others`, nor back unless `one_way`."""
+        """Block traffic from `some` to `others`, and back too unless `one_way`."""
         for source, target in self._pairs(some, others, one_way):
             self.world.note(f"cut {source} {target}")
             self._cuts.add((source, target))
 
     def slow(self, some: Iterable[int | str], others: Iterable[int | str], delay_s: float) -> None:
-        """So much longer takes every message between them."""
+        """Delay every message between these hosts by `delay_s`."""
         for pair in self._pairs(some, others, False):
             self._slow[pair] = delay_s
 
@@ -77,7 +77,7 @@ class Wires:
         self.send_held()
 
     def heal(self) -> None:
-        """Every way is open again, as fast as ever, and carries what it is given."""
+        """End all cuts, delays and pending bit flips."""
         self.world.note("heal")
         self._cuts.clear()
         self._slow.clear()
@@ -90,19 +90,19 @@ class Wires:
             self.world.after(self._rng.uniform(0, SENT_AGAIN_S_MAX), way.deliver)
 
     def reset(self, name: int | str) -> None:
-        """The connections of a host are lost, at both ends."""
+        """Reset all connections of a host, at both ends."""
         for each in list(self.hosts[_name(name)].sockets):
             each.lose()
 
     def flip_next(
         self, some: int | str, others: Iterable[int | str], what: re.Pattern[bytes]
     ) -> None:
-        """The next time that such bytes go from a host to one of the others, a bit is wrong."""
+        """Flip a bit in the next bytes that match `what` on their way from `some` to `others`."""
         for pair in self._pairs([some], others, True):
             self.flips[pair] = what
 
     def carried(self, source: str, target: str, content: bytes) -> bytes:
-        """What arrives."""
+        """Return the bytes as they arrive, after any pending bit flip."""
         what = self.flips.get((source, target))
         found = None if what is None else what.search(content)
         if found is None:
@@ -139,7 +139,7 @@ def _name(host: int | str) -> str:
 
 
 class Way:
-    """From one socket to its peer: what is sent arrives in order."""
+    """One direction of a connection, which delivers in order."""
 
     def __init__(self, source: Host, target: Host) -> None:
         self._source = source
@@ -168,7 +168,7 @@ class Way:
             self._sent.popleft()()
 
     def forget(self) -> None:
-        """The sender is gone, and does not send again."""
+        """Drop the data in flight, because its sender is gone and will not retransmit."""
         self._sent = deque([_nothing] * len(self._sent))
 
 
@@ -209,8 +209,8 @@ class Socket:
         self._is_ended = False  # the peer sends no more
         self._error: int | None = None
         self._is_closed = False
-        self._on_way_bytes = 0  # sent, and not known to be read
-        self._read_bytes = 0  # and not told to the peer
+        self._on_way_bytes = 0  # sent, and not yet known to be read
+        self._read_bytes = 0  # read, and not yet reported to the peer
         self._readable = _Waiter()
         self._writable = _Waiter()
         host.sockets[self] = None
@@ -286,7 +286,7 @@ class Socket:
         if self._error is not None:
             raise OSError(self._error, os.strerror(self._error))
 
-    # What the operating system does
+    # The operating system's side
 
     def _close(self) -> None:
         self._is_closed = True
@@ -304,14 +304,14 @@ class Socket:
         self._way.forget()
 
     def lose(self) -> None:
-        """The connection breaks; each end finds out by itself."""
+        """Break the connection. Each end notices on its own."""
         for end in (self, self._peer):
             if end is not None and not end._is_closed:
                 end._way.forget()
                 end._end(errno.ECONNRESET)
 
     async def connect(self) -> None:
-        """OSError where it is refused."""
+        """Connect to the peer. Raises OSError if it is refused."""
         host, port = self.peer_address
         self._way.carry(0, lambda: self._host.wires.host(host).asked(port, self))
         try:
@@ -428,20 +428,20 @@ class Host:
 
     @property
     def address(self) -> str:
-        """As a broker sees its clients."""
+        """Return the IP address that brokers see for this host."""
         return f"10.0.0.{1 + list(self.wires.hosts).index(self.name)}"
 
     def look_up(self, host: str) -> list[str]:
         return [self.wires.hosts[host].address]
 
     async def connect(self, host: str, port: int) -> Socket:
-        """OSError where it is refused. It takes for ever where nothing gets there."""
+        """Connect to a port. Raises OSError if refused, and hangs if the host is unreachable."""
         socket = Socket(self, (self.name, self._free_port()), (host, port))
         await socket.connect()
         return socket
 
     async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> TransportStream:
-        """As `connect`, for a client."""
+        """Connect like `connect`, and return a stream for a client."""
         if receive_buffer > 0:
             self.receive_buffers[host, port] = receive_buffer
         return TransportStream(await self.connect(host, port))
@@ -450,10 +450,10 @@ class Host:
         self._next_port += 1
         return self._next_port
 
-    # What the operating system does
+    # The operating system's side
 
     def call(self, function: Callable[[], object]) -> None:
-        """Something that may wake tasks of the process."""
+        """Call a function that may wake tasks of this host's process."""
         if self.process is None:
             return
         if self.process in current:
@@ -462,7 +462,7 @@ class Host:
             self.process.call(function)
 
     def asked(self, port: int, client: Socket) -> None:
-        """A connection to a port is asked for."""
+        """Handle an incoming connection to a port."""
         listener = self.listeners.get(port)
         if listener is not None and listener.is_started and listener.is_full:
             self.wires.world.after(BACKLOG_AGAIN_S, lambda: self.asked(port, client))
@@ -477,7 +477,7 @@ class Host:
         listener.offer(server)
 
     def process_ended(self) -> None:
-        """It closes what the process had open."""
+        """Close the listeners and sockets that the process had open."""
         self.process = None
         self.listeners.clear()
         for each in list(self.sockets):

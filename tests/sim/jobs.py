@@ -1,9 +1,8 @@
-"""Worker threads of a simulated process: what `trio.to_thread.run_sync` gives to one runs in the
-simulation's only thread, in pieces.
+"""Worker threads of a simulated process. They run in steps, in the simulation's only thread.
 
-A job begins a while after it was given, and stops at each call to the disk for as long as that
-takes; meanwhile the event loop and other jobs go on. A piece is never interrupted. A lock that a
-stopped job holds makes whoever wants it wait until the job has released it, as a thread's would.
+A job begins a while after it is submitted, and pauses at each disk call for as long as that takes.
+The event loop and other jobs run meanwhile. A step is never interrupted. A lock that a paused job
+holds blocks others until the job releases it, as with real threads.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ if TYPE_CHECKING:
     from .process import Process
     from .world import World
 
-THREADS_MAX = 40  # as of Trio
+THREADS_MAX = 40  # as in Trio
 START_S_MAX = 0.0005
 
 
@@ -43,13 +42,13 @@ class Job:
         self.result = outcome.capture(self._function)
 
     def go_on(self) -> None:
-        """To its next pause or its end."""
+        """Run the job until its next pause or its end."""
         if self.result is None:
             self._stack = self._stack or greenlet(self._work)
             self._switch(self._stack.switch)
 
     def end(self) -> None:
-        """Here and now, as a thread does whose process is killed."""
+        """End the job immediately, as if its process were killed."""
         if self._stack is not None:
             self._switch(partial(self._stack.throw, GreenletExit))
             assert self.result is not None, "a job goes on after its process was killed"
@@ -66,11 +65,11 @@ class Job:
             self._stack = None
 
 
-at_work: list[Job] = []  # innermost last: who waits for a lock lets its holder go on
+at_work: list[Job] = []  # innermost last: waiting for a lock runs its holder
 
 
 def pause(seconds: float) -> bool:
-    """Called in a job: let others go on for so long. False where no job is at work."""
+    """Pause the current job for this long. Return False if called outside a job."""
     if not at_work:
         return False
     at_work[-1].pause_s = seconds
@@ -81,7 +80,7 @@ def pause(seconds: float) -> bool:
 
 
 class Jobs:
-    """Those of one process."""
+    """The worker thread jobs of one process."""
 
     def __init__(self, world: World, process: Process) -> None:
         self._world = world
@@ -99,7 +98,7 @@ class Jobs:
         abandon_on_cancel: bool = False,
         limiter: trio.CapacityLimiter | None = None,
     ) -> Any:
-        """In place of `trio.to_thread.run_sync`."""
+        """Run a function as a simulated job, in place of `trio.to_thread.run_sync`."""
         await trio.lowlevel.checkpoint_if_cancelled()
         if limiter is None:
             limiter = self._limiter = self._limiter or trio.CapacityLimiter(THREADS_MAX)
@@ -121,13 +120,13 @@ class Jobs:
         return await trio.lowlevel.wait_task_rescheduled(abort)
 
     def resume(self) -> None:
-        """The process is continued."""
+        """Schedule the jobs that became due while the process was paused."""
         held, self._held = self._held, []
         for job in held:
             self._go_on_in(0, job)
 
     def kill(self) -> list[trio.lowlevel.Task]:
-        """The process is gone: those who waited for a job."""
+        """End all jobs and return the tasks that were waiting for them."""
         self._is_killed = True
         jobs, self._jobs = self._jobs, {}
         for job, limiter in jobs.items():
@@ -161,7 +160,7 @@ class Jobs:
 
 
 class Lock:
-    """In place of `threading.Lock`."""
+    """A replacement for `threading.Lock` that works between simulated jobs."""
 
     def __init__(self) -> None:
         self._is_held = False
@@ -193,7 +192,7 @@ class Lock:
 
 @contextmanager
 def without_threads(run_sync: Callable[..., Any]) -> Iterator[None]:
-    """Inside, no code of ours starts a thread or waits for one."""
+    """Replace Trio's worker threads and `threading.Lock` with simulated ones inside the block."""
     real_run_sync, real_lock = trio.to_thread.run_sync, threading.Lock
     trio.to_thread.run_sync = run_sync  # type: ignore[assignment]
     threading.Lock = Lock  # type: ignore[assignment]

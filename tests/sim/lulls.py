@@ -1,6 +1,6 @@
-"""When the clients of a storm slow down.
+"""Slow the simulated clients down between faults.
 
-Requests cost most of a storm's time, and those near the beginning or the end of a fault find most.
+Requests take most of a run's time, and those near the start or end of a fault find most bugs.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ REST_S_MAX = 1.5
 
 
 class Lulls:
-    """The times between the faults of a storm that begins now."""
+    """The quiet periods between the faults of a run that begins now."""
 
     def __init__(self, faults: Iterable[Fault]) -> None:
         now_s = trio.current_time()
@@ -30,7 +30,7 @@ class Lulls:
         )
 
     def rest_s(self, time_s: float) -> float:
-        """How much longer a client waits that would go on at this time of Trio's clock."""
+        """Return how much longer a client that would resume at Trio time `time_s` should wait."""
         coming = bisect(self._changes_s, time_s - BUSY_AFTER_S)
         if coming == len(self._changes_s):
             return 0.0

@@ -1,4 +1,4 @@
-"""What clients were told, and whether all of it can be true. Any contradiction is a `Violation`.
+"""A model of everything that clients observed. Any contradiction raises `Violation`.
 
 It is asked after every answer that a client gets:
 - What was acknowledged with acks=all lies at its offset for good, once.
@@ -20,7 +20,7 @@ Where = tuple[str, int]
 
 
 class Violation(AssertionError):
-    """A client was told something that cannot be true."""
+    """Clients observed something that Kafka's guarantees rule out."""
 
 
 @dataclass(slots=True)
@@ -28,18 +28,18 @@ class _Partition:
     seen: dict[int, bytes] = field(default_factory=dict)  # by offset
     offsets: dict[bytes, int] = field(default_factory=dict)  # by value, which is written once
     acknowledged_end: int = 0
-    end: int = 0  # the highest that a client was told
+    end: int = 0  # the highest that any client has seen
 
 
 class Model:
-    """Of one world. `remark` is told what is known, for who reads a trace."""
+    """The model of one run. `remark` receives notes for the trace."""
 
     def __init__(self, remark: Callable[[str], object]) -> None:
         self._remark = remark
         self._partitions: dict[Where, _Partition] = {}
         self._committed: dict[tuple[str, Where], int] = {}
         self._owners: dict[tuple[str, int, Where], str] = {}
-        self._topics: dict[str, bool | None] = {}  # whether it is there; None: in doubt
+        self._topics: dict[str, bool | None] = {}  # whether it exists; None if unknown
         self.acknowledged = 0
         self.read = 0
         self.commits = 0
@@ -59,7 +59,7 @@ class Model:
             raise Violation(f"{who}: {value!r} is at {_at(where, offset)}, and at {first}")
 
     def acknowledged_at(self, where: Where, base_offset: int, values: Sequence[bytes]) -> None:
-        """A batch was written with acks=all."""
+        """Record that a batch was acknowledged with acks=all."""
         self._remark(f"acknowledged: {_at(where, base_offset)} {values[0]!r} +{len(values) - 1}")
         for i, value in enumerate(values):
             self._found(where, base_offset + i, value, "acknowledged")
@@ -68,15 +68,15 @@ class Model:
         self.acknowledged += len(values)
 
     def acknowledged_offsets(self, where: Where) -> range:
-        """Return the offsets up to the last one that a producer was told."""
+        """Return the offsets up to the last acknowledged one."""
         return range(self._of(where).acknowledged_end)
 
     def end_of(self, where: Where) -> int:
-        """What the next answer about the partition's end may not lie below."""
+        """Return the highest end offset of the partition that any client has seen."""
         return self._of(where).end
 
     def told_end(self, where: Where, end: int, least: int, who: str) -> None:
-        """A high watermark or latest offset. `least`: `end_of` when it was asked for."""
+        """Check an end offset against `least`, the result of `end_of` before the request."""
         if end < least:
             raise Violation(f"{who}: {_at(where, end)} is the end, which was {least} before")
         partition = self._of(where)
@@ -85,9 +85,9 @@ class Model:
     def read_from(
         self, where: Where, offset: int, records: Iterable[tuple[int, bytes]], end: int
     ) -> int:
-        """A reader at `offset` got these, and `end` as the high watermark. Where it goes on."""
+        """Check the records and high watermark of a fetch at `offset`. Return the next offset."""
         for found, value in records:
-            # A crash while a segment is begun may leave a gap, of what nobody was told of.
+            # A crash during a segment roll may leave a gap, but only of records that no client saw.
             seen = self._of(where).seen
             if found < offset or any(between in seen for between in range(offset, found)):
                 raise Violation(f"a reader: {_at(where, found)} follows {offset - 1}")
@@ -99,7 +99,7 @@ class Model:
         return offset
 
     def read_whole(self, where: Where, end: int) -> None:
-        """A reader came from the start to the end after all writes."""
+        """Check that a read of the whole partition reached the last acknowledged offset."""
         partition = self._of(where)
         if end < partition.acknowledged_end:
             raise Violation(
@@ -115,7 +115,7 @@ class Model:
         self.commits += 1
 
     def commits_of(self, group: str) -> dict[Where, int]:
-        """What the next look at a group's offsets may not lie below."""
+        """Return the group's acknowledged commits, which later reads must not go below."""
         return {where: offset for (each, where), offset in self._committed.items() if each == group}
 
     def joined(
@@ -126,7 +126,9 @@ class Model:
         positions: Mapping[Where, int],
         least: Mapping[Where, int],
     ) -> None:
-        """A member got its partitions and where to begin. `least`: `commits_of` when it asked."""
+        """Check a member's assignment and start offsets. `least` is `commits_of` before its
+        request.
+        """
         self._remark(f"joined: {group} {generation} {member} {positions}")
         for where, offset in positions.items():
             owner = self._owners.setdefault((group, generation, where), member)
@@ -144,7 +146,7 @@ class Model:
         self._topics[name] = is_there
 
     def listed(self, names: Iterable[str], asked: Mapping[str, bool | None]) -> None:
-        """All topics that there are. `asked`: `topics` when it was asked for."""
+        """Check a list of all topics. `asked` is the value of `topics` before the request."""
         found = set(names)
         for name, is_there in sorted(asked.items()):
             if is_there is None or self._topics.get(name) is not is_there:

@@ -1,11 +1,11 @@
-"""Breaks the product on purpose, one way at a time, and lets storms find it.
+"""Inject bugs into the product, one at a time, and check that the simulations find them.
 
     python -m tests.sim.mutants [--seeds 200] [WORD...]
 
-prints a table: after how many seeds each was found, and what was seen. What is broken in Raft is
-found by the storms of `tests/controller/raft`, which have nothing else, and what is broken in the
-cleaner by the tests of cleanings, seeds first. Some mutants take a chain of faults that few storms
-have. They name the directed scenario that has it, which is run if the storms find nothing.
+This prints a table of how many seeds each bug took, and how it showed. Bugs in Raft are found by
+the simulation in `tests/controller/raft`, and bugs in the cleaner by the compaction tests. Some
+mutants need a rare chain of faults. They name a directed test, which is run if the simulations find
+nothing.
 """
 
 from __future__ import annotations
@@ -35,16 +35,18 @@ FOUND = re.compile(r"found after (\d+) seeds: (.*)")
 CLEANINGS = "tests/storage/test_cleaning.py"
 SCENARIOS = "tests/kbroker/node"
 FAILED = re.compile(r"FAILED \S+?::(\S+)(?:.*\n)*.*?1 failed(?:, (\d+) passed)?")
-RAFT_SEEDS = 1000  # which take no time
-SHOWN = 100  # characters of what was seen
+RAFT_SEEDS = 1000  # they are very fast
+SHOWN = 100  # characters of the failure
 
-Found = tuple[int | str, str] | None  # after how many seeds, and what was seen
+Found = tuple[int | str, str] | None  # the number of seeds, and the failure
 
 
 class Mutant(NamedTuple):
-    """`old` stands once in the file, and becomes `new`; storms over so many nodes find it, or those
-    of the quorum, where `nodes` is None. `scenario`: a directed test that finds it too.
-    `storm`: the option of `tests.sim.storm` that selects another kind of storm, such as "aimed".
+    """A bug that replaces `old`, which occurs once in `file`, with `new`.
+
+    Simulations of `nodes` nodes find it, or those of the quorum if `nodes` is None. `scenario` is a
+    directed test that also finds it. `storm` is the option of `tests.sim.storm` that selects
+    another kind of simulation, such as "aimed".
     """
 
     name: str
@@ -407,7 +409,7 @@ OF_CLEANINGS = [
 
 @contextmanager
 def broken(mutant: Mutant) -> Iterator[str]:
-    """A copy of the product and its simulator with that edit."""
+    """Yield a temporary copy of the product and its simulator with the mutant applied."""
     with tempfile.TemporaryDirectory() as directory:
         for name in COPIED:
             source, target = ROOT / name, Path(directory) / name
@@ -425,7 +427,7 @@ def broken(mutant: Mutant) -> Iterator[str]:
 
 
 def storms(mutant: Mutant, seeds: int) -> Found:
-    """After how many seeds it is found, and what is seen then."""
+    """Return how many seeds it takes to find the mutant, and the failure."""
     with broken(mutant) as directory:
         command = [sys.executable, "-m", "tests.sim.storm", f"--seeds={seeds}", "--first"]
         command.append("--quorum" if mutant.nodes is None else f"--nodes={mutant.nodes}")
@@ -446,7 +448,7 @@ def cleanings(mutant: Mutant, seeds: int) -> Found:
 
 
 def _first_failure(mutant: Mutant, *tests: str, **variables: str) -> Found:
-    """After how many tests it is found, and which one fails."""
+    """Run tests against the mutant. Return how many ran, and the one that failed."""
     with broken(mutant) as directory:
         command = [sys.executable, "-m", "pytest", "-x", "-q", "-p", "no:cacheprovider", *tests]
         environment = {**os.environ, **variables, "PYTHONPATH": directory}
@@ -460,7 +462,7 @@ def _first_failure(mutant: Mutant, *tests: str, **variables: str) -> Found:
 
 
 def all_mutants(seeds: int) -> Iterator[tuple[str, str, Callable[[], Found]]]:
-    """What is broken, where, and what looks for it."""
+    """Yield each mutant's name, where it is searched for, and the function that searches."""
     for mutant in MUTANTS:
         where = {1: "one node", None: "a quorum"}.get(mutant.nodes, f"{mutant.nodes} nodes")
         yield mutant.name, where, partial(storms, mutant, seeds)
@@ -474,7 +476,7 @@ def all_mutants(seeds: int) -> Iterator[tuple[str, str, Callable[[], Found]]]:
 
 
 def main() -> int:
-    """0 where each is found."""
+    """Print the table, and return 0 if every mutant was found."""
     parser = argparse.ArgumentParser(prog="python -m tests.sim.mutants", description=__doc__)
     parser.add_argument("--seeds", type=int, default=200, help="at most so many for each; 200")
     parser.add_argument("words", nargs="*", help="only those whose name has one of these")

@@ -102,7 +102,7 @@ class MemoryTransport:
             pipe.notify()
 
     def end(self) -> None:
-        """Send no more. What the other side sends is still taken."""
+        """Close the sending direction. Data from the other side is still received."""
         self._outgoing.ended = True
         self._outgoing.notify()
 
@@ -145,8 +145,9 @@ class MemoryStream(trio.abc.Stream):
         await trio.lowlevel.checkpoint()
 
     def hang_up(self) -> None:
-        """Go as a process does that ends having read all there was: the broker finds what was sent
-        before, then the end, and notices nothing when it sends. `aclose` is a cut.
+        """Close gracefully: the broker reads what was sent and then the end, and its sends succeed.
+
+        `aclose` breaks the connection instead.
         """
         self.transport.end()
 
@@ -191,7 +192,7 @@ class MemoryNetwork:
         self._listeners: dict[tuple[str, int], MemoryListener] = {}
         self._next_port = 40_000
         self.accept_error: OSError | None = None  # of every listener, while it is set
-        # By host, what its look-up does; of all others the name is the address.
+        # Resolvers by host name. Any other name resolves to itself.
         self.names: dict[str, Callable[[], list[str]]] = {}
 
     def bind(self, host: str, port: int) -> list[MemoryListener]:
@@ -225,6 +226,6 @@ class MemoryNetwork:
 def link(
     server: tuple[str, int] = ("broker", 9092), client: tuple[str, int] = ("client", 1)
 ) -> tuple[MemoryTransport, MemoryTransport]:
-    """The client's and the server's end."""
+    """Create a connection and return the client's and the server's end."""
     up, down = _Pipe(), _Pipe()
     return MemoryTransport(down, up, client, server), MemoryTransport(up, down, server, client)

@@ -28,16 +28,16 @@ if TYPE_CHECKING:
 
     from .world import Event, World
 
-# A process that was killed is taken apart within so many turns.
+# A killed process must unwind within this many turns.
 LAST_TURNS_MAX = 10_000
 
 
 class ProcessClock(trio.abc.Clock):
-    """The monotonic clock of one process. Each look at it takes time, as all work does."""
+    """The monotonic clock of one process. Each reading advances it, to model the cost of work."""
 
     def __init__(self, began_s: float, origin_s: float, look_s: float) -> None:
-        self.now_s = began_s  # of the world
-        self.origin_s = origin_s  # what it showed when the world began
+        self.now_s = began_s  # in the world's time
+        self.origin_s = origin_s  # its reading when the world began
         self._look_s = look_s
 
     def start_clock(self) -> None:
@@ -63,7 +63,7 @@ class Process:
         look_s: float = 1e-6,
         on_end: Callable[[], object] | None = None,
     ) -> None:
-        """`on_end` is called where it ends by itself."""
+        """`on_end` is called if the process ends by itself."""
         self.name = name
         self.outcome: outcome.Outcome[object] | None = None  # once it has ended
         self.is_paused = False
@@ -81,8 +81,9 @@ class Process:
         self.hooks: tuple[Any, ...] = (None, None)  # of async generators
         with self._taking_turn(None):
             self._runner = _run.setup_runner(self.clock, [], True, True)
-            self.hooks = tuple(sys.get_asyncgen_hooks())  # what that returns no collector sees
-            # Not for us: Ctrl-C ends the simulation, not the process that happens to have a turn.
+            # The collector does not see the original struct.
+            self.hooks = tuple(sys.get_asyncgen_hooks())
+            # Ctrl-C must end the simulation, not the process that happens to be running.
             self._runner.ki_manager.close()
         self._turns: Generator[float, list[tuple[int, int]], None] = _run.unrolled_run(
             self._runner, self._run, (), host_uses_signal_set_wakeup_fd=True
@@ -94,10 +95,10 @@ class Process:
         with self._scope:
             await self._main()
 
-    # What the world does to it.
+    # Operations from outside.
 
     def call(self, function: Callable[[], object]) -> None:
-        """Do something that may wake tasks of this process, from outside."""
+        """Call a function from outside that may wake tasks of this process."""
         if self.outcome is not None or self.is_killed:
             return
         with self._taking_turn(self._runner):
@@ -106,7 +107,7 @@ class Process:
             self._plan_at(self._world.now_s)
 
     def wake(self, task: trio.lowlevel.Task) -> None:
-        """Let one of its tasks go on. This is cheaper than `call`."""
+        """Reschedule one of the process's tasks. This is cheaper than `call`."""
         self._runner.reschedule(task)
         if self not in current:
             self._plan_at(self._world.now_s)
@@ -121,9 +122,9 @@ class Process:
             self.jobs.resume()
 
     def kill(self) -> None:
-        """It has no further effect, given that its disk and network take nothing from it any more.
+        """Kill the process. Its disk and network must already refuse its calls.
 
-        What is left of it is taken apart here and now, so that nothing of it runs later.
+        Its tasks are unwound immediately, so that none of them runs later.
         """
         if self.outcome is not None or self.is_killed:
             return
@@ -155,7 +156,7 @@ class Process:
     # Its turns.
 
     def _plan_at(self, time_s: float) -> None:
-        """Take the next turn then, or when it is done with the last one."""
+        """Schedule the next turn at `time_s`, or when the previous turn is over."""
         time_s = max(time_s, self.clock.now_s)
         if self._wake is not None:
             if self._wake.action is not None and self._wake.time_s <= time_s:
@@ -171,7 +172,7 @@ class Process:
         clock.now_s = max(clock.now_s, world.now_s)
         with self._taking_turn(self._runner):
             self._take_turn()
-            # The same as to plan the next turn, in less time.
+            # This is equivalent to scheduling the next turn, and faster.
             while self.outcome is None and self._has_work and world.is_idle_until(clock.now_s):
                 self._note_turn()
                 world.now_s = max(clock.now_s, world.now_s)
@@ -197,12 +198,12 @@ class Process:
         return bool(self._runner.runq) or self._runner.entry_queue.size() > 0
 
     def _take_turn(self) -> None:
-        """While it is its turn."""
+        """Run one iteration of the process's Trio loop. Call it only inside its turn."""
         self.turns += 1
         try:
             if self._is_begun:
                 runner = self._runner
-                # What Trio tells itself, at the end of a run, goes through a socket.
+                # At the end of a run, Trio wakes itself through a socket.
                 has_called = runner.entry_queue.size() > 0
                 self._turns.send(runner.io_manager.get_events(0) if has_called else [])
             else:
@@ -216,7 +217,7 @@ class Process:
 
 
 class _Turn:
-    """Inside, Trio's globals are those of a process."""
+    """A context in which Trio's globals are those of one process."""
 
     __slots__ = ("_hooks", "_outer", "_process", "_runner")
 
@@ -245,5 +246,5 @@ class _Turn:
         context.update(outer)
 
 
-# Whose turn it is, innermost last.
+# The processes that are taking a turn, innermost last.
 current: list[Process] = []

@@ -1,10 +1,10 @@
-"""The quorum of a simulated cluster as its nodes have it.
+"""Check the invariants of a simulated cluster's quorum, by inspecting its nodes.
 
-- One node leads in an epoch.
-- What a node holds for committed stays, and all nodes have it byte for byte.
-- Once all is calm the metadata of all nodes is the same.
+- An epoch has one leader.
+- Committed records stay, and all nodes have them byte for byte.
+- After the faults end, all nodes have the same metadata.
 
-A contradiction is a `Violation`. To look takes no time of the simulated world, and changes nothing.
+A contradiction raises `Violation`. Checking takes no virtual time and changes nothing.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class _Seen:
 
 
 class Quorum:
-    """Of one cluster."""
+    """Checks the quorum of one cluster."""
 
     def __init__(self, cluster: SimCluster) -> None:
         self._cluster = cluster
@@ -52,13 +52,13 @@ class Quorum:
         self._seen: dict[int, _Seen] = {}
 
     async def watch(self) -> None:
-        """Look again and again, until cancelled."""
+        """Check periodically, until cancelled."""
         while True:
             self.look()
             await trio.sleep(LOOK_S)
 
     def look(self) -> None:
-        """At what has changed since the last time."""
+        """Check everything that has changed since the last call."""
         for node in self._cluster.nodes:
             raft, image = node.raft, node.image
             if raft is None or image is None:
@@ -70,7 +70,7 @@ class Quorum:
             self._compare(node, image.offset + 1)
 
     def _compare(self, node: Node, end: int) -> None:
-        """What is committed up to `end`, as the node says, with what others have there."""
+        """Compare a node's committed log up to `end` with those of the other nodes."""
         seen = self._seen.get(node.id)
         if seen is None or seen.process is not node.process:
             seen = self._seen[node.id] = _Seen(node.process)
@@ -87,7 +87,7 @@ class Quorum:
             )
 
     def _compare_segment(self, node: Node, content: bytearray, position: int, end: int) -> int:
-        """From the position on, which was looked at before. Returns where to go on."""
+        """Compare a segment from `position` on, and return the position at which to resume."""
         if position > len(content):
             raise Violation(f"{node.name} has cut off committed metadata")
         while position < len(content):
@@ -102,13 +102,13 @@ class Quorum:
 
     @property
     def leader(self) -> RaftNode | None:
-        """Of the latest epoch, if it is there."""
+        """Return the leader of the latest epoch, or None."""
         leaders = [each.raft for each in self._cluster.nodes if each.raft is not None]
         leaders = [raft for raft in leaders if raft.is_leader]
         return max(leaders, key=lambda raft: raft.epoch, default=None)
 
     def may_lose(self, node: Node, directories: Mapping[int, bytes]) -> bool:
-        """Whether the node's disk may be replaced: no other voter's was since it last voted."""
+        """Return whether a node's disk may be replaced: all voters must still have their own."""
         leader = self.leader
         if leader is None:
             return False
@@ -117,9 +117,9 @@ class Quorum:
         return len(others) >= 2 and all(voters[each] == directories[each] for each in voters)
 
     def differing(self) -> str:
-        """Whose metadata is not the same as that of the first node; "": nobody's.
+        """Return the name of a node whose metadata differs from the first node's, or "".
 
-        Each node's is complete once it has applied what any of them has now. Calls for calm.
+        Call it only after the faults have ended.
         """
         images = [(node.name, node.image) for node in self._cluster.nodes]
         first_name, first = images[0]

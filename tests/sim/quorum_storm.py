@@ -46,19 +46,19 @@ if TYPE_CHECKING:
 
 STORM_S = 5.0
 AGAIN_S = 0.1
-CALM_S = 90.0  # after the last fault: in which all clients are done and everybody votes again
-SAME_S = 10.0  # in which all nodes then have the same metadata
+CALM_S = 90.0  # after the last fault, for clients to finish and all voters to return
+SAME_S = 10.0  # after that, for all nodes to have the same metadata
 LISTENER = "CONTROLLER"
 PORT = 9093
 
 Role = Literal["broker,controller", "controller", "broker"]
 
-# What a change of the voters is told where it is done already, or has to wait for another.
+# Expected results of a voter change, which may have been applied already.
 CHANGES = (ErrorCode.NONE, ErrorCode.DUPLICATE_VOTER, ErrorCode.VOTER_NOT_FOUND)
 
 
 class Layout(NamedTuple):
-    """Who does what in a cluster. Nodes 1 to `voters` vote first."""
+    """The roles of a cluster's nodes. Nodes 1 to `voters` are the initial voters."""
 
     voters: int
     roles: tuple[Role, ...]  # of each node
@@ -82,7 +82,7 @@ class Layout(NamedTuple):
 
 @dataclass(frozen=True)
 class QuorumStorm(Storm):
-    """`nodes` is as many as the seed wants: see `of`."""
+    """A simulation of the quorum. `of` derives the number of nodes from the seed."""
 
     @classmethod
     def of(cls, seed: int, faults: tuple[Fault, ...] | None = None) -> QuorumStorm:
@@ -137,7 +137,7 @@ class QuorumStorm(Storm):
             self.format(node)
 
     def format(self, node: Node) -> None:
-        """A new disk. The first voters know each other; whoever comes later has to ask."""
+        """Format a new disk. Only the initial voters are given the voter set."""
         is_first = node.lives == 0 and node.id <= self.layout.voters
         voters = [_voter(i, directory(i, 0)) for i in range(1, self.layout.voters + 1)]
         initial = VoterSet({each.key.id: each for each in voters if is_first})
@@ -160,7 +160,7 @@ class QuorumStorm(Storm):
             await clients.look_at_topics()
 
     async def _begin_again(self, cluster: SimCluster) -> None:
-        """What the disks have is enough. A sync that failed may have lost something for good."""
+        """Crash and restart all nodes. Cut the power only for seeds without failed syncs."""
         rng = cluster.world.rng("end")
         for node in cluster.nodes:
             if syncs(self.seed):
@@ -209,7 +209,7 @@ class QuorumStorm(Storm):
 
 
 def directory(node_id: int, lives: int) -> bytes:
-    """The id of a disk that is new in a node that has been started so many times."""
+    """Return the directory id of a disk that is formatted after `lives` starts of a node."""
     return b"%06d of %06d" % (lives, node_id)
 
 
@@ -219,7 +219,7 @@ def _voter(node_id: int, directory_id: bytes) -> Voter:
 
 
 async def _settle(cluster: SimCluster, quorum: Quorum) -> None:
-    """Until all nodes serve and have the same metadata."""
+    """Wait until all nodes serve clients and have the same metadata."""
     # A broker that lost its power may have to wait for the end of its last session.
     with trio.fail_after(CALM_S):
         await cluster.ready()
@@ -231,7 +231,7 @@ async def _settle(cluster: SimCluster, quorum: Quorum) -> None:
 
 
 class Clients:
-    """They go on through every fault until they are told to finish."""
+    """The simulation's clients, which retry through all faults until they are told to finish."""
 
     def __init__(self, cluster: SimCluster, model: Model, layout: Layout) -> None:
         self.finish = trio.Event()
@@ -244,7 +244,7 @@ class Clients:
         self._producer_ids: set[int] = set()
 
     def _client(self) -> AbstractAsyncContextManager[Cluster]:
-        """ClientError."""
+        """Connect to the brokers in a random order. Raises ClientError."""
         return self._cluster.client(*self._rng.sample(self._brokers, len(self._brokers)))
 
     async def renew_topics(self, name: str) -> None:
@@ -262,7 +262,7 @@ class Clients:
             await trio.sleep(self._rng.uniform(0, 0.5))
 
     async def look_at_topics(self) -> None:
-        """Whether each broker lists all that should be there, and no others."""
+        """Check that each broker lists exactly the topics that should exist."""
         for broker in self._brokers:
             async with self._cluster.client(broker) as client:
                 response = await client.refresh(None)
@@ -270,7 +270,7 @@ class Clients:
             self._model.listed(names, self._model.topics)
 
     async def take_producer_ids(self) -> None:
-        """No two producers get the same."""
+        """Request producer ids, and check that none is given out twice."""
         while not self.finish.is_set():
             try:
                 async with self._client() as client:
@@ -286,7 +286,7 @@ class Clients:
             await trio.sleep(self._rng.uniform(0, 1))
 
     async def change_voters(self) -> None:
-        """Take a controller out of the quorum or let one in. At the end all vote."""
+        """Add and remove voters at random. At the end, make every controller a voter."""
         while True:
             is_last = self.finish.is_set()
             try:

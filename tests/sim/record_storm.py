@@ -50,7 +50,7 @@ SMALL_SEGMENTS = {"internal.segment.bytes": "3000"}
 REPLICAS = 3  # of each partition, where there are so many nodes
 WHOLE_S = 60.0  # in which every replica is in sync after the last fault
 CALM_S = 200.0  # in which all clients finish what they have begun: sessions end in 45 s
-SILENT_SEEDS = 41  # in one of so many somebody listens to the silence, which takes long
+SILENT_SEEDS = 41  # one seed in this many checks idle traffic, which takes long
 SETTLE_S = 60.0
 SILENCE_S = 60.0
 IDLE_TURNS_A_S_MAX = 60
@@ -63,22 +63,22 @@ CROWD = (
 )
 NODES_MIN = {"acks=1": 2, "readers of followers": 2, "moves": REPLICAS + 1}
 CROWDED_SHARE = 0.02  # of all seeds
-KINDS_AT_ONCE = (1, 4)  # in the others
+KINDS_AT_ONCE = (1, 4)  # for the other seeds
 AFTERMATH_S = 0.5  # for which clients go on after the last fault
 
 
 @dataclass(frozen=True)
 class RecordStorm(Storm):
-    """Over nodes that are each broker, controller and voter.
+    """A simulation whose nodes are each broker, controller and voter.
 
-    `clients`: the kinds that take part. The whole crowd never slows down.
+    `clients` lists the kinds of clients. With all of CROWD, they do not slow down between faults.
     """
 
     clients: tuple[str, ...] = CROWD
 
     @classmethod
     def of(cls, seed: int, nodes: int = 1) -> RecordStorm:
-        """With the clients of the seed."""
+        """Create a simulation with the kinds of clients that the seed selects."""
         rng = Random(f"{seed} clients")
         if rng.random() < CROWDED_SHARE:
             return cls(seed, nodes=nodes)
@@ -86,7 +86,7 @@ class RecordStorm(Storm):
         return cls(seed, nodes=nodes, clients=tuple(rng.sample(kinds, rng.randint(*KINDS_AT_ONCE))))
 
     def has(self, kind: str) -> bool:
-        """Whether these clients take part."""
+        """Return whether clients of this kind take part."""
         assert kind in CROWD, kind
         return kind in self.clients and self.nodes >= NODES_MIN.get(kind, 1)
 
@@ -179,7 +179,7 @@ async def _act(
     pause_s: float,
     others: list[Transactor | table.Table],
 ) -> None:
-    """Clients and faults, until the last are over and the first have finished."""
+    """Run clients and faults, until the faults are over and the clients have finished."""
     cluster, finish = scene.cluster, scene.finish
     async with trio.open_nursery() as clients:
         for each in others:
@@ -196,7 +196,7 @@ async def _act(
 
 
 async def _until_none(missing: Callable[[], str]) -> None:
-    """Violation with what is still missing after `WHOLE_S`."""
+    """Wait until `missing` returns nothing. Raises Violation with its result after `WHOLE_S`."""
     deadline_s = trio.current_time() + WHOLE_S
     while what := missing():
         if trio.current_time() > deadline_s:
@@ -207,7 +207,7 @@ async def _until_none(missing: Callable[[], str]) -> None:
 def _start_clients(
     clients: trio.Nursery, scene: Scene, storm: RecordStorm, wheres: list[Where], pause_s: float
 ) -> None:
-    """Those who tell the model what they see."""
+    """Start the clients that report their observations to the model."""
     rng = scene.cluster.world.rng
     for i, where in enumerate([*wheres, wheres[0]] if storm.has("more producers") else wheres):
         clients.start_soon(Producer(scene, where, f"p{i}", rng(f"p{i}"), pause_s).run)
@@ -238,7 +238,7 @@ async def _calm(cluster: SimCluster) -> None:
 
 
 def _compare(cluster: SimCluster) -> None:
-    """The metadata logs of all nodes, once nothing changes any more."""
+    """Check that the metadata logs of all nodes agree. Call it when the cluster is idle."""
     logs = []
     for node in cluster.nodes:
         file = node.disk.open(f"{DATA}/__cluster_metadata-0/{0:020}.log")
@@ -249,7 +249,7 @@ def _compare(cluster: SimCluster) -> None:
 
 
 async def _silence(cluster: SimCluster) -> None:
-    """Where nobody asks, nothing is said but between nodes, and little is done."""
+    """Check that an idle cluster sends few bytes and takes few turns."""
     await trio.sleep(SETTLE_S)
     sent = cluster.network.sent_bytes
     turns = [node.process.turns for node in cluster.nodes if node.process is not None]

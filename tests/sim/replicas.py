@@ -1,15 +1,14 @@
-"""The replicas of a simulated cluster as the nodes have them, beside what clients are told of them.
+"""Check the invariants of a simulated cluster's partitions, by inspecting their replicas.
 
-Of each partition:
-- One node leads in an epoch, and it has everything that is committed. So has whoever is in sync
-  or eligible (KIP-966): it may lead next.
-- What a replica has below its high watermark, it keeps, and all replicas have it byte for byte.
-- Once all is calm each replica is in sync, and their logs are equal from end to end.
+- An epoch has one leader, which has all committed records. So does every member of the ISR or
+  the ELR (KIP-966), since it may lead next.
+- Records below a replica's high watermark stay, and all replicas have them byte for byte.
+- After the faults end, every replica is in sync and their logs are identical.
 
-Each broker compacts for itself. Of a compacted partition the replicas have the same last value of
+Each broker compacts on its own. The replicas of a compacted partition have the same last value of
 each key, and end at the same offset.
 
-A contradiction is a `Violation`. To look takes no time of the simulated world, and changes nothing.
+A contradiction raises `Violation`. Checking takes no virtual time and changes nothing.
 """
 
 from __future__ import annotations
@@ -47,30 +46,30 @@ class _Place:
     """How far one replica has been compared: up to `offset`, which lies there in its files."""
 
     partition: Partition
-    segment: int = 0  # which of them
+    segment: int = 0  # the index of the segment
     position: int = 0
     offset: int = 0
 
 
 class Replicas:
-    """Of all partitions of one cluster."""
+    """Checks all partitions of one cluster."""
 
     def __init__(self, cluster: SimCluster) -> None:
         self._cluster = cluster
         self._leaders: dict[tuple[Key, int], str] = {}  # by partition and epoch
-        self._epochs: dict[Key, int] = {}  # the latest, though all who knew it may have died
-        self._ends: dict[Key, int] = {}  # of what is committed
+        self._epochs: dict[Key, int] = {}  # the latest, even if its nodes have all died
+        self._ends: dict[Key, int] = {}  # the committed end offsets
         self._batches: dict[Key, dict[int, bytes]] = {}  # committed, by first offset
         self._places: dict[tuple[int, Key], _Place] = {}
 
     async def watch(self) -> None:
-        """Look again and again, until cancelled."""
+        """Check periodically, until cancelled."""
         while True:
             self.look()
             await trio.sleep(LOOK_S)
 
     def look(self) -> None:
-        """At what has changed since the last time."""
+        """Check everything that has changed since the last call."""
         found: dict[Key, list[tuple[Node, Partition]]] = {}
         for node in self._cluster.nodes:
             for partition in node.partitions:
@@ -85,7 +84,7 @@ class Replicas:
                 if not _is_compacted(partition):
                     self._compare(node, partition, key)
             for node, partition in replicas:
-                if partition.is_leader and node.is_ready:  # before that nobody can ask it
+                if partition.is_leader and node.is_ready:  # until then it serves no client
                     self._check_leader(node, partition, key, latest)
                     if partition.leader_epoch == latest:
                         self._check_isr(partition, key, replicas, image)
@@ -109,13 +108,13 @@ class Replicas:
         replicas: list[tuple[Node, Partition]],
         image: MetadataImage | None,
     ) -> None:
-        """Of the replicas that the controller may elect, whatever the leader makes of them."""
+        """Check that every replica that the controller may elect has all committed records."""
         topic = None if image is None else image.topics_by_id.get(key[0])
         if topic is None or leader.followers is None:
             return
         state = topic.partitions[key[1]]
         if state.partition_epoch < leader.followers.partition_epoch:
-            return  # who has told the leader has died, and nobody else knows yet
+            return  # the controller that told the leader died before others knew
         committed = self._ends.get(key, 0)
         for node, partition in replicas:
             if (
@@ -130,7 +129,7 @@ class Replicas:
                 )
 
     def _compare(self, node: Node, partition: Partition, key: Key) -> None:
-        """What lies below the high watermark, with what others have there."""
+        """Compare a replica's records below the high watermark with those of the others."""
         place = self._places.get((node.id, key))
         if place is None or place.partition is not partition:
             place = self._places[node.id, key] = _Place(partition)
@@ -164,13 +163,13 @@ class Replicas:
 
     @property
     def _image(self) -> MetadataImage | None:
-        """The newest that a node has."""
+        """Return the newest metadata image of any node."""
         images = [node.image for node in self._cluster.nodes if node.image is not None]
         return max(images, key=lambda image: image.offset, default=None)
 
     @property
     def missing(self) -> str:
-        """A partition that has no leader, or not all of its replicas in sync; "": there is none."""
+        """Describe a partition that lacks a leader or a full ISR, or return ""."""
         image = self._image
         if image is None or not all(node.is_ready for node in self._cluster.nodes):
             return "a node is not ready"
@@ -187,7 +186,7 @@ class Replicas:
 
     @property
     def behind(self) -> str:
-        """A partition whose replicas end at different offsets; "": there is none."""
+        """Describe a partition whose replicas end at different offsets, or return ""."""
         ends: dict[Key, int] = {}
         for node in self._cluster.nodes:
             for partition in node.partitions:
@@ -198,7 +197,7 @@ class Replicas:
         return ""
 
     def check_equal(self) -> None:
-        """From end to end, once nothing is written any more."""
+        """Check that all replicas have identical logs. Call it when nothing is being written."""
         logs: dict[Key, list[tuple[str, bytes]]] = {}
         for node in self._cluster.nodes:
             for partition in node.partitions:
@@ -221,7 +220,7 @@ def _is_compacted(partition: Partition) -> bool:
 
 
 def _latest(content: bytes) -> list[tuple[bytes, bytes]]:
-    """The last value of each key; whether a tombstone is still there does not matter."""
+    """Return the last value of each key, leaving out deleted keys."""
     found: Values = {}
     for header, batch in formats.batches(memoryview(content), check_crc=True):
         for record in formats.records(batch, header, check_crc=True):
@@ -231,7 +230,7 @@ def _latest(content: bytes) -> list[tuple[bytes, bytes]]:
 
 
 def segments_of(node: Node, partition: Partition) -> list[bytearray]:
-    """What is in the files of a log, in order."""
+    """Return the contents of a replica's segment files, in order."""
     directory = f"{DATA}/{partition}"
     names = sorted(name for name in node.disk.names(directory) if name.endswith(SEGMENT))
     return [node.disk.seen(f"{directory}/{name}") for name in names]

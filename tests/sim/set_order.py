@@ -1,4 +1,4 @@
-"""A plugin of mypy: the product takes nothing from a set in an order that matters.
+"""A mypy plugin that reports code which depends on the iteration order of a set.
 
 The order of a set depends on the addresses of objects and on hashes of strings, which differ from
 one process to the next: a run could not be repeated. Only a set of integers has the same order
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from mypy.types import Type
 
 ROOT = Path(__file__).resolve().parent.parent.parent
-# Commands and fixtures run for a person, once: nothing is simulated of them.
+# Commands and fixtures are not simulated.
 PRODUCT = [ROOT / each for each in ("kbroker", "wire", "storage", "controller")]
 NOT_SIMULATED = [ROOT / "kbroker" / each for each in ("commands", "testing", "releases")]
 SETS = {"builtins.set", "builtins.frozenset", "typing.AbstractSet", "weakref.WeakSet"}

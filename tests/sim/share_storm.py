@@ -102,7 +102,7 @@ async def _move_leaders(scene: Scene) -> None:
 
 
 class Queue:
-    """One partition with its producer and members, and what they were told."""
+    """One partition with its producer and members, and the records that they received."""
 
     def __init__(self, scene: Scene, index: int) -> None:
         self._scene = scene

@@ -1,4 +1,4 @@
-"""Random faults under clients. One seed is one run, again and again.
+"""Randomized fault simulations ("storms"). The same seed always gives the same run.
 
     python -m tests.sim.storm --seeds 1000 --from 1 --nodes 3    # records, groups, topic changes
     python -m tests.sim.storm --seeds 1000 --quorum              # who controls, and who may vote
@@ -37,12 +37,12 @@ if TYPE_CHECKING:
 
 StormT = TypeVar("StormT", bound="Storm")
 
-YOUNG_OBJECTS_MAX = 500_000  # more than most storms make: they are collected between seeds
+YOUNG_OBJECTS_MAX = 500_000  # more than most runs create, so collection happens between seeds
 
 
 @dataclass(frozen=True)
 class Storm:
-    """A run. `faults`: None for those of the seed."""
+    """One simulation run. If `faults` is None, they are drawn from the seed."""
 
     seed: int
     faults: tuple[Fault, ...] | None = None
@@ -56,19 +56,19 @@ class Storm:
         raise NotImplementedError
 
     def settings_of(self, node_id: int) -> dict[str, str]:
-        """The configuration of a node."""
+        """Return the configuration of a node."""
         raise NotImplementedError
 
     def prepare(self, node: Node) -> None:
-        """Before its first start."""
+        """Set up a node before its first start."""
 
     async def happen(self, cluster: SimCluster, model: Model) -> None:
-        """Clients at work, faults, calm, and a look at all that is left. Violation."""
+        """Run clients and faults, wait for recovery, and check the result. Raises Violation."""
         raise NotImplementedError
 
 
 class _Log(logging.Handler):
-    """What nodes log. A traceback shows an exception that their code did not expect."""
+    """Collects the nodes' logs. A traceback counts as an unexpected exception."""
 
     def __init__(self, trace: Trace | None) -> None:
         super().__init__()
@@ -99,7 +99,7 @@ def _log_in(trace: Trace | None) -> Iterator[_Log]:
 
 
 def run(storm: Storm, trace: Trace | None = None) -> Model:
-    """Violation, or whatever else went wrong."""
+    """Run a simulation and return its model. Raises Violation or any error of the run."""
 
     async def story(cluster: SimCluster) -> None:
         rng = cluster.world.rng("speeds")
@@ -125,8 +125,9 @@ def run(storm: Storm, trace: Trace | None = None) -> Model:
 
 
 def _check_ends(node: Node, storm: Storm) -> None:
-    """A storm starts again whichever node has ended, so clients do not notice a crash. Only
-    trouble with its own disk is a reason for a node to end.
+    """Raise Violation if a node's process ended for any reason but a fault of its own disk.
+
+    Ended nodes are restarted, so clients would not notice such a crash.
     """
     has_reason = any(each.node == node.id and each.kind in FATAL_KINDS for each in storm.all_faults)
     for error in node.errors:
@@ -136,7 +137,7 @@ def _check_ends(node: Node, storm: Storm) -> None:
 
 
 def failure(storm: Storm, trace: Trace | None = None) -> str | None:
-    """In a line, what went wrong; None: nothing."""
+    """Run a simulation and return its failure in one line, or None."""
     try:
         run(storm, trace)
     except Exception as error:
@@ -153,7 +154,7 @@ def _leaves(error: BaseException) -> Iterator[BaseException]:
 
 
 def shrunk(storm: StormT, fails: Callable[[StormT], object] = failure) -> StormT:
-    """The storm with as few faults as it still fails with, each as short as may be."""
+    """Reduce a failing simulation to the fewest and shortest faults that still fail."""
     faults = list(storm.all_faults)
     size = len(faults)
     while size:
@@ -172,7 +173,7 @@ def shrunk(storm: StormT, fails: Callable[[StormT], object] = failure) -> StormT
 
 
 def main() -> int:
-    """0 where nothing fails."""
+    """Run the simulations, and return 0 if none fails."""
     from .aimed_storm import AimedStorm
     from .consumer_storm import ConsumerStorm
     from .quorum_storm import QuorumStorm
@@ -202,14 +203,14 @@ def main() -> int:
         is_interrupted = True
         signal.signal(signal.SIGINT, signal.SIG_DFL)  # a second Ctrl-C does not wait for the seed
 
-    # No exception: it would come to whatever simulated task has its turn, which may outlive it.
+    # Raise no exception: it would hit whichever simulated task is running, which may survive it.
     signal.signal(signal.SIGINT, interrupt)
     gc.freeze()
     gc.set_threshold(YOUNG_OBJECTS_MAX)
     for seed in range(options.begin, options.begin + options.seeds):
         if is_interrupted or time.monotonic() - began > options.seconds:
             break
-        gc.collect()  # worlds are circles, and large
+        gc.collect()  # worlds are large and have reference cycles
         trace = None if options.trace is None else Trace(options.trace)
         storm: Storm
         if options.aimed:

@@ -1,6 +1,4 @@
-"""A client of a simulated cluster that keeps its state in a compacted topic: whoever reads it finds
-the last value of each key.
-"""
+"""A simulated client that keeps a table in a compacted topic, and checks each key's last value."""
 
 from __future__ import annotations
 
@@ -36,7 +34,7 @@ Values = dict[bytes, bytes]
 
 
 def keep(values: Values, key: bytes, value: bytes | None) -> None:
-    """A newer record replaces what its key had; a tombstone removes it."""
+    """Apply a record to a table: a value replaces the key's entry, and a tombstone removes it."""
     values.pop(key, None)
     if value is not None:
         values[key] = value
@@ -87,7 +85,7 @@ class Table:
             await self._scene.pause(AGAIN_S)
 
     async def check(self) -> None:
-        """Read the topic as somebody who starts with what it has. ClientError."""
+        """Read the topic from its start and compare it with the writes. Raises ClientError."""
         found: Values = {}
         async with self._scene.client() as client:
             await client.refresh([self._where[0]])

@@ -1,4 +1,4 @@
-"""The simulation itself: the same again from a seed, and faults that are what they say."""
+"""The simulator itself: runs repeat from a seed, and faults have the documented effect."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ SYNCED = {"log.flush.interval.messages": "1"}
 
 
 async def write(cluster: SimCluster, client: Cluster, *values: bytes) -> None:
-    """Acknowledged when this returns."""
+    """Produce the values and wait for their acknowledgement."""
     producer = Producer(client, "t", cluster.world.rng("producer"))
     await producer.start()
     for value in values:
@@ -48,7 +48,7 @@ async def written(client: Cluster) -> list[bytes | None]:
 
 
 def run(story: Callable[[SimCluster], Awaitable[None]], *, nodes: int = 1, seed: int = 1) -> str:
-    """The hash of its trace."""
+    """Run a simulation and return the hash of its trace."""
     trace = Trace()
     simulate(story, nodes=nodes, seed=seed, settings=SYNCED, trace=trace)
     assert trace.count > 100
@@ -60,7 +60,7 @@ def run(story: Callable[[SimCluster], Awaitable[None]], *, nodes: int = 1, seed:
     ("seed", "storm"), [(6, "--nodes=1"), (3004, "--nodes=3"), (2, "--quorum")]
 )
 def test_a_seed_gives_the_same_run_in_another_process(seed: int, storm: str) -> None:
-    """With producers, groups, topics that come and go, a power loss and a restart."""
+    """The runs include producers, groups, topic changes, a power loss and a restart."""
     assert difference(seed, storm) is None
 
 
@@ -133,7 +133,7 @@ def test_a_paused_node_does_no_work_and_responds_after_it_resumes() -> None:
             node.pause()
             turns = node.process.turns
             nursery.start_soon(write, cluster, client, b"y")
-            async with cluster.client(1) as other:  # nobody else is held up
+            async with cluster.client(1) as other:  # other nodes keep running
                 await write(cluster, other, b"z")
             await trio.sleep(20)
             assert node.process.turns == turns
@@ -149,7 +149,8 @@ def test_sending_to_a_paused_node_blocks_once_the_buffers_are_full() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         cluster.node(1).pause()
-        stream = await cluster.here.open_stream("node1", PORT)  # the system accepts for it
+        # The kernel accepts for a paused process.
+        stream = await cluster.here.open_stream("node1", PORT)
         with trio.move_on_after(10) as scope:
             await stream.send_all(bytes(10 * WINDOW_BYTES))
         assert scope.cancelled_caught
@@ -167,7 +168,8 @@ def test_a_network_partition_delays_traffic_until_it_is_healed(is_one_way: bool)
             sent = cluster.network.sent_bytes
             nursery.start_soon(write, cluster, client, b"y")
             await trio.sleep(5)
-            assert (cluster.network.sent_bytes > sent) is is_one_way  # the request, no answer
+            # Only the request gets through.
+            assert (cluster.network.sent_bytes > sent) is is_one_way
             assert len(nursery.child_tasks) == 1
             async with cluster.client(2) as other:
                 await write(cluster, other, b"z")

@@ -1,4 +1,4 @@
-"""The edits of `tests.sim.mutants` can be made: what they replace stands in the product, once."""
+"""The text that each mutant of `tests.sim.mutants` replaces occurs once in the product."""
 
 from __future__ import annotations
 

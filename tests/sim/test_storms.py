@@ -1,7 +1,7 @@
-"""Storms: seeds that once failed, and some that nobody has tried yet.
+"""Randomized simulations, with seeds that once failed and with new ones.
 
-KBROKER_STORM_S: for how many seconds new seeds of each kind are tried, over three nodes too.
-Without it three nodes get a few seeds, always the same. `python -m tests.sim.storm` tries many.
+KBROKER_STORM_S sets for how many seconds new seeds of each kind are tried, on three nodes too.
+Without it, three nodes get a few fixed seeds. `python -m tests.sim.storm` tries many.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 STORM_S = float(os.environ.get("KBROKER_STORM_S", "5"))
 SEEDS = 1 << 32
 
-# What went wrong, in the product or in what its clients expected of it.
+# Runs that once failed, named for the bug in the product or in the simulated clients.
 KEPT = {
     "sent again after a restart that its answer did not survive, a batch was written twice": (
         RecordStorm(1, (Fault(1.0, "unheard stop", 0.0),))

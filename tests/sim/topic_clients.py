@@ -55,8 +55,9 @@ async def change_topics(scene: Scene, name: str, rng: Random) -> None:
 
 
 async def renew_topics(scene: Scene, name: str, rng: Random) -> None:
-    """Create topics, each of another name, and delete some of them. A node that lags behind still
-    lists what another has deleted: who looks has to wait.
+    """Create topics with new names, and delete some of them.
+
+    A lagging node still lists a deleted topic, so the topic list is not checked here.
     """
     model = scene.model
     for number in count():
@@ -86,10 +87,10 @@ async def _change(scene: Scene, name: str, is_wanted: bool) -> bool:
 async def see_to(
     client_of: ClientOf, name: str, is_wanted: bool, change: Callable[[Cluster], Awaitable[None]]
 ) -> bool:
-    """Let there be a topic of that name, or none. Returns whether the first attempt was enough.
+    """Retry `change` until the topic exists or not, as wanted. Return whether one attempt sufficed.
 
-    Else an earlier one may have its effect later: a broker forwards what it was asked for, be its
-    client there or not.
+    Otherwise an earlier attempt may take effect later: a broker forwards a request even after its
+    client has disconnected.
     """
     is_first = True
     while True:
@@ -105,7 +106,7 @@ async def see_to(
 
 
 async def create_at_once(client: Cluster, name: str, rng: Random) -> None:
-    """With one request to any broker. ClientError."""
+    """Create a topic with a single request to any broker. Raises ClientError."""
     if not client.node_ids:
         raise ClientError("No broker is in the cluster now.")
     topic = CreatableTopic(name=name, num_partitions=1, replication_factor=-1)
@@ -131,7 +132,7 @@ async def _make(client: Cluster, name: str, rng: Random) -> None:
 
 
 async def delete_for_good(client_of: ClientOf, name: str) -> None:
-    """Until the controller itself says that there is no such topic."""
+    """Delete a topic, and retry until the controller reports it as unknown."""
     request = DeleteTopicsRequest(topic_names=[name], timeout_ms=1000)
     while True:
         try:
@@ -144,7 +145,7 @@ async def delete_for_good(client_of: ClientOf, name: str) -> None:
         await trio.sleep(AGAIN_S)
 
 
-# What a move is told where the one before is over already, or cannot be taken back yet.
+# Expected results of a reassignment, whose predecessor may be finished or not yet cancellable.
 MOVES = (
     *(ErrorCode.NONE, ErrorCode.NO_REASSIGNMENT_IN_PROGRESS),
     ErrorCode.INVALID_REPLICA_ASSIGNMENT,
@@ -152,7 +153,7 @@ MOVES = (
 
 
 async def move_replicas(scene: Scene, where: Where, count: int, rng: Random) -> None:
-    """Give a partition `count` other replicas, again and again. Sometimes think better of it."""
+    """Reassign a partition to `count` random replicas repeatedly, and sometimes cancel."""
     nodes = [node.id for node in scene.cluster.nodes]
     while not scene.finish.is_set():
         replicas = None if rng.random() < 0.2 else rng.sample(nodes, count)
@@ -175,7 +176,7 @@ async def move_replicas(scene: Scene, where: Where, count: int, rng: Random) -> 
 
 
 async def look_at_topics(scene: Scene) -> None:
-    """Whether all are there that should be, and no others."""
+    """Check that a broker lists exactly the topics that should exist."""
     asked = scene.model.topics
     try:
         async with scene.client() as client:

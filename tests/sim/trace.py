@@ -1,4 +1,4 @@
-"""What happened in a simulation, in order: a running hash of it, and its text where one asks."""
+"""The trace of a simulation: a running hash of its events, and optionally their text."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Trace:
             self._text.write(line)
 
     def remark(self, what: str) -> None:
-        """For who reads the text: not part of the hash."""
+        """Add a note to the trace's text, but not to its hash."""
         if self._text is not None:
             self._text.write(f"    # {what}\n")
 

@@ -1,9 +1,8 @@
-"""A transactional producer of a simulated cluster, and whether its transactions are there whole or
-not at all.
+"""A transactional producer for simulations, which checks that its transactions are atomic.
 
-It writes to a topic of its own, and commits a group's position in each transaction. Sometimes it
-dies and comes back under the same name, and what it has left open is aborted. Sometimes it dawdles
-until its transaction has timed out, and then tries to go on.
+It writes to a topic of its own, and commits a group's offset in each transaction. Sometimes it
+restarts with the same transactional id, which aborts its open transaction. Sometimes it idles until
+its transaction has timed out, and then tries to continue.
 """
 
 from __future__ import annotations
@@ -66,7 +65,7 @@ DAWDLE_S = (0.9, 2.0)  # about as long as the coordinator needs to notice a shor
 
 
 class Outcome(Enum):
-    """What became of a transaction, as far as its producer can tell."""
+    """The outcome of a transaction, as far as its producer knows."""
 
     COMMITTED = "committed"
     ABORTED = "aborted"
@@ -74,11 +73,11 @@ class Outcome(Enum):
 
 
 class Refused(Exception):
-    """The producer has to begin anew: its transaction is aborted, or will be."""
+    """The producer must initialize again: its transaction is aborted, or will be."""
 
 
 class Transactor:
-    """One transactional id, whose values say of which transaction they are."""
+    """One transactional id. Each value that it writes names its transaction."""
 
     def __init__(
         self, scene: Scene, topic: str, partitions: int, group: str, name: str, rng: Random
@@ -126,7 +125,7 @@ class Transactor:
             raise Violation(f"{self._name}: epoch {answer.producer_epoch} follows {before}")
 
     async def _transact(self, number: int) -> None:
-        self.outcomes[number] = Outcome.ABORTED  # until it asks for more
+        self.outcomes[number] = Outcome.ABORTED  # until it requests a commit
         written = self._written[number] = {}
         for where in self._rng.sample(self._wheres, self._rng.randint(1, len(self._wheres))):
             if not self._is_implicit:
@@ -151,7 +150,7 @@ class Transactor:
             self.outcomes[number] = Outcome.COMMITTED
 
     async def _be_fenced(self, number: int, where: Where) -> None:
-        """Another producer takes over while the transaction is open. The old one tries to go on."""
+        """Let a second producer take over, and check that the first one is fenced."""
         fenced = self._producer, dict(self._sequences)
         await self._begin_anew()
         successor = self._producer, self._sequences
@@ -165,7 +164,7 @@ class Transactor:
         self._producer, self._sequences = successor
 
     async def _look_for(self, number: int) -> None:
-        """Nobody may read of a transaction that is open."""
+        """Check that a read_committed reader sees no record of the open transaction."""
         prefix = b"%s:%d:" % (self._name.encode(), number)
         with suppress(ClientError):
             async with self._scene.client() as client:
@@ -224,7 +223,7 @@ class Transactor:
         self._sequences[where] = sequence + 1
 
     async def _commit_position(self, number: int) -> None:
-        """The group has read as far as this transaction's number."""
+        """Commit the transaction's number as the group's offset, within the transaction."""
         if not self._is_implicit:
             added = AddOffsetsToTxnRequest(
                 transactional_id=self._name,
@@ -277,7 +276,7 @@ class Transactor:
         code: Callable[[T], int],
         key_type: int,
     ) -> T:
-        """Ask the coordinator until the answer is not one that passes. Refused."""
+        """Send a request to the coordinator, and retry on retriable errors. Raises Refused."""
         while True:
             try:
                 async with self._coordinator(key_type) as coordinator:
@@ -290,7 +289,7 @@ class Transactor:
 
     @asynccontextmanager
     async def _coordinator(self, key_type: int) -> AsyncIterator[Caller]:
-        """TryAgain, ConnectionEnded."""
+        """Connect to the transaction or group coordinator. Raises TryAgain or ConnectionEnded."""
         key = self._name if key_type == TRANSACTION_KEY else self._group
         request = FindCoordinatorRequest(key_type=key_type, coordinator_keys=[key])
         async with self._scene.any_node() as caller:
@@ -309,7 +308,7 @@ class Transactor:
             raise TryAgain
         raise Refused(ErrorCode(code).name)
 
-    # Afterwards
+    # Final checks
 
     def _check_markers(self, log: bytes) -> None:
         """Raise Violation unless a marker separates each transaction from the next.
@@ -328,7 +327,7 @@ class Transactor:
                     raise Violation(f"{name}: transaction {before} has no marker before {value!r}")
 
     async def check(self) -> None:
-        """Read all that is committed, and compare it with what the producer was told."""
+        """Read all committed records, and compare them with the outcomes that the producer saw."""
         for node in self._scene.cluster.nodes:
             for partition in node.partitions:
                 if partition.is_leader and (partition.topic, partition.index) in self._wheres:

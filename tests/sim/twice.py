@@ -1,9 +1,8 @@
-"""Whether a seed gives the same run in two processes. Hashes of strings and addresses of objects
-differ.
+"""Check that a seed gives the same run in two processes, whose hashes and addresses differ.
 
     python -m tests.sim.twice SEED [--nodes=N | --quorum]
 
-prints the first step where they part.
+This prints the first step at which the runs differ.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ BEFORE = 10  # steps to show before the one that differs
 
 
 def difference(seed: int, storm: str = "--nodes=1") -> str | None:
-    """None where there is none. `storm`: an option of `tests.sim.storm`."""
+    """Return the first difference of two runs, or None. `storm` is a `tests.sim.storm` option."""
     with tempfile.TemporaryDirectory() as directory:
         paths = [f"{directory}/{each}" for each in ("1", "2")]
         command = [sys.executable, "-m", "tests.sim.storm", "--seeds=1", f"--from={seed}"]

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class Event:
-    """Something that will happen, unless it is cancelled."""
+    """A scheduled action, which can be cancelled."""
 
     __slots__ = ("action", "time_s")
 
@@ -41,21 +41,21 @@ class World:
         self._limit_s = math.inf
 
     def rng(self, name: str) -> Random:
-        """Randomness of its own for each part, so that one does not disturb the others."""
+        """Return a separate random generator for a part, so that parts do not affect each other."""
         return Random(f"{self.seed} {name}")
 
     def after(self, delay_s: float, action: Callable[[], object]) -> Event:
         return self.at(self.now_s + delay_s, action)
 
     def at(self, time_s: float, action: Callable[[], object]) -> Event:
-        """What is due at the same time happens in the order in which it was asked for."""
+        """Schedule an action. Actions for the same time run in the order of scheduling."""
         event = Event(time_s, action)
         self._count += 1
         heapq.heappush(self._events, (time_s, self._count, event))
         return event
 
     def is_idle_until(self, time_s: float) -> bool:
-        """Whether nothing is due by then, nor the end of the simulation."""
+        """Return whether no event is due, and the simulation does not end, up to `time_s`."""
         return time_s <= self._limit_s and (not self._events or self._events[0][0] > time_s)
 
     def note(self, what: str) -> None:
@@ -63,7 +63,7 @@ class World:
             self.trace.note(self.now_s, what)
 
     def run(self, is_over: Callable[[], bool], limit_s: float) -> None:
-        """Let things happen until `is_over`. TimeoutError after `limit_s` of virtual time."""
+        """Run events until `is_over`. Raises TimeoutError after `limit_s` of virtual time."""
         self._limit_s = limit_s
         while not is_over():
             if not self._events:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 NOW_MS = 1_700_000_000_000
 DIRECTORY = "/data/t-0"
-# Room for a handful of small batches in a segment, an index entry for every other batch.
+# A segment holds a handful of small batches, with an index entry for every other batch.
 SMALL = LogConfig(segment_bytes=1000, index_interval_bytes=150, segment_index_bytes=4096)
 
 
@@ -86,7 +86,7 @@ def batch_of(
 
 
 def abort_of(producer_id: int, *, base_offset: int = 0) -> memoryview:
-    """The marker that ends its transaction."""
+    """Build an abort marker for a producer."""
     marker = build_marker(producer_id, 0, is_commit=False, coordinator_epoch=3, timestamp=NOW_MS)
     set_base_offset(marker, base_offset)
     return memoryview(marker)
@@ -119,7 +119,7 @@ def fill(log: Log, batches: int, count: int = 1) -> None:
 
 
 def offsets(fetched: FetchSlice) -> list[int]:
-    """The base offsets of the whole batches in what was read."""
+    """Return the base offsets of the complete batches in a read result."""
     if fetched.records is None:
         return []
     content = fetched.records.read()
@@ -139,7 +139,7 @@ def base_offsets(log: Log) -> list[int]:
 
 
 def as_read(news: list[NewRecord], base_offset: int = 0) -> list[Record]:
-    """What a reader finds of them."""
+    """Return new records as a reader gets them back, with offsets from `base_offset` on."""
     return [
         Record(base_offset + index, new.timestamp, new.key, new.value, tuple(new.headers))
         for index, new in enumerate(news)
@@ -147,7 +147,7 @@ def as_read(news: list[NewRecord], base_offset: int = 0) -> list[Record]:
 
 
 def assigned(*batches: tuple[int, int, int], tail: bytes = b"") -> memoryview:
-    """(base offset, count, epoch) each."""
+    """Build batches from (base offset, record count, leader epoch) triples, followed by `tail`."""
     return memoryview(
         b"".join(
             bytes(batch_of(count, base_offset=base, leader_epoch=epoch))

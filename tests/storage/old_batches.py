@@ -30,7 +30,7 @@ class OldRecord(NamedTuple):
 def old_message(
     magic: int, record: OldRecord, attributes: int = 0, *, offset: int | None = None
 ) -> bytes:
-    """A message as it lies in a file."""
+    """Encode one message as it is stored in a segment."""
     body = bytes([magic, attributes])
     if magic:
         body += struct.pack(">q", record.timestamp)
@@ -42,7 +42,7 @@ def old_message(
 
 
 def old_set(magic: int, records: list[OldRecord], attributes: int = 0) -> bytes:
-    """Messages one behind the other."""
+    """Encode uncompressed messages one after the other."""
     return b"".join(old_message(magic, record, attributes) for record in records)
 
 
@@ -55,7 +55,7 @@ def wrapped(
     key: bytes | None = None,
     lz4_header_is_wrong: bool | None = None,
 ) -> bytes:
-    """The messages compressed in one, as producers and brokers of these formats did it."""
+    """Compress messages into one wrapper message, as old producers and brokers did."""
     base = records[0].offset if magic else 0
     inner = old_set(magic, [record._replace(offset=record.offset - base) for record in records])
     content = compress(codec, inner)

@@ -1,4 +1,4 @@
-"""Segments with batches of formats 0, 1 and 2, and what records are in them."""
+"""Segments with batches of formats 0, 1 and 2, and the records that they hold."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def compressed(magic: int, codec: Codec, offset: int, count: int) -> OldBatch:
 
 
 def stamped_late(codec: Codec, offset: int, count: int) -> OldBatch:
-    """With LogAppendTime: what the producer said of the time is not true."""
+    """Build a LogAppendTime batch, whose inner messages have timestamps that must be ignored."""
     stamp = STAMP + 10 * offset + 5
     records = [r._replace(timestamp=1) for r in old_records(1, offset, count)]
     content = wrapped(1, codec, records, append_time=stamp)
@@ -78,7 +78,10 @@ def new(codec: Codec, offset: int, count: int) -> OldBatch:
 
 
 def old_segments() -> list[OldSegment]:
-    """Format 0, format 1, all three in one, format 2. The first ends with the smallest batch."""
+    """Build four segments: format 0, format 1, mixed formats, format 2.
+
+    The first ends with a batch of the minimum size.
+    """
     zero = [*plain(0, 0, 4)]
     zero += [compressed(0, codec, 4 + 4 * index, 4) for index, codec in enumerate(CODECS)]
     smallest = OldRecord(16, -1, None, None)

@@ -1,7 +1,7 @@
-"""Compressed streams, and what Apache Kafka's readers get of them: its classes were asked.
+"""Compressed streams, with the content that Apache Kafka's classes read from them.
 
-`compat/codecs` asks them again. Behind a stream may stand padding, garbage or another stream; it
-may be cut off; and its header may say what hardly any writer says. None: it cannot be read.
+`compat/codecs` checks the table against those classes. A stream may be followed by padding, garbage
+or another stream, be truncated, or have an unusual header. None means unreadable.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ def gzip_stream(content: bytes) -> bytes:
 
 
 def gzip_member(content: bytes, flags: int = 0, extra: bytes = b"", method: int = 8) -> bytes:
-    """With flags in its header, and what these announce."""
+    """Build a gzip member with these header flags, followed by the `extra` fields they announce."""
     raw = zlib.compressobj(9, zlib.DEFLATED, -zlib.MAX_WBITS)
     deflated = raw.compress(content) + raw.flush()
     head = b"\x1f\x8b" + bytes([method, flags]) + bytes(6) + extra
@@ -47,7 +47,7 @@ def gzip_member(content: bytes, flags: int = 0, extra: bytes = b"", method: int 
 
 
 def checked_gzip_member(content: bytes, *, wrong: int = 0) -> bytes:
-    """With a checksum of its header."""
+    """Build a gzip member with a header checksum, which is XORed with `wrong`."""
     head = b"\x1f\x8b\x08\x02" + bytes(6)
     checksum = struct.pack("<H", zlib.crc32(head) & 0xFFFF ^ wrong)
     return head + checksum + gzip_member(content)[10:]
@@ -64,7 +64,7 @@ def lz4_stream(content: bytes, **options: object) -> bytes:
 
 
 def lz4_with_header(flags: int, block_size: int, blocks: bytes | None = None) -> bytes:
-    """A frame of FIRST with these two bytes in its header, and the right checksum of it."""
+    """Build an LZ4 frame of FIRST with these two descriptor bytes and a valid header checksum."""
     described = bytes([flags, block_size])
     rest = lz4_stream(FIRST)[7:] if blocks is None else blocks
     return b"\x04\x22\x4d\x18" + described + bytes([xxh32(described) >> 8 & 0xFF]) + rest
@@ -107,11 +107,11 @@ def cases() -> list[Case]:
 
 
 def _behind() -> Iterator[Case]:
-    """Padding, garbage and other streams behind a stream."""
+    """Yield the cases in which padding, garbage or another stream follows a stream."""
     for codec, make in MAKERS.items():
         first, second = make(FIRST), make(SECOND)
         follows = {Codec.LZ4: FIRST}.get(codec, BOTH)  # a second stream
-        ignores = {Codec.GZIP: FIRST, Codec.LZ4: FIRST}.get(codec)  # what is no stream
+        ignores = {Codec.GZIP: FIRST, Codec.LZ4: FIRST}.get(codec)  # trailing garbage
         yield Case("alone", codec, first, FIRST)
         for count in (1, 2, 3, 4, 7, 8, 16, 17, 18, 19, 20, 26, 27, 64, 9000):
             # snappy-java wants four bytes for the size of a chunk, and ends where fewer are left.
@@ -133,7 +133,7 @@ def _cut_off() -> Iterator[Case]:
         yield Case("no byte", codec, b"", b"" if codec is Codec.ZSTD else None)
         for cut in (1, 3, 4, 8, len(first) // 3):
             yield Case(f"cut by {cut}", codec, first[:-cut], None)
-        # zstd-jni has then seen the end of a frame in what it read last.
+        # zstd-jni has then seen the end of a frame in its last read.
         lost = {Codec.LZ4: FIRST, Codec.ZSTD: FIRST}.get(codec)
         for cut in (1, 3):
             yield Case(f"the second cut by {cut}", codec, first + second[:-cut], lost)
@@ -230,7 +230,7 @@ def _zstd() -> Iterator[Case]:
     yield Case("skippable cut behind", codec, first + zstd_skippable(bytes(30))[:-9], FIRST)
     yield Case("skippable alone", codec, zstd_skippable(b"abc"), b"")
     yield Case("skippable alone, cut", codec, zstd_skippable(b"abc")[:-1], None)
-    # What zstd-jni reads at once ends within the second frame: of that it has seen no end.
+    # zstd-jni's read buffer ends inside the second frame, so it has seen no end of that frame.
     filling = zstd_skippable(bytes((1 << 17) - 15 - len(first)))
     yield Case("cut behind what is read", codec, first + filling + first[:-1], None)
     seen = zstd_skippable(bytes((1 << 17) + 3 - 8))

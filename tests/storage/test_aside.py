@@ -1,4 +1,4 @@
-"""What recovery takes out of a log lies beside it, and what it does not know stays as it is."""
+"""Recovery saves the data that it removes in side files, and leaves unknown formats unchanged."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def aside(file: str, number: int = 1, position: int = 0) -> str:
 
 
 def closed(batches: int) -> SimDisk:
-    """A log of two batches a segment, closed in order."""
+    """Return a disk with a cleanly closed log of two batches per segment."""
     disk = new_disk()
     log = open_at(disk, PAIRS)
     fill(log, batches)
@@ -78,7 +78,7 @@ def overwrite(disk: SimDisk, file: str, at: int, content: bytes) -> None:
     disk.open(file).write_at(at, content)
 
 
-# What is cut.
+# Truncated data.
 
 
 @pytest.mark.parametrize("size", [1, 5, 16, 17, 30, ONE - 1])
@@ -126,7 +126,7 @@ def test_recovery_does_not_save_empty_files() -> None:
 
 
 def test_a_power_loss_during_recovery_loses_no_bytes_that_were_to_be_saved() -> None:
-    """The power goes in any call of the recovery: each byte is in the log, or beside it."""
+    """The power fails at each call of the recovery. Every byte stays in the log or a side file."""
     for crash in range(1, 60):
         disk = closed(7)
         overwrite(disk, path(2, names.LOG), ONE + 30, b"damage")
@@ -205,7 +205,7 @@ def test_an_unreadable_checkpoint_is_saved_before_it_is_overwritten() -> None:
     assert b"t 0 1" in disk.read_file(file)
 
 
-# How much is kept.
+# Limits on side files.
 
 
 def test_side_files_are_kept_only_for_the_most_recent_recoveries(
@@ -250,7 +250,7 @@ def test_recovery_does_not_truncate_if_there_is_no_disk_space_to_save_the_tail()
     assert list(put_aside(disk).values()) == [b"torn"]
 
 
-# What was synced.
+# Synced data.
 
 
 @pytest.mark.parametrize("missing", [names.OFFSET_INDEX, names.TIME_INDEX])
@@ -258,7 +258,7 @@ def test_recovery_does_not_truncate_if_there_is_no_disk_space_to_save_the_tail()
 def test_a_damaged_synced_segment_without_an_index_does_not_remove_later_segments(
     missing: str, recovery_point: int | None
 ) -> None:
-    """After a clean stop, or below the recovery point."""
+    """A segment is synced after a clean shutdown, or if it is below the recovery point."""
     disk = closed(7)
     overwrite(disk, path(2, names.LOG), ONE + 8, b"\0\0\0\1")
     disk.unlink(path(2, missing))
@@ -272,7 +272,7 @@ def test_a_damaged_synced_segment_without_an_index_does_not_remove_later_segment
 
 @pytest.mark.parametrize("lost", [0, 2, 4])
 def test_a_future_log_is_truncated_where_offsets_are_missing(lost: int) -> None:
-    """It is to take the place of a log that has them: they are copied again."""
+    """It will replace a log that has those offsets, so they must be copied again."""
     disk = new_disk()
     log_dir = open_log_dir(disk, "/data", rng=Random(1), now_ms=NOW_MS)
     log_dir.format(MetaProperties("cluster", 1, TOPIC_ID))
@@ -290,7 +290,7 @@ def test_a_future_log_is_truncated_where_offsets_are_missing(lost: int) -> None:
     assert [batch[7] for batch in found.batches(0)] == list(range(lost))
 
 
-# What is not known.
+# Unknown formats.
 
 
 def with_magic(magic: int, base: int, batch: int) -> SimDisk:
@@ -300,7 +300,7 @@ def with_magic(magic: int, base: int, batch: int) -> SimDisk:
 
 
 def unchanged(disk: SimDisk, before: dict[str, bytes]) -> bool:
-    """Whether all batches are where they were, in files that were not written since."""
+    """Return whether the segments are unchanged and no side file was written."""
     logs = {name: content for name, content in before.items() if name.endswith(names.LOG)}
     now = files(disk)
     return all(now[name] == content for name, content in logs.items()) and not put_aside(disk)
@@ -358,7 +358,7 @@ def test_an_unknown_batch_format_mid_log_takes_the_log_offline_when_it_is_reache
 
 @pytest.mark.parametrize("magic", [3, 128, 255])
 def test_an_unknown_magic_in_an_implausible_header_is_treated_as_corruption(magic: int) -> None:
-    """Its offset or its length cannot be those of a batch there, or no format has such a number."""
+    """Either the offset is impossible at that position, or no format can have that magic."""
     torn = bytearray(batch_of(base_offset=1, leader_epoch=0))
     torn[16] = magic
     if magic < 128:

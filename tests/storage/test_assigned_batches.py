@@ -70,7 +70,7 @@ def test_a_batch_whose_assigned_offsets_do_not_fit_the_log_end_is_refused(
 
 @pytest.mark.parametrize("file", [names.TXN_INDEX, names.LOG])
 def test_abort_markers_that_hit_a_full_disk_on_a_follower_can_be_appended_again(file: str) -> None:
-    """One of a transaction that is known, one of another that is fetched with its end."""
+    """One marker aborts a known transaction. The other's transaction is in the same fetch."""
     disk = new_disk()
     log = open_at(disk)
     replicate(log, batch_of(2, producer_id=7, sequence=0, is_transactional=True))
@@ -102,7 +102,7 @@ def test_abort_markers_that_hit_a_full_disk_on_a_follower_can_be_appended_again(
 def test_a_follower_builds_the_same_transaction_index_as_recovery(
     steps: list[tuple[int, bool]], fetched: list[int]
 ) -> None:
-    """`steps`: the next batch of a producer's transaction, or its abort. Some come together."""
+    """Each step is a producer's next batch or its abort. Some are fetched together."""
     disk = new_disk()
     log = open_at(disk)
     sequences = dict.fromkeys((7, 8, 9), 0)
@@ -155,7 +155,7 @@ def test_a_follower_checks_the_crc() -> None:
 
 
 def test_a_follower_accepts_a_fetch_that_is_larger_than_its_segment_size() -> None:
-    """They were written with another segment.bytes, or a fetch has batches of several."""
+    """The leader may have another segment.bytes, or a fetch may span several segments."""
     content = assigned((0, 1, 0), (1, 1, 0), (2, 1, 0))
     log = open_at(new_disk(), replace(SMALL, segment_bytes=len(content) - 1))
     replicate(log, memoryview(content))

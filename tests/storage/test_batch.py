@@ -43,7 +43,7 @@ from .logs import as_read
 
 
 def batch_with(payload: bytes, record_count: int, codec: Codec = Codec.NONE) -> memoryview:
-    """A batch with a right CRC around any payload."""
+    """Wrap any payload in a batch with a valid CRC."""
     batch = bytearray(build_batch([NewRecord(0, None, None)])[:HEADER] + payload)
     batch[8:12] = (len(batch) - 12).to_bytes(4, "big")
     batch[21:23] = int(codec).to_bytes(2, "big")

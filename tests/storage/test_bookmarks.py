@@ -1,4 +1,4 @@
-"""A segment remembers where its readers go on, and finds the same batches as a scan."""
+"""A segment remembers where sequential readers resume, and finds the same batches as a scan."""
 
 from dataclasses import replace
 

@@ -149,7 +149,7 @@ def test_varints_are_read_back_and_their_size_is_known(value: int) -> None:
 def test_varint_bits_beyond_the_width_of_the_type_are_ignored(
     written: bytes, bytes_max: int, value: int
 ) -> None:
-    """As in Java's ByteUtils, so that a batch that Apache Kafka takes is taken here."""
+    """Java's ByteUtils ignores them, so Apache Kafka accepts such batches."""
     assert read_varint(written, 0, bytes_max) == (value, bytes_max)
 
 

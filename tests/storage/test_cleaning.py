@@ -1,4 +1,4 @@
-"""A log that is compacted says what it said before: of each key the last record that was committed.
+"""Compaction keeps the last committed record of each key.
 
 A seed writes records with keys, tombstones and transactions, cleans the log again and again, and
 may have the power go out at any call of the disk. KBROKER_CLEANING_SEEDS sets how many seeds.
@@ -79,7 +79,7 @@ def clean(disk: SimDisk, log: Log, now_ms: int, keys_bytes_max: int = 1 << 20) -
 
 
 def first_six(disk: SimDisk, log: Log, goes_on: Callable[[int], bool]) -> Cleaning:
-    """Of the log's offsets."""
+    """Create a compaction of the log's first six offsets."""
     return Cleaning(
         disk,
         log,
@@ -96,8 +96,9 @@ def first_six(disk: SimDisk, log: Log, goes_on: Callable[[int], bool]) -> Cleani
 def begun(
     *records: tuple[bytes, bytes],
 ) -> Iterator[tuple[SimDisk, Log, Generator[Callable[[], object], None, None]]]:
-    """A cleaning of these records, each time of a new log, that has made no step, one, and so on up
-    to the last. What is yielded is the steps that are left.
+    """Yield (disk, log, remaining steps) for a compaction paused after 0, 1, 2, ... steps.
+
+    Each is of a new log with these records.
     """
     for done in count():
         disk = new_disk(done)
@@ -121,7 +122,7 @@ def finish(steps: Generator[Callable[[], object], None, None]) -> None:
 
 
 def committed(log: Log) -> dict[bytes, Value]:
-    """What a reader of committed records knows in the end."""
+    """Return the last offset and value of each key, as a read_committed consumer sees them."""
     aborted = [each for segment in log.segments for each in segment.txn_index.records()]
     found: dict[bytes, Value] = {}
     next_offset = 0
@@ -142,7 +143,7 @@ def committed(log: Log) -> dict[bytes, Value]:
 
 
 class World:
-    """A log, and beside it what was written."""
+    """A log, and a model of the records written to it."""
 
     def __init__(self, seed: int) -> None:
         self.rng = Random(seed)
@@ -154,7 +155,7 @@ class World:
         self.sequences = {7: 0, 8: 0}
 
     def append(self) -> None:
-        """A batch of its own, or a whole transaction."""
+        """Append a plain batch or a whole transaction."""
         producer_id = self.rng.choice((-1, 7, 8))
         is_transactional = producer_id >= 0
         is_commit = self.rng.random() < 0.7 or not is_transactional
@@ -199,7 +200,7 @@ class World:
 
     def check(self) -> None:
         found = committed(self.log)
-        # A tombstone may have gone, and nothing else.
+        # Only a tombstone may have been removed.
         for key, value in self.known.items():
             assert found.get(key, (0, None))[1] == value[1]
             assert found.get(key, value) == value
@@ -267,11 +268,11 @@ def test_a_power_loss_at_any_point_of_compaction_loses_no_committed_value(seed: 
         world.check()
 
 
-# One at a time
+# Single cases
 
 
 def write(log: Log, *records: tuple[bytes | None, bytes | None], producer_id: int = -1) -> None:
-    """Each in a batch of its own, of a transaction if there is a producer."""
+    """Append each record in its own batch, transactionally if there is a producer id."""
     for sequence, (key, value) in enumerate(records):
         batch = build_batch(
             [NewRecord(NOW_MS, key, value)],
@@ -293,7 +294,7 @@ def end(log: Log, producer_id: int, *, is_commit: bool) -> None:
 
 
 def left(log: Log) -> list[int]:
-    """The offsets of the records, markers too."""
+    """Return the offsets of all records, including markers."""
     return [record.offset for batch in log.batches(0) for record in records(batch)]
 
 
@@ -351,12 +352,12 @@ def test_a_marker_is_removed_only_after_its_records_are_gone_and_delete_retentio
     assert [each.producer_id for each in log.segments.first.txn_index.records()] == [8]
     write(log, (b"a", b"3"))
     log.roll(NOW_MS)
-    # Batches of producers that may go on stay, if only for their headers.
+    # Batches of unexpired producers are kept for their headers, so expire the producers.
     assert log.producers.remove_expired(NOW_MS + 48 * HOUR_MS) == 2
     indexed = []
     for age_ms, expected in (
         (0, [1, 3, 4, 5]),
-        (0, [1, 3, 4, 5]),  # now nothing is left of the two, and their time begins
+        (0, [1, 3, 4, 5]),  # both transactions are now empty, so their markers begin to expire
         (HOUR_MS - 1, [1, 3, 4, 5]),
         (HOUR_MS, [4, 5]),
     ):
@@ -382,7 +383,7 @@ def test_records_without_a_key_are_removed_when_their_range_is_compacted() -> No
 
 
 def open_old(disk: SimDisk, *batches: list[OldRecord]) -> Log:
-    """Each is compressed, of format 1."""
+    """Open a log of compressed format 1 batches, and roll it."""
     disk.make_dir("/data/t-0")
     file = disk.open(f"/data/t-0/{names.file_name(0, names.LOG)}", create=True)
     for batch in batches:
@@ -405,7 +406,7 @@ def test_the_max_timestamp_is_found_after_compaction_shortens_an_old_format_batc
 
 
 def test_no_max_timestamp_offset_is_found_if_compaction_emptied_its_batch() -> None:
-    """It stays for its producer. Apache Kafka finds none then, either."""
+    """The empty batch is kept for its producer. Apache Kafka finds no offset either."""
     disk = new_disk()
     log = open_at(disk, COMPACT)
     newest = build_batch(
@@ -420,7 +421,7 @@ def test_no_max_timestamp_offset_is_found_if_compaction_emptied_its_batch() -> N
 
 
 def test_compaction_in_ranges_does_not_resurrect_a_key_deleted_in_an_old_format_batch() -> None:
-    """Which names only its last offset."""
+    """A compressed old format batch states only its last offset."""
     disk = new_disk()
     log = open_old(
         disk,
@@ -435,7 +436,7 @@ def test_compaction_in_ranges_does_not_resurrect_a_key_deleted_in_an_old_format_
 
 
 def test_compaction_keeps_an_empty_last_batch_so_that_consumers_reach_the_end() -> None:
-    """Who fetches behind the last batch would wait for one that comes up to the end."""
+    """Otherwise a consumer past the last remaining batch would wait below the log end."""
     disk = new_disk()
     log = open_at(disk, replace(COMPACT, cleanup_policy=frozenset(("delete",))))
     write(log, (b"a", b"1"), (None, b"1"), (None, b"2"))
@@ -448,7 +449,7 @@ def test_compaction_keeps_an_empty_last_batch_so_that_consumers_reach_the_end() 
 
 @pytest.mark.parametrize("seed", range(20))
 def test_a_power_loss_while_compacted_segments_are_swapped_in_loses_no_key(seed: int) -> None:
-    """At each call that a cleaning makes."""
+    """The power fails at each disk call of the compaction."""
     for crash_after in range(200):
         disk = new_disk(seed)
         log = open_at(disk, COMPACT)
@@ -487,7 +488,7 @@ def test_a_compaction_step_reads_until_its_budget_is_used() -> None:
 def test_a_truncation_during_compaction_aborts_it_and_leaves_the_log_unchanged(
     seed: int | None,
 ) -> None:
-    """Though the power may go soon after it."""
+    """This also holds if the power fails soon afterwards."""
     for disk, log, steps in begun(*((b"a", b"v" * 400) for _ in range(9))):
         truncate_to(log, 4, NOW_MS)
         write(log, (b"b", b"1"))
@@ -510,7 +511,7 @@ def test_a_truncation_during_compaction_aborts_it_and_leaves_the_log_unchanged(
 def test_compaction_aborts_as_soon_as_a_truncation_begins(
     cut: Callable[..., Iterator[Callable[[], None]]],
 ) -> None:
-    """That is made in steps too."""
+    """A truncation also runs in steps."""
     for _, log, steps in islice(begun(*((b"a", b"v" * 400) for _ in range(9))), 1, None):
         cuts = cut(log, now_ms=NOW_MS)
         next(cuts)()
@@ -551,7 +552,7 @@ def test_disabling_compaction_aborts_a_running_one_and_keeps_all_records() -> No
 
 
 def test_a_fully_truncated_log_is_compacted_from_its_new_start() -> None:
-    """Else a tombstone could go before the value that it deletes."""
+    """Otherwise a tombstone could be removed before the value that it deletes."""
     disk = new_disk()
     log = open_at(disk, COMPACT, log_start_offset=50)
     write(log, *((b"a", b"v" * 700) for _ in range(9)))
@@ -674,7 +675,7 @@ def test_checking_a_log_below_the_dirty_ratio_opens_none_of_its_files() -> None:
 
 
 def test_producer_state_survives_compaction_followed_by_truncation_of_its_last_batch() -> None:
-    """By another replica too, which has nothing but the batches."""
+    """Another replica must be able to rebuild that state from the batches alone."""
     disk = new_disk()
     log = open_at(disk, COMPACT)
     append(log, producer_id=7, sequence=0)

@@ -124,7 +124,8 @@ def test_zstd_with_checksum_unknown_size_and_skippable_frame_is_read() -> None:
 @pytest.mark.parametrize("codec", COMPRESSED)
 def test_a_truncated_stream_is_refused_at_every_length(codec: Codec) -> None:
     stream = compress(codec, TEXT[:3000])
-    # Without chunks, or in the size of the first, a snappy stream is whole, and so is no zstd.
+    # A snappy stream is valid without chunks, or if it ends in the first chunk's size. An empty
+    # zstd stream is valid too.
     whole = {Codec.SNAPPY: range(16, 20), Codec.ZSTD: range(1)}.get(codec, range(0))
     for size in range(len(stream)):
         if size in whole:
@@ -187,7 +188,7 @@ def test_a_decompression_bomb_is_refused_without_being_held_in_memory(codec: Cod
 
 
 def _zstd_bomb() -> bytes:
-    """One frame of repeated-byte blocks: 4 bytes for each 128 KiB."""
+    """Build one frame of repeated-byte blocks: 4 bytes for each 128 KiB."""
     header = b"\x28\xb5\x2f\xfd\x00\x58"  # window of 2 MiB, size unknown
     block = ((128 * 1024) << 3 | 1 << 1).to_bytes(3, "little") + b"\x00"
     last = (0 << 3 | 1).to_bytes(3, "little")
@@ -195,7 +196,7 @@ def _zstd_bomb() -> bytes:
 
 
 def _lz4_bomb() -> bytes:
-    """One frame of 4 MiB blocks."""
+    """Build one frame of 4 MiB blocks."""
     frame = lz4_stream(bytes(4 << 20), block_size=lz4.frame.BLOCKSIZE_MAX4MB)
     return frame[:7] + frame[7:-4] * 75 + frame[-4:]
 

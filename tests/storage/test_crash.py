@@ -1,5 +1,4 @@
-"""Power losses and failures at any call: what was flushed is there, and nothing else than was
-appended.
+"""After a power loss or failure at any call, flushed records remain and no others appear.
 
 A seed drives one log through appends, flushes, truncations, deletions and clean stops until the
 power goes out in the middle of some call; the log is opened again, compared with a model, and goes
@@ -57,7 +56,7 @@ class Appended(NamedTuple):
 
 
 class World:
-    """The log on its disk, and beside it what must be in it."""
+    """A log on its disk, and a model of the batches that it must hold."""
 
     def __init__(self, seed: int) -> None:
         self.rng = Random(seed)
@@ -72,10 +71,10 @@ class World:
         self.disk.make_dir(PATH)
         self.disk.fsync_dir("/")
         self.history: list[Appended] = []
-        self.doubtful: Appended | None = None  # being appended when the power went
+        self.doubtful: Appended | None = None  # being appended when the power failed
         self.flushed = 0  # must be there up to here, exclusive
         self.start = 0  # may have been deleted up to here, exclusive
-        self.resumed = 0  # where the log went on after its last power loss
+        self.resumed = 0  # where the log resumed after its last power loss
         self.epoch = 0
         self.sequences: dict[int, int] = {}
         self.log_dir: LogDir
@@ -131,7 +130,7 @@ class World:
                 base_sequence=sequence if producer_id >= 0 else -1,
             )
         )
-        # What the log is about to write, so that it may be found after a crash.
+        # Note the batch before it is written, since it may be found after a crash.
         written = bytearray(batch)
         written[0:8] = self.end.to_bytes(8, "big")
         written[12:16] = self.epoch.to_bytes(4, "big")
@@ -225,23 +224,23 @@ class World:
             self.check()
 
     def _forget_sequences(self) -> None:
-        # Checked against what is in the log; of what was deleted from it a snapshot may know.
+        # Check against the log. A snapshot may also know producers of deleted batches.
         self._check_producers()
         self.sequences = {
             producer_id: entry.last_sequence + 1
             for producer_id, entry in self.log.producers.producers.items()
         }
 
-    # What must hold.
+    # Invariants.
 
     def recover(self) -> None:
-        """After the power loss: open, compare, and take what there is as the history."""
+        """Reopen the log after a power loss, check it, and adopt its content as the model."""
         self.disk.power_loss(self.rng)
         self.open()
         there = self.check(after_crash=True)
         if self.doubtful is not None:
             self.history.append(self.doubtful)
-        # What was deleted stays in it: a later power loss may undo that.
+        # Deleted batches stay in the model, because a later power loss may undo the deletion.
         self.start = self.log.log_start_offset
         self.history = [
             batch
@@ -254,7 +253,7 @@ class World:
         self.epoch += 1
 
     def check(self, *, after_crash: bool = False) -> set[int]:
-        """Where the batches that are there begin."""
+        """Check the log against the model, and return the base offsets of its batches."""
         log = self.log
         known = {batch.base_offset: batch for batch in self.history}
         if self.doubtful is not None:

@@ -1,4 +1,4 @@
-"""What may lie in a log directory that is new, and in one that is in use."""
+"""The entries that are allowed in a new log directory, and in one that is in use."""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 @pytest.fixture(params=["os", "sim"])
 def place(request: pytest.FixtureRequest, tmp_path: Path) -> tuple[Disk, str]:
-    """A disk and an empty directory on it: what holds for the one must hold for the other."""
+    """Provide the real and the simulated disk in turn, each with an empty directory."""
     if request.param == "os":
         return OsDisk(), str(tmp_path)
     disk = SimDisk(Random(0))
@@ -222,10 +222,10 @@ def test_freshly_written_data_is_read_from_the_page_cache(tmp_path: Path) -> Non
     file = OsDisk().open(str(tmp_path / "f"), create=True)
     file.append(bytes(300_000))
     file.warm(10, 299_000)
-    file.warm(0, 300_000 + 1)  # there may be less
+    file.warm(0, 300_000 + 1)  # past the end of the file
     assert file.is_resident(10, 299_000)
     assert file.read_resident(299_990, 10) == file.read_at(299_990, 10)
-    assert file.read_resident(299_990, 11) is None  # as much as is asked for, or nothing
+    assert file.read_resident(299_990, 11) is None  # all of the range or nothing
 
 
 def test_os_errors_are_reported_with_path_and_reason(tmp_path: Path) -> None:
@@ -285,7 +285,7 @@ def test_every_operation_on_an_unusable_descriptor_raises_a_disk_error(
     file = OsDisk().open(path, create=True)
     file.append(b"abc")
     ends = os.pipe()
-    os.dup2(ends[0], file.fileno())  # of which there is no writing, and no reading anywhere
+    os.dup2(ends[0], file.fileno())  # a pipe's read end refuses writes and positioned reads
     with pytest.raises(DiskError, match=f"^{path}: "):
         call(file)
     for end in ends:
@@ -414,7 +414,7 @@ def test_a_full_simulated_disk_refuses_an_append_and_keeps_the_file_unchanged() 
 
 
 def test_a_read_only_file_can_be_read(tmp_path: Path) -> None:
-    """As Kafka leaves its snapshots."""
+    """Kafka makes its snapshots read-only."""
     path = tmp_path / "snapshot"
     path.write_bytes(b"whole")
     path.chmod(0o400)

@@ -1,5 +1,6 @@
-"""Batches with a right CRC and a wrong inside: whatever their bytes say, only storage's own errors
-come out, and what was taken can be looked up and recovered.
+"""Batches with a valid CRC and malformed content raise only storage errors.
+
+Those that are accepted can be searched and recovered.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ CONFIGS = (
         for name in ("uncompressed", "gzip", "snappy", "lz4", "zstd")
     ),
 )
-# Pieces that mean something where sizes, deltas and counts stand.
+# Boundary values for sizes, deltas and counts.
 PIECES = (
     b"\xff" * 11,  # never ends
     b"\xff\xff\xff\xff\x7f",  # more than 32 bits
@@ -77,7 +78,7 @@ new_records = st.builds(
     st.sampled_from((None, b"", b"value", b"v" * 200)),
     st.lists(st.tuples(st.sampled_from(("", "h")), st.sampled_from((None, b"", b"x"))), max_size=2),
 )
-# What is done to bytes: where, how many go, what comes.
+# Edits: position, number of bytes removed, bytes inserted.
 edits = st.lists(
     st.tuples(
         st.integers(0, 400),
@@ -107,7 +108,7 @@ def edited(content: bytes, changes: Sequence[tuple[int, int, bytes]]) -> bytes:
 
 
 def sealed(header: bytes, payload: bytes) -> bytes:
-    """One batch with a length and a CRC that fit."""
+    """Build a batch with a correct length and CRC from a header and a payload."""
     out = bytearray(header[:HEADER] + payload)
     struct.pack_into(">i", out, LENGTH_AT, len(out) - LOG_OVERHEAD)
     struct.pack_into(">I", out, CRC_AT, batch_crc(memoryview(out)))
@@ -116,7 +117,7 @@ def sealed(header: bytes, payload: bytes) -> bytes:
 
 @st.composite
 def hostile_batches(draw: st.DrawFn) -> bytes:
-    """Edited inside, compressed, edited outside, and a CRC over all of it."""
+    """Draw a batch that is edited before and after compression, and has a valid CRC."""
     given_records = draw(st.lists(new_records, min_size=1, max_size=3))
     producer = draw(st.sampled_from(((-1, -1, -1), (1, 0, 0), (1, 0, 5))))
     batch = build_batch(
@@ -167,7 +168,7 @@ def test_validating_a_malformed_batch_raises_only_storage_errors() -> None:
 
 @pytest.mark.slow
 def test_a_log_stays_usable_after_accepting_or_refusing_any_malformed_batch() -> None:
-    """What was taken is looked up, read and recovered."""
+    """Accepted batches are searched, read and recovered."""
     outcomes: set[str] = set()
     good = build_batch([NewRecord(NOW_MS, b"key", b"good")])
 
@@ -201,7 +202,7 @@ def test_a_log_stays_usable_after_accepting_or_refusing_any_malformed_batch() ->
 
 
 def _look_up(log: Log, timestamp: int) -> None:
-    """All that reads stored records: StorageError at most."""
+    """Run every operation that reads stored records. Only StorageError is tolerated."""
     for look in (
         lambda: offset_for_timestamp(log, timestamp),
         partial(offset_of_max_timestamp, log),

@@ -24,7 +24,7 @@ def disk() -> SimDisk:
 
 @pytest.fixture
 def cache(disk: SimDisk) -> LeaderEpochCache:
-    """Epochs 2, 4 and 7 from offsets 10, 20 and 35."""
+    """Create a cache with epochs 2, 4 and 7, starting at offsets 10, 20 and 35."""
     cache = LeaderEpochCache(disk, "/log")
     for epoch, start_offset in ((2, 10), (4, 20), (7, 35)):
         cache.assign(epoch, start_offset)
@@ -167,7 +167,7 @@ def test_a_deferred_epoch_truncation_is_written_by_a_later_flush(
     cache.truncate_from_end(20, write=False)
     assert LeaderEpochCache(disk, "/log").latest_epoch == 7
     cache.flush(20)
-    assert LeaderEpochCache(disk, "/log").latest_epoch == 7  # still: it may be stale behind 20
+    assert LeaderEpochCache(disk, "/log").latest_epoch == 7  # stale entries past 20 are harmless
     cache.flush(36)
     assert LeaderEpochCache(disk, "/log").entries == [(2, 10)]
 
@@ -244,7 +244,7 @@ def test_a_corrupt_epoch_checkpoint_raises_with_its_path(disk: SimDisk, content:
 def test_epoch_end_offsets_match_a_scan_of_the_log(
     appends: list[tuple[int, int]], cut_end: int, cut_start: int
 ) -> None:
-    """The plain reference is the list of each offset's epoch."""
+    """The reference is a list of each offset's epoch."""
     disk = SimDisk(Random(1))
     disk.make_dir("/log")
     cache = LeaderEpochCache(disk, "/log")

@@ -1,4 +1,4 @@
-"""Formats 0 and 1: what Apache Kafka wrote of them, what an independent builder writes, garbage."""
+"""Message formats 0 and 1: batches from Apache Kafka, from an independent builder, and garbage."""
 
 from __future__ import annotations
 
@@ -265,7 +265,7 @@ def test_a_key_size_that_exceeds_the_message_is_refused(size: int) -> None:
 
 
 def _take(content: bytes) -> None:
-    """Only what storage raises may come out, and only so many records as there are bytes."""
+    """Parse any bytes, and check that only storage errors or a bounded record count result."""
     try:
         for header, batch in formats.batches(memoryview(content), partial_tail=True):
             with suppress(StorageError):

@@ -349,7 +349,7 @@ def test_each_epoch_ends_where_the_next_begins() -> None:
 @pytest.mark.parametrize("operation", ["append", "write_at", "create", "truncate"])
 @pytest.mark.parametrize("after", range(12))
 def test_a_full_disk_refuses_appends_until_space_is_free(operation: str, after: int) -> None:
-    """Be it the batch, an index entry, a new segment or a producer snapshot that has no room."""
+    """The failing write may be the batch, an index entry, a new segment or a producer snapshot."""
     disk = new_disk()
     config = replace(SMALL, segment_bytes=3 * ONE + 10, index_interval_bytes=1)
     log = open_at(disk, config)
@@ -463,7 +463,6 @@ def test_an_abort_marker_that_fails_for_lack_of_descriptors_is_indexed_once_on_r
 
 @pytest.mark.parametrize("file", [names.TXN_INDEX, names.LOG])
 def test_an_abort_marker_that_hits_a_full_disk_changes_neither_log_nor_index(file: str) -> None:
-    """Neither in the log nor in the index of aborted transactions."""
     disk = new_disk()
     log = open_at(disk)
     batch = batch_of(2, producer_id=7, sequence=0, is_transactional=True)
@@ -487,7 +486,7 @@ def test_an_abort_marker_that_rolls_the_segment_reports_the_roll() -> None:
     batch = batch_of(producer_id=7, sequence=0, is_transactional=True)
     log.append(batch, leader_epoch=0, now_ms=NOW_MS)
     log.update_config(replace(SMALL, segment_bytes=len(batch)))
-    disk.fail_next("create", errno.EMFILE, names.LOG)  # others give back what it lacks
+    disk.fail_next("create", errno.EMFILE, names.LOG)  # succeeds after other logs free descriptors
     info = log.append(abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
     assert info.rolled
     assert log.segments.active.txn_index.records() == [AbortedTransaction(7, 0, 1, 2)]
@@ -556,7 +555,7 @@ def test_changing_the_base_offset_keeps_the_crc_valid() -> None:
 def test_an_unexpected_exception_during_an_append_takes_the_log_offline(
     monkeypatch: pytest.MonkeyPatch, is_written: bool
 ) -> None:
-    """Or the next batch would lie behind one that nobody knows of, at the same offset."""
+    """Otherwise the next batch could follow an untracked one with the same offset."""
     disk = new_disk()
     log = open_at(disk)
     append(log)

@@ -1,4 +1,4 @@
-"""The settings of a log that nobody has set."""
+"""The default log config."""
 
 from __future__ import annotations
 

@@ -127,7 +127,7 @@ def test_lost_and_found_and_leftovers_of_an_unfinished_format_are_ignored() -> N
 
 
 def test_a_directory_id_assigned_to_an_old_log_directory_is_persisted() -> None:
-    """Kafka 3.3 to 3.6 gave none."""
+    """Kafka 3.3 to 3.6 wrote no directory id."""
     disk = new_disk()
     log_dir = open_log_dir(disk, "/data", rng=Random(1), now_ms=NOW_MS)
     log_dir.format(META._replace(directory_id=None))
@@ -160,7 +160,7 @@ def test_a_deleted_partition_can_be_created_again() -> None:
     log = log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS, topic_id=OTHER_ID)
     assert (log.log_start_offset, log.log_end_offset) == (0, 0)
     assert log.directory.topic_id == OTHER_ID
-    # What the checkpoints said of the old one must not count after a crash.
+    # The old log's checkpoint entries must not apply to the new one after a crash.
     assert read_offsets(disk, f"/data/{RECOVERY_POINT_CHECKPOINT}") == {}
     assert read_offsets(disk, f"/data/{LOG_START_OFFSET_CHECKPOINT}") == {}
     for remove in log_dir.take_expired_deletions(NOW_MS + PAIRS.file_delete_delay_ms):
@@ -264,7 +264,7 @@ def test_a_promoted_future_log_stays_promoted_after_a_power_loss(is_open: bool) 
 
 
 class NoneOfIt(Random):
-    """A power loss that takes all that is not synced."""
+    """A random generator that makes a power loss drop everything unsynced."""
 
     def randint(self, a: int, b: int) -> int:
         return a

@@ -1,4 +1,4 @@
-"""Batches of one plain record are read as the careful reader reads them, or not at all."""
+"""The fast reader for single-record batches agrees with the full parser, or stops."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ any_batches = st.one_of(
 
 
 def log_of(given_batches: Sequence[bytes], first_offset: int = 100) -> bytes:
-    """The batches one behind the other, with their offsets."""
+    """Concatenate batches and assign their offsets."""
     out = bytearray()
     for batch in given_batches:
         placed = bytearray(batch)
@@ -142,7 +142,7 @@ def test_the_fast_reader_does_not_misread_a_three_byte_length_as_two_bytes() -> 
     batch = bytearray(build_batch([NewRecord(0, b"k", b"v" * 8_190)]))
     assert batch[HEADER + 1] >= 0x80
     assert batch[HEADER + 2] == 1
-    # Without its third byte the size reads the same, if nobody sees that it goes on.
+    # A reader that ignored the continuation bit would get the same size without the third byte.
     del batch[HEADER + 2]
     batch[8:12] = (int.from_bytes(batch[8:12], "big") - 1).to_bytes(4, "big")
     with pytest.raises(InvalidRecord):

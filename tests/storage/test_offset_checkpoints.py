@@ -69,7 +69,7 @@ def test_checkpoints_are_written_only_when_their_offsets_changed() -> None:
 def test_concurrent_writes_of_a_checkpoint_are_serialized_and_the_newer_wins(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """One in a thread and one in line have the same temporary file, and the newer one stays."""
+    """A write in a thread and an inline write share one temporary file."""
     log_dir = open_log_dir(OsDisk(), str(tmp_path), rng=Random(1), now_ms=NOW_MS)
     log_dir.format(META)
     log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS)
@@ -123,7 +123,7 @@ OPERATIONS = ("append", "flush", "roll", "delete_records", "retain", "truncate",
 def test_incremental_checkpoints_match_the_logs_after_any_sequence_of_operations(
     operations: list[tuple[str, int, bool]],
 ) -> None:
-    """After any operations: each log's own offsets, and nothing of those that are gone."""
+    """The checkpoints hold each log's offsets, and no entry for a deleted log."""
     disk = new_disk()
     log_dir = start(disk)
     now_ms = NOW_MS
@@ -163,7 +163,7 @@ def check_offset_checkpoints(disk: SimDisk, log_dir: LogDir) -> None:
     assert points.keys() >= log_dir.logs.opened.keys()
     assert points.keys() | starts.keys() <= set(log_dir.logs.partitions())
     for key, log in log_dir.logs.opened.items():
-        # What an append alone lets rise, by its one record, waits for a flush.
+        # A rise by the one record of an append is not checkpointed until a flush.
         point = log.durability.checkpoint_offset(log.segments, log.log_end_offset)
         assert points[key] == point or points[key] == point - 1 == log.recovery_point - 1
         if log.log_start_offset > log.segments.first.base_offset:

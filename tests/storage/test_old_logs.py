@@ -1,4 +1,4 @@
-"""Logs with batches of formats 0 and 1: recovered, served, searched, retained, cut as any other."""
+"""Logs with batches of formats 0 and 1 are recovered, read, searched and truncated as usual."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def lay_out(segments: list[OldSegment], *, modified_ms: int = NOW_MS) -> SimDisk
 
 
 def as_left(state: str, segments: list[OldSegment] = SEGMENTS) -> tuple[SimDisk, Log]:
-    """The log after a clean stop or another, with its indexes or without."""
+    """Open the old log as `state` says: after a clean or unclean stop, with or without indexes."""
     disk = lay_out(segments)
     end = segments[-1].batches[-1].last_offset + 1
     if "with indexes" in state:
@@ -112,7 +112,7 @@ def test_recovery_from_any_recovery_point_keeps_all_old_format_records(state: st
 
 @pytest.mark.parametrize("count", range(1, len(BATCHES)))
 def test_the_log_end_offset_is_right_for_every_kind_of_last_batch(count: int) -> None:
-    """In its one segment, whose last batch may be the smallest that there is."""
+    """The last batch of the only segment may be of the minimum size."""
     segment = OldSegment(0, BATCHES[:count])
     for state in STATES:
         _, log = as_left(state, [segment])
@@ -124,7 +124,7 @@ def test_the_log_end_offset_is_right_for_every_kind_of_last_batch(count: int) ->
 
 @pytest.mark.parametrize("kind", INDEXES)
 def test_indexes_are_rebuilt_as_apache_kafka_builds_them(kind: str) -> None:
-    """LogSegment.recover: an entry where more than the interval has passed since the last one."""
+    """As in LogSegment.recover, an entry is added once more than the interval has passed."""
     disk = lay_out(SEGMENTS)
     close(open_at(disk, FOREVER))
     for segment in SEGMENTS:
@@ -154,7 +154,7 @@ def test_indexes_are_rebuilt_as_apache_kafka_builds_them(kind: str) -> None:
 
 @pytest.mark.parametrize("state", STATES)
 def test_timestamp_search_uses_the_file_time_of_a_segment_without_timestamps(state: str) -> None:
-    """Apache Kafka looks for a time in the first segment that is new enough, and in no other."""
+    """Apache Kafka searches only the first segment that is new enough."""
     _, log = as_left(state)
     assert offset_for_timestamp(log, STAMP + 170) is None
     assert offset_for_timestamp(log, NOW_MS + 1) is None
@@ -178,7 +178,7 @@ def _holder(offset: int) -> OldBatch:
 
 
 def test_a_timestamp_search_stops_at_an_undeleted_segment_below_the_log_start() -> None:
-    """As Apache Kafka does: it is new enough, and nothing in it is to be read."""
+    """As in Apache Kafka: the segment is new enough, but has no readable record."""
     _, log = as_left("clean, with indexes")
     increment_log_start_offset(log, 17)
     assert offset_for_timestamp(log, STAMP + 170) is None
@@ -217,7 +217,7 @@ def test_the_largest_timestamp_is_found(
 
 def test_retention_uses_the_file_time_of_segments_without_timestamps() -> None:
     disk = lay_out(SEGMENTS, modified_ms=NOW_MS - 10_000)
-    open_at(disk, replace(FOREVER, preallocate=True))  # which has nothing to give back here
+    open_at(disk, replace(FOREVER, preallocate=True))  # has no preallocated space to trim here
     log = open_at(disk, replace(SMALL, retention_ms=10_000), recovery_point=END)
     assert delete_old_segments(log, NOW_MS) == 0
     assert delete_old_segments(log, NOW_MS + 1) == 4
@@ -283,7 +283,7 @@ def test_the_log_start_offset_can_move_into_the_middle_of_an_old_format_batch(of
 
 @pytest.mark.parametrize("step", [1, 3, len(BATCHES)])
 def test_a_replica_stores_old_format_batches_byte_for_byte(step: int) -> None:
-    """As between log directories: batches come with their offsets."""
+    """Batches arrive with their offsets, as in a move between log directories."""
     disk = new_disk()
     copy = open_at(disk, FOREVER)
     for start in range(0, len(BATCHES), step):
@@ -335,7 +335,7 @@ def test_leader_epochs_that_start_after_the_old_format_batches_are_kept() -> Non
 
 
 def damage(segment: int, batch: int) -> tuple[list[OldSegment], int]:
-    """The segments with a byte wrong in one of their batches, and what is whole in that one."""
+    """Damage one batch, and return the segments and the intact bytes before it in its segment."""
     segments = old_segments()
     found = segments[segment].batches[batch]
     content = found.content[:-1] + bytes([found.content[-1] ^ 1])

@@ -1,4 +1,4 @@
-"""Who appends: no two are the same, whatever their numbers."""
+"""The origins of an append, and what each may write."""
 
 from __future__ import annotations
 

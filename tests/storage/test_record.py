@@ -1,4 +1,4 @@
-"""What a reader of a compressed payload takes in before it meets a record that is too large."""
+"""Decompression stops before a record that is too large."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 SIZES = (0, 50, 200, 3, 90, 201, 1)
 PAYLOAD = build_batch([NewRecord(1000, None, bytes(size)) for size in SIZES])[HEADER:]
-# Behind its length each record has six bytes more than its value, or seven if that takes 64.
+# A record's length is that of its value plus six, or plus seven from a value of 64 bytes on.
 STARTS = [0, 7, 64, 273, 283, 382]
 
 

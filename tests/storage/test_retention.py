@@ -164,7 +164,7 @@ def test_a_failing_disk_takes_the_log_offline() -> None:
 
 
 def test_retention_checks_of_idle_logs_leave_no_index_mapped(tmp_path: Path) -> None:
-    """A mapping has a descriptor, and there are more logs than a process may have of those."""
+    """Each mapping holds a descriptor, and there can be more logs than descriptors."""
     disk = OsDisk()
     paths = [str(tmp_path / f"t-{index}") for index in range(40)]
     for path in paths:
@@ -179,5 +179,5 @@ def test_retention_checks_of_idle_logs_leave_no_index_mapped(tmp_path: Path) -> 
     before = descriptors.in_use()
     for log in logs:
         assert delete_old_segments(log, NOW_MS) == 0
-    with open(os.devnull):  # takes the lowest that is free: what others have now counts
+    with open(os.devnull):  # takes the lowest free descriptor, which updates the count
         assert descriptors.in_use() - before < len(logs) / 2

@@ -1,4 +1,4 @@
-"""What a leader accepts for an append, and what it makes of it.
+"""Validation of the batches that a leader appends, and the changes that it makes to them.
 
 The tables were compared with Apache Kafka 4.3.0's ProduceRequest.validateRecords and LogValidator.
 """
@@ -59,7 +59,7 @@ SINGLE = build_batch([NewRecord(1000, None, b"value")])
 
 
 def patch(batch: bytes, position: int, value: int, size: int, *, fix_crc: bool = True) -> bytes:
-    """`batch` with one header field replaced, and a CRC that fits."""
+    """Replace one header field of a batch, and by default fix its CRC."""
     out = bytearray(batch)
     out[position : position + size] = (value & (1 << 8 * size) - 1).to_bytes(size, "big")
     if fix_crc:
@@ -269,7 +269,7 @@ def test_max_message_bytes_is_checked_before_and_after_recompression() -> None:
 def test_a_compressed_record_over_max_decompressed_message_bytes_is_refused(
     codec: Codec, origin: Origin, wanted: str
 ) -> None:
-    """A value of 93 bytes without a key makes a record of 100 behind its length."""
+    """A value of 93 bytes without a key gives a record of length 100."""
     config = LogConfig(max_decompressed_message_bytes=100, compression_type=wanted)
     for size, is_taken in ((93, True), (94, codec is Codec.NONE)):
         new = [NewRecord(1000, None, b"x"), NewRecord(1000, None, b"x" * size)]
@@ -359,7 +359,7 @@ def test_recompression_keeps_empty_keys_and_values_distinct_from_null() -> None:
         NewRecord(4, b"", None),
     ]
     batch = bytearray(build_batch(sent))
-    delta_of_last = len(build_batch(sent[:-1])) + 3  # behind length, attributes and timestamp
+    delta_of_last = len(build_batch(sent[:-1])) + 3  # after length, attributes and timestamp
     assert batch[delta_of_last] == 6  # the varint of 3
     off = patch(bytes(batch), delta_of_last, 10, 1)
     stored = contents(accept(off, LogConfig(compression_type="gzip")).batch)
@@ -449,9 +449,7 @@ def record(timestamp_delta: int, offset_delta: int) -> bytes:
 def test_recompression_refuses_timestamps_that_overflow_64_bits(
     base_timestamp: int, deltas: list[int]
 ) -> None:
-    """LogAppendTime asks no record for its time; offset deltas that are off have to be put
-    right.
-    """
+    """LogAppendTime skips the timestamp check, but wrong offset deltas force a rebuild."""
     count = len(deltas)
     batch = bytearray(SINGLE[:HEADER])
     batch += b"".join(record(delta, 7 + index) for index, delta in enumerate(deltas))
@@ -480,7 +478,7 @@ def test_a_producer_must_not_claim_log_append_time() -> None:
     with pytest.raises(InvalidTimestamp) as refused:
         accept(claiming, APPEND_TIME)
     assert len(refused.value.record_errors) == len(RECORDS)
-    # On a topic of CreateTime only the flag goes.
+    # On a CreateTime topic, the flag is just cleared.
     assert accept(claiming).batch == BASE
 
 
@@ -491,7 +489,7 @@ def test_unused_attribute_bits_are_cleared_only_when_the_timestamp_is_rewritten(
 
 
 def test_a_wrong_record_count_is_detected_only_when_the_batch_is_recompressed() -> None:
-    """The price of no work per record: such a batch is stored, and harms whoever reads it."""
+    """This is the cost of no per-record work: such a batch is stored, and fails its readers."""
     lying = patch(patch(BASE, RECORD_COUNT_AT, 6, 4), LAST_OFFSET_DELTA_AT, 5, 4)
     stored = accept(lying).batch
     with pytest.raises(InvalidRecord):

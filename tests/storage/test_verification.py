@@ -40,7 +40,7 @@ def begin(
 def append(
     log: Log, verification: Verification | None, sequence: int = 0, *, epoch: int = 0
 ) -> int:
-    """Its offset."""
+    """Append a transactional batch and return its offset."""
     batch = build_batch(
         [NewRecord(NOW_MS, None, b"v")],
         producer_id=PRODUCER,
@@ -111,7 +111,7 @@ def test_an_older_producer_epoch_is_refused_before_verification(log: Log) -> Non
 
 
 def test_a_batch_is_out_of_order_while_an_earlier_one_awaits_verification(log: Log) -> None:
-    """The coordinator could not be asked for the first. It comes again."""
+    """The verification of the first batch failed, so the producer retries it."""
     first, second = begin(log, 4), begin(log, 5)
     refused(log, OutOfOrderSequence, second, 5)
     append(log, first, 4)
@@ -128,7 +128,7 @@ def test_a_newer_producer_epoch_ignores_the_pending_sequence_of_an_older_one(log
 def test_an_unknown_producer_must_start_at_sequence_0_only_with_transactions_v2(
     log: Log, bumps_epoch: bool
 ) -> None:
-    """With an epoch for each transaction, its first batch in a partition is number 0."""
+    """Each v2 transaction has its own epoch, so its first batch has sequence 0."""
     asked = begin(log, 9, bumps_epoch=bumps_epoch)
     if bumps_epoch:
         refused(log, OutOfOrderSequence, asked, 9)
@@ -138,7 +138,7 @@ def test_an_unknown_producer_must_start_at_sequence_0_only_with_transactions_v2(
 
 
 def test_a_marker_does_not_invalidate_the_verification_of_the_next_transaction(log: Log) -> None:
-    """With an epoch for each transaction, the marker has that of the next one."""
+    """With transactions v2, a marker carries the epoch of the next transaction."""
     append(log, begin(log, bumps_epoch=True))
     next_one = begin(log, epoch=1, bumps_epoch=True)
     end(log, epoch=1, version=2)

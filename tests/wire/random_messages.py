@@ -29,7 +29,7 @@ TEXTS = ("", "a", "topic-1", "größe", "ключ", "\x00", "𝄞", "x" * 126, "
 
 
 def all_classes() -> list[type[Message]]:
-    """Every generated message and record class, by name."""
+    """Return every generated message and record class, sorted by name."""
     return sorted(
         {cls for package in (messages, records) for cls in _classes_in(package)},
         key=lambda cls: cls.__name__,
@@ -45,7 +45,7 @@ def all_versions() -> list[tuple[type[Message], int]]:
 
 
 def random_message(cls: type[Message], version: int, rng: random.Random) -> Message:
-    """Fields that the version lacks have their defaults, so what is encoded is all there is."""
+    """Build a random message. Fields that the version lacks keep their defaults."""
     return cast(Message, _struct(cls, version, rng))
 
 

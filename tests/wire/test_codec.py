@@ -67,7 +67,7 @@ def test_trailing_bytes_after_a_message_raise_a_protocol_error(
 def test_both_codecs_give_the_same_outcome_for_damaged_bytes(
     cls: type[Message], version: int
 ) -> None:
-    """Never another exception, and both codecs say the same."""
+    """Neither codec may raise anything but ProtocolError."""
     rng = random.Random(3)
     for _ in range(6):
         damaged = bytearray(codec.encode(random_message(cls, version, rng), version))

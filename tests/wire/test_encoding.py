@@ -1,4 +1,4 @@
-"""What an encoder lets through, what it refuses, and how records pass."""
+"""The values that an encoder accepts and refuses, and how record sets pass through it."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
 
 class Range:
-    """Stands for a range of a file: it knows its size only."""
+    """A stand-in for a file range, which has only a size."""
 
     def __init__(self, size: int) -> None:
         self.size = size
@@ -138,7 +138,7 @@ def test_a_file_range_cannot_be_encoded_into_a_single_buffer() -> None:
 
 
 def test_null_and_empty_arrays_stay_distinct_in_a_round_trip() -> None:
-    """In the tagged section too: only the default is left out."""
+    """This includes tagged fields, of which only the default value is left out."""
     assert MetadataRequest().topics == []
     assert (
         codec.decode(MetadataRequest, 9, codec.encode(MetadataRequest(topics=None), 9)).topics

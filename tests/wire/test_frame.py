@@ -1,4 +1,4 @@
-"""Headers: the version that the API calls for, also where key or version is not known."""
+"""Request and response headers, also for unknown API keys and versions."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def test_tags_of_a_header_are_skipped() -> None:
 
 
 def test_the_header_of_an_unknown_api_versions_version_is_parsed() -> None:
-    """ApiVersions at a version that we do not know is answered, so its header must be read."""
+    """ApiVersions gets a response even at an unknown version, so its header must be readable."""
     encoded = frame.request_header(ApiKey.API_VERSIONS, 99, 5, "c")
     header = frame.parse_request_header(encoded + b"whatever follows")
     assert (header.api_version, header.correlation_id, header.client_id) == (99, 5, "c")

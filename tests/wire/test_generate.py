@@ -91,7 +91,7 @@ def test_an_api_without_valid_versions_gets_no_module_or_key() -> None:
 
 
 def test_quoted_null_defaults_to_none_and_json_null_to_the_empty_value() -> None:
-    """A quoted null is null; JSON's own null is the type's empty value, as in Kafka's generator."""
+    """Kafka's generator treats them the same way."""
     record = load(run([DEFAULTS])["records/kraft_defaults.py"])["KRaftDefaults"]()
     assert (record.a, record.b, record.c, record.d) == (None, [], True, None)
 

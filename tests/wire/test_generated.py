@@ -1,4 +1,4 @@
-"""The generated files: what they promise to those who import them."""
+"""The generated message modules and tables."""
 
 from __future__ import annotations
 

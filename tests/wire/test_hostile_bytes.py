@@ -1,4 +1,4 @@
-"""Bytes made to hurt: one named error, at once, and no memory for what is not there."""
+"""Malicious bytes raise ProtocolError at once, without allocating the sizes that they claim."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ HOSTILE: dict[str, tuple[type[Message], int, bytes]] = {
 def test_malicious_bytes_are_refused_without_large_allocations(
     cls: type[Message], version: int, data: bytes
 ) -> None:
-    codec.decoder(cls, version)  # made beforehand: what it takes is not what the bytes cost
+    codec.decoder(cls, version)  # compile first, so that its memory is not counted
     tracemalloc.start()
     try:
         with pytest.raises(ProtocolError):
@@ -106,7 +106,7 @@ def test_malicious_bytes_are_refused_without_large_allocations(
 
 
 def test_a_long_list_costs_memory_in_proportion_to_its_bytes() -> None:
-    """A count that the bytes could hold is believed only element by element."""
+    """Memory is allocated element by element, and not from the claimed count."""
     count = 1 << 20
     data = EMPTY_TEXT + bytes(4) + EMPTY_TEXT * 2 + count.to_bytes(4) + b"\xff" * (6 * count)
     tracemalloc.start()

@@ -42,5 +42,5 @@ def test_a_truncated_or_overlong_varint_raises_a_protocol_error(encoded: str) ->
 
 
 def test_a_non_minimal_varint_is_accepted() -> None:
-    """As Kafka does."""
+    """Kafka accepts it too."""
     assert varint.decode_unsigned(b"\x81\x00", 0) == (1, 2)

@@ -1,4 +1,4 @@
-"""What a simulated quorum node has written: its log, its snapshots and its vote.
+"""The storage of a simulated quorum node: its log, its snapshots and its vote.
 
 Fault model: a crash of the process keeps what was written, a loss of power takes any part of the
 tail that was not flushed. The vote, and a snapshot that was finished, are durable at once.
@@ -23,7 +23,7 @@ EMPTY = SnapshotId(0, 0)
 
 
 class Entry(NamedTuple):
-    """A batch in a simulated log: its epoch and what it says."""
+    """A batch in a simulated log."""
 
     epoch: int
     base_offset: int
@@ -36,7 +36,7 @@ class Entry(NamedTuple):
 
 
 class Snapshot(NamedTuple):
-    """`state` stands for everything that the records up to its end say."""
+    """A simulated snapshot. `state` summarizes all records up to its end."""
 
     id: SnapshotId
     state: int
@@ -45,14 +45,14 @@ class Snapshot(NamedTuple):
 
 @dataclass(slots=True)
 class _Flush:
-    """One that is under way, up to this many entries."""
+    """A flush in progress, which covers the first `entries` entries."""
 
     entries: int
 
 
 @dataclass(slots=True)
 class Disk:
-    """`entries` lie behind the snapshot or position `start`; the first `flushed` are durable."""
+    """A log whose `entries` follow the position `start`. The first `flushed` are durable."""
 
     start: LogPosition = BEGINNING
     entries: list[Entry] = field(default_factory=list)
@@ -78,7 +78,7 @@ class Disk:
         return max(self.snapshots.values(), default=None)
 
     def position_at(self, offset: int) -> LogPosition | None:
-        """The end of the batch that ends there."""
+        """Return the position of the batch that ends at `offset`, or None."""
         if offset == self.start.offset:
             return self.start
         found = (LogPosition(e.epoch, offset) for e in self.entries if e.end_offset == offset)
@@ -109,7 +109,7 @@ class Disk:
         return self.durable_end
 
     def store(self, chunk: SnapshotChunk) -> bytes:
-        """Returns what has come of the snapshot."""
+        """Store a snapshot chunk and return all bytes received so far."""
         if chunk.position == 0:
             self._part = (chunk.snapshot, b"")
         assert (chunk.snapshot, chunk.position) == (self._part[0], len(self._part[1]))
@@ -117,7 +117,7 @@ class Disk:
         return self._part[1]
 
     def drop_before(self, snapshot: SnapshotId) -> None:
-        """The log starts at this snapshot from now on, which replaces all older ones."""
+        """Move the log start to this snapshot and delete older snapshots."""
         dropped = [e for e in self.entries if e.end_offset <= snapshot.end_offset]
         del self.entries[: len(dropped)]
         self.flushed = max(0, self.flushed - len(dropped))
@@ -136,7 +136,7 @@ class Disk:
             del self.entries[self.flushed :]
 
     def recover(self, static: VoterSet) -> tuple[EpochLog, MembershipHistory]:
-        """What a node makes of it at its start."""
+        """Return the log and the voter history that a node loads from this disk at startup."""
         latest = self.latest_snapshot
         if latest is not None and not self._epochs().includes(latest.id):
             self.start_over_at(latest)

@@ -27,7 +27,7 @@ DEFAULTS = RaftConfig()
 
 
 def log_of(*epochs: tuple[int, int]) -> EpochLog:
-    """(epoch, records) in order, all durable."""
+    """Build a flushed log from (epoch, record count) pairs."""
     log = EpochLog()
     for epoch, records in epochs:
         log.append(epoch, log.end_offset, log.end_offset + records)
@@ -36,7 +36,7 @@ def log_of(*epochs: tuple[int, int]) -> EpochLog:
 
 
 class LoneNode:
-    """`asked` holds the latest request of the node to each other node, by kind and id."""
+    """A Raft node under test. `asked` holds its latest request by type and destination id."""
 
     def __init__(
         self,
@@ -50,7 +50,7 @@ class LoneNode:
         config: RaftConfig = DEFAULTS,
         seed: int = 1,
     ) -> None:
-        """It starts at time 0."""
+        """Start the node at time 0."""
         static = voters_of(voters) if voter_set is None else voter_set
         self.now_ms = 0
         self.asked: dict[tuple[type[object], int], Ask] = {}
@@ -77,18 +77,18 @@ class LoneNode:
         return self._note(self.node.step(event, self.now_ms))
 
     def wait(self) -> Effects:
-        """Until the next deadline."""
+        """Advance the time to the node's next deadline."""
         self.now_ms = max(self.now_ms, self.node.deadline_ms)
         return self.step(Tick())
 
     def wait_for(self, kind: type[Request]) -> None:
-        """Until the node sends such a request."""
+        """Advance the time until the node sends a request of this type."""
         self.wait()
         while not any(isinstance(each.message, kind) for each in self.effects.ask):
             self.wait()
 
     def time_out(self) -> Effects:
-        """Until the role has had enough."""
+        """Advance the time until the node's role times out."""
         role = self.node.role
         while self.node.role is role:
             self.now_ms = max(self.now_ms, role.deadline_ms)
@@ -96,23 +96,23 @@ class LoneNode:
         return self.effects
 
     def ask(self, message: Request) -> Reply:
-        """What the node answers at once."""
+        """Deliver a request to the node and return its immediate response."""
         effects = self.step(Asked("sender", message))
         (answer,) = [each for each in effects.answer if each.to == "sender"]
         return answer.message
 
     def sent(self, kind: type[R], to: int) -> R:
-        """The latest request of this kind."""
+        """Return the latest request of this type to the node `to`."""
         message = self.asked[kind, to].message
         assert isinstance(message, kind)
         return message
 
     def last_asked(self, kind: type[Request]) -> int:
-        """Who got the latest request of this kind."""
+        """Return the id of the node that got the latest request of this type."""
         return [node_id for each, node_id in self.asked if each is kind][-1]
 
     def hear(self, kind: type[Request], node_id: int, reply: Reply) -> Effects:
-        """The node answers the latest request of this kind."""
+        """Deliver the response of `node_id` to the latest request of this type."""
         return self.step(Answered(self.asked[kind, node_id].token, reply))
 
     def hear_nothing(self, kind: type[Request], node_id: int) -> Effects:
@@ -123,13 +123,13 @@ class LoneNode:
         return self.hear(Vote, node_id, VoteReply(known, granted=granted))
 
     def lead(self) -> Effects:
-        """Be elected, with the vote of node 2."""
+        """Make the node win an election with the vote of node 2."""
         self.time_out()
         self.vote(2)
         return self.vote(2)
 
     def known(self, leader_id: int | None) -> Known:
-        """What a node says that is in the same epoch."""
+        """Return the leader information of a peer in the same epoch."""
         return Known(
             self.node.epoch, leader_id, () if leader_id is None else endpoints_of(leader_id)
         )

@@ -1,4 +1,4 @@
-"""What must hold in a simulated quorum, whatever happens to it.
+"""The invariants of a simulated quorum, which must hold under any fault.
 
 - An epoch has one leader.
 - What one node has committed, every node commits, in the same order. The high watermark of a node
@@ -29,14 +29,14 @@ if TYPE_CHECKING:
 
 
 class Applied(NamedTuple):
-    """How far a node's state machine has come; `state` stands for all that it was told."""
+    """The progress of a node's state machine. `state` summarizes all records that it applied."""
 
     end_offset: int = 0
     state: int = 0
 
 
 class Model:
-    """Of all nodes together. `committed` is the log of the quorum."""
+    """Checks the invariants across all nodes. `committed` is the quorum's log."""
 
     def __init__(self) -> None:
         self.committed: list[Entry] = []
@@ -49,7 +49,7 @@ class Model:
         self._proposed: dict[int, list[tuple[int, int, bytes]]] = {}
 
     def begin(self, node_id: int, disk: Disk) -> None:
-        """The node starts with what its latest snapshot says."""
+        """Reset a node's applied state to its latest snapshot."""
         latest = disk.latest_snapshot
         self.applied[node_id] = Applied()
         self._proposed[node_id] = []
@@ -57,7 +57,7 @@ class Model:
             self.start_over(node_id, latest)
 
     def propose(self, node_id: int, epoch: int, offset: int, value: bytes) -> None:
-        """A leader is about to append `value` there."""
+        """Note that a leader is about to append `value` at this offset."""
         self._proposed[node_id].append((epoch, offset, value))
 
     def start_over(self, node_id: int, snapshot: Snapshot) -> None:
@@ -68,7 +68,7 @@ class Model:
     def commit(
         self, node: RaftNode, disk: Disk, disks: Mapping[int, Disk], keys: Mapping[int, ReplicaKey]
     ) -> None:
-        """The node hands what it has committed to its state machine."""
+        """Apply a node's committed records, and check them against the quorum's log."""
         node_id, end_offset = node.local.id, node.high_watermark
         assert end_offset is not None
         known = self.committed[-1].end_offset if self.committed else 0
@@ -95,7 +95,10 @@ class Model:
     def _check_majority(
         node: RaftNode, end_offset: int, disks: Mapping[int, Disk], keys: Mapping[int, ReplicaKey]
     ) -> None:
-        """A voter who lost its disk votes for nobody any more, and so counts as one who has it."""
+        """Check that a majority has flushed `end_offset`.
+
+        A voter that lost its disk can no longer vote, so it counts as having the records.
+        """
         durable = [
             voter.key.id
             for voter in node.voters
@@ -105,7 +108,7 @@ class Model:
         assert len(durable) > len(node.voters) // 2, f"{end_offset} is on the disks of {durable}"
 
     def take_back(self, node_id: int, offset: int) -> None:
-        """There was no room for what the node wanted to append from there on."""
+        """Forget a node's proposals from `offset` on, which a full disk refused."""
         self._proposed[node_id] = [each for each in self._proposed[node_id] if each[1] < offset]
 
     def _acknowledge(self, node: RaftNode, end_offset: int) -> None:
@@ -118,7 +121,7 @@ class Model:
         self._proposed[node.local.id] = rest
 
     def check_snapshot(self, snapshot: Snapshot, node_id: int) -> None:
-        """One that a node has made of its state."""
+        """Check a snapshot that a node has written against the committed state."""
         end_offset = snapshot.id.end_offset
         assert self._states[end_offset] == snapshot.state
         said = self._history.at(end_offset)
@@ -128,7 +131,7 @@ class Model:
             )
 
     def check_change(self, entry: Entry) -> None:
-        """A leader appends it."""
+        """Check that an appended entry changes at most one voter."""
         committed = self._history.latest.voters.ids
         if entry.quorum.voters is not None and committed:
             changed = committed ^ entry.quorum.voters.ids
@@ -136,14 +139,14 @@ class Model:
 
     @staticmethod
     def check_vote(vote: Vote, reply: VoteReply, disk: Disk) -> None:
-        """The owner of `disk` is about to answer."""
+        """Check that a granted vote is on disk before the response is sent."""
         if reply.granted and not vote.pre_vote:
             stored = disk.election
             assert stored is not None
             assert (stored.epoch, stored.voted) == (vote.epoch, vote.candidate), "vote not stored"
 
     def check(self, node: RaftNode, disk: Disk) -> None:
-        """After every step of `node`."""
+        """Check the invariants that must hold after every step of `node`."""
         log = node.log
         assert log.flushed_offset <= disk.durable_end
         if not disk.is_full:

@@ -1,6 +1,6 @@
-"""Faults that are put into Raft on purpose, to see that the simulation finds each.
+"""Bugs injected into Raft on purpose, to check that the simulation finds each.
 
-`python -m tests.controller.raft.mutants [SEEDS]` prints how many storms it took.
+`python -m tests.controller.raft.mutants [SEEDS]` prints how many seeds each one took.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def names_uncommitted_voters(self: MembershipHistory, end_offset: int) -> Member
 
 
 def keeps_voters_that_were_cut_off(self: MembershipHistory, offset: int) -> None:
-    """Nothing is forgotten."""
+    """Do nothing, so that truncated voter sets stay in effect."""
 
 
 def takes_any_answer(self: Requests, token: int) -> tuple[int, Request] | None:
@@ -69,7 +69,7 @@ persist = RaftNode._persist
 
 
 class Mutant(NamedTuple):
-    """What is wrong, and what is put in the place of what."""
+    """A bug, injected by replacing one attribute of a class."""
 
     name: str
     of: type
@@ -135,7 +135,7 @@ MUTANTS: Final = (
 
 
 def storms_to_find(mutant: Mutant, most: int) -> tuple[int, str] | None:
-    """How many storms it takes, and what the last says."""
+    """Return how many seeds it takes to find the mutant and the failure, or None."""
     with mutant.at_work():
         for seed in range(most):
             try:

@@ -81,7 +81,7 @@ def endpoints_of(node_id: int) -> Endpoints:
 
 
 def voter_set(*keys: ReplicaKey) -> VoterSet:
-    """Voters that can be reached."""
+    """Build a voter set in which every voter has endpoints."""
     return VoterSet({key.id: Voter(key, endpoints_of(key.id)) for key in keys})
 
 
@@ -92,7 +92,7 @@ class _Due(NamedTuple):
 
 
 class _Waiting(NamedTuple):
-    """Who waits for an answer."""
+    """A request that is waiting for its response."""
 
     node_id: int
     life: int
@@ -185,22 +185,24 @@ class Quorum:
             self._reset(waiting)
 
     def isolate(self, node_id: int) -> None:
-        """Cut it off from all others."""
+        """Disconnect a node from all others."""
         self.cut = {(node_id, i) for i in self.keys} | {(i, node_id) for i in self.keys}
 
     def replace_disk(self, node_id: int) -> None:
-        """The node comes back with an empty disk, and so as another replica."""
+        """Crash a node and give it an empty disk with a new directory id."""
         self.crash(node_id)
         self.disks[node_id] = Disk()
         self.keys[node_id] = ReplicaKey(node_id, self.rng.randbytes(16))
 
     def is_viable(self, voters: VoterSet) -> bool:
-        """Whether a majority of them still has its disk."""
+        """Return whether a majority of the voters still have their original disk."""
         alive = [voter for voter in voters if voters.contains(self.keys[voter.key.id])]
         return len(alive) > len(voters) // 2
 
     def propose(self, value: bytes) -> bool:
-        """Give `value` and its name to every node that thinks it leads. True if there was one."""
+        """Append `value`, tagged with the node id, on every leader. Return whether there
+        was one.
+        """
         leaders = [i for i, node in self.nodes.items() if node.is_leader]
         for node_id in leaders:
             node, named = self.nodes[node_id], b"%s at %d" % (value, node_id)
@@ -216,7 +218,7 @@ class Quorum:
             self.step(node_id, Resign())
 
     def condense(self, node_id: int, *, cleans: bool) -> None:
-        """Write a snapshot of what is applied, and perhaps drop what it makes needless."""
+        """Write a snapshot of the applied state. With `cleans`, also delete old log entries."""
         disk, node = self.disks[node_id], self.nodes[node_id]
         applied = self.model.applied[node_id]
         position = disk.position_at(applied.end_offset)
@@ -251,7 +253,7 @@ class Quorum:
         self._carry_out(node_id, node.step(event, self.now_ms))
 
     def _later(self, delay_ms: int, node_id: int, event: Event) -> None:
-        """An event of this life of the node."""
+        """Schedule an event for a node, and drop it if the node restarts before then."""
         life = self._lives[node_id]
 
         def run() -> None:
@@ -278,7 +280,7 @@ class Quorum:
 
         self._after(max(0, deadline_ms - self.now_ms), tick)
 
-    # What a driver does
+    # The driver's work
 
     def _carry_out(self, node_id: int, effects: Effects) -> None:
         disk, node = self.disks[node_id], self.nodes[node_id]
@@ -307,14 +309,14 @@ class Quorum:
         if unwritten is not None:
             self.model.take_back(node_id, unwritten.base_offset)
             if node.leading is not None and not node.has_others and effects.persist is not None:
-                self.crash(node_id)  # it cannot begin its epoch, and there is nobody else to
+                self.crash(node_id)  # a single voter cannot begin its epoch
                 return
             self.step(node_id, unwritten)
         if node_id in self.nodes:
             self._schedule_tick(node_id)
 
     def _dies(self, node_id: int) -> bool:
-        """Whether the node crashes here, with what it has done so far and nothing else."""
+        """Crash a node that is marked as dying, at random, and return whether it crashed."""
         if node_id not in self.dying or self.rng.random() < 0.7:
             return False
         self.dying.remove(node_id)
@@ -348,7 +350,7 @@ class Quorum:
         return None
 
     def _flush(self, node_id: int) -> None:
-        """One at a time; another follows where something was written meanwhile."""
+        """Start a flush, and another after it if records were appended meanwhile."""
         disk, life = self.disks[node_id], self._lives[node_id]
         flush = disk.begin_flush()
         self._is_flushing[node_id] = True
@@ -409,11 +411,11 @@ class Quorum:
         self._transmit(source, to, arrive)
 
     def _filled(self, source: int, message: Reply) -> Reply:
-        """With what the driver reads from its disk."""
+        """Fill a response with the records or snapshot bytes that the driver would read."""
         disk = self.disks[source]
         if isinstance(message, FetchReply) and message.read_from is not None:
             entries = [e for e in disk.entries if e.end_offset > message.read_from]
-            # Less than that arrives whole, now and then.
+            # Sometimes a response holds no complete batch.
             entries = entries[: self.rng.randint(0, 9) and BATCHES_A_REPLY_MAX]
             batches = tuple(
                 FetchedBatch(e.epoch, e.base_offset, e.end_offset, e.quorum) for e in entries
@@ -423,7 +425,7 @@ class Quorum:
             snapshot = disk.snapshots.get(message.snapshot)
             if snapshot is None:
                 return message._replace(refusal=Refusal.SNAPSHOT_NOT_FOUND)
-            # Those of two nodes may differ in their bytes.
+            # Two nodes may write the same snapshot with different bytes.
             content = b"%d/%d by %d: %010d" % (*snapshot.id, source, snapshot.state)
             self._contents[content] = snapshot
             data = content[message.position : message.position + message.max_bytes]
@@ -437,19 +439,19 @@ class Quorum:
             self._after(self.rng.randint(1, LATE_MS), arrive)
 
     def _reset(self, waiting: _Waiting) -> None:
-        """The connection is closed; now and then nobody says so."""
+        """Close a request's connection. The sender is not always notified."""
         node_id = waiting.node_id
         if self._lives[node_id] == waiting.life and self.rng.random() >= self.loss:
             self._later(self.rng.randint(1, self.delay_ms), node_id, Unanswered(waiting.token))
 
-    # What there is to see
+    # Inspection
 
     def check_at_the_end(self) -> None:
         self.model.check_at_the_end(self.nodes.values(), self.disks)
 
     @property
     def is_settled(self) -> bool:
-        """One node leads, and all have what it has."""
+        """Return whether there is a leader and all nodes have committed its whole log."""
         leader = self.leader
         if leader is None or not leader.is_voter:
             return False
@@ -457,7 +459,7 @@ class Quorum:
         return all(each.high_watermark == end_offset for each in self.nodes.values())
 
     def settle(self, within_ms: int) -> None:
-        """Run until all agree."""
+        """Run until the quorum is settled. Fails after `within_ms`."""
         end_ms = self.now_ms + within_ms
         while not self.is_settled:
             assert self.now_ms < end_ms, f"after {within_ms} ms: " + "; ".join(
@@ -469,6 +471,6 @@ class Quorum:
 
     @property
     def leader(self) -> RaftNode | None:
-        """The leader of the highest epoch."""
+        """Return the leader of the highest epoch, or None."""
         leading = [node for node in self.nodes.values() if node.is_leader]
         return max(leading, key=lambda node: node.epoch, default=None)

@@ -1,4 +1,4 @@
-"""Random faults for a simulated quorum. One seed, one storm."""
+"""Random faults for a simulated quorum. The same seed gives the same run."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ from .network import LATE_MS, Quorum, endpoints_of
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-# Late messages come so long after the storm, and then it takes a few elections at worst.
+# Late messages can arrive this long after the last fault, and a few elections may follow.
 CALM_MS = LATE_MS + 3_000
 
 
 class Storm:
-    """Over a quorum; `blow` lets one thing happen."""
+    """Injects random faults into a quorum, one for each call of `blow`."""
 
     def __init__(self, seed: int, voters: int, *, observers: int, brokers: int = 0) -> None:
         self.rng = random.Random(seed)
@@ -58,7 +58,7 @@ class Storm:
         self.quorum.run(self.rng.randint(1, 250))
 
     def calm(self) -> None:
-        """All faults end."""
+        """End all faults and start all nodes."""
         self.quorum.cut = set()
         self.quorum.loss = 0.0
         self.quorum.dying.clear()
@@ -67,7 +67,7 @@ class Storm:
         for node_id in self.nodes:
             self.quorum.start(node_id)
 
-    # What may happen
+    # Faults and inputs
 
     def propose(self) -> None:
         self._value += 1
@@ -86,7 +86,7 @@ class Storm:
         self.quorum.cut = set()
 
     def topple(self) -> None:
-        """Leaders are cut off as soon as they lead. What they write is in no other log."""
+        """Isolate each new leader at once, so that its records reach no other log."""
         epoch = 0
         for _ in range(60):
             self.quorum.run(self.rng.randint(1, 20))
@@ -122,7 +122,7 @@ class Storm:
             self.quorum.condense(node_id, cleans=self.rng.random() < 0.7)
 
     def change_voters(self) -> None:
-        """A voter comes or goes, or static voters become dynamic."""
+        """Add or remove a voter, or upgrade static voters to dynamic ones."""
         leader = self.quorum.leader
         if leader is None or leader.leading is None:
             return
@@ -141,7 +141,7 @@ class Storm:
             self.quorum.change_membership(leader.local.id, new)
 
     def replace_disk(self) -> None:
-        """Of a node whom the quorum can do without."""
+        """Replace the disk of a random node, unless it is a voter."""
         node_id = self.rng.choice(self.nodes)
         before = self.quorum.keys[node_id]
         named = [disk.recover(self.quorum.static)[1] for disk in self.quorum.disks.values()]
@@ -152,7 +152,7 @@ class Storm:
 
 
 def storm(seed: int, length: int = 40) -> Quorum:
-    """Faults, then calm, in which all come to agree and go on. The seed says who takes part."""
+    """Run random faults, then check that the quorum recovers. The seed decides its size."""
     rng = random.Random(seed)
     made = Storm(
         seed,
@@ -165,7 +165,7 @@ def storm(seed: int, length: int = 40) -> Quorum:
         made.blow()
     made.calm()
     quorum.settle(CALM_MS)
-    # A late copy of a vote may still bring about an election, and the record be lost in it.
+    # A late copy of a vote may still cause an election, which can lose the record.
     before, end_ms = len(quorum.model.acknowledged), quorum.now_ms + CALM_MS
     while len(quorum.model.acknowledged) == before:
         assert quorum.now_ms < end_ms, "all agree, but do not go on"

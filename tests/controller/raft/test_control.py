@@ -1,4 +1,4 @@
-"""Control records of the metadata log: their numbers are on disk."""
+"""Control records of the metadata log, whose type numbers are stored on disk."""
 
 from __future__ import annotations
 

@@ -183,8 +183,8 @@ def test_a_prospective_node_follows_a_leader_named_in_a_vote_response_of_its_epo
 
 
 def test_a_voter_that_refused_a_pre_vote_is_asked_again_when_it_requests_one_itself() -> None:
-    """Two lose their leader at almost the same time. The one that notices first has the longer log
-    and is refused by the other, which still trusts the leader and can never win.
+    """Two voters lose their leader at almost the same time. The first to notice has the longer log,
+    but is refused by the other, which still trusts the leader and can never win.
     """
     stands = LoneNode(log=log_of((1, 1)))
     stands.time_out()
@@ -217,7 +217,7 @@ def test_a_split_vote_that_cannot_be_won_is_retried_after_a_short_backoff(is_the
         stands.vote(2)
         timeout_ms = stands.node.role.deadline_ms
         stands.vote(2, granted=False)
-        assert stands.node.role.deadline_ms == timeout_ms  # the other may still say yes
+        assert stands.node.role.deadline_ms == timeout_ms  # the third voter may still grant it
         if is_there:
             stands.vote(3, granted=False)
         else:
@@ -226,7 +226,7 @@ def test_a_split_vote_that_cannot_be_won_is_retried_after_a_short_backoff(is_the
         stands.time_out()
         assert isinstance(stands.node.role, Prospective)
     assert max(waits) <= RaftConfig().election_timeout_ms // 4
-    assert len(waits) > 20  # so that they do not stand at once again
+    assert len(waits) > 20  # so that the candidates do not collide again
 
 
 @pytest.mark.parametrize(
@@ -408,9 +408,9 @@ def test_older_records_are_committed_only_with_one_of_the_leaders_own_epoch() ->
     ("epoch", "log_epoch", "pre_vote", "refusal"),
     [
         (5, 4, False, Refusal.NONE),
-        (5, 5, False, Refusal.INVALID_REQUEST),  # nobody writes in an epoch before it is elected
+        (5, 5, False, Refusal.INVALID_REQUEST),  # no leader has written in that epoch yet
         (5, 6, False, Refusal.INVALID_REQUEST),
-        (5, 5, True, Refusal.NONE),  # a pre-vote is asked in the epoch that is
+        (5, 5, True, Refusal.NONE),  # a pre-vote carries the current epoch
         (5, 6, True, Refusal.INVALID_REQUEST),
     ],
 )

@@ -1,6 +1,4 @@
-"""Who votes: what the log and snapshots say of it, how voters come and go, and how a node finds its
-leader among nodes that it does not know.
-"""
+"""The voter set: its history in log and snapshots, its changes, and leader discovery."""
 
 from __future__ import annotations
 
@@ -53,7 +51,7 @@ def said(*ids: int) -> QuorumRecords:
 
 
 def dynamic(*ids: int, offset: int = -1) -> MembershipHistory:
-    """As a directory is formatted with them, or as the log says at `offset`."""
+    """Build a history with these dynamic voters, from formatting or from the log at `offset`."""
     history = MembershipHistory(VoterSet({}))
     history.start_over_at(offset + 1, said(*ids))
     return history
@@ -186,7 +184,7 @@ def test_a_leader_writes_its_changed_endpoints_into_the_log() -> None:
 
 
 def test_a_different_listener_order_does_not_trigger_update_voter() -> None:
-    """Apache Kafka has another one, and would write whatever it is told into the log, for ever."""
+    """Apache Kafka orders them differently, and would log every UpdateVoter, forever."""
     listeners = (*endpoints_of(1), ("SECOND", Endpoint("node1", 9094)))
     voters = dynamic(1, 2, 3).latest.with_voter(Voter(KEYS[1], listeners[::-1])).voters
     history = dynamic(1, 2, 3)
@@ -202,7 +200,7 @@ def test_a_different_listener_order_does_not_trigger_update_voter() -> None:
 
 
 def leader_of(*ids: int) -> LoneNode:
-    """Node 1, who has committed the first record of its epoch."""
+    """Return node 1 as the leader of these voters, with the first record of its epoch committed."""
     leads = LoneNode(key=KEYS[1], history=dynamic(*ids))
     if len(ids) > 1:
         leads.lead()
@@ -211,7 +209,7 @@ def leader_of(*ids: int) -> LoneNode:
 
 
 def commit(leads: LoneNode, *ids: int) -> None:
-    """These nodes get everything there is."""
+    """Let these nodes replicate the leader's whole log."""
     last_epoch, offset = leads.node.log.end
     if 1 in ids:
         leads.step(Flushed(offset))
@@ -260,8 +258,8 @@ def test_a_removed_leader_keeps_leading_until_its_removal_is_committed() -> None
 
 
 def test_a_voter_whose_removal_is_uncommitted_still_runs_for_election() -> None:
-    """Node 1 has removed itself from a quorum of two, and crashed before node 2 heard of it. Node 2
-    needs a vote of node 1, who has the better log: only node 1 can be elected.
+    """Node 1 removed itself from a quorum of two, and crashed before node 2 fetched that. Node 2
+    needs the vote of node 1, which has the longer log, so only node 1 can be elected.
     """
     history = dynamic(1, 2)
     history.note(5, said(2))
@@ -348,7 +346,9 @@ def test_a_node_without_voters_finds_the_leader_through_the_bootstrap_servers() 
 
 
 def test_a_voter_whose_fellow_voters_are_all_replaced_finds_the_new_ones() -> None:
-    """While it was away, 1, 2 and 3 gave way to 4, 5 and 6; but 1 knows the leader."""
+    """While node 3 was down, the voters 1, 2 and 3 were replaced by 4, 5 and 6. Node 1 knows the
+    leader.
+    """
     quorum = Quorum(3, seed=1, observers=3, is_dynamic=True)
     quorum.settle(5_000)
     quorum.crash(3)

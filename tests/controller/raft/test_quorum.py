@@ -46,10 +46,10 @@ def test_an_election_is_never_both_won_and_lost(voters: int, data: st.DataObject
 
 @st.composite
 def epochs_and_log(draw: st.DrawFn) -> tuple[list[int], EpochLog]:
-    """The epoch of every offset, and the same as an EpochLog."""
+    """Draw a log, both as the epoch of every offset and as an EpochLog."""
     epochs: list[int] = []
     log = EpochLog()
-    epoch = 1  # as in every quorum: nobody leads epoch 0
+    epoch = 1  # no quorum has a leader in epoch 0
     for _ in range(draw(st.integers(0, 8))):
         epoch += draw(st.integers(0, 3))
         size = draw(st.integers(1, 4))
@@ -85,7 +85,7 @@ def test_truncation_and_snapshots_keep_the_epochs_of_what_is_left(
 
 @st.composite
 def two_histories(draw: st.DrawFn) -> tuple[list[int], list[int]]:
-    """Epochs by offset in two logs that Raft can have brought about: every epoch is one node's."""
+    """Draw two logs that Raft could produce, as the epoch of every offset."""
     logs: tuple[list[int], list[int]] = ([], [])
     for epoch in range(1, draw(st.integers(1, 8))):
         leads = draw(st.integers(0, 1))
@@ -169,9 +169,9 @@ def test_a_voter_that_never_fetched_has_no_last_fetch_or_caught_up_time() -> Non
 @pytest.mark.parametrize(
     ("fetches", "caught_up_ms"),
     [
-        ([(9, 9, 100)], 100),  # (asks for, the leader's end, when)
+        ([(9, 9, 100)], 100),  # (fetch offset, leader's end offset, time)
         ([(8, 9, 100)], -1),
-        ([(8, 9, 100), (9, 12, 200)], 100),  # by 200 it has what there was at 100
+        ([(8, 9, 100), (9, 12, 200)], 100),  # at 200 it reaches the end as of 100
         ([(8, 9, 100), (8, 12, 200)], -1),
         ([(8, 9, 100), (10, 12, 200), (12, 12, 300), (12, 15, 400)], 300),
         ([(9, 9, 100), (5, 9, 200)], 100),

@@ -1,6 +1,4 @@
-"""How followers take up their leader's log: records, truncation, snapshots; and which answers
-count.
-"""
+"""Raft replication: fetching records, truncation, snapshots and late responses."""
 
 from __future__ import annotations
 
@@ -38,13 +36,13 @@ SNAPSHOT, NEWER = SnapshotId(40, 3), SnapshotId(60, 4)
 
 
 def follower(*epochs: tuple[int, int]) -> LoneNode:
-    """Of node 2, in epoch 5."""
+    """Return a follower of node 2 in epoch 5."""
     stored = ElectionState(epoch=5, leader_id=2)
     return LoneNode(stored=stored, log=log_of(*epochs), config=IMPATIENT)
 
 
 def leader(*epochs: tuple[int, int]) -> LoneNode:
-    """Whose first record, a leader change, is flushed."""
+    """Return a leader that has flushed its leader change record."""
     rig = LoneNode(log=log_of(*epochs))
     rig.lead()
     rig.step(Flushed(rig.node.log.end_offset))
@@ -52,16 +50,16 @@ def leader(*epochs: tuple[int, int]) -> LoneNode:
 
 
 def fetch_of(rig: LoneNode, replica: ReplicaKey = TWO, end: LogPosition | None = None) -> Fetch:
-    """At the leader's end if it is not said where."""
+    """Build a fetch at `end`, by default at the leader's log end."""
     last_epoch, offset = rig.node.log.end if end is None else end
     return Fetch(rig.node.epoch, replica, offset, last_epoch, max_wait_ms=500)
 
 
 def test_a_follower_commits_nothing_while_its_log_diverges() -> None:
-    """It has epochs 1, 2 and 4 from offsets 0, 2 and 5 on, the leader 1, 3 and 5.
+    """The follower has epochs 1, 2 and 4 from offsets 0, 2 and 5. The leader has 1, 3 and 5.
 
-    It once took the high watermark with the order to truncate, and committed records that the next
-    such order was to remove.
+    Taking the high watermark from a diverging response would commit records that the next
+    truncation removes.
     """
     follows = follower((1, 2), (2, 3), (4, 3))
 
@@ -76,7 +74,7 @@ def test_a_follower_commits_nothing_while_its_log_diverges() -> None:
     assert hear(None) == 2
 
 
-# Answers
+# Responses
 
 
 def test_a_response_to_a_timed_out_fetch_is_ignored_and_the_retry_still_counts() -> None:
@@ -119,7 +117,7 @@ def test_a_refused_fetch_is_retried_only_after_the_backoff() -> None:
 def test_an_observer_that_may_become_a_voter_flushes_before_it_fetches_again(
     can_become_voter: bool,
 ) -> None:
-    """An observer too: it may be a voter already, and not have read of it."""
+    """The observer may be a voter already, without having fetched that record."""
     observer = LoneNode(
         stored=ElectionState(epoch=5, leader_id=2),
         key=ReplicaKey(7),
@@ -148,8 +146,8 @@ def test_a_follower_with_a_full_disk_drops_the_records_and_fetches_them_again_la
 
 
 def test_a_second_fetch_of_a_replica_does_not_end_the_first() -> None:
-    """Of two nodes, one of which has a copy of the other's directory, each would end the other's
-    fetch, and both would ask again at once, and so on.
+    """If one node runs on a copy of another's directory, each would otherwise complete the other's
+    fetch, and both would fetch again in a busy loop.
     """
     leads = leader()
     leads.step(Asked("first", fetch_of(leads)))
@@ -208,7 +206,7 @@ def test_a_single_voter_with_a_full_disk_stays_leader() -> None:
         (LogPosition(3, 39), True),
         (LogPosition(2, 40), True),
         (LogPosition(3, 40), False),
-        (LogPosition(2, 70), True),  # where it diverges is not in the log any more
+        (LogPosition(2, 70), True),  # the point of divergence is below the log start
         (LogPosition(4, 50), False),
     ],
 )
@@ -230,7 +228,7 @@ def test_a_replica_behind_the_log_start_is_directed_to_the_latest_snapshot(
 
 
 def told_of(snapshot: SnapshotId) -> LoneNode:
-    """A follower whose leader sends it to a snapshot."""
+    """Return a follower whose leader has directed it to a snapshot."""
     follows = follower((1, 5))
     follows.hear(Fetch, 2, FetchReply(follows.known(2), snapshot=snapshot))
     return follows
@@ -288,7 +286,7 @@ def test_a_snapshot_that_could_not_be_stored_is_fetched_again_later() -> None:
 
 
 def test_a_longer_diverging_log_is_replaced_by_the_fetched_snapshot() -> None:
-    """Its last epoch is newer than the snapshot's, and nobody else has anything of it."""
+    """The log's last epoch is newer than the snapshot's, and no other node has records of it."""
     follows = follower((1, 5), (4, 100))
     follows.step(SnapshotStored(SNAPSHOT, SILENT))
     assert follows.effects.start_over_at == SNAPSHOT
@@ -302,7 +300,7 @@ def test_a_snapshot_that_the_log_holds_already_changes_nothing() -> None:
 
 
 def test_an_older_local_snapshot_does_not_replace_a_newer_fetched_one() -> None:
-    """It was written while the leader's was read, and is told of when the log has started over."""
+    """The local snapshot was being written while the leader's was fetched, and finishes later."""
     follows = follower((1, 5))
     follows.step(SnapshotStored(SNAPSHOT, SILENT))
     follows.step(Condensed(LogPosition(0, 0), SnapshotId(5, 1)))

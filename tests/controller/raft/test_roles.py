@@ -1,4 +1,4 @@
-"""Who is granted a vote, by the role that the voter plays."""
+"""Which candidates a voter grants its vote to, in each of its roles."""
 
 from __future__ import annotations
 

@@ -1,6 +1,4 @@
-"""Raft on a hostile network: whatever is lost, delayed, cut or crashed, what was acknowledged
-stays, and once it ends, all agree and go on.
-"""
+"""Raft under random faults: acknowledged records survive, and the quorum recovers afterwards."""
 
 from __future__ import annotations
 
@@ -30,5 +28,5 @@ def test_acknowledged_records_survive_any_faults_and_all_logs_agree(tens: int) -
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS[:-1], ids=lambda mutant: mutant.name)
 def test_the_randomized_simulation_detects_injected_raft_bugs(mutant: Mutant) -> None:
-    """The last one takes more of them."""
+    """The last mutant is left out, because it needs more seeds."""
     assert storms_to_find(mutant, 100) is not None

@@ -1,4 +1,4 @@
-"""What the quorum says is the same after it went over the wire."""
+"""Raft requests and responses survive encoding and decoding."""
 
 from __future__ import annotations
 
@@ -138,7 +138,7 @@ def test_old_raft_request_versions_carry_no_directory_ids_or_endpoints(
 
 
 def sent_before_15(message: Fetch) -> FetchRequest:
-    """As a node of that time says who it is."""
+    """Build a Fetch as before version 15, with the replica id at the top level."""
     sent = BY_QUESTION[Fetch].request_of(message, CLUSTER)
     assert isinstance(sent, FetchRequest)
     sent.replica_id = sent.replica_state.replica_id

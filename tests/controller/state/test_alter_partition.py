@@ -1,4 +1,4 @@
-"""AlterPartition: when a leader may change who counts as in sync with it."""
+"""AlterPartition: the ISR changes that a leader may make."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ from tests.controller.parts import Cluster, topic
 
 @pytest.fixture
 def cluster() -> Cluster:
-    """Broker 1 leads `t`-0, which 2 and 3 replicate, and 4 stands by."""
+    """Create four brokers. Broker 1 leads `t`-0, with followers 2 and 3."""
     made = Cluster(brokers=4)
     made.create(topic("t", -1, -1, assignments=[(0, [1, 2, 3])]))
     return made
 
 
 def alter(cluster: Cluster, *isr: int, broker: int = 1, **fields: int) -> ErrorCode:
-    """What the leader is told."""
+    """Send AlterPartition and return the partition's error code."""
     return ErrorCode(answer(cluster, *isr, broker=broker, **fields).error_code)
 
 

@@ -1,4 +1,4 @@
-"""How many records a request may make: as many as Apache Kafka's controller writes at once."""
+"""The limit on the records that one request may produce, which is Apache Kafka's."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ GROUP = 32
 
 
 def a_cluster() -> Cluster:
-    """Of a topic whose only partition is not led by its preferred replica."""
+    """Create a cluster whose only partition is not led by its preferred replica."""
     cluster = Cluster(brokers=2)
     cluster.create(topic("t", -1, -1, assignments=[(0, [1, 2])]))
     topic_id = cluster.image.topics["t"].topic_id

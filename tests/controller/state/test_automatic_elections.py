@@ -1,4 +1,4 @@
-"""Elections that nobody asks for: when they come, for which partitions, and how many at a time."""
+"""Periodic leader elections: when they run, for which partitions, and how many at a time."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ UNCLEAN = "unclean.leader.election.enable"
 
 
 def cluster_of(partitions: int) -> Cluster:
-    """Of three brokers, with a topic whose partitions prefer the first."""
+    """Create three brokers and a topic whose partitions prefer broker 1."""
     made = Cluster(brokers=3)
     made.create(topic("t", -1, -1, assignments=[(i, [1, 2]) for i in range(partitions)]))
     return made
@@ -45,7 +45,7 @@ def change(cluster: Cluster, index: int, leader: int, isr: list[int]) -> None:
 
 
 def hold(cluster: Cluster, elections: AutomaticElections, now_ms: int) -> int:
-    """How many there were."""
+    """Run the elections that are due and return their number."""
     records = elections.decide(cluster.context(now_ms=now_ms))
     cluster.commit(records)
     return len(records)
@@ -73,7 +73,7 @@ def test_leaders_do_not_move_when_auto_leader_rebalance_is_disabled() -> None:
     cluster, elections = cluster_of(1), AutomaticElections(rules, 0)
     change(cluster, 0, 2, [2, 1])
     assert hold(cluster, elections, 100 * BALANCE_MS) == 0
-    assert elections.due_ms < 101 * BALANCE_MS  # for those without a leader
+    assert elections.due_ms < 101 * BALANCE_MS  # for leaderless partitions
 
 
 def test_leader_rebalancing_handles_many_partitions_in_bounded_steps(
@@ -81,7 +81,7 @@ def test_leader_rebalancing_handles_many_partitions_in_bounded_steps(
 ) -> None:
     monkeypatch.setattr(automatic_elections, "PARTITIONS_A_TURN_MAX", 4)
     cluster, elections = cluster_of(10), AutomaticElections(RULES, 0)
-    # The first ones cannot be helped, and do not keep the others from their turn.
+    # The first five cannot be rebalanced, and must not starve the others.
     for index in range(10):
         change(cluster, index, 2, [2] if index < 5 else [2, 1])
     now_ms, held = BALANCE_MS, []
@@ -134,7 +134,7 @@ def test_a_partition_without_a_live_replica_stays_leaderless() -> None:
 
 
 def test_a_replica_whose_directory_has_another_id_since_a_restart_leads_again() -> None:
-    """As after its logs were copied to a new disk."""
+    """This happens when a broker's logs are copied to a new disk."""
     cluster, elections = Cluster(), AutomaticElections(RULES, 0)
     cluster.create(topic("t"))
     epoch = cluster.image.brokers[1].epoch

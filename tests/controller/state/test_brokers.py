@@ -1,4 +1,4 @@
-"""The life of brokers: registration, heartbeats, fencing, shutdown, what becomes of partitions."""
+"""Broker registration, heartbeats, fencing and shutdown, and their effect on partitions."""
 
 from __future__ import annotations
 
@@ -282,7 +282,7 @@ def test_an_unfenced_broker_does_not_lead_partitions_in_its_offline_directory() 
 
 
 def test_a_replica_whose_directory_was_taken_away_does_not_lead_with_an_empty_log() -> None:
-    """Its disk has failed, and the broker goes on with the other one after a clean stop."""
+    """One disk has failed, and the broker restarts cleanly with only the other."""
     cluster = Cluster(brokers=0)
     failed, left = b"directory one...", b"directory two..."
     cluster.register(1, directories=[failed, left])
@@ -439,7 +439,7 @@ def test_the_elr_stays_in_snapshots_after_the_feature_is_disabled() -> None:
 
 
 def test_enabling_elr_again_clears_the_stale_elr() -> None:
-    """The leader may have gone on alone meanwhile."""
+    """The leader may have committed records alone while ELR was disabled."""
     cluster = Cluster(brokers=2)
     cluster.create(
         topic("t", -1, -1, assignments=[(0, [1, 2])], configs={"min.insync.replicas": "2"})

@@ -1,4 +1,4 @@
-"""IncrementalAlterConfigs: Kafka's answers, as Apache Kafka 4.3.0 gave them."""
+"""IncrementalAlterConfigs, with the responses that Apache Kafka 4.3.0 gave."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A controller's registration is removed, be it of a controller that is gone."""
+"""UnregisterController: removing a controller's registration."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.controller.parts import Cluster
 
 
 def cluster_at(level: int) -> Cluster:
-    """Of controller 1, which decides, and controllers 2 and 3."""
+    """Create a cluster at this metadata.version with controllers 1 (active), 2 and 3."""
     cluster = Cluster()
     for node in (1, 2, 3):
         registered = ControllerImage(

@@ -1,4 +1,4 @@
-"""Replicas assigned by hand to a broker whose log directories take none."""
+"""Manual assignment of replicas to a broker whose log directories are all cordoned."""
 
 from __future__ import annotations
 

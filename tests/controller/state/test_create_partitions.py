@@ -1,4 +1,4 @@
-"""CreatePartitions: Kafka's answers, as Apache Kafka 4.4.0 gave them."""
+"""CreatePartitions, with the responses that Apache Kafka 4.4.0 gave."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""CreateTopics: Kafka's answers, as Apache Kafka 4.3.0 gave them to the same requests."""
+"""CreateTopics, with the responses that Apache Kafka 4.3.0 gave."""
 
 from __future__ import annotations
 

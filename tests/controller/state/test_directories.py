@@ -1,4 +1,4 @@
-"""AssignReplicasToDirs: which replica lies in which log directory, and what follows from it."""
+"""AssignReplicasToDirs: the log directory of each replica, and its effect on leaders and ISRs."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ ONE, TWO = b"directory one...", b"directory two..."
 
 
 def cluster_of_two() -> Cluster:
-    """Broker 1 with two directories, broker 2 with one; t-0 and t-1 lie on both."""
+    """Create broker 1 with two directories and broker 2 with one. Both host t-0 and t-1."""
     cluster = Cluster(brokers=0)
     cluster.register(1, directories=[ONE, TWO])
     cluster.heartbeat(1)
@@ -94,7 +94,7 @@ def test_a_replica_assigned_to_an_offline_directory_leaves_the_isr(directory: by
 
 
 def test_a_replica_stays_in_the_isr_if_its_broker_has_registered_no_directories_yet() -> None:
-    """The cluster has just come to the metadata.version that knows of them."""
+    """The cluster was just upgraded to the metadata.version that supports directories."""
     cluster = Cluster(levels={METADATA_VERSION: DIRECTORY_ASSIGNMENT_SINCE - 1})
     level = FeatureUpdateKey(
         feature=METADATA_VERSION, max_version_level=DIRECTORY_ASSIGNMENT_SINCE, upgrade_type=1

@@ -1,4 +1,4 @@
-"""Leaders elected on demand: Kafka's answers, as Apache Kafka 4.3.0 gave them."""
+"""ElectLeaders, with the responses that Apache Kafka 4.3.0 gave."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def test_a_partition_led_by_its_preferred_replica_returns_election_not_needed(
 
 
 def test_an_empty_partition_list_returns_no_results(cluster: Cluster) -> None:
-    # Not even the type is looked at.
+    # Not even the election type is validated.
     assert elect(cluster, [], 7) == []
 
 
@@ -119,7 +119,7 @@ def test_a_preferred_election_fails_if_the_preferred_replica_is_out_of_sync(
 
 
 def test_an_unclean_election_picks_a_live_replica_outside_the_isr(cluster: Cluster) -> None:
-    change(cluster, 0, leader=NO_LEADER, isr=[3])  # who is no replica, and so cannot lead
+    change(cluster, 0, leader=NO_LEADER, isr=[3])  # 3 is not a replica, so it cannot lead
     assert elect(cluster, [("t", [0])], UNCLEAN) == [("t", 0, ErrorCode.NONE, None)]
     assert leader(cluster, 0) in (1, 2)
     assert cluster.image.topics["t"].partitions[0].leader_recovery_state == 1

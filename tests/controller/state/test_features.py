@@ -1,4 +1,4 @@
-"""UpdateFeatures: who may set which level, in Apache Kafka's words, and what goes into the log."""
+"""UpdateFeatures: the allowed level changes, Kafka's error messages, and the records written."""
 
 from __future__ import annotations
 
@@ -226,7 +226,7 @@ def test_enabling_elr_requires_a_recent_enough_metadata_version() -> None:
     )
     response, _ = cluster.update_features(to(ELR, 1), to(MV, 22))
     assert response.error_code == ErrorCode.INVALID_UPDATE_VERSION
-    # What comes in the same request counts, in whatever order.
+    # Other updates in the same request count, in any order.
     response, _ = cluster.update_features(to(ELR, 1), to(MV, 23))
     assert response.error_code == 0
     assert cluster.image.elr_enabled

@@ -1,4 +1,4 @@
-"""Any sequence of requests keeps the metadata sound, and replay gives the same state again."""
+"""Any sequence of requests preserves the metadata invariants, and replay gives the same state."""
 
 from __future__ import annotations
 
@@ -48,19 +48,19 @@ SELDOM = st.sampled_from([False] * 5 + [True])
 
 
 class Controller(RuleBasedStateMachine):
-    """Decides, checks that deciding changed nothing, replays through bytes as the log would."""
+    """Decides a request, checks that deciding changed nothing, and replays the encoded records."""
 
-    seen: ClassVar[Counter[str]] = Counter()  # what the invariants were held to, in all runs
+    seen: ClassVar[Counter[str]] = Counter()  # cases that the invariants saw, in all runs
 
     def __init__(self) -> None:
         super().__init__()
-        self.cluster = Cluster(brokers=3)  # alive, so that there can be topics from the beginning
+        self.cluster = Cluster(brokers=3)  # unfenced, so that topics can be created at once
         self.follower = MetadataImage()
         self.follower.apply(self.cluster.log, 0, 1)
         self.followed = len(self.cluster.log)
         self.incarnation = 100
         self.asked = 0
-        self.leaderless: set[tuple[bytes, int]] = set()  # at the time or before
+        self.leaderless: set[tuple[bytes, int]] = set()  # now or earlier
         self.elections = AutomaticElections(SETTINGS, 0)
 
     def take(self, records: tuple[Message, ...], before: MetadataImage) -> None:
@@ -82,7 +82,7 @@ class Controller(RuleBasedStateMachine):
         key = "min.insync.replicas" if value == "2" else "unclean.leader.election.enable"
         asked = topic(name, partitions, replicas, configs={} if value is None else {key: value})
         result = decide_create_topics(
-            # A generator of its own, else two topics get one id.
+            # Use a separate generator, or two topics would get the same id.
             self.cluster.context(rng=random.Random(f"{seed} {self.asked}")),
             CreateTopicsRequest(topics=[asked, topic("x", 1, 9)]),
         )
@@ -162,7 +162,7 @@ class Controller(RuleBasedStateMachine):
 
     @rule()
     def all_are_heard(self) -> None:
-        """Those that are fenced come back."""
+        """Unfence all brokers with a heartbeat."""
         for broker_id in self.cluster.image.brokers:
             self.cluster.heartbeat(broker_id)
 
@@ -220,7 +220,7 @@ class Controller(RuleBasedStateMachine):
                     self.leaderless.add((each.topic_id, index))
                 else:
                     assert partition.leader in partition.isr
-                    # Apache Kafka lets one that is unfenced lead, though it had asked to stop.
+                    # Apache Kafka lets an unfenced broker lead even in controlled shutdown.
                     assert not image.brokers[partition.leader].fenced
                     assert (each.topic_id, index) not in image.leaderless
                     self.seen["with a leader"] += 1

@@ -1,4 +1,4 @@
-"""Partitions that move: Kafka's answers, as Apache Kafka 4.3.0 gave them, and its records."""
+"""Partition reassignments, with the responses and records of Apache Kafka 4.3.0."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ Moving = tuple[str, int, list[int], list[int], list[int]]
 
 @pytest.fixture
 def cluster() -> Cluster:
-    """Four brokers; `t` has partition 0 on 1, and partition 1 on 1 and 2."""
+    """Create four brokers, topic `t` with two partitions on broker 1, and `two` on 1 and 2."""
     made = Cluster(brokers=4)
     made.create(topic("t", -1, -1, assignments=[(0, [1]), (1, [1])]))
     made.create(topic("two", -1, -1, assignments=[(0, [1, 2])]))
@@ -42,7 +42,7 @@ def cluster() -> Cluster:
 def alter(
     cluster: Cluster, *topics: tuple[str, list[Target]], may_resize: bool = True
 ) -> list[tuple[str, int, int, str | None]]:
-    """(topic, partition, error code, message) of each."""
+    """Reassign partitions, and return (topic, partition, error code, message) for each."""
     request = AlterPartitionReassignmentsRequest(
         allow_replication_factor_change=may_resize,
         topics=[
@@ -91,7 +91,7 @@ def partition(cluster: Cluster, name: str, index: int = 0) -> PartitionImage:
 
 
 def join_isr(cluster: Cluster, name: str, isr: list[int]) -> None:
-    """What AlterPartition does, as far as the image shows it."""
+    """Set the ISR of partition 0 in the image, as AlterPartition would."""
     topic_id = cluster.image.topics[name].topic_id
     cluster.commit([PartitionChangeRecord(topic_id=topic_id, partition_id=0, isr=isr)])
 
@@ -239,7 +239,7 @@ def test_a_replication_factor_change_is_refused_if_the_request_disallows_it(
     assert alter(cluster, ("two", [(0, target)]), may_resize=False) == [("two", 0, code, refused)]
     alter(cluster, ("two", [(0, [3, 4])]), may_resize=False)
     assert moving(cluster) == [("two", 0, [3, 4, 1, 2], [3, 4], [1, 2])]
-    # Of a partition that moves already, what it is going to be counts.
+    # During a reassignment, the target replica count is the one that is compared.
     assert alter(cluster, ("two", [(0, target)]), may_resize=False) == [("two", 0, code, refused)]
 
 

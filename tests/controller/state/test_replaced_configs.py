@@ -1,4 +1,4 @@
-"""AlterConfigs, the one that replaces: Kafka's answers, as Apache Kafka 4.3.0 gave them."""
+"""The legacy AlterConfigs, with the responses that Apache Kafka 4.3.0 gave."""
 
 from __future__ import annotations
 

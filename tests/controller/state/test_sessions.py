@@ -1,4 +1,4 @@
-"""When the session of a broker ends: by silence, or because its connections are gone."""
+"""Broker sessions, which end on missing heartbeats or on lost connections."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ EPOCH = 1  # of the quorum
 
 
 def fenced_at(cluster: Cluster) -> int:
-    """When the next broker is fenced."""
+    """Return the time at which broker 2 is fenced, and check that it is not fenced earlier."""
     expiry_ms = cluster.sessions.next_expiry_ms(cluster.image)
     assert expiry_ms is not None
     cluster.now_ms = expiry_ms - 1
@@ -23,7 +23,7 @@ def fenced_at(cluster: Cluster) -> int:
 
 
 def two_brokers() -> Cluster:
-    """Both spoke at 1,000; the second has two connections."""
+    """Create two brokers that sent a heartbeat at 1,000 ms. Broker 2 has two connections."""
     cluster = Cluster(brokers=2)
     cluster.now_ms = 1_000
     cluster.heartbeat(2)
@@ -34,7 +34,7 @@ def two_brokers() -> Cluster:
 
 
 def lose_both(cluster: Cluster, epoch: int = EPOCH) -> None:
-    """The connections of the second, at 3,000."""
+    """Close both connections of broker 2 at 3,000 ms."""
     for beats in (True, False):
         cluster.contacts.disconnected(2, epoch, 3_000, beats=beats)
 
