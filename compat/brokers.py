@@ -52,7 +52,7 @@ class BrokerError(Exception):
 
 
 class Broker:
-    """A bootstrap address, and whether the process behind it is ours to stop."""
+    """A bootstrap address, and whether the tests may stop the process behind it."""
 
     name = "address"
     controllable = False
@@ -71,7 +71,7 @@ class Address(Broker):
 
     @classmethod
     def parse(cls, text: str) -> Address:
-        """From HOST:PORT. Raises ValueError on anything else."""
+        """Parse HOST:PORT. Raises ValueError on anything else."""
         host, _, port = text.rpartition(":")
         if not host or not port.isdigit():
             raise ValueError(f"{text!r} is not HOST:PORT")
@@ -93,12 +93,12 @@ class BrokerProcess(Broker):
 
     @property
     def data(self) -> Path:
-        """The log directory: the partitions' folders lie in it."""
+        """Return the log directory, which holds the partitions' folders."""
         return self.folder / "data"
 
     @property
     def log(self) -> Path:
-        """What the process wrote to standard error (and, but for kbroker, standard output)."""
+        """Return the file with the process's stderr, and its stdout unless it is kbroker."""
         return self.folder / "broker.log"
 
     @property
@@ -125,7 +125,7 @@ class BrokerProcess(Broker):
         self.start_s = time.monotonic() - started
 
     def stop(self) -> int:
-        """SIGTERM and wait; the exit status."""
+        """Send SIGTERM, wait, and return the exit status."""
         process = self._process
         assert process is not None, "not started"
         process.terminate()
@@ -138,7 +138,7 @@ class BrokerProcess(Broker):
             self._close_pipes()
 
     def kill(self) -> None:
-        """SIGKILL and reap."""
+        """Send SIGKILL and wait for the process."""
         process = self._process
         if process is None:
             return
@@ -153,16 +153,16 @@ class BrokerProcess(Broker):
         self.start()
 
     def wipe(self) -> None:
-        """Kill what runs and remove the folder."""
+        """Kill the process and remove its folder."""
         self.kill()
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def log_tail(self, size_bytes: int = 4000) -> str:
-        """The end of its log, for a message."""
+        """Return the end of the broker's log, for error messages."""
         return self.log.read_bytes()[-size_bytes:].decode(errors="replace")
 
     def _prepare(self) -> None:
-        """What has to be done before the process starts, and does not count as its start."""
+        """Prepare what the process needs. This does not count toward its start time."""
 
     def _spawn(self, log: int) -> subprocess.Popen[bytes]:
         raise NotImplementedError
@@ -195,9 +195,7 @@ API_VERSIONS_V0 = b"\x00\x12\x00\x00\x00\x00\x00\x01\x00\x06compat"
 
 
 class Kbroker(BrokerProcess):
-    """`kbroker serve` of this checkout, as `release`, or else as the chosen one; ready when it says
-    so.
-    """
+    """`kbroker serve` from this checkout, as `release` or else as the chosen release."""
 
     name = "kbroker"
 

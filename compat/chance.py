@@ -1,4 +1,4 @@
-"""Chance that can be repeated."""
+"""Random generators whose seed can be repeated."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import time
 
 
 def seeded() -> random.Random:
-    """Another one each time, but for COMPAT_SEED in the environment; the seed is printed."""
+    """Return a generator seeded from COMPAT_SEED or else the time, and print the seed."""
     seed = int(os.environ.get("COMPAT_SEED", time.time_ns() % 1_000_000))
     print(f"COMPAT_SEED={seed}")
     return random.Random(seed)

@@ -1,4 +1,4 @@
-"""Outside judges: other people's software against one broker.
+"""Compatibility tests: other people's software against one broker.
 
     pytest compat                        # kbroker of this checkout
     pytest compat --kafka 4.3            # the same as that release, judged by its jars and brokers
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
     NewBroker = Callable[..., BrokerProcess]
 
-# Their assertions shall say what they compared. Nothing has imported them yet.
+# Give these helpers pytest's detailed assertion messages. Nothing has imported them yet.
 pytest.register_assert_rewrite(
     "compat.behaviour.topic_requests",
     "compat.behaviour.consumer_groups",
@@ -47,10 +47,10 @@ pytest.register_assert_rewrite(
     "compat.late",
 )
 
-# What clients leave open or use for long is theirs to mend.
+# Warnings from inside the client libraries are not ours to fix.
 FOREIGN_WARNINGS = ("default", "ignore::DeprecationWarning", "ignore::ResourceWarning")
 
-# What judges a broker that runs already; the other folders judge this checkout.
+# The folders that can test a running broker. The others test this checkout.
 JUDGES = ("behaviour", "clients")
 KINDS: Mapping[str, type[Kbroker | ApacheKafka]] = {"kbroker": Kbroker, "apache": ApacheKafka}
 CLIENTS = ("kafka-python", "aiokafka", "librdkafka", "java")
@@ -61,7 +61,7 @@ OF_TRANSACTIONS = (
     ApiKey.TXN_OFFSET_COMMIT,
 )
 VERDICT = pytest.StashKey[Verdict]()
-SESSION = pytest.StashKey[str]()  # what the names of this session's topics and groups have in them
+SESSION = pytest.StashKey[str]()  # part of every topic and group name of this session
 SERVED = pytest.StashKey[dict[int, range]]()
 ASKED = pytest.StashKey[set[tuple[int, int]]]()
 
@@ -95,14 +95,14 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "java: needs Java and Maven")
     config.addinivalue_line("markers", "own_broker: starts one itself, whichever is judged")
     config.addinivalue_line("markers", "needs(*requests): not judged where these are not served")
-    # Errors are for warnings of ours: at import these come from the clients' own modules.
+    # Only our own warnings are errors. These come from importing the clients' modules.
     config.addinivalue_line("filterwarnings", r"ignore::DeprecationWarning:(aio)?kafka\.")
     bootstrap = config.getoption("bootstrap")
     kind = config.getoption("broker")
     config.stash[VERDICT] = Verdict(bootstrap.bootstrap if bootstrap else kind)
     config.stash[SESSION] = f"{os.getpid():x}{os.urandom(2).hex()}"
     if bootstrap and config.option.tbstyle == "auto":
-        # The verdict says it shorter; --tb=short and -rA bring it back.
+        # The verdict summarizes failures. --tb=short and -rA bring the details back.
         config.option.tbstyle = "no"
         if config.option.reportchars == "fE":
             config.option.reportchars = ""
@@ -119,7 +119,7 @@ def pytest_report_header(config: pytest.Config) -> list[str]:
 
 
 def missing_java() -> str | None:
-    """The first of the tools that Java's client needs and that is not here."""
+    """Return the first missing tool that Java's client needs, or None."""
     tools = (
         ("java", "javac", "mvn") if "KBROKER_KAFKA_LIBS" not in os.environ else ("java", "javac")
     )
@@ -147,7 +147,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 
 def _not_judged(item: pytest.Item) -> str | None:
-    """Why a test cannot judge a broker that runs already, or None if it can."""
+    """Return why a test cannot run against an external broker, or None if it can."""
     fixtures = getattr(item, "fixturenames", ())
     if "new_broker" in fixtures or item.get_closest_marker("own_broker"):
         return "needs a broker of its own"
@@ -160,13 +160,13 @@ def _not_judged(item: pytest.Item) -> str | None:
 
 @pytest.fixture(autouse=True)
 def _patience() -> None:
-    """Foreign suites take longer than a test of ours may, and have time limits of their own."""
+    """Cancel the hang watchdog: foreign suites run longer, and have their own time limits."""
     faulthandler.cancel_dump_traceback_later()
 
 
 @pytest.fixture(autouse=True)
 def _asked(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Note which versions of which APIs a test asks frame by frame."""
+    """Record the API versions that a test sends through raw connections."""
     asked: set[tuple[int, int]] = set()
     request.node.stash[ASKED] = asked
     served = request.config.stash.get(SERVED, {})
@@ -185,7 +185,7 @@ def _asked(request: pytest.FixtureRequest) -> Iterator[None]:
 
 @pytest.fixture(autouse=True)
 def _needed(request: pytest.FixtureRequest) -> None:
-    """What whole APIs a test needs, of any broker: one that lacks them is not judged by it."""
+    """Skip a test if the broker lacks an API that its `needs` marker names."""
     needed = {one.API_KEY for mark in request.node.iter_markers("needs") for one in mark.args}
     if needed:
         request.getfixturevalue("broker")
@@ -196,12 +196,12 @@ def _needed(request: pytest.FixtureRequest) -> None:
 def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """Tell the verdict what became of a test: of its setup if that went wrong, else of itself."""
+    """Add a test's outcome to the verdict: that of its setup if it failed, else of its call."""
     report = yield
     if report.when == "call" or not report.passed:
         outcome = {"passed": PASSED, "failed": FAILED}.get(report.outcome, NOT_JUDGED)
         if report.skipped and hasattr(report, "wasxfail"):
-            outcome = FAILED  # though it is known
+            outcome = FAILED  # even if it is expected
         why = ""
         if call.excinfo is not None:
             shown = getattr(call.excinfo.value, "msg", None) or call.excinfo.exconly()
@@ -266,7 +266,7 @@ def start_broker(
 
 @pytest.fixture(scope="session")
 def broker(request: pytest.FixtureRequest) -> Iterator[Broker]:
-    """The broker that all tests share."""
+    """Provide the broker that all tests share."""
     bootstrap = request.config.getoption("bootstrap")
     if bootstrap:
         try:
@@ -297,7 +297,7 @@ def _skip_unless_served(config: pytest.Config, keys: Collection[int]) -> None:
 
 
 def _served(broker: Broker) -> dict[int, range]:
-    """The versions of each API that it advertises."""
+    """Return the versions of each API that a broker advertises."""
     with RawClient(broker.host, broker.port) as raw:
         answer = raw.ask(ApiVersionsRequest(), 0, ApiVersionsResponse)
     return {one.api_key: range(one.min_version, one.max_version + 1) for one in answer.api_keys}
@@ -305,7 +305,7 @@ def _served(broker: Broker) -> dict[int, range]:
 
 @pytest.fixture(scope="session")
 def transactions(request: pytest.FixtureRequest, broker: Broker) -> int:
-    """The finalized transaction.version; a broker without transactions is not judged."""
+    """Provide the finalized transaction.version. Skips if the broker has no transactions."""
     _skip_unless_served(request.config, OF_TRANSACTIONS)
     with RawClient(broker.host, broker.port) as raw:
         asked = ApiVersionsRequest(client_software_name="compat", client_software_version="1")
@@ -318,7 +318,7 @@ def transactions(request: pytest.FixtureRequest, broker: Broker) -> int:
 def new_broker(
     start_broker: Callable[[Mapping[str, str]], BrokerProcess],
 ) -> Iterator[NewBroker]:
-    """`new_broker(settings)`: a broker for this test alone, which it may stop, kill and restart."""
+    """Provide a factory of brokers for this test alone, which it may stop, kill and restart."""
     started: list[BrokerProcess] = []
 
     def new(settings: Mapping[str, str] | None = None) -> BrokerProcess:
@@ -333,7 +333,7 @@ def new_broker(
 
 @pytest.fixture(scope="session")
 def unique(request: pytest.FixtureRequest) -> Callable[[str], str]:
-    """`unique(prefix)`: a name that no other test, and no earlier session, has used."""
+    """Provide a function that makes a name, from a prefix, that no test or session has used."""
     session = request.config.stash[SESSION]
     numbers = itertools.count()
     return lambda prefix: f"{prefix}{made_by(session)}{next(numbers)}"
@@ -341,9 +341,9 @@ def unique(request: pytest.FixtureRequest) -> Callable[[str], str]:
 
 @pytest.fixture(scope="session")
 def java_classes(request: pytest.FixtureRequest) -> Iterator[Path]:
-    """The folder of our compiled Java programs (compat/clients/java).
+    """Compile our Java programs (compat/clients/java) and provide the folder of their classes.
 
-    Where a broker is judged without Java it is empty, and no test asks for what is in it.
+    It stays empty when an external broker is tested without Java.
     """
     with tempfile.TemporaryDirectory(prefix="compat-java-") as folder:
         sources = (Path(__file__).parent / "clients" / "java").glob("*.java")

@@ -24,9 +24,7 @@ _NOWHERE: Final = "02:00:00:00:00:ff"  # no host has this link address
 
 
 def in_own_network(module: str) -> bool:
-    """Start the program once more, where it may make hosts. False if this machine has no such
-    thing.
-    """
+    """Restart the program in a new network namespace. Return False if that is not possible here."""
     if os.environ.get(_ENTERED):
         _ip("link", "set", "lo", "up")
         return True
@@ -43,7 +41,7 @@ def in_own_network(module: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Host:
-    """`pid`: of a process that holds the namespace."""
+    """A network namespace. `pid` is a process that holds it."""
 
     number: int
     pid: int
@@ -53,13 +51,13 @@ class Host:
         return _ADDRESS.format(self.number)
 
     def within(self, *command: str) -> list[str]:
-        """The command as one that runs on this host, with the same pid."""
+        """Wrap a command so that it runs on this host, with the same pid."""
         return ["nsenter", "--target", str(self.pid), "--net", *command]
 
 
 @contextmanager
 def hosts(count: int) -> Iterator[list[Host]]:
-    """That many, numbered from 1, which reach each other and are reached from here."""
+    """Create `count` hosts, numbered from 1, which reach each other and this process."""
     if not count:
         yield []
         return
@@ -95,7 +93,7 @@ def hosts(count: int) -> Iterator[list[Host]]:
 
 
 def cut(senders: Iterable[Host], receivers: Sequence[Host]) -> None:
-    """Nothing that these send reaches those any more. Nobody is told, as if a cable were cut."""
+    """Silently drop everything that `senders` send to `receivers`."""
     for sender in senders:
         for receiver in receivers:
             words = f"neighbour replace {receiver.address} lladdr {_NOWHERE} dev eth0 nud permanent"
@@ -103,7 +101,7 @@ def cut(senders: Iterable[Host], receivers: Sequence[Host]) -> None:
 
 
 def heal(every: Sequence[Host]) -> None:
-    """All reach each other again."""
+    """Undo all cuts between these hosts."""
     for host in every:
         _ip("neighbour", "flush", "dev", "eth0", "nud", "permanent", on=host)
 

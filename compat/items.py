@@ -1,6 +1,6 @@
-"""What brokers that imitate Kafka get wrong, item by item: what the suite's verdict speaks of.
+"""The checklist of behaviours that Kafka imitations get wrong, on which the verdict reports.
 
-A test says with `@pytest.mark.item(5)` which of them it judges.
+A test names the items that it checks with `@pytest.mark.item(5)`.
 """
 
 from __future__ import annotations

@@ -47,12 +47,12 @@ ONE_LISTING = 4  # the last version of Metadata that has no topic ids to leave o
 
 
 def made_by(session: str) -> str:
-    """What every name of a session has in it."""
+    """Return the text that every name of a session contains."""
     return f"-{session}-"
 
 
 def remove(broker: Broker, session: str) -> list[str]:
-    """Remove all that a session made; the names of what stays, or why nothing could be asked."""
+    """Delete a session's topics and groups, and return the names of those that remain."""
     mark = made_by(session)
     try:
         with RawClient(broker.host, broker.port) as raw:
@@ -79,7 +79,7 @@ def remove(broker: Broker, session: str) -> list[str]:
                 else:
                     versions = newest(DescribeGroupsRequest), newest(LeaveGroupRequest)
                     _empty(raw, group.group_id, *versions)
-            # Before their topics, of which a share group has state.
+            # Delete groups first, since a share group has state for its topics.
             left = _groups(raw, groups, newest(DeleteGroupsRequest))
             return left + _topics(raw, names, newest(DeleteTopicsRequest, NAMES_ONLY))
     except (OSError, ValueError, KeyError) as error:
@@ -99,7 +99,7 @@ def _topics(raw: RawClient, names: list[str], version: int) -> list[str]:
 
 
 def _empty(raw: RawClient, group: str, describe: int, leave: int) -> None:
-    """Have the members leave that a test left to time out; by name, if the broker knows that."""
+    """Remove the members that a test left behind, if the broker's LeaveGroup supports that."""
     if leave < LEAVES_FOR_OTHERS:
         return
     request = DescribeGroupsRequest(groups=[group])

@@ -1,4 +1,4 @@
-"""A program that stays and answers a line with a line: Kafka's Java classes, mostly."""
+"""A long-lived helper program that responds to each input line with one output line."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class LineProcess:
         self._process.communicate(timeout=20)
 
     def ask_line(self, question: str) -> str:
-        """The answer with its line end; empty if the program has ended."""
+        """Send a line and return the response with its line end, or "" if the program has ended."""
         stdin, stdout = cast("IO[str]", self._process.stdin), cast("IO[str]", self._process.stdout)
         stdin.write(question + "\n")
         stdin.flush()

@@ -1,4 +1,4 @@
-"""A plain blocking connection that speaks Kafka's protocol, with kbroker.wire for its messages.
+"""A plain blocking connection that speaks Kafka's protocol, with kbroker.wire's messages.
 
 It retries nothing and hides nothing: what the broker answers is what a test sees.
 """
@@ -22,13 +22,13 @@ CLIENT_ID = "compat"
 
 
 class ConnectionClosed(OSError):
-    """The broker closed the connection, which is its answer to some requests."""
+    """The broker closed the connection, as it does in reaction to some requests."""
 
 
 class RawClient:
     """One connection. `exchange` takes and gives whole frames, without their size."""
 
-    # Told the API key and version of each request, of all connections, while a test runs.
+    # While a test runs, this is called with the API key and version of every request.
     noting: ClassVar[Callable[[int, int], None] | None] = None
 
     def __init__(self, host: str, port: int, timeout_s: float = 60) -> None:
@@ -51,7 +51,7 @@ class RawClient:
         self._socket.close()
 
     def set_timeout(self, timeout_s: float) -> None:
-        """How long a read or a write may take from now on."""
+        """Set the timeout of later reads and writes."""
         self._socket.settimeout(timeout_s)
 
     def ask(self, request: Message, version: int, response: type[R]) -> R:
@@ -60,7 +60,7 @@ class RawClient:
         return self.receive(correlation_id, version, response)
 
     def send(self, request: Message, version: int) -> int:
-        """Send a request without waiting; its correlation id."""
+        """Send a request without waiting, and return its correlation id."""
         # Imported here, since a client of whole frames needs none of kbroker.
         from kbroker.wire.codec import encode
         from kbroker.wire.frame import request_header
@@ -104,7 +104,7 @@ class RawClient:
             raise ConnectionClosed("closed by the broker") from error
 
     def read_frame(self) -> bytes:
-        """The next response frame.
+        """Read the next response frame.
 
         Raises ConnectionClosed if the broker closed the connection, TimeoutError if it is silent.
         """

@@ -1,4 +1,4 @@
-"""The verdict itself: what counts, what it says, and that every item has its tests."""
+"""The verdict itself: its counts, its output, and that every checklist item has tests."""
 
 from __future__ import annotations
 

@@ -34,7 +34,7 @@ WHY_CHARACTERS = 160
 
 @dataclass
 class Row:
-    """What came of all the tests that judge one thing."""
+    """The outcomes of all tests for one item, API version or client."""
 
     passed: int = 0
     failed: int = 0
@@ -52,7 +52,7 @@ class Row:
 
     @property
     def why(self) -> list[str]:
-        """The first failures, then why tests did not judge."""
+        """Return the first failures, and then the reasons why tests were skipped."""
         cut = len(self.failures) - WHY_MAX
         more = [f"and {cut} more"] if cut > 0 else []
         reasons = [f"{NOT_JUDGED}: {why} ({n})" for why, n in self.reasons.most_common()]
@@ -72,7 +72,7 @@ class Row:
 
 @dataclass
 class Verdict:
-    """Filled test by test."""
+    """The results of a session, filled in test by test."""
 
     broker: str
     items: dict[int, Row] = field(default_factory=lambda: {item: Row() for item in ITEMS})
@@ -103,7 +103,7 @@ class Verdict:
             self.others.add(outcome, name, why)
 
     def lines(self) -> list[str]:
-        """For a terminal."""
+        """Format the verdict for a terminal."""
         lines = [f"verdict on {self.broker}"]
         for item, row in self.items.items():
             lines.append(f"{item:>3} {_mark(row)} {ITEMS[item]}: {_said(row)}")
@@ -131,7 +131,7 @@ class Verdict:
         return lines
 
     def document(self) -> dict[str, Any]:
-        """For programs."""
+        """Return the verdict as JSON data."""
         return {
             "format": FORMAT,
             "broker": self.broker,
@@ -168,7 +168,7 @@ class Verdict:
         }
 
     def write(self, path: Path) -> None:
-        """ValueError for a name that ends otherwise than .json, .html or .md."""
+        """Write the verdict to a file. Raises ValueError unless it ends in .json, .html or .md."""
         makers = {".json": _as_json, ".html": _as_html, ".md": _as_markdown}
         if path.suffix not in makers:
             raise ValueError(f"{path} must end in {', '.join(makers)}")

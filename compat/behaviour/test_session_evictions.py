@@ -1,7 +1,7 @@
-"""Who loses its place when the cache of fetch sessions is full (KIP-227): brokers with few slots.
+"""Eviction from a full fetch session cache (KIP-227), on brokers with few slots.
 
-`max.incremental.fetch.session.cache.slots` is dealt out to eight shards, and new sessions to the
-shards in turn, so that the session in whose shard a new one comes is known: eight before it.
+`max.incremental.fetch.session.cache.slots` is divided among eight shards, and new sessions go to
+the shards in turn. So a new session shares its shard with the eighth before it.
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ pytestmark = [pytest.mark.full, pytest.mark.item(10)]
 SHARDS = 8
 PARTITIONS = 4
 CONSUMER = -1
-FOLLOWER = 77  # no broker of the cluster, and nobody asks who it is
+FOLLOWER = 77  # not a broker of the cluster, which is not checked
 STALE_S = 121  # a session is safe for two minutes
 
 
 class Sessions:
-    """Makes and uses sessions, over one connection."""
+    """Opens and uses fetch sessions over one connection."""
 
     def __init__(self, raw: RawClient, topic_id: bytes) -> None:
         self._raw = raw
@@ -46,9 +46,9 @@ class Sessions:
         self._epochs: dict[int, int] = {}
 
     def open(self, size: int = 1, replica_id: int = CONSUMER) -> int:
-        """The id of a new session of so many partitions, 0 if there is no room for it.
+        """Open a session of `size` partitions and return its id, or 0 if the cache is full.
 
-        The partitions are answered all the same.
+        The fetch itself succeeds either way.
         """
         partitions = [
             FetchPartition(partition=index, partition_max_bytes=1 << 20) for index in range(size)
@@ -71,13 +71,13 @@ class Sessions:
         return [self.open(size, replica_id) for _ in range(count)]
 
     def give_up(self, session_id: int) -> None:
-        """Close it, as a client does that is closed itself."""
+        """Close a session, as a client does when it shuts down."""
         request = FetchRequest(max_wait_ms=0, session_id=session_id, session_epoch=-1)
         response = self._raw.ask(request, FETCH_VERSION, FetchResponse)
         assert (response.error_code, response.session_id) == (ErrorCode.NONE, 0)
 
     def lives(self, session_id: int) -> bool:
-        """Use it. One that was evicted is not known, and nothing is answered but that."""
+        """Fetch in a session, and return False if it was evicted."""
         request = FetchRequest(
             max_wait_ms=0, session_id=session_id, session_epoch=self._epochs[session_id]
         )
@@ -93,7 +93,7 @@ class Sessions:
 
 @pytest.fixture
 def sessions(new_broker: NewBroker, request: pytest.FixtureRequest) -> Iterator[Sessions]:
-    """Of a broker of its own with as many slots as the test says."""
+    """Start a broker with as many session slots as the test's parameter says."""
     slots = request.param
     broker = new_broker({"max.incremental.fetch.session.cache.slots": str(slots)})
     with RawClient(broker.host, broker.port) as raw:
@@ -133,7 +133,7 @@ def test_a_follower_evicts_the_smallest_session_of_a_consumer(sessions: Sessions
     second = sessions.open_many(SHARDS, size=1, replica_id=FOLLOWER)
     assert 0 not in second
     assert not any(map(sessions.lives, larger))
-    # Among followers it is as among consumers.
+    # Followers do not evict each other, and neither do consumers.
     assert sessions.open_many(SHARDS, size=4, replica_id=FOLLOWER) == [0] * SHARDS
     assert sessions.open_many(SHARDS, size=4) == [0] * SHARDS
     assert all(map(sessions.lives, first + second))
@@ -143,19 +143,19 @@ def test_a_follower_evicts_the_smallest_session_of_a_consumer(sessions: Sessions
 def test_stale_fetch_sessions_are_evicted_first_and_then_old_smaller_ones(
     sessions: Sessions,
 ) -> None:
-    """Two minutes: the first session of each shard is left alone, or all but of shard 1."""
+    """For two minutes the first session of each shard is unused, except in shard 1."""
     first = sessions.open_many(SHARDS, size=2)
     second = sessions.open_many(SHARDS, size=2)
     time.sleep(STALE_S)
     assert all(map(sessions.lives, second))
     assert sessions.lives(first[1])
     small = sessions.open_many(SHARDS, size=1)
-    # However small the new one is; but where both are in use it must not be smaller than they are.
+    # A stale session loses to one of any size. A session in use loses only to a larger one.
     assert [bool(each) for each in small] == [index != 1 for index in range(SHARDS)]
     assert [sessions.lives(each) for each in first] == [index == 1 for index in range(SHARDS)]
     large = sessions.open_many(SHARDS, size=3)
     assert 0 not in large
-    # The new small ones are smaller, and safe as they are new.
+    # The small sessions are safe because they are new.
     assert all(sessions.lives(each) for each in small if each)
     assert not any(sessions.lives(each) for index, each in enumerate(second) if index != 1)
     assert sorted([sessions.lives(first[1]), sessions.lives(second[1])]) == [False, True]

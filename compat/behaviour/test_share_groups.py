@@ -62,7 +62,7 @@ LOCK_MS = 15_000  # the least that group.share.min.record.lock.duration.ms allow
 
 @pytest.fixture
 def config() -> dict[str, str | None]:
-    """Of the group; a test has its own by `@pytest.mark.parametrize("config", ...)`."""
+    """Provide the group's configs. A test overrides them by parametrizing `config`."""
     return {"share.auto.offset.reset": "earliest"}
 
 
@@ -70,7 +70,7 @@ def config() -> dict[str, str | None]:
 def topic(
     raw: RawClient, group: str, unique: Callable[[str], str], config: dict[str, str | None]
 ) -> Iterator[str]:
-    """Made once the group's configs hold."""
+    """Create a topic after the group's configs are in effect."""
     if config:
         configure(raw, group, config)
     name = unique("shared")
@@ -89,7 +89,7 @@ def topic_id(raw: RawClient, topic: str) -> bytes:
 def new_member(
     group: str, topic: str, topic_id: bytes, connect: Callable[[], RawClient]
 ) -> Iterator[NewMember]:
-    """Members that have joined and are assigned the topic."""
+    """Provide a factory of members that have joined and are assigned the topic."""
     made: list[ShareMember] = []
 
     def new() -> ShareMember:
@@ -128,7 +128,7 @@ def test_members_have_epochs_and_may_share_a_partition(new_member: NewMember) ->
     assert (left.error_code, left.member_epoch) == (0, -1)
     assert_error(two.ask(two.epoch).error_code, ErrorCode.UNKNOWN_MEMBER_ID)
     assert_error(two.leave().error_code, ErrorCode.UNKNOWN_MEMBER_ID)
-    again = one.ask(0)  # a join of a member that there is
+    again = one.ask(0)  # an existing member joins again
     assert_none(again.error_code)
     assert assigned_by(again) == one.assigned
 
@@ -248,7 +248,7 @@ def test_a_record_is_delivered_again_when_its_acquisition_lock_expires(
 def test_a_new_share_group_starts_at_the_log_end_by_default(
     raw: RawClient, new_member: NewMember, topic: str
 ) -> None:
-    """Which is where it began to read: no answer tells when, so records go on until one comes."""
+    """No response says when the start offset is set, so the test produces until one arrives."""
     assert_none(produce(raw, topic, batch(b"before")).error_code)
     member = new_member()
     got: list[bytes | None] = []

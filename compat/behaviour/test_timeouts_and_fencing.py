@@ -1,4 +1,4 @@
-"""Transactions that end otherwise than they meant: timeouts, fencing, the versions of EndTxn."""
+"""Transactions that end unexpectedly: timeouts, fencing, and the versions of EndTxn."""
 
 from __future__ import annotations
 
@@ -62,14 +62,14 @@ def topic(raw: RawClient, unique: Callable[[str], str]) -> str:
 
 @pytest.fixture
 def transactional_id(raw: RawClient, transactions: int, unique: Callable[[str], str]) -> str:
-    """Of no producer yet."""
+    """Provide a new transactional id whose coordinator is ready."""
     name = unique("transactional")
     coordinate_transactions(raw, name)
     return name
 
 
 def max_timeout_ms(raw: RawClient) -> int:
-    """The longest that the broker says it allows."""
+    """Return the broker's maximum transaction timeout."""
     node_id = raw.ask(MetadataRequest(topics=[]), 12, MetadataResponse).controller_id
     wanted = DescribeConfigsResource(
         resource_type=BROKER, resource_name=str(node_id), configuration_keys=[MAX_TIMEOUT]
@@ -80,7 +80,7 @@ def max_timeout_ms(raw: RawClient) -> int:
 
 
 def assert_fenced(producer: TransactionalProducer, topic: str, group: str) -> None:
-    """Whatever a producer sends that another one has replaced, it hears so, by version."""
+    """Assert that each request of a fenced producer gets the error that its version calls for."""
     old, new = ErrorCode.INVALID_PRODUCER_EPOCH, ErrorCode.PRODUCER_FENCED
     version = IMPLICIT_PRODUCE_VERSION - (not producer.is_implicit)
     assert_error(producer.produce(topic, b"late", sequence=1, version=version).error_code, old)
@@ -114,7 +114,7 @@ def test_a_transaction_timeout_outside_its_bounds_is_refused(
 def test_a_timed_out_transaction_is_aborted_and_its_producer_fenced(
     raw: RawClient, transactions: int, new_producer: NewProducer, topic: str, group: str
 ) -> None:
-    """Kafka looks for such ones every ten seconds."""
+    """Kafka checks for expired transactions every ten seconds."""
     producer = new_producer(timeout_ms=5_000)
     assert_none(producer.send(topic, b"1", b"2").error_code)
     assert_none(producer.commit_offset(group, topic, 1))
@@ -130,7 +130,8 @@ def test_a_timed_out_transaction_is_aborted_and_its_producer_fenced(
     assert ends(raw, topic) == (3, 3)
     before = (producer.producer_id, producer.epoch)
     if transactions >= 2:
-        # To this version it is one transaction ago: a repeated abort, or a commit too late.
+        # At this version, the old epoch means the previous transaction: an abort is a retry, and a
+        # commit is too late.
         late = producer.end(committed=True, version=BUMPING_END_VERSION)
         assert_error(late.error_code, ErrorCode.INVALID_TXN_STATE)
         repeated = producer.end(committed=False, version=BUMPING_END_VERSION)
@@ -138,7 +139,7 @@ def test_a_timed_out_transaction_is_aborted_and_its_producer_fenced(
     name = producer.transactional_id
     answer = init_producer_id(raw, name, producer=before)
     if transactions >= 2:
-        # It may go on with a new epoch, as nobody has taken its place (KIP-588).
+        # The producer may continue with a new epoch, as no other has replaced it (KIP-588).
         assert (answer.error_code, answer.producer_id) == (0, before[0])
         assert answer.producer_epoch > before[1]
     else:
@@ -183,7 +184,7 @@ def test_a_second_producer_aborts_the_first_ones_transaction_and_fences_it(
 def test_every_end_txn_version_commits_and_aborts(
     raw: RawClient, new_producer: NewProducer, topic: str, committed: bool
 ) -> None:
-    """From version 5 on, with the epoch that the producer has from then on."""
+    """From version 5 on, the response carries the producer's next epoch."""
     producer = new_producer()
     versions = range(BUMPING_END_VERSION + producer.is_implicit)
     for number, version in enumerate(versions):
@@ -249,7 +250,7 @@ def test_a_producer_id_that_does_not_match_the_transactional_id_is_refused(
 def test_a_partition_that_was_not_added_is_refused(
     raw: RawClient, new_producer: NewProducer, topic: str, version: int
 ) -> None:
-    """By versions of Produce that do not add it themselves."""
+    """Produce versions before 12 do not add the partition themselves."""
     producer = new_producer()
     answer = producer.produce(topic, b"1", version=version)
     refused = ErrorCode.INVALID_TXN_STATE if version < 11 else ErrorCode.TRANSACTION_ABORTABLE
@@ -271,7 +272,7 @@ def test_every_add_partitions_to_txn_version_adds_the_partition(
 def test_transactions_v2_fence_the_epoch_of_the_previous_transaction(
     raw: RawClient, new_producer: NewProducer, topic: str
 ) -> None:
-    """With transaction.version 2; before, an epoch serves for many."""
+    """With transaction.version 1, the same epoch serves many transactions."""
     producer = new_producer()
     assert_none(producer.send(topic, b"1").error_code)
     before = producer.epoch

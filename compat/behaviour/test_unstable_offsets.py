@@ -1,4 +1,4 @@
-"""Positions committed in a transaction: pending until it ends, then the group's or forgotten."""
+"""Offsets committed in a transaction are pending until it ends, then applied or dropped."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ UNSTABLE = (ErrorCode.UNSTABLE_OFFSET_COMMIT, -1)
 
 @pytest.fixture
 def topic(raw: RawClient, unique: Callable[[str], str]) -> tuple[str, bytes]:
-    """Its name and id; it has two partitions."""
+    """Create a topic with two partitions, and return its name and id."""
     name = unique("positions")
     return name, make_topic(raw, name, 2)
 
@@ -46,7 +46,7 @@ def positions(
     stable: bool = True,
     version: int = 9,
 ) -> list[tuple[int, int]]:
-    """Error and offset of both partitions."""
+    """Return (error code, committed offset) for both partitions."""
     name, topic_id = topic
     if version < 8:
         old = OffsetFetchRequestTopic(name=name, partition_indexes=[0, 1])
@@ -105,7 +105,7 @@ def test_a_first_offset_commit_in_a_transaction_is_also_unstable(
 def test_the_later_written_of_a_plain_and_a_transactional_offset_commit_wins(
     raw: RawClient, new_producer: NewProducer, group: str, topic: tuple[str, bytes]
 ) -> None:
-    """Whichever was written later, not whichever was decided later."""
+    """The order of the writes decides, and not the time at which the transaction commits."""
     producer = new_producer()
     assert_none(producer.commit_offset(group, topic[0], 9))
     assert_none(producer.commit_offset(group, topic[0], 9, partition=1))
@@ -136,7 +136,8 @@ def test_an_offset_stays_unstable_until_all_pending_transactions_end(
     assert_none(one.commit_offset(group, topic[0], 3))
     assert_none(other.commit_offset(group, topic[0], 8))
     one.abort()
-    # The other's keeps it unstable, so what shows the end of the first is a partition of its own.
+    # The other transaction keeps partition 0 unstable, so partition 1 shows that the first has
+    # ended.
     assert_none(one.commit_offset(group, topic[0], 4, partition=1))
     one.commit()
     comes_to(lambda: positions(raw, group, topic), [UNSTABLE, (0, 4)])
@@ -160,7 +161,7 @@ def test_every_txn_offset_commit_version_commits_the_offset(
 def test_an_offset_commit_for_a_group_not_added_to_the_transaction_is_refused(
     raw: RawClient, new_producer: NewProducer, group: str, topic: tuple[str, bytes]
 ) -> None:
-    """By versions that do not add it themselves."""
+    """Old TxnOffsetCommit versions do not add the group themselves."""
     producer = new_producer()
     code = producer.txn_offset_commit(group, topic[0], 9, version=3)
     assert_error(code, ErrorCode.INVALID_TXN_STATE)

@@ -1,4 +1,4 @@
-"""Every version that is advertised is answered in its own shape."""
+"""Every advertised API version gets a response in that version's format."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.item(3)]
 
-# The least that a request has to say to be understood; none changes anything.
+# The minimal fields of a valid request. None of these changes anything.
 ASKED: Mapping[int, Mapping[str, object]] = {
     ApiKey.PRODUCE: {"acks": 1},
     ApiKey.FETCH: {},
@@ -41,7 +41,7 @@ ASKED: Mapping[int, Mapping[str, object]] = {
 
 
 def test_every_advertised_api_version_returns_a_well_formed_response(broker: Broker) -> None:
-    """Decoded to the last byte, on one connection."""
+    """Each response is decoded to its last byte, all on one connection."""
     wrong = []
     with RawClient(broker.host, broker.port) as raw:
         found = raw.ask(ApiVersionsRequest(), 0, ApiVersionsResponse).api_keys
@@ -70,7 +70,6 @@ def test_every_advertised_api_version_returns_a_well_formed_response(broker: Bro
 
 
 def test_advertised_api_keys_are_unique_and_have_valid_version_ranges(broker: Broker) -> None:
-    """From the first to the last, within what the protocol has."""
     with RawClient(broker.host, broker.port) as raw:
         found = raw.ask(ApiVersionsRequest(), 0, ApiVersionsResponse).api_keys
     keys = [one.api_key for one in found]

@@ -49,13 +49,13 @@ if TYPE_CHECKING:
     R = TypeVar("R")
 
 RETRIED_S = 30
-# The first versions of clients that go by transaction.version 2: Produce and TxnOffsetCommit add
-# to the transaction what they name, EndTxn answers a new epoch.
+# The first versions for transaction.version 2: Produce and TxnOffsetCommit add their partitions to
+# the transaction, and EndTxn returns a new epoch.
 IMPLICIT_PRODUCE_VERSION = 12
 IMPLICIT_COMMIT_VERSION = 5
 BUMPING_END_VERSION = 5
 TRANSACTION = 1  # the key type of FindCoordinator
-# What clients ask again for: the coordinator loads, or has markers to write yet.
+# Errors that clients retry: the coordinator is loading, or still has markers to write.
 RETRIABLE = {
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
@@ -87,7 +87,7 @@ def init_producer_id(
     producer: tuple[int, int] = (-1, -1),
     version: int = 4,
 ) -> InitProducerIdResponse:
-    """`producer` is the id and epoch that it has."""
+    """Send InitProducerId with retries. `producer` is the current (id, epoch)."""
     request = InitProducerIdRequest(
         transactional_id=transactional_id,
         transaction_timeout_ms=timeout_ms,
@@ -100,7 +100,7 @@ def init_producer_id(
 
 
 def ends(raw: RawClient, topic: str, partition: int = 0) -> tuple[int, int]:
-    """Its last stable offset and its end."""
+    """Return a partition's last stable offset and latest offset."""
     answers = [
         list_offset(raw, topic, LATEST, partition=partition, isolation_level=level)
         for level in (READ_COMMITTED, READ_UNCOMMITTED)
@@ -116,10 +116,10 @@ def describe_transaction(raw: RawClient, transactional_id: str) -> TransactionSt
 
 
 class TransactionalProducer:
-    """One transactional id, and what a client keeps of it.
+    """A transactional id, and the state that a client keeps for it.
 
-    With transaction.version 2 what is sent adds its partition or group to the transaction, and each
-    end of one gives a new epoch; before, both took requests of their own.
+    With transaction.version 2, a write adds its partition or group to the transaction, and each
+    EndTxn gives a new epoch. With version 1, both take requests of their own.
     """
 
     def __init__(
@@ -142,7 +142,7 @@ class TransactionalProducer:
         self.init()
 
     def init(self) -> None:
-        """InitProducerId, which ends what was open."""
+        """Send InitProducerId, which aborts any open transaction."""
         answer = init_producer_id(self.raw, self.transactional_id, timeout_ms=self.timeout_ms)
         assert_none(answer.error_code)
         self._become(answer.producer_id, answer.producer_epoch)
@@ -150,7 +150,7 @@ class TransactionalProducer:
         self.is_open = False
 
     def send(self, topic: str, *values: bytes, partition: int = 0) -> PartitionProduceResponse:
-        """Produce a batch, after the partition has been added if that is for the client to do."""
+        """Produce a batch, after adding the partition if the transaction version requires it."""
         if not self.is_implicit and (topic, partition) not in self._added:
             assert_none(self.add(topic, partition))
         sequence = self._sequences.get((topic, partition), 0)
@@ -165,7 +165,7 @@ class TransactionalProducer:
     def produce(
         self, topic: str, *values: bytes, partition: int = 0, sequence: int = 0, version: int
     ) -> PartitionProduceResponse:
-        """Produce a batch and nothing else."""
+        """Produce a batch without adding the partition first."""
         self.is_open = True
         records = batch(
             *values, producer=(self.producer_id, self.epoch, sequence), is_transactional=True
@@ -183,7 +183,7 @@ class TransactionalProducer:
         )
 
     def add(self, topic: str, *partitions: int, version: int = 3) -> int:
-        """AddPartitionsToTxn as clients send it; the first partition's error."""
+        """Send AddPartitionsToTxn as clients do, and return the first partition's error code."""
         self.is_open = True
         request = AddPartitionsToTxnRequest(
             v3_and_below_transactional_id=self.transactional_id,
@@ -204,7 +204,7 @@ class TransactionalProducer:
         return answer.partition_error_code
 
     def add_group(self, group: str, version: int = 3) -> int:
-        """AddOffsetsToTxn; its error."""
+        """Send AddOffsetsToTxn and return its error code."""
         self.is_open = True
         request = AddOffsetsToTxnRequest(
             transactional_id=self.transactional_id,
@@ -219,7 +219,7 @@ class TransactionalProducer:
     def commit_offset(
         self, group: str, topic: str, offset: int, *, metadata: str = "", partition: int = 0
     ) -> int:
-        """The position becomes the group's when the transaction is committed; the error."""
+        """Commit an offset, after adding the group if needed. Return the error code."""
         if not self.is_implicit:
             assert_none(self.add_group(group))
         return self.txn_offset_commit(
@@ -241,7 +241,7 @@ class TransactionalProducer:
         partition: int = 0,
         version: int,
     ) -> int:
-        """TxnOffsetCommit and nothing else; the partition's error."""
+        """Send only TxnOffsetCommit, and return the partition's error code."""
         self.is_open = True
         one = TxnOffsetCommitRequestPartition(
             partition_index=partition, committed_offset=offset, committed_metadata=metadata
@@ -270,7 +270,7 @@ class TransactionalProducer:
         assert_none(self.end(committed=False).error_code)
 
     def end(self, *, committed: bool, version: int | None = None) -> EndTxnResponse:
-        """EndTxn; what it answers is the producer's from then on."""
+        """Send EndTxn, and adopt the producer id and epoch of the response."""
         if version is None:
             version = BUMPING_END_VERSION - (not self.is_implicit)
         request = EndTxnRequest(

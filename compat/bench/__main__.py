@@ -114,9 +114,9 @@ def _run(
 
 
 def _empty(folder: Path) -> None:
-    """Give back the room, not the names: those go when all is measured.
+    """Truncate large files to free their space. They are deleted after all measurements.
 
-    After many files were removed, ext4 takes ten times as long to make one, for five minutes: it
+    For five minutes after many files were removed, ext4 takes ten times as long to create one: it
     looks for an inode that was not in use lately.
     """
     for path in folder.rglob("*"):
@@ -129,7 +129,7 @@ def _fields() -> list[str]:
 
 
 def _changed_sizes(changes: list[str]) -> dict[str, int]:
-    """From NAME=NUMBER. SystemExit for what is none of `Sizes`."""
+    """Parse NAME=NUMBER options. Raises SystemExit for a name that is no field of `Sizes`."""
     known = _fields()
     sizes = {}
     for change in changes:

@@ -1,4 +1,4 @@
-"""A consumer that reads from the disk what is in no cache, and what that does to somebody else."""
+"""A consumer that reads uncached data from the disk, and its effect on another client."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ if TYPE_CHECKING:
 COLD, WARM = "bench-cold", "bench-warm"
 SETTLE_S = 2.0
 BEFORE_S = 5.0
-SLICE_S = 0.25  # between looks whether the reader still reads
+SLICE_S = 0.25  # between checks whether the reader has finished
 READ_TIMEOUT_S = 300
 
 
 def cold(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """p99 of appends and fetches of one record, before and while another reads cold data."""
+    """Measure the p99 of small appends and fetches, before and during a read of cold data."""
     time.sleep(SETTLE_S)
     load.create_topic(broker, COLD)
     load.create_topic(broker, WARM)
@@ -62,7 +62,7 @@ def cold(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findin
 
 
 def evict(broker: BrokerProcess, topic: str) -> None:
-    """Write the topic's files to the disk and have the page cache forget them."""
+    """Flush a topic's files and drop them from the page cache."""
     for path in sorted(broker.data.glob(f"{topic}-*/*")):
         descriptor = os.open(path, os.O_RDONLY)
         try:

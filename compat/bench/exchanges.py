@@ -1,7 +1,7 @@
-"""Small requests from several connections at once, one in flight on each: what a request costs.
+"""The cost of small requests from several connections, with one in flight on each.
 
-The client is a Java program that sends prepared bytes (`java/Exchanges.java`). It says how much of
-a core it uses; a round in which it uses all of one is refused, for it measures the client.
+The client is a Java program that sends prepared bytes (`java/Exchanges.java`). It reports its own
+CPU use. A round in which it saturates a core is refused, since that measures the client.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 FLAGS = ("-Xmx256M", "-XX:+UseSerialGC")
 PROGRAM = Path(__file__).parent / "java" / "Exchanges.java"
-# Rounds that bring no more than this over the best before them end the warm-up.
+# The warm-up ends when rounds improve on the best earlier one by no more than this factor.
 FASTER = 1.03
 STEADY_ROUNDS = 3
 ROUNDS_MAX = 30
@@ -63,10 +63,10 @@ class Round:
 
 
 class Client:
-    """The Java program with one workload, for as many rounds as are wanted."""
+    """The Java client with one workload, which can run any number of rounds."""
 
     def __init__(self, broker: BrokerProcess, workload: Workload, topic: str) -> None:
-        """Makes the topic."""
+        """Create the topic and start the Java client."""
         self._broker = broker
         topics = {topic: workload.partitions}
         admin.create_topics(broker, topics, a_request=1)
@@ -108,7 +108,7 @@ class Client:
         pin(self._process.pid, cores[-1])
 
     def round(self, seconds: float) -> Round:
-        """Exchange for so long. ValueError if the client had no time left."""
+        """Run requests for this long. Raises ValueError if the client was the bottleneck."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
         before_s, jit_before_s = cpu_s(self._broker.pid), jit_cpu_s(self._broker.pid)
@@ -190,8 +190,8 @@ def cpu_ratios(plain: BrokerProcess, other: BrokerProcess, sizes: Sizes, group: 
 
 
 def _await_coordinators(broker: BrokerProcess, entries: list[Entry]) -> None:
-    """Send each commit until it is taken: a coordinator is elected, and loads its groups."""
-    find = FindCoordinatorRequest(key="bench")  # which makes the topic of the groups
+    """Retry each commit until it succeeds, while coordinators are elected and load."""
+    find = FindCoordinatorRequest(key="bench")  # this creates the offsets topic
     with RawClient(broker.host, broker.port) as client:
         client.ask(find, FIND_COORDINATOR, FindCoordinatorResponse)
         for entry in entries:

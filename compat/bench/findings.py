@@ -1,4 +1,4 @@
-"""What a scenario finds: a value for each of its rows, and series for the plots."""
+"""The results of a scenario: a value for each of its rows, and series for the plots."""
 
 from __future__ import annotations
 
@@ -22,16 +22,16 @@ class Findings:
 
 
 def percentile(times: list[float], percent: float) -> float:
-    """Of times in any order."""
+    """Return a percentile of unsorted times."""
     ordered = sorted(times)
     return ordered[min(int(len(ordered) * percent / 100), len(ordered) - 1)]
 
 
 def distribution(times: list[float]) -> list[Point]:
-    """(percentile, time), for each of PERCENTILES."""
+    """Return (percentile, time) for each of PERCENTILES."""
     return [(percent, percentile(times, percent)) for percent in PERCENTILES]
 
 
 def at(points: list[Point], x: float) -> float:
-    """The y of a point that is there."""
+    """Return the y of the point at `x`, which must exist."""
     return dict(points)[x]

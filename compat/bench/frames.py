@@ -14,7 +14,7 @@ _CLIENT = b"bench"
 
 
 class AnswerError(ValueError):
-    """The broker answered with an error code."""
+    """The broker responded with an error code."""
 
 
 class NothingThere(AnswerError):
@@ -22,11 +22,11 @@ class NothingThere(AnswerError):
 
 
 def batch(records: int, record_bytes: int, first_key: int | None = None) -> bytes:
-    """A batch of records, not compressed, of this moment.
+    """Build an uncompressed batch with the current time.
 
-    Their keys are numbers from `first_key` on; None: they have no keys.
+    The keys are numbers from `first_key` on, or null if that is None.
     """
-    # Imported here: it warns of itself, which pytest, that only collects, takes for an error.
+    # Imported here: the import warns, and pytest would fail on that during collection.
     from kafka.record.default_records import DefaultRecordBatchBuilder
 
     builder = DefaultRecordBatchBuilder(
@@ -46,13 +46,13 @@ def batch(records: int, record_bytes: int, first_key: int | None = None) -> byte
 
 
 def produce_frame(topic: str, partition: int, records: bytes, acks: int = 1) -> bytes:
-    """A Produce v7 request; `acks` is -1 for all."""
+    """Build a Produce v7 request. `acks` is -1 for all."""
     body = struct.pack(">hhii", -1, acks, 30_000, 1) + _string(topic)
     return _header(PRODUCE, 7) + body + struct.pack(">iii", 1, partition, len(records)) + records
 
 
 def check_produced(topic: str, response: bytes) -> None:
-    """AnswerError unless the answer to `produce_frame` is none."""
+    """Raise AnswerError if the response to `produce_frame` has an error code."""
     # Correlation id, one topic with its name, one partition, its index: then its error code.
     (error,) = struct.unpack_from(">h", response, 4 + 4 + 2 + len(topic.encode()) + 4 + 4)
     if error:
@@ -60,13 +60,16 @@ def check_produced(topic: str, response: bytes) -> None:
 
 
 def fetch_frame(topic: str, partition: int, offset: int, bytes_max: int) -> bytes:
-    """A Fetch v4 request that waits for nothing."""
+    """Build a Fetch v4 request that does not wait."""
     body = struct.pack(">iiiibi", -1, 0, 0, bytes_max, 0, 1) + _string(topic)
     return _header(FETCH, 4) + body + struct.pack(">iiqi", 1, partition, offset, bytes_max)
 
 
 def fetched_at(topic: str, response: bytes) -> int:
-    """Where the records start in an answer to `fetch_frame`. AnswerError, NothingThere."""
+    """Return where the records start in the response to `fetch_frame`.
+
+    Raises AnswerError for an error code, and NothingThere if there are no records.
+    """
     # Correlation id, throttle time, one topic with its name, one partition, its index.
     at = 4 + 4 + 4 + 2 + len(topic.encode()) + 4 + 4
     error, _, _, aborted = struct.unpack_from(">hqqi", response, at)
@@ -80,7 +83,7 @@ def fetched_at(topic: str, response: bytes) -> int:
 
 
 def next_offset(response: bytes, records_at: int) -> int:
-    """One above the last offset of the last whole batch in a fetch's records."""
+    """Return the offset after the last complete batch in a fetch response."""
     after: int = -1
     while records_at + 27 <= len(response):
         base_offset, length = struct.unpack_from(">qi", response, records_at)

@@ -1,7 +1,7 @@
-"""What an append and a fetch take while something grows: the log, the partitions, the connections.
+"""Append and fetch latency as the log, the partition count or the connection count grows.
 
-The same probe each time, one batch of 64 KB after the other, on a partition of its own. A row is
-what it takes at the end, over what it took at the beginning.
+The probe is always the same: one batch of 64 KB at a time, on a partition of its own. A row is the
+latency at the end divided by that at the beginning.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ def log(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Finding
 
 
 def partitions(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """One partition among ever more, which hold nothing."""
+    """Probe one partition among more and more empty ones."""
     found = _Growth("growth-partitions", sizes.probes)
     time.sleep(SETTLE_S)
     load.create_topic(broker, TOPIC)
@@ -74,7 +74,7 @@ def partitions(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> 
 
 
 def connections(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """One connection among ever more, which have asked for something once and are idle."""
+    """Probe one connection among more and more idle ones, which have each sent one request."""
     descriptors.raise_limit()
     found = _Growth("growth-connections", sizes.probes)
     time.sleep(SETTLE_S)
@@ -93,7 +93,7 @@ def connections(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) ->
 
 
 class _Growth:
-    """Points of an append's and of a fetch's median, as something grows."""
+    """Collects the median append and fetch latency at each step of a growth."""
 
     def __init__(self, group: str, probes: int) -> None:
         self._group = group
@@ -101,7 +101,7 @@ class _Growth:
         self._series: dict[str, list[tuple[float, float]]] = {"append": [], "fetch": []}
 
     def measure(self, probe: Probe, x: float) -> None:
-        os.sync()  # what the file system still writes of the growing is not the broker's time
+        os.sync()  # pending writes of the growth must not count as the broker's time
         if not self._series["append"]:
             probe.appends(self._probes)  # warm
         self._series["append"].append((x, percentile(probe.appends(self._probes), 50)))

@@ -1,4 +1,4 @@
-"""What is done to a broker while it is measured: Java's producer-perf and our two small clients."""
+"""The load for measurements: Java's producer-perf and two small clients of our own."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _RUN_TIMEOUT_S = 1800
 
 @dataclass(frozen=True, slots=True)
 class Work:
-    """What went through the broker, how long that took, and what it cost the broker."""
+    """The records that went through the broker, the time taken, and the broker's CPU time."""
 
     records: int
     value_bytes: int
@@ -56,9 +56,9 @@ def producer_perf(
     others: Sequence[BrokerProcess] = (),
     **config: str,
 ) -> Work:
-    """Java's producer-perf at full speed, acks=1; `config` keys have _ for Kafka's dots.
+    """Run Java's producer-perf at full speed with acks=1. `config` keys have _ for dots.
 
-    `others` are in the broker's cluster: what it costs them counts too.
+    `others` are the cluster's other brokers, whose CPU time also counts.
     """
     properties = {"acks": "1"} | {key.replace("_", "."): value for key, value in config.items()}
     command = apache.tool_command(
@@ -87,7 +87,7 @@ def consume(
     isolation: str = "read_committed",  # librdkafka's default
     settings: Sequence[str] = (),  # KEY=VALUE
 ) -> Work:
-    """librdkafka in a process of its own, from the beginning of the topic."""
+    """Consume a topic from its beginning with librdkafka, in a separate process."""
     before_s = cpu_s(broker.pid)
     arguments = (broker.bootstrap, topic, partitions, records, isolation, *settings)
     report = _python("compat.bench.consume", *arguments)
@@ -98,18 +98,21 @@ def consume(
 def single(
     broker: BrokerProcess, topic: str, first: int, warm_up: int, measured: int, acks: int = 1
 ) -> tuple[float, list[Point]]:
-    """One record at a time in a process of its own: ms of the first ones, the others' times."""
+    """Produce one record at a time from a separate process.
+
+    Return the total ms of the first records, and the latency distribution of the measured ones.
+    """
     arguments = (broker.host, broker.port, topic, acks, first, warm_up, measured)
     report = _python("compat.bench.single", *arguments)
     return report["first_ms"], [(percent, ms) for percent, ms in report["distribution"]]
 
 
 def create_topic(broker: BrokerProcess, topic: str) -> None:
-    """Have the topic made by auto-creation, which any broker has, and wait for its leader."""
+    """Create a topic by auto-creation, which any broker has, and wait for its leader."""
     name = topic.encode()
     header = struct.pack(">hhih5s", 3, 4, 1, 5, b"bench")  # Metadata v4
     frame = header + struct.pack(">ih", 1, len(name)) + name + b"\x01"
-    # What follows the name of a topic that can be used: not internal, at least one partition.
+    # In the response, a usable topic is not internal and has at least one partition.
     with RawClient(broker.host, broker.port) as client:
         for _ in attempts(f"{topic} has no leader", interval_s=POLL_INTERVAL_S):
             response = client.exchange(frame)

@@ -18,7 +18,7 @@ TOPIC = "bench-many"
 
 
 def start(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """Records in every partition, a clean stop and a start, more records, kill -9 and a start.
+    """Time a start with records in many partitions, after a clean stop and after kill -9.
 
     A broker has started when every partition has a leader and the last one takes a record.
     """
@@ -53,7 +53,7 @@ def _start(broker: BrokerProcess, topics: dict[str, int]) -> float:
 
 
 def create(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """Topics of one partition: one request each, and then as many in one request."""
+    """Time the creation of single-partition topics, with one request each and all in one."""
     time.sleep(SETTLE_S)
     return Findings(
         {

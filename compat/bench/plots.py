@@ -91,7 +91,7 @@ def _label(broker: str) -> str:
 
 
 def _bars(results: Results, titles: dict[str, str], unit: str) -> Figure | None:
-    """Each row's medians side by side."""
+    """Plot the brokers' medians of each row side by side."""
     medians = results["medians"]
     rows = [row for row in titles if any(row in each for each in medians.values())]
     if not rows:
@@ -118,7 +118,7 @@ def _bars(results: Results, titles: dict[str, str], unit: str) -> Figure | None:
 
 
 def _latency(results: Results) -> Figure | None:
-    """Times by percentile, the axis stretched towards the last ones."""
+    """Plot latency by percentile, with the axis stretched toward the tail."""
     found = _series(results, "latency")
     if not found:
         return None
@@ -146,7 +146,7 @@ def _latency(results: Results) -> Figure | None:
 
 
 def _memory(results: Results) -> Figure | None:
-    """Resident memory while GB after GB goes through."""
+    """Plot resident memory while several GB pass through the broker."""
     found = _series(results, "memory")
     if not found:
         return None
@@ -166,7 +166,7 @@ def _memory(results: Results) -> Figure | None:
 
 
 def _growth(results: Results) -> Figure | None:
-    """What a batch takes while something grows, beside each other on one scale."""
+    """Plot the batch latency of each growth, side by side on one scale."""
     groups = [group for group in _GROWTHS if _series(results, f"{group}.append")]
     if not groups:
         return None
@@ -204,7 +204,7 @@ def _series(results: Results, name: str) -> dict[str, list[Point]]:
 
 
 def _plain(axes: Axes) -> None:
-    """Numbers, not powers of ten."""
+    """Label the y axis with plain numbers instead of powers of ten."""
     axes.yaxis.set_major_formatter(FuncFormatter(lambda y, _: f"{y:g}"))
     axes.yaxis.set_minor_formatter(NullFormatter())
 

@@ -25,11 +25,11 @@ if TYPE_CHECKING:
 
     from compat.brokers import Broker
 
-IN_FLIGHT = 8  # requests of `send_all` that are under way
+IN_FLIGHT = 8  # outstanding requests in `send_all`
 
 
 def send_all(client: RawClient, topic: str, frames: Iterable[bytes]) -> None:
-    """Produce requests, IN_FLIGHT at a time. AnswerError."""
+    """Send Produce requests, IN_FLIGHT at a time. Raises AnswerError."""
     under_way = 0
     for frame in frames:
         if under_way == IN_FLIGHT:
@@ -51,12 +51,12 @@ def produce_first(client: RawClient, topic: str, frame: bytes) -> None:
 
 
 class Probe:
-    """Of one partition, which it alone writes to."""
+    """Times appends and fetches on one partition, of which it is the only writer."""
 
     def __init__(
         self, broker: Broker, topic: str, *, records: int = 64, record_bytes: int = 1000
     ) -> None:
-        """Its batches have `records` records of `record_bytes`."""
+        """Connect, and prepare a batch of `records` records of `record_bytes` each."""
         self._topic = topic
         self._records = records
         batch_bytes = batch(records, record_bytes)
@@ -87,7 +87,7 @@ class Probe:
         self.batches += wanted
 
     def appends(self, count: int) -> list[float]:
-        """Milliseconds of each."""
+        """Append `count` batches and return the milliseconds of each."""
         times_ms = []
         for _ in range(count):
             before = time.perf_counter_ns()
@@ -98,10 +98,10 @@ class Probe:
         return times_ms
 
     def fetches(self, count: int) -> list[float]:
-        """Milliseconds of each; the batches lie evenly over the whole log."""
+        """Fetch `count` batches spread evenly over the log, and return the ms of each."""
         times_ms = []
         for number in range(count):
-            # A step that shares nothing with the count: neighbours in time are far apart.
+            # The step is coprime to the count, so that consecutive fetches are far apart.
             slot = number * 7919 % count
             offset = slot * self.batches // count * self._records
             frame = fetch_frame(self._topic, 0, offset, self.batch_bytes)
@@ -112,7 +112,7 @@ class Probe:
         return times_ms
 
     def pairs(self, seconds: float) -> tuple[list[float], list[float]]:
-        """Appends and fetches of what was just appended, in turn, for so long."""
+        """Alternate appends and fetches of the last batch for this long, and return their times."""
         appends: list[float] = []
         fetches: list[float] = []
         until = time.perf_counter() + seconds

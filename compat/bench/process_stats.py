@@ -21,7 +21,7 @@ _UTIME, _STIME, _CHILD_UTIME, _CHILD_STIME = 11, 12, 13, 14
 
 
 def cpu_s(pid: int) -> float:
-    """Seconds of CPU that the process, its living children and those it has reaped have used."""
+    """Return the CPU seconds of a process and its children, living or reaped."""
     return sum(_own_cpu_s(member) for member in _family(pid))
 
 
@@ -46,12 +46,12 @@ def pin(pid: int, core: int) -> None:
 
 
 def rss_bytes(pid: int) -> int:
-    """Resident memory of the process and its living children."""
+    """Return the resident memory of a process and its living children."""
     return sum(_own_rss_bytes(member) for member in _family(pid))
 
 
 class RssOverTime:
-    """Looks how much memory a process has, for as long as this is entered."""
+    """A context manager that samples a process's resident memory."""
 
     def __init__(self, pid: int) -> None:
         self._pid = pid

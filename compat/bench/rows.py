@@ -17,7 +17,7 @@ KFAKE = "kfake"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Row:
-    """One figure. `limit` binds kbroker's own value, `ratio` binds kbroker's over the peer's."""
+    """One figure. `limit` bounds kbroker's value, and `ratio` bounds kbroker's over the peer's."""
 
     name: str
     group: str  # what --rows selects
@@ -39,7 +39,7 @@ class Row:
         return ", ".join(parts)
 
     def met(self, ours: float, peer: float | None) -> bool | None:
-        """Whether the target is reached; None for no target, or no peer to compare with."""
+        """Return whether the target is met, or None without a target or a peer to compare with."""
         if not self.is_bound:
             return None
         reached: Callable[[float, float], bool]
@@ -52,7 +52,7 @@ class Row:
 
     @property
     def is_bound(self) -> bool:
-        """Whether there is a target at all."""
+        """Return whether the row has a target."""
         return self.limit is not None or self.ratio is not None
 
 
@@ -73,7 +73,7 @@ def _rate_and_cpu(
     )
 
 
-FLAT = 1.25  # at the end over the beginning: what two runs of the same differ by
+FLAT = 1.25  # end over beginning; two equal runs differ by this much
 
 
 def _growth(group: str, title: str) -> tuple[Row, ...]:
@@ -403,7 +403,7 @@ Samples = dict[str, dict[str, list[float]]]  # broker -> row name -> one value a
 
 
 def medians(samples: Mapping[str, Mapping[str, Sequence[float]]]) -> dict[str, dict[str, float]]:
-    """Broker -> row name -> median over the rounds."""
+    """Return the median over the rounds, by broker and row name."""
     return {
         broker: {name: median(values) for name, values in rows.items()}
         for broker, rows in samples.items()
@@ -411,9 +411,7 @@ def medians(samples: Mapping[str, Mapping[str, Sequence[float]]]) -> dict[str, d
 
 
 def table(samples: Mapping[str, Mapping[str, Sequence[float]]]) -> str:
-    """The report, in Markdown: medians of each broker (with their range), the ratio to the peer,
-    the target.
-    """
+    """Format the report in Markdown: each broker's median and range, the ratio, the target."""
     middle = medians(samples)
     brokers = list(samples)
     compared = PEER in brokers and OURS in brokers

@@ -1,4 +1,4 @@
-"""One scenario is one fresh broker and the rows that are read off it."""
+"""The benchmark's scenarios. Each measures some rows on a fresh broker."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ SETTLE_S = 2.0  # after the start, before anything is measured: a JVM still has 
 
 
 def idle(broker: BrokerProcess, _sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """How long it took to start, and what it holds when it has nothing to do."""
+    """Measure the start time and the resident memory of an idle broker."""
     start_s = broker.start_s
     time.sleep(SETTLE_S)
     return Findings({"start": start_s, "rss.idle": rss_bytes(broker.pid) / 1e6})
@@ -59,7 +59,7 @@ def first_record(broker: BrokerProcess, _sizes: Sizes, _groups: frozenset[str]) 
 
 
 def produce_and_consume(broker: BrokerProcess, sizes: Sizes, groups: frozenset[str]) -> Findings:
-    """Four GB in records of 1 KB, one after the other, and the first of them read back."""
+    """Produce 4 GB in records of 1 KB, and consume the first GB."""
     time.sleep(SETTLE_S)
     load.create_topic(broker, "bench-1k")
     with RssOverTime(broker.pid) as memory:
@@ -92,7 +92,7 @@ def _produce_and_consume(broker: BrokerProcess, sizes: Sizes, groups: frozenset[
 
 
 def small_records(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """Records of 100 bytes with the producer's own batching, on a fresh broker and once more."""
+    """Produce 100-byte records with default batching, on a fresh broker and once more."""
     time.sleep(SETTLE_S)
     load.create_topic(broker, "bench-100")
     found = Findings()
@@ -103,7 +103,7 @@ def small_records(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) 
 
 
 def batches(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """Records of 100 bytes in batches of 64 KB: the broker's cost of a record."""
+    """Measure the broker's CPU per record, with 100-byte records in batches of 64 KB."""
     time.sleep(SETTLE_S)
     load.create_topic(broker, "bench-batches")
     work = load.producer_perf(
@@ -113,7 +113,7 @@ def batches(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Fin
 
 
 def single(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """One record at a time: the first ones of a fresh broker, and then warm ones."""
+    """Produce one record at a time, first on a fresh broker and then on a warm one."""
     time.sleep(SETTLE_S)
     load.create_topic(broker, "bench-single")
     counts = (sizes.single_first, sizes.single_warm_up, sizes.single_measured)
@@ -129,7 +129,7 @@ def _rate_and_cpu(name: str, work: load.Work) -> Findings:
 
 
 class Scenario(NamedTuple):
-    """What is done to one fresh broker, for the rows of any of these groups."""
+    """A measurement on one fresh broker, which gives the rows of these groups."""
 
     groups: frozenset[str]
     run: Callable[[BrokerProcess, Sizes, frozenset[str]], Findings]

@@ -69,7 +69,7 @@ def record(console: Console) -> None:
 
 
 def _run(command: str, folder: str, environment: dict[str, str]) -> str:
-    """What the command prints at a terminal."""
+    """Run a command in a pseudo-terminal and return its output."""
     ours, theirs = pty.openpty()
     process = subprocess.Popen(
         command, shell=True, cwd=folder, env=environment, stdin=theirs, stdout=theirs, stderr=theirs
@@ -93,7 +93,7 @@ def main() -> None:
         )
         record(console)
         picture = console.export_svg(title="kbroker", unique_id="session")
-    # Without the fonts that rich loads from a server: a page that shows the picture does not.
+    # Remove the web fonts that rich refers to: a page that embeds the picture does not load them.
     target.write_text(re.sub(r"@font-face \{.*?\}\s*", "", picture, flags=re.DOTALL))
 
 

@@ -1,4 +1,4 @@
-"""How much work a run is."""
+"""The amount of work in a benchmark run."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sizes:
-    """How much work a round is."""
+    """The amount of work in one round."""
 
     gb: int = 1_000_000_000  # value bytes of "a GB"
     small_bytes: int = 500_000_000  # of records of 100 bytes, a run
@@ -33,7 +33,7 @@ class Sizes:
 
 @dataclass(frozen=True, slots=True)
 class Preset:
-    """Sizes, and how many rounds: of all rows, and of those that take long (`once` at most)."""
+    """Sizes, and the number of rounds for ordinary and for long scenarios."""
 
     sizes: Sizes
     rounds: int

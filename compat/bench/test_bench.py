@@ -1,4 +1,4 @@
-"""The benchmark itself: that its rows can be measured, and drawn."""
+"""The benchmark itself: its rows can be measured and plotted."""
 
 from __future__ import annotations
 

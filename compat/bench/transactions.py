@@ -1,4 +1,4 @@
-"""Transactions: how many, what they cost, what readers notice, and a start with many producers."""
+"""Transactions: their rate, their CPU cost, read_committed, and a start with many producers."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ ISOLATIONS = ("read_committed", "read_uncommitted")
 TOPIC = "bench-transactions"
 DURATION_MS = "100"
 CONNECTIONS = 8
-DESCRIBED = 1000  # ids that are looked for after a start, of all coordinators
+DESCRIBED = 1000  # ids that are checked after a start, across all coordinators
 FIND, INIT, ADD, END, DESCRIBE = 2, 3, 2, 2, 0  # versions
 TRANSACTION = 1  # type of coordinator
 _FOR_A_WHILE = (
@@ -58,7 +58,7 @@ _FOR_A_WHILE = (
 
 
 def transactions(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """Small ones of one producer; records of 1 KB in large ones, and how they are read."""
+    """Measure small transactions of one producer, large ones of 1 KB records, and their reads."""
     time.sleep(SETTLE_S)
     admin.create_topics(broker, {TOPIC: 2}, a_request=1)
     admin.await_leaders(broker, {TOPIC: 2})
@@ -102,7 +102,7 @@ def _small(broker: BrokerProcess, first: int, measured: int) -> tuple[float, flo
 
 
 def _committed(broker: BrokerProcess, topic: str, records: int) -> float:
-    """How fast who reads what is committed gets it, beside who reads everything."""
+    """Return the consume rate with read_committed, relative to read_uncommitted."""
     ratios = []
     for number in range(PAIRS):
         rates = {}
@@ -113,7 +113,7 @@ def _committed(broker: BrokerProcess, topic: str, records: int) -> float:
 
 
 def start(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """After a clean stop, until every transactional id is known again."""
+    """Time a start after a clean stop, until every transactional id is known again."""
     admin.create_topics(broker, {TOPIC: 1}, a_request=1)
     admin.await_leaders(broker, {TOPIC: 1})
     ended = [f"ended-{number}" for number in range(sizes.ended_ids)]
@@ -134,7 +134,7 @@ def start(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findi
 
 
 def _begin(broker: BrokerProcess, names: list[str], *, ends: bool) -> None:
-    """A transaction of each, with a partition in it, one after the other."""
+    """Begin a transaction with one partition for each id, and commit it if `ends`."""
     topics = [AddPartitionsToTxnTopic(name=TOPIC, partitions=[0])]
     with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
         for name in names:
@@ -179,7 +179,7 @@ def _insist(
     response_class: type[ResponseT],
     code_of: Callable[[ResponseT], int] = attrgetter("error_code"),
 ) -> ResponseT:
-    """Ask until the answer has no error code. ValueError for one that does not pass."""
+    """Retry a request until it succeeds. Raises ValueError for a non-retriable error."""
     code = ErrorCode.NONE
     for _ in attempts(
         lambda: f"a transaction is held up: {ErrorCode(code).name}", interval_s=admin.POLL_S

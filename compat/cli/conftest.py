@@ -1,4 +1,4 @@
-"""Our command line as a user has it, a process of its own."""
+"""Fixtures that run kbroker's command line as a separate process, as a user does."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ TIMEOUT_S = 120
 
 
 def kbroker(bootstrap: str, *words: object, stdin: str | None = None, status: int = 0) -> str:
-    """Standard output, or standard error where the status is not 0."""
+    """Run a command and return its stdout, or its stderr if `status` is not 0."""
     done = subprocess.run(
         [sys.executable, "-m", "kbroker", *map(str, words)],
         input=stdin,
@@ -38,14 +38,14 @@ def kbroker(bootstrap: str, *words: object, stdin: str | None = None, status: in
 
 @pytest.fixture(autouse=True, scope="session")
 def _interruptible() -> None:
-    """What a shell starts in the background ignores SIGINT, and all that it starts does too."""
+    """Restore SIGINT, which a shell's background jobs ignore for all their children."""
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 @pytest.fixture
 def ours(broker: Broker) -> Callable[..., str]:
-    """`ours("topics", "list")`: what our command prints."""
+    """Provide a function that runs a kbroker command and returns its output."""
 
     def run(*words: object, stdin: str | None = None, status: int = 0) -> str:
         return kbroker(broker.bootstrap, *words, stdin=stdin, status=status)
@@ -55,13 +55,13 @@ def ours(broker: Broker) -> Callable[..., str]:
 
 @pytest.fixture
 def ours_json(broker: Broker) -> Callable[..., Any]:
-    """`ours_json("topics", "list")`: what our command says with --json."""
+    """Provide a function that runs a kbroker command with --json and parses its output."""
     return lambda *words: json.loads(kbroker(broker.bootstrap, *words, "--json"))
 
 
 @pytest.fixture
 def theirs(broker: Broker) -> Callable[..., str]:
-    """`theirs("topics", "--list")`: what a tool of Apache Kafka prints."""
+    """Provide a function that runs one of Apache Kafka's tools and returns its output."""
 
     def run(tool: str, *arguments: object, stdin: str | None = None) -> str:
         given = [str(argument) for argument in arguments]
@@ -77,7 +77,7 @@ def new_topic(ours: Callable[..., str], unique: Callable[[str], str]) -> Callabl
     def create(partitions: int = 1, configs: str = "") -> str:
         name = unique("cli")
         ours("topics", "create", f"{name}:{partitions}:{configs}")
-        # Apache Kafka answers before the partitions have leaders: describing waits for them.
+        # Apache Kafka responds before the partitions have leaders. This command waits for them.
         ours("topics", "offsets", name)
         return name
 

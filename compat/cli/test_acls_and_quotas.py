@@ -21,7 +21,7 @@ pytestmark = pytest.mark.own_broker
 
 @pytest.fixture
 def secured(tmp_path):
-    """A kbroker on which Kafka's tools have let user0 produce to `orders`, with a quota."""
+    """Start a kbroker on which Kafka's tools let user0 produce to `orders`, with a quota."""
     broker = secured_broker(Kbroker, tmp_path)
     broker.settings["metadata.log.max.record.bytes.between.snapshots"] = "1"
     broker.start()

@@ -1,4 +1,4 @@
-"""Our commands and Apache Kafka's own tools, on the same broker: they see the same."""
+"""kbroker's commands and Apache Kafka's tools report the same about one broker."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ WAIT_S = 60
 
 
 def write_ages(ours: Run, topic: str, partitions: int) -> None:
-    """A record of 40, 30, 20 and 10 minutes ago in each partition."""
+    """Produce records from 40, 30, 20 and 10 minutes ago to each partition."""
     now_ms = time.time_ns() // 1_000_000
     records = [
         {"value": f"{minutes}", "partition": partition, "timestamp": now_ms - minutes * 60_000}
@@ -94,7 +94,7 @@ def test_configs_commands_agree_with_kafkas_configs_tool(
     ):
         configs = ours_json("configs", "describe", *ours_of, "--all")
         described = theirs("configs", "--describe", "--all", *theirs_of)
-        # Values may hold anything but what stands behind them.
+        # A value may contain anything except the text that follows it.
         found = re.findall(r"^  (\S+?)=(.*) sensitive=(\w+) synonyms=\{(.*)\}$", described, re.M)
         assert len(found) == len(configs) > 20
         assert {name: (value, sensitive) for name, value, sensitive, _ in found} == {
@@ -187,7 +187,7 @@ def test_groups_commands_agree_with_kafkas_tool_on_a_group_with_members(
     assert group not in theirs("consumer-groups", "--list").split()
 
 
-# As the two name them.
+# The reset options, which both command lines share.
 WAYS = (
     ("--to-earliest",),
     ("--to-latest",),
@@ -301,7 +301,7 @@ def test_cluster_commands_agree_with_kafkas_tools(
         for f in shown
         if f["name"] != METADATA_VERSION
     ) == sorted(feature for feature in found if feature[0] != METADATA_VERSION)
-    # Its levels have names there.
+    # Kafka's tool prints metadata.version by name.
     (level_name,) = (f["level_name"] for f in shown if f["name"] == METADATA_VERSION)
     assert [level for name, _, _, level in found if name == METADATA_VERSION] == [level_name]
     versions = theirs("api-versions")

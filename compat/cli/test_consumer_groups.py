@@ -10,7 +10,7 @@ from compat.raw import RawClient
 
 @pytest.fixture
 def member(broker, ours, new_topic, unique):
-    """The only member of a group that has committed one of three records."""
+    """Provide the only member of a group that has committed one of three records."""
     topic, group = new_topic(), unique("group")
     ours("produce", topic, stdin="a\nb\nc\n")
     with RawClient(broker.host, broker.port) as raw:

@@ -1,4 +1,4 @@
-"""`kbroker dump` and Apache Kafka's `dump-log` say the same of a stopped broker's files."""
+"""`kbroker dump` and Apache Kafka's `dump-log` agree on a stopped broker's files."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 
 @pytest.fixture(scope="module")
 def data(start_broker: Callable[[Mapping[str, str]], BrokerProcess]) -> Iterator[Path]:
-    """The directory of a broker that has stopped."""
+    """Fill a broker with data, stop it, and provide its log directory."""
     broker = start_broker({"log.index.interval.bytes": "1024"})
     try:
         at = broker.bootstrap

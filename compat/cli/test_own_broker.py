@@ -1,4 +1,4 @@
-"""Changes that need a broker of their own: what one command line does, the other one shows."""
+"""Changes that need a broker of their own, made with one command line and seen with the other."""
 
 from __future__ import annotations
 
@@ -84,10 +84,10 @@ def test_feature_levels_are_downgraded_and_upgraded_by_both_kbroker_and_kafkas_t
         return {name: int(level) for name, level in found}
 
     def expect(**changed: int) -> None:
-        """Both see the levels of the beginning with these changes, sooner or later."""
+        """Wait until both command lines show the initial levels with these changes."""
         wanted = before | {name.replace("_", "."): level for name, level in changed.items()}
         comes_to(by_ours, wanted)  # Apache Kafka answers before its broker has heard of it
-        # There the levels of metadata.version have names.
+        # Kafka's tool prints metadata.version by name.
         assert by_theirs() == {n: level for n, level in wanted.items() if n != "metadata.version"}
 
     before = by_ours()

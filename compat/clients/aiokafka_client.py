@@ -17,7 +17,7 @@ _TIMEOUT_S = 60.0
 
 
 class Aiokafka:
-    """A StockClient."""
+    """The StockClient for aiokafka."""
 
     name = "aiokafka"
     sends_all_null = False
@@ -130,7 +130,7 @@ class Aiokafka:
         asyncio.run(run())
 
     def committed(self, bootstrap: str, group: str, topic: str, partition: int) -> Position | None:
-        """aiokafka's consumer gives the offset; the metadata comes from its admin client."""
+        """Read a committed offset through the admin client, since the consumer omits metadata."""
         from aiokafka.admin import AIOKafkaAdminClient
 
         async def run() -> Position | None:

@@ -10,7 +10,7 @@ from confluent_kafka import Consumer, TopicPartition
 def read_committed(
     bootstrap: str, topic: str, partitions: int, quiet_s: float
 ) -> list[tuple[bytes, bytes]]:
-    """Keys and values, once nothing has come for so long."""
+    """Return the committed keys and values, once nothing has arrived for `quiet_s`."""
     consumer = Consumer(
         {
             "bootstrap.servers": bootstrap,

@@ -30,7 +30,7 @@ def java(java_classes: Path) -> Iterator[JavaClient]:
 
 @pytest.fixture(scope="session")
 def clients(request: pytest.FixtureRequest) -> dict[str, StockClient]:
-    """By name; without Java's where a broker is judged without Java."""
+    """Provide the stock clients by name. Java's is left out if Java is missing and optional."""
     # Imported here: pytest has no filter yet for their warnings when it loads a conftest.
     from compat.clients.aiokafka_client import Aiokafka
     from compat.clients.kafka_python import KafkaPython
@@ -44,7 +44,7 @@ def clients(request: pytest.FixtureRequest) -> dict[str, StockClient]:
 
 @pytest.fixture(params=CLIENTS)
 def client(request: pytest.FixtureRequest, clients: dict[str, StockClient]) -> StockClient:
-    """Each of them in turn."""
+    """Provide each stock client in turn."""
     return clients[request.param]
 
 

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class JavaClient:
-    """A StockClient, and a JVM that `close` ends. Calls from several threads take turns."""
+    """The StockClient for Java, with a JVM that `close` ends. Calls are serialized."""
 
     name = "java"
     sends_all_null = True
@@ -113,11 +113,11 @@ class JavaClient:
         self._run("number", bootstrap, topic, partitions, count, rate, *pairs)
 
     def count(self, bootstrap: str, topic: str, partitions: int, count: int) -> int:
-        """Read what `number` wrote; how many records came, each in its place."""
+        """Read what `number` wrote, and return how many records arrived in the right place."""
         return int(self._run("count", bootstrap, topic, partitions, count)[0])
 
     def _run(self, *words: object, lines: list[str] | None = None) -> list[str]:
-        """Give one command; the lines of its output. Raises ToolError with Java's stack trace."""
+        """Send a command and return its output lines. Raises ToolError with Java's stack trace."""
         with self._lock:
             assert self._process.stdin is not None
             assert self._process.stdout is not None

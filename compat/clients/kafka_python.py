@@ -1,4 +1,4 @@
-"""kafka-python."""
+"""Drive kafka-python as a stock client."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _TIMEOUT_S = 60.0
 
 
 class KafkaPython:
-    """A StockClient."""
+    """The StockClient for kafka-python."""
 
     name = "kafka-python"
     sends_all_null = False

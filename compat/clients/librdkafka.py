@@ -13,7 +13,7 @@ _TIMEOUT_S = 60.0
 
 
 class Librdkafka:
-    """A StockClient."""
+    """The StockClient for librdkafka."""
 
     name = "librdkafka"
     sends_all_null = True

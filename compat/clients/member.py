@@ -59,7 +59,7 @@ ASSIGNORS = (
 
 
 class Member:
-    """The process, and what it has said so far."""
+    """A group member's process, and the events that it has reported."""
 
     def __init__(
         self,
@@ -111,7 +111,7 @@ class Member:
 
     @property
     def offsets(self) -> list[tuple[int, int]]:
-        """(partition, offset) of every record it has seen, in order, repeats included."""
+        """Return (partition, offset) of every record consumed, in order and with repeats."""
         return [
             (event["partition"], offset)
             for event in self.events
@@ -120,7 +120,7 @@ class Member:
         ]
 
     def said(self, *kinds: str) -> list[dict[str, Any]]:
-        """Its events of these kinds."""
+        """Return the member's events of these kinds."""
         return [event for event in self.events if event["event"] in kinds]
 
     def stop(self) -> None:
@@ -130,7 +130,7 @@ class Member:
         self._wait()
 
     def kill(self) -> None:
-        """End without a word to the broker."""
+        """Kill the process, so that it does not leave the group."""
         self.ended = True
         self._process.kill()
         self._wait()
@@ -184,7 +184,7 @@ def await_that(
 
 
 def shared_out(members: list[Member], partitions: int) -> bool:
-    """Whether each partition has one owner and each member a part."""
+    """Return whether every partition has exactly one owner and every member has some."""
     parts = [member.assignment for member in members]
     return (
         all(parts)

@@ -36,7 +36,7 @@ class Options:
 
 
 class _Stop(Exception):
-    """SIGTERM came."""
+    """Raised on SIGTERM."""
 
 
 def main() -> None:
@@ -51,7 +51,7 @@ def main() -> None:
     }[client]
     try:
         run(options)
-    except Exception as error:  # the edge: the parent reads what went wrong
+    except Exception as error:  # report any error to the parent
         _say("error", message=f"{type(error).__name__}: {error}")
         raise
     _say("closed")
@@ -66,7 +66,7 @@ def _say_partitions(event: str, partitions: Iterable[Any]) -> None:
 
 
 def _say_records(messages: Iterable[tuple[int, int]]) -> None:
-    """From pairs of partition and offset."""
+    """Report the first and last offset of each partition, from (partition, offset) pairs."""
     ranges: dict[int, list[int]] = {}
     for partition, offset in messages:
         ranges.setdefault(partition, [offset, offset])[1] = offset
@@ -135,8 +135,10 @@ def _kafka_python(options: Options) -> None:
     signal.signal(signal.SIGTERM, stop)
 
     def go_on_with(partition: Any) -> None:
-        """Where the group is. If it had the partition before, kafka-python 3.0.13 itself goes on
-        where it was, though others may have read and committed more meanwhile.
+        """Seek to the group's committed offset.
+
+        If kafka-python 3.0.13 owned the partition before, it resumes at its old position, although
+        other members may have committed more since.
         """
         if partition in consumer.assignment():
             offset = consumer.committed(partition)
@@ -150,7 +152,7 @@ def _kafka_python(options: Options) -> None:
         try:
             polled = consumer.poll(timeout_ms=100)
         except RetriableError:
-            # While it looks for the coordinator, the node died that it asked for metadata.
+            # The node that it asked for metadata died while it looked for the coordinator.
             continue
         if taken:
             polled = {each: found for each, found in polled.items() if each not in taken}
@@ -244,7 +246,7 @@ def _librdkafka(options: Options) -> None:
         on_lost=lambda _consumer, partitions: _say_partitions("lost", partitions),
     )
     _stop_on_sigterm()
-    # What passes: the client goes on by itself, and the next commit has these offsets too.
+    # Transient errors: the client recovers, and the next commit includes these offsets.
     passing = {
         KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
         KafkaError.COORDINATOR_NOT_AVAILABLE,

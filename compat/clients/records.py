@@ -1,4 +1,4 @@
-"""What the clients send and read, free of any client's types."""
+"""Records and a client interface that do not depend on any client library."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Position:
 
 
 class StockClient(Protocol):
-    """What every client can do, in the client's own way.
+    """The operations that every stock client implements.
 
     Each call opens clients and closes them again. All raise the client's own errors, Java's
     as compat.apache.ToolError.
@@ -57,7 +57,7 @@ class StockClient(Protocol):
         idempotent: bool = False,
         request_bytes_max: int = 1 << 20,
     ) -> list[int]:
-        """Send all with acks=all; their offsets, in the order of `records`."""
+        """Produce the records with acks=all, and return their offsets in the same order."""
         ...
 
     def read(self, bootstrap: str, counts: dict[str, int]) -> dict[str, list[Fetched]]:
@@ -73,11 +73,11 @@ class StockClient(Protocol):
     def offset_for_time(
         self, bootstrap: str, topic: str, partition: int, timestamp_ms: int
     ) -> int | None:
-        """The first offset with that timestamp or a later one."""
+        """Return the first offset with this timestamp or a later one."""
         ...
 
     def offset_range(self, bootstrap: str, topic: str, partition: int) -> tuple[int, int]:
-        """The beginning and the (exclusive) end offset."""
+        """Return the earliest and the (exclusive) end offset."""
         ...
 
     def commit(
@@ -94,19 +94,19 @@ class StockClient(Protocol):
         ...
 
     def committed(self, bootstrap: str, group: str, topic: str, partition: int) -> Position | None:
-        """What the group has committed."""
+        """Return the group's committed position, or None."""
         ...
 
 
 def now_ms() -> int:
-    """The wall clock, as records carry it."""
+    """Return the wall clock time in milliseconds."""
     return time.time_ns() // 1_000_000
 
 
 def sample_records(
     partitions: int, *, all_null: bool = True, null_headers: bool = True
 ) -> list[Record]:
-    """Records of every shape, dozens over all partitions, with rising timestamps."""
+    """Return dozens of records of every shape over all partitions, with rising timestamps."""
     shapes: list[tuple[bytes | None, bytes | None, tuple[tuple[str, bytes | None], ...]]] = [
         (b"key", b"value", ()),
         (None, b"no key", ()),
@@ -135,7 +135,7 @@ def sample_records(
 
 
 def by_partition(records: list[Record]) -> dict[int, list[Record]]:
-    """The records of each partition, in their order."""
+    """Group records by partition, keeping their order."""
     parts: dict[int, list[Record]] = {}
     for record in records:
         parts.setdefault(record.partition, []).append(record)
@@ -143,7 +143,7 @@ def by_partition(records: list[Record]) -> dict[int, list[Record]]:
 
 
 def assert_same(sent: list[Record], fetched: list[Fetched]) -> None:
-    """Every record came back once, in order, at offsets from 0 without a gap."""
+    """Assert that every record came back once, in order, at consecutive offsets from 0."""
     wanted = by_partition(sent)
     got: dict[int, list[Fetched]] = {}
     for one in fetched:

@@ -1,4 +1,4 @@
-"""aiokafka's admin client. Its alter_configs speaks AlterConfigs, which a later issue serves."""
+"""aiokafka's admin client."""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ def admin(broker: Broker) -> AdminClient:
 
 
 def error_name(future: Any) -> str:
-    """The name of the error that it ends in, or "" if it succeeds."""
+    """Return the name of the future's error, or "" if it succeeds."""
     error = future.exception(TIMEOUT_S)
     return "" if error is None else str(error.args[0].name())
 

@@ -22,7 +22,7 @@ PARTITIONS = 3
 def written(
     broker: Broker, clients: dict[str, StockClient], unique: Callable[[str], str]
 ) -> dict[str, list[Record]]:
-    """Topic -> what one client wrote into it with one codec."""
+    """Write one topic for each client and codec, and return the records by topic."""
     from compat.clients.conftest import create_topic
 
     topics: dict[str, list[Record]] = {}

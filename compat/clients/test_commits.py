@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def assert_committed(position: Position, found: Position | None) -> None:
-    """`found` is what some client saw of what another committed."""
+    """Assert that a client read back the position that another client committed."""
     assert found is not None
     assert found.offset == position.offset
     if found.metadata is not None:

@@ -40,7 +40,7 @@ CI_ASSIGNORS = {
 
 @pytest.fixture
 def new_member(java_classes: Path) -> Iterator[NewMember]:
-    """`new_member(client, bootstrap, group, topic, ...)`: a member that ends with the test."""
+    """Provide a factory of group members that are killed when the test ends."""
     members: list[Member] = []
 
     def new(client: str, bootstrap: str, group: str, topic: str, **options: str) -> Member:
@@ -54,7 +54,7 @@ def new_member(java_classes: Path) -> Iterator[NewMember]:
 
 
 def produce(bootstrap: str, topic: str) -> None:
-    """RECORDS more, evenly over the partitions."""
+    """Produce RECORDS more records, evenly over the partitions."""
     records = [
         Record(partition=i % PARTITIONS, value=b"%d" % i, timestamp_ms=now_ms())
         for i in range(RECORDS)
@@ -65,7 +65,7 @@ def produce(bootstrap: str, topic: str) -> None:
 def assert_all_consumed_and_committed(
     bootstrap: str, group: str, topic: str, members: list[Member], rounds: int
 ) -> None:
-    """The members together saw every record, and the group's positions are at the end."""
+    """Wait until the members have consumed every record and committed the end offsets."""
     end = rounds * RECORDS // PARTITIONS
     expected = {(partition, offset) for partition in range(PARTITIONS) for offset in range(end)}
 
@@ -110,7 +110,7 @@ def test_partitions_are_reassigned_as_members_join_leave_and_crash(
     await_that(lambda: shared_out([first, third], PARTITIONS), [first, third])
     produce(broker.bootstrap, topic)
 
-    third.kill()  # says nothing: it is missed when its session has timed out
+    third.kill()  # it is removed when its session times out
     await_that(lambda: shared_out([first], PARTITIONS), [first])
     assert_all_consumed_and_committed(*place, [first, second, third], rounds=3)
 

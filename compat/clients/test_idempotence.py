@@ -74,7 +74,7 @@ def send_with_aiokafka(bootstrap: str, topic: str) -> int:
 
 
 def _paced() -> Any:
-    """0, 1, 2... for SENT_S seconds, RATE of them a second."""
+    """Yield 0, 1, 2, ... at RATE per second, for SENT_S seconds."""
     start = time.monotonic()
     i = 0
     while time.monotonic() - start < SENT_S:
@@ -117,7 +117,7 @@ def test_restarts_leave_no_gap_and_no_duplicate(
                 outcome.append(int(SENT_S * RATE))
             else:
                 outcome.append(SENDERS[sender](broker.bootstrap, topic))
-        except Exception as error:  # the thread's edge: the test raises it
+        except Exception as error:  # the test reraises it
             outcome.append(error)
 
     thread = threading.Thread(target=send)

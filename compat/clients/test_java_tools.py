@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.java, pytest.mark.client("java")]
 
 
 def tool(name: str, broker: Broker, *arguments: object, stdin: str | None = None) -> str:
-    """Run a tool with --bootstrap-server; what it printed."""
+    """Run a tool with --bootstrap-server and return its output."""
     given = [str(argument) for argument in arguments]
     return run_tool(name, "--bootstrap-server", broker.bootstrap, *given, stdin=stdin)
 
@@ -154,7 +154,7 @@ def test_kafka_broker_api_versions_shows_the_ranges_of_the_release(broker: Broke
 
 def test_kafka_features_describes_downgrades_and_upgrades_feature_levels(broker: Broker) -> None:
     def described() -> dict[str, list[str]]:
-        """By feature: the lowest and highest level there is, and the one it is at."""
+        """Return the lowest, highest and finalized level of each feature."""
         lines = tool("features", broker, "describe").splitlines()
         rows = [re.findall(r"\S+: +(\S+)", line) for line in lines if line.startswith("Feature: ")]
         return {name: levels[:3] for name, *levels in rows}
@@ -312,7 +312,7 @@ def test_a_group_of_verifiable_consumers_shows_its_members(
 
 
 def _events(output: str) -> dict[str, int]:
-    """How often each event is in the output of a verifiable tool."""
+    """Count the events of each name in a verifiable tool's output."""
     counts: dict[str, int] = {}
     for line in output.splitlines():
         if line.startswith("{"):

@@ -19,7 +19,7 @@ TIMEOUT_S = 60
 
 
 def number(bootstrap: str, topic: str, codec: str) -> None:
-    """librdkafka: value i to partition i % PARTITIONS."""
+    """Produce value i to partition i % PARTITIONS with librdkafka."""
     producer = Producer(
         {
             "bootstrap.servers": bootstrap,
@@ -48,7 +48,7 @@ def number(bootstrap: str, topic: str, codec: str) -> None:
 
 
 def count(bootstrap: str, topic: str) -> int:
-    """librdkafka: read until every record has come, each in its place."""
+    """Read all records with librdkafka, check their order, and return their number."""
     consumer = Consumer(
         {"bootstrap.servers": bootstrap, "group.id": "unused", "enable.auto.commit": False}
     )

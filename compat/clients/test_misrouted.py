@@ -1,7 +1,7 @@
-"""A connection that reaches another broker than the client meant (KIP-1242), by a wrong port map.
+"""A wrong port map leads a connection to another broker than the client meant (KIP-1242).
 
-Java's client says whom it means on every connection to a broker that it knows from metadata. Sent
-back, it begins anew at its bootstrap address.
+Java's client names the expected broker on every connection to one that it knows from metadata. When
+that is refused, it starts again at its bootstrap address.
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ if TYPE_CHECKING:
     from compat.conftest import NewBroker
 
 API_VERSIONS = 18
-SAYS_WHOM_IT_MEANS = 5  # the version of ApiVersions in which a client does
+SAYS_WHOM_IT_MEANS = 5  # the first ApiVersions version that names the expected broker
 
 
 class PortMap:
-    """A port that leads to another one, for as long as it is in use as a context manager."""
+    """A TCP proxy to another port, which runs as a context manager."""
 
     def __init__(self) -> None:
         self.leads_to = 0
-        self.next_leads_to: list[int] = []  # of the next connections, instead
+        self.next_leads_to: list[int] = []  # overrides for the next connections
         self.taken: list[int] = []  # where each connection was led
         self._listener = socket.create_server((HOST, 0))
         self.address = f"{HOST}:{self._listener.getsockname()[1]}"
@@ -60,7 +60,7 @@ class PortMap:
 
 
 def _lead(near: socket.socket, port: int) -> None:
-    """Pass on what comes, in both directions, until both are over."""
+    """Forward data in both directions until both have ended."""
     with near, socket.create_connection((HOST, port)) as far:
         back = threading.Thread(target=_pass_on, args=(far, near), daemon=True)
         back.start()

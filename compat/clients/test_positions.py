@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 def stamped(
     broker: Broker, clients: dict[str, StockClient], unique: Callable[[str], str]
 ) -> tuple[str, list[Record]]:
-    """A topic of one partition whose records, in several compressed batches, are 10 ms apart."""
+    """Create a partition whose records, in several compressed batches, are 10 ms apart."""
     from compat.clients.conftest import create_topic
 
     topic = create_topic(broker.bootstrap, unique("stamped"))

@@ -1,4 +1,4 @@
-"""Stock clients with transactions: what is committed is read, and what is aborted is not."""
+"""Stock clients read committed transactions and skip aborted ones."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def write_with_librdkafka(bootstrap: str, topic: str, group: str, transactional_
         if committed:
             producer.commit_transaction(TIMEOUT_S)
         else:
-            assert producer.flush(TIMEOUT_S) == 0  # it would drop what is not sent yet
+            assert producer.flush(TIMEOUT_S) == 0  # an abort would drop unsent records
             producer.abort_transaction(TIMEOUT_S)
     position.close()
 
@@ -73,7 +73,7 @@ WRITERS = {"librdkafka": write_with_librdkafka, "kafka-python": write_with_kafka
 
 
 def read_with_librdkafka(bootstrap: str, topic: str, isolation: str) -> list[tuple[int, bytes]]:
-    """Offsets and values until the consumer meets the end."""
+    """Return offsets and values up to the end of the partition, read with librdkafka."""
     consumer = Consumer(
         {
             "bootstrap.servers": bootstrap,
@@ -99,7 +99,7 @@ def read_with_librdkafka(bootstrap: str, topic: str, isolation: str) -> list[tup
 
 
 def read_with_kafka_python(bootstrap: str, topic: str, isolation: str) -> list[tuple[int, bytes]]:
-    """Offsets and values until its position is at the end."""
+    """Return offsets and values up to the end of the partition, read with kafka-python."""
     from kafka import KafkaConsumer
     from kafka import TopicPartition as Partition
 
@@ -135,7 +135,7 @@ def test_every_client_reads_committed_records_and_skips_aborted_ones(
 ) -> None:
     topic, group = new_topic(), unique("group")
     WRITERS[writer](broker.bootstrap, topic, group, unique("transactional"))
-    # The end is answered before its marker is written.
+    # EndTxn responds before the marker is written.
     ranges = clients["librdkafka"].offset_range
     comes_to(lambda: ranges(broker.bootstrap, topic, 0), (0, 33))
     for name, read in READERS.items():

@@ -27,7 +27,7 @@ _EXPLAINING_S = 2
 
 
 class Ack(NamedTuple):
-    """One record's; `at_s` is the monotonic time at which it came here."""
+    """The acknowledgement of one record. `at_s` is the monotonic time of its arrival."""
 
     partition: int
     # None for an implicit acknowledgement: librdkafka concludes from the success of a later batch
@@ -51,7 +51,7 @@ class Writer:
         config: Mapping[str, str] | None = None,
         java_classes: Path | None = None,
     ) -> None:
-        """`rate` records a second. `config` has keys of librdkafka's or of Java's client."""
+        """`rate` is in records per second. `config` has keys of librdkafka or of Java's client."""
         self.client = client
         self.topic = topic
         self.acked: list[Ack] = []  # in the order in which they came
@@ -70,15 +70,13 @@ class Writer:
         self._thread.start()
 
     def finish(self) -> None:
-        """Let it deliver what is under way, and end."""
+        """Let the producer deliver its pending records and exit."""
         self._process.terminate()
         self._process.wait(_EXIT_TIMEOUT_S)
         self._thread.join()
 
     def explain(self) -> None:
-        """Have a Python client write on stderr what it did last, and give it time to: whoever asks
-        ends it next.
-        """
+        """Make a Python client dump its recent activity to stderr, and give it time to do so."""
         if self.client != "java":
             self._process.send_signal(signal.SIGUSR1)
             time.sleep(_EXPLAINING_S)

@@ -30,7 +30,7 @@ METADATA_AGE_MS_MAX = 500
 
 
 class Sender(Protocol):
-    """A client. `lines` are to be said."""
+    """A producer client. `lines` holds the output lines that are not printed yet."""
 
     lines: deque[str]
 
@@ -40,14 +40,14 @@ class Sender(Protocol):
     def send(self, partition: int, value: bytes) -> None: ...
 
     def wait(self, seconds: float) -> None:
-        """Let acknowledgements come for so long."""
+        """Process acknowledgements for this long."""
         ...
 
     def flush(self) -> None: ...
 
 
 class LastLines(logging.Handler):
-    """Keeps what is logged, in case someone asks."""
+    """A logging handler that keeps the latest records for `write`."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -58,7 +58,7 @@ class LastLines(logging.Handler):
         self._records.append(record)
 
     def write(self, _number: int, _frame: object) -> None:
-        """A signal's handler."""
+        """Write the kept records and all thread stacks to stderr. This is a signal handler."""
         sys.stderr.writelines(self.format(record) + "\n" for record in list(self._records))
         faulthandler.dump_traceback()
 
@@ -111,7 +111,7 @@ def _say(sender: Sender) -> None:
 
 
 class Librdkafka:
-    """confluent-kafka."""
+    """A Sender that uses confluent-kafka."""
 
     def __init__(self, bootstrap: str, topic: str, config: dict[str, str]) -> None:
         from confluent_kafka import Producer
@@ -148,7 +148,7 @@ class Librdkafka:
 
 
 class KafkaPython:
-    """Idempotent with acks=all, as it is by itself."""
+    """A Sender that uses kafka-python, which is idempotent with acks=all by default."""
 
     def __init__(self, bootstrap: str, topic: str, config: dict[str, str]) -> None:
         from kafka import KafkaProducer
@@ -157,7 +157,7 @@ class KafkaPython:
         self.lines: deque[str] = deque()
         self._topic = topic
         self._sent = 0
-        self._settled = 0  # told by the client's own thread
+        self._settled = 0  # updated by the client's own thread
         self._producer = KafkaProducer(
             bootstrap_servers=bootstrap.split(","), metadata_max_age_ms=METADATA_AGE_MS_MAX
         )

@@ -1,4 +1,4 @@
-"""Kafka's own codecs in a Java process that stays, and our messages as the JSON Kafka shows."""
+"""Kafka's own codecs in a long-lived Java process, and our messages in Kafka's JSON form."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ Json = None | bool | int | float | str | list["Json"] | dict[str, "Json"]
 
 
 class KafkaError(Exception):
-    """Kafka's classes refused; the text is their exception's."""
+    """Kafka's classes threw an exception, whose text this carries."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,11 +32,11 @@ class KafkaCodecs(LineProcess):
     """Asks the Java program of java/Codecs.java, one line a question. Use as a context manager."""
 
     def parse(self, name: str, version: int, encoded: bytes) -> Answer:
-        """What Kafka makes of bytes. KafkaError if it cannot read them."""
+        """Decode bytes with Kafka's classes. Raises KafkaError if they cannot."""
         return self._ask_message(f"parse {name} {version} {encoded.hex()}")
 
     def convert(self, name: str, version: int, encoded: bytes, to: int) -> bytes | None:
-        """Bytes of another version; None if that cannot say what these do."""
+        """Convert an encoded message to another version. Return None if that cannot express it."""
         try:
             return bytes.fromhex(self._ask(f"convert {name} {version} {encoded.hex()} {to}"))
         except KafkaError as error:
@@ -63,7 +63,7 @@ class KafkaCodecs(LineProcess):
 
 
 def as_json(value: Struct, version: int) -> Json:
-    """What Kafka's JsonConverter shows of a message: fields of the version, tagged ones if set."""
+    """Convert a message as Kafka's JsonConverter does: its version's fields, tagged ones if set."""
     shown: dict[str, Json] = {}
     for field in fields_of(type(value)):
         each = getattr(value, field.name)
@@ -96,7 +96,7 @@ def _element(field: Field, value: object, version: int) -> Json:
 
 
 def _comparable(shown: Json) -> Json:
-    """With keys in lower case: camel case and snake case meet there."""
+    """Lower-case all keys, so that camel case and snake case compare equal."""
     if isinstance(shown, dict):
         return {key.lower(): _comparable(value) for key, value in shown.items()}
     if isinstance(shown, list):

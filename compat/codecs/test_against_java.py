@@ -38,7 +38,7 @@ CHANGED = ("StreamsGroupHeartbeatResponse", "StreamsGroupMetadataValue", "TxnOff
 
 
 def latest_version(cls: type[Message]) -> int:
-    """The latest that the chosen release has, stable or not; -1 if it has no such message."""
+    """Return the message's latest version in the chosen release, stable or not, or -1."""
     if cls.__name__ in CHANGED and apache.chosen() is not NEWEST:
         return -1
     facts = import_module(f"kbroker.releases.{module_name(apache.chosen().version)}")
@@ -110,7 +110,7 @@ def test_message_defaults_match_kafkas_java_classes(
 def test_damaged_bytes_that_we_accept_decode_the_same_in_kafka(
     kafka: KafkaCodecs, rng: random.Random, cls: type[Message], version: int
 ) -> None:
-    """Damaged bytes: we may refuse more than Kafka does, never read them as something else."""
+    """We may refuse more than Kafka does, but must never decode the bytes differently."""
     for _ in range(SAMPLES):
         damaged = bytearray(codec.encode(random_message(cls, version, rng), version))
         if damaged:

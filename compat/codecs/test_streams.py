@@ -1,7 +1,7 @@
-"""What Apache Kafka's readers get of compressed streams, and what we get: the same.
+"""kbroker decompresses streams to the same content as Apache Kafka's readers.
 
-Both of the table that the unit tests go by, and of streams that are joined, padded, cut and broken
-at random: always the same ones, but for another KBROKER_CODEC_SEED.
+This covers the table that the unit tests use, and streams that are joined, padded, truncated and
+damaged at random. KBROKER_CODEC_SEED selects other random streams.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class Readers(LineProcess):
     """The Java program of java/Streams.java."""
 
     def read(self, codec: Codec, stream: bytes) -> bytes | None:
-        """What Java gets; None if it cannot read the stream."""
+        """Decompress a stream in Java. Return None if Java cannot read it."""
         answer = self.ask_line(f"{codec.name.lower()} 2 {stream.hex()}")
         verdict, _, rest = answer.rstrip("\n").partition(" ")
         assert verdict in ("ok", "error"), answer

@@ -1,4 +1,4 @@
-"""Values to try on a key: what its type and its validator make of their limits and of nonsense."""
+"""Values to try on a config key: the limits of its type and validator, and nonsense."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
     from kbroker.releases.release import KeyFacts
 
-# What a start must have besides.
+# The other settings that a start needs.
 BASE = {
     "process.roles": "broker,controller",
     "node.id": "1",
@@ -144,7 +144,7 @@ _SPECIAL = {
 
 
 def candidates(name: str, key: KeyFacts) -> Iterator[str]:
-    """Each value once."""
+    """Yield the distinct values to try on a key."""
     yield from dict.fromkeys(_candidates(name, key))
 
 

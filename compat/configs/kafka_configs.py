@@ -1,4 +1,4 @@
-"""Kafka's own configuration classes in a Java process that stays (java/Configs.java)."""
+"""Kafka's own configuration classes in a long-lived Java process (java/Configs.java)."""
 
 from __future__ import annotations
 
@@ -13,22 +13,22 @@ if TYPE_CHECKING:
 
 
 class KafkaConfigs(LineProcess):
-    """Use as a context manager."""
+    """Queries Kafka's configuration classes. Use it as a context manager."""
 
     def value(self, resource: str, key: str, text: str) -> str | None:
-        """What is wrong with a value by itself; None: nothing."""
+        """Return Kafka's error message for a single value, or None if it is valid."""
         return cast("str | None", self._ask("value", resource, key, text))
 
     def start(self, settings: Mapping[str, str]) -> str | None:
-        """What a start with these settings says; None: it starts."""
+        """Return Kafka's startup error for these settings, or None if they are valid."""
         return cast("str | None", self._ask("start", dict(settings)))
 
     def originals(self, settings: Mapping[str, str]) -> dict[str, str]:
-        """The settings as a start sees them, with what stands elsewhere put in."""
+        """Return the settings after Kafka has resolved their config provider variables."""
         return cast("dict[str, str]", self._ask("originals", dict(settings)))
 
     def load(self, path: Path) -> dict[str, str]:
-        """A properties file as a start reads it."""
+        """Parse a properties file as Kafka does at startup."""
         return cast("dict[str, str]", self._ask("load", str(path)))
 
     def _ask(self, *question: object) -> object:

@@ -1,4 +1,4 @@
-"""Properties files and what they point to, read by Kafka's classes and by ours."""
+"""Properties files and config providers, read by Kafka's classes and by ours."""
 
 from __future__ import annotations
 

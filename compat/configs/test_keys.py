@@ -39,7 +39,7 @@ OURS: Mapping[ConfiguredResource, Mapping[str, Key[Value]]] = {
 def test_each_config_key_accepts_and_refuses_the_same_values_as_kafka(
     kafka: KafkaConfigs, resource: ConfiguredResource
 ) -> None:
-    """By themselves: what ConfigDef.parseType and the validator say, in the same words."""
+    """The messages must equal those of ConfigDef.parseType and the key's validator."""
     differences = []
     for name in RELEASE.keys(resource):
         theirs = RELEASE.key(resource, name)

@@ -1,4 +1,4 @@
-"""Whether a start with a setting fails, as Apache Kafka's does: KafkaConfig against ours."""
+"""kbroker's startup accepts and refuses the same settings as Kafka's KafkaConfig."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 RELEASE = apache.chosen()
 
-# What one takes and the other refuses, each on purpose; None: every value.
+# Values that only one of the two accepts, on purpose. None means every value.
 CHOICES: Mapping[str, tuple[str, ...] | None] = {
     # Every class but StandardAuthorizer is refused.
     "authorizer.class.name": None,
@@ -39,8 +39,8 @@ CHOICES: Mapping[str, tuple[str, ...] | None] = {
     # No address to tell a client.
     "advertised.listeners": ("PLAINTEXT://[::]:1",),
 }
-# Of these only whether they are refused is compared: Apache Kafka's exceptions from within
-# (`begin 0, end -1, length 1`), or what is not built, is said in own words.
+# For these, only the refusal is compared. kbroker has its own message where Apache Kafka reports an
+# internal exception (`begin 0, end -1, length 1`), or a feature is not built.
 OWN_WORDS = {
     *("node.id", "process.roles", "controller.quorum.voters", "controller.listener.names"),
     *("listeners", "advertised.listeners", "listener.security.protocol.map"),
@@ -50,7 +50,7 @@ OWN_WORDS = {
 
 
 def starts(settings: Mapping[str, str]) -> str | None:
-    """What our start says before it opens anything; None: it starts."""
+    """Return kbroker's startup error for these settings, or None if they are valid."""
     try:
         advertised_listeners(BrokerConfig({**settings, "kbroker.release": RELEASE.name}))
     except ConfigError as error:

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 PARTITIONS = 3
 KILLS_CI = 5
 KILLS_FULL = 100
-ACKED_MIN = 100  # less says nothing
+ACKED_MIN = 100  # fewer would prove nothing
 RATE = 10_000  # records a second: the broker dies under load, not of it
 COMMON = {"linger.ms": "2", "reconnect.backoff.max.ms": "200"}
 MODES = {
@@ -97,7 +97,7 @@ def kill_under_load(broker: BrokerProcess, writers: list[Writer], rng: random.Ra
         thread.start()
         try:
             broker.start()
-        except Exception as error:  # what a start says that was killed
+        except Exception as error:  # the start fails when it is killed
             print(f"killed while it started: {type(error).__name__}")
         thread.join()
         broker.kill()
@@ -114,7 +114,7 @@ def kill_soon(broker: BrokerProcess, after_s: float) -> None:
 
 
 def check(broker: BrokerProcess, writer: Writer, *, once: bool) -> None:
-    """Read the topic from its beginning and hold it against the acks."""
+    """Read the topic from its beginning and compare it with the acknowledgements."""
     client = Librdkafka()
     ends = [client.offset_range(broker.bootstrap, writer.topic, p)[1] for p in range(PARTITIONS)]
     fetched = client.read(broker.bootstrap, {writer.topic: sum(ends)})[writer.topic]

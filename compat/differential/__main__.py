@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def main() -> int:
-    """0 without differences that count, 1 with some, 2 if it could not compare."""
+    """Return 0 without unexplained differences, 1 with some, and 2 if the comparison failed."""
     words = sys.argv[1:]
     if words[:1] == ["record"]:
         return _record(words[1:])
@@ -137,7 +137,7 @@ def _common(parser: argparse.ArgumentParser) -> None:
 
 
 def _chosen(scenarios: list[Scenario], only: str | None) -> list[Scenario]:
-    """The scenarios that words name."""
+    """Return the scenarios whose name or API matches one of the comma-separated words."""
     if not only:
         return scenarios
     wanted = [word.lower() for word in only.split(",")]

@@ -1,4 +1,4 @@
-"""Where two releases of Apache Kafka answer differently, and what `kbroker/releases` says of it.
+"""Differences between two releases of Apache Kafka, and their causes in `kbroker/releases`.
 
 Each difference has a cause in the data of the two releases: an API's versions, a feature's levels,
 a key, a limit of the decoder, or a behaviour that has a name there.
@@ -30,7 +30,7 @@ RESOURCES: tuple[ConfiguredResource, ...] = ("BROKER", "TOPIC", "GROUP", "CLIENT
 
 
 class Cause(NamedTuple):
-    """`kind`: api, feature, key, limit or behaviour."""
+    """The cause of a difference. `kind` is api, feature, key, limit or behaviour."""
 
     kind: str
     name: str
@@ -67,9 +67,10 @@ AT_START = {"formats_with_snapshot", "says_that_broker_id_is_deprecated"}
 
 
 def differences(old: Recording, new: Recording) -> list[Difference]:
-    """Of the steps that both were asked, but for those where the older one fails within.
+    """Return the differences in the steps that both recordings have.
 
-    kbroker has a clear error there, as whatever release it answers.
+    Steps in which the older release fails internally are left out: kbroker returns a clear error
+    there, whichever release it imitates.
     """
     report = compare_played(old, str(new), new.scenarios).report
     return [
@@ -81,7 +82,7 @@ def differences(old: Recording, new: Recording) -> list[Difference]:
 
 
 def causes(old: Release, new: Release) -> set[Cause]:
-    """All that the data says is different, and that clients can see."""
+    """Return every difference in the two releases' data that clients can see."""
     apis = [key for key in range(200) if old.api_versions(key) != new.api_versions(key)]
     features = [name for name, level in _levels(new).items() if _levels(old).get(name) != level]
     return {
@@ -98,7 +99,7 @@ def causes(old: Release, new: Release) -> set[Cause]:
 
 
 def cause_of(difference: Difference, old: Release, new: Release) -> Cause | None:
-    """None if the data of the releases does not say that they differ there."""
+    """Return the cause of a difference in the releases' data, or None if there is none."""
     step, path = f"{difference.scenario}: {difference.step}", difference.path
     left, right = difference.left, difference.right
     behaviours = (name for pattern, name in SHOWN.items() if fnmatchcase(step, pattern))
@@ -115,7 +116,7 @@ def cause_of(difference: Difference, old: Release, new: Release) -> Cause | None
         is_so = (left, right) == (_levels(old)[found[1]], _levels(new)[found[1]])
         return Cause("feature", found[1]) if is_so else None
     if step.startswith("frames.headers: ApiVersions v"):
-        return Cause("api", str(API_VERSIONS))  # what is said there are its own versions
+        return Cause("api", str(API_VERSIONS))  # it lists its own versions
     if (left, right) == (ANSWERED, CLOSED):
         return Cause("limit", "elements_max" if "elements" in step else "tagged_fields_max")
     if difference.scenario.startswith("features."):
@@ -125,7 +126,7 @@ def cause_of(difference: Difference, old: Release, new: Release) -> Cause | None
 
 
 def _key(difference: Difference, new: set[str]) -> Cause | None:
-    """The key that only the newer release has, where one is set or described."""
+    """Return the new config key that a difference is about as its cause, or None."""
     left, right = difference.left, difference.right
     if known := [name for name in new if name in difference.step]:
         pass
@@ -138,12 +139,12 @@ def _key(difference: Difference, new: set[str]) -> Cause | None:
 
 
 def _levels(release: Release) -> dict[str, int]:
-    """The highest level of each feature."""
+    """Return the highest level of each feature."""
     return {METADATA_VERSION: max(release.metadata_level_names), **release.features}
 
 
 def _new_keys(old: Release, new: Release) -> set[str]:
-    """Those that are described."""
+    """Return the non-internal config keys that only the newer release has."""
     return {
         name
         for resource in RESOURCES
@@ -157,7 +158,7 @@ def _unlike(one: Limits | Behaviour, other: Limits | Behaviour) -> list[str]:
 
 
 def _latest(value: Tree) -> Tree:
-    """Of an API's versions, or of the row that has them."""
+    """Return the maximum version, from an ApiVersions entry or from its field."""
     if isinstance(value, dict):
         return value["max_version"]
     return None if value == ABSENT else value

@@ -1,7 +1,7 @@
-"""Differences of kbroker from Apache Kafka that are meant. docs/differences.md says why.
+"""Intended differences between kbroker and Apache Kafka. docs/differences.md says why.
 
-A choice names steps and fields by patterns, and what the two say there, so that nothing else hides
-behind it. It applies when the first broker speaks as Kafka does and the second as kbroker does.
+A choice matches steps, fields and both values by patterns, so that it hides no other difference. It
+applies when the first broker responds as Kafka does and the second as kbroker.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ class Choice:
     right: str = "*"
 
     def speaks_of(self, difference: Difference) -> bool:
-        """Whether the step is one of those."""
+        """Return whether this choice's pattern matches the difference's step."""
         return fnmatchcase(f"{difference.scenario}: {difference.step}", self.step)
 
     def covers(self, difference: Difference) -> bool:
@@ -41,12 +41,12 @@ class Choice:
 
 
 def _plain(text: str) -> str:
-    """With < > for the brackets, which mean something else in a pattern."""
+    """Replace square brackets with < >, since brackets are special in patterns."""
     return text.replace("[", "<").replace("]", ">")
 
 
 CHOICES: tuple[Choice, ...] = (
-    # Apache Kafka answers that the topic is not there yet.
+    # Apache Kafka responds that the topic does not exist yet.
     Choice("created topics", "metadata.auto_created: v* asked", "topics*"),
     Choice("created topics", "streams_topologies.failed_creation: * joins", "*.status_detail"),
     # Apache Kafka leaves these members of streams groups without their tasks.
@@ -104,7 +104,7 @@ CHOICES: tuple[Choice, ...] = (
         "None",
         "Unknown operations type *",
     ),
-    # Not answered, or an exception inside; a clear error here, or an answer.
+    # Apache Kafka stays silent or throws. kbroker returns a clear error or a response.
     *(
         Choice("a clear error", f"groups.unreadable: {step}", "", SILENT)
         for step in ("garbage", "too many topics", "a negative count")
@@ -149,7 +149,7 @@ CHOICES: tuple[Choice, ...] = (
         for path in ("*error_code", "*.partitions")
     ),
     Choice("a clear error", "boundaries.*: Fetch v* isolation_level=*", "*"),
-    # Apache Kafka looks for the session's part of its cache by an id that runs over.
+    # Apache Kafka picks the session's cache shard with an id that overflows.
     *(
         Choice("a clear error", f"boundaries.*: Fetch v* session_id=*{session}", "*")
         for session in (2**31 - 1, 2**31)
@@ -161,7 +161,7 @@ CHOICES: tuple[Choice, ...] = (
         "/ by zero",
         "log.cleaner.threads must be at least 1",
     ),
-    # Limits below zero are zero; the exception inside Apache Kafka spares no field.
+    # kbroker treats negative limits as zero. Apache Kafka's exception changes every field.
     Choice("a clear error", "boundaries.*: Fetch v* *max_bytes=-*", "*"),
     Choice("a clear error", "fetch.limits: * -1", "*"),
     Choice("text is UTF-8", "frames.headers: a topic name that is *", "", "answered", "closed"),
@@ -177,7 +177,7 @@ CHOICES: tuple[Choice, ...] = (
             "of_*: OffsetFetch v[2-5] ff at 3?",
         )
     ),
-    # Apache Kafka's numbers run over.
+    # Apache Kafka's numbers overflow.
     Choice(
         "a clear error",
         "boundaries.there: DescribeTopicPartitions * cursor.partition_index=2147483647",
@@ -187,7 +187,7 @@ CHOICES: tuple[Choice, ...] = (
     ),
     # The controller of a node alone is reached within the process.
     Choice("a node alone", "admin.quorum: v2 *", "nodes<*>.listeners", right="<>"),
-    # No walk over the records of a batch that is stored as it came.
+    # kbroker does not parse the records of a batch that it stores unchanged.
     Choice(
         "checked by the batch", "produce.not_compressed: *", "responses.*.error_code", right="NONE"
     ),
@@ -216,7 +216,7 @@ CHOICES: tuple[Choice, ...] = (
             "log.cleaner.threads",
         )
     ),
-    # What is wrong with a record is said in our own words.
+    # kbroker words the errors of records differently.
     Choice(
         "own words",
         "produce.*",
@@ -225,7 +225,7 @@ CHOICES: tuple[Choice, ...] = (
         "* *",
     ),
     Choice("own words", "produce.*", "responses.*.error_message", "* *", "records of a batch*"),
-    # The sentences are our own; whether there is one is not.
+    # The documentation texts are our own. Only their presence is compared.
     Choice("own documentation", "configs.*", "results<*>.configs.*.documentation", "* *", "* *"),
     Choice(
         "a clear error",
@@ -255,7 +255,7 @@ REASONS = {
 
 
 def is_known_silence(difference: Difference) -> bool:
-    """Whether neither answered what Apache Kafka is known not to answer, as two of its kind do."""
+    """Return whether both sides were silent at a step that Apache Kafka is known to ignore."""
     return difference.path == UNHEARD and any(
         choice.left == SILENT and choice.speaks_of(difference) for choice in CHOICES
     )

@@ -1,4 +1,4 @@
-"""Where two answers differ, field by field."""
+"""Compare two responses field by field."""
 
 from __future__ import annotations
 
@@ -11,13 +11,14 @@ if TYPE_CHECKING:
     from .tree import Tree
 
 ABSENT = "(absent)"
-UNHEARD = "(not answered)"  # the path of a step that neither side answered
+UNHEARD = "(not answered)"  # the path of a step with no response on either side
 
 
 @dataclass(frozen=True)
 class Difference:
-    """One field of one step. `path` is empty where the answers are of different kinds, and UNHEARD
-    where there are none.
+    """One differing field of one step.
+
+    `path` is empty if the outcomes are of different kinds, and UNHEARD if both are missing.
     """
 
     scenario: str
@@ -30,7 +31,7 @@ class Difference:
 
 
 def unequal(left: Tree, right: Tree, path: str = "") -> Iterator[tuple[str, Tree, Tree]]:
-    """(path, left, right) of each field that differs."""
+    """Yield (path, left, right) for each field that differs."""
     if isinstance(left, dict) and isinstance(right, dict):
         for key in [*left, *(key for key in right if key not in left)]:
             below = f"{path}.{key}" if path else str(key)

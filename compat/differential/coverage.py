@@ -1,9 +1,9 @@
-"""Whether every API at every version was asked something valid, something invalid and a boundary.
+"""Check that every API version got a valid, an invalid and a boundary request.
 
-Taken from what was answered: a step is valid if it was answered without any error, and invalid if
-with one, or if its bytes were no request and the connection was closed. A boundary has one field at
-a limit of its type: the steps of `scenarios/boundaries.py`, and any whose name begins with
-"boundary". Where a version has no field, bytes behind the request are one.
+A step is valid if its response has no error. It is invalid if the response has one, or if its bytes
+were no request and the connection was closed. A boundary has one field at a limit of its type: the
+steps of `scenarios/boundaries.py`, and any whose name begins with "boundary". For a version without
+fields, trailing bytes count as a boundary.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 BY_NAME = {api.name: api for api in API_TABLE.values()}
 VALID, INVALID, BOUNDARY = KINDS = ("valid", "invalid", "boundary")
-# What is asked of no broker, and why.
+# Requests that no scenario sends, and why.
 LEFT_OUT = {
     ("StreamsGroupTopologyDescriptionUpdate", 0, VALID): "needs a Java plugin",
     ("UnregisterBroker", 0, VALID): "the broker would be gone for all that follows",
@@ -45,7 +45,7 @@ LEFT_OUT |= {
 def lacks(
     played: Mapping[str, Played], wanted: Iterable[tuple[int, int]]
 ) -> list[tuple[str, int, str]]:
-    """(API, version, kind) of what was not asked, of the API keys and versions wanted."""
+    """Return (API, version, kind) for each kind of request that a wanted version did not get."""
     asked = {
         (entry.api, entry.version, kind)
         for scenario, one in played.items()
@@ -73,7 +73,7 @@ def kinds(scenario: str, entry: Entry) -> Iterator[str]:
 
 
 def _is_good(value: Tree) -> bool:
-    """Whether no error code stands anywhere in an answer."""
+    """Return whether a response has no error code anywhere."""
     if isinstance(value, dict):
         return all(
             one == "NONE" if str(name).endswith("error_code") else _is_good(one)

@@ -1,7 +1,7 @@
-"""What two equal brokers may answer differently, and what is compared instead.
+"""Normalisation of the values in which two equal brokers may differ.
 
-Every rule says why. Values that a broker makes up (ids) become names in the order in which they
-turn up, so that it is still compared whether two answers speak of the same thing.
+Every rule gives its reason. Generated values, such as ids, become names in order of appearance, so
+that the comparison still sees whether two responses refer to the same thing.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ NO_ID = bytes(16).hex()
 
 @dataclass
 class Names:
-    """The names given so far to what one broker made up, in one scenario."""
+    """The names given so far to one broker's generated values, in one scenario."""
 
     host: str
     port: int
@@ -46,20 +46,20 @@ class Names:
     given: dict[tuple[str, object], str] = field(default_factory=dict)
 
     def name(self, kind: str, value: object) -> str:
-        """The name of a value, a new one if it is seen for the first time."""
+        """Return the name of a generated value, and assign one if the value is new."""
         count = sum(1 for known, _ in self.given if known == kind)
         return self.given.setdefault((kind, value), f"{kind}-{count + 1}")
 
 
 @dataclass(frozen=True)
 class Rule:
-    """A field name, and what becomes of its value. `apis` empty: wherever the field stands."""
+    """How a field's value is normalised. If `apis` is empty, the rule applies to every API."""
 
     fields: tuple[str, ...]
     reason: str
     change: Callable[[Tree, Names], Tree]
     apis: tuple[str, ...] = ()
-    within: Callable[[Tree], bool] = lambda _: True  # of the struct the field stands in
+    within: Callable[[Tree], bool] = lambda _: True  # a condition on the enclosing struct
 
 
 def _host(value: Tree, names: Names) -> Tree:
@@ -133,12 +133,12 @@ def _moment(value: Tree, names: Names) -> Tree:
 
 
 def _stamped(struct: Tree) -> bool:
-    """Whether a batch says LogAppendTime."""
+    """Return whether a batch has LogAppendTime."""
     return isinstance(struct, dict) and bool(int(struct.get("attributes", 0)) & TIMESTAMP_TYPE_MASK)
 
 
 def _compressed(struct: Tree) -> bool:
-    """Whether a batch is compressed."""
+    """Return whether a batch is compressed."""
     return isinstance(struct, dict) and bool(int(struct.get("attributes", 0)) & CODEC_MASK)
 
 
@@ -147,7 +147,7 @@ def _left_out(value: Tree, names: Names) -> Tree:
 
 
 def _logger(struct: Tree) -> bool:
-    """Whether a described config is a logger's level."""
+    """Return whether a described config is a logger's level."""
     return isinstance(struct, dict) and struct.get("config_source") == LOGGER_SOURCE
 
 
@@ -248,7 +248,7 @@ RULES: tuple[Rule, ...] = (
     Rule(("finalized_features_epoch",), "an offset of the metadata log", _metadata_offset),
 )
 
-# What becomes of text, wherever it stands: `_text`.
+# The changes that `_text` makes to every string.
 TEXTS = (
     (
         "names of topics and groups, in text or bytes",
@@ -264,7 +264,7 @@ HASHED = "filled from a hash map or set, in an order that depends on hash codes"
 SHUFFLED = {
     "DeleteTopics": "shuffled on purpose (ReplicationControlManager.deleteTopics)",
 }
-# Lists whose order says nothing: they are compared by these fields of their elements.
+# Lists whose order has no meaning. Their elements are matched by these fields.
 UNORDERED: Mapping[tuple[str, str], tuple[str, ...]] = {
     ("ApiVersions", "api_keys"): ("api_key",),
     ("ApiVersions", "supported_features"): ("name",),
@@ -317,15 +317,15 @@ UNORDERED: Mapping[tuple[str, str], tuple[str, ...]] = {
     ("DescribeLogDirs", "partitions"): ("partition_index",),
     ("DeleteTopics", "responses"): ("name", "topic_id", "error_code"),
 }
-# Lists that come in parts, such as what is there and what is not: the parts come in an order, and
-# the elements of one part in none. (what a part has in common, by which fields it is compared)
+# Lists made of ordered parts, such as known and unknown topics, each of which is unordered. The
+# value is (the field that a part shares, the fields that match its elements).
 IN_PARTS: Mapping[tuple[str, str], tuple[str, tuple[str, ...]]] = {
     ("Metadata", "topics"): ("error_code", ("name", "topic_id")),
 }
 
 
 def normalisations() -> list[tuple[str, str]]:
-    """(what is not compared as it is, why) of everything here, for reports."""
+    """Return (description, reason) for every normalisation, for reports."""
     rules = [
         (
             ", ".join(rule.fields) + (" of " if rule.apis else "") + ", ".join(rule.apis),
@@ -345,7 +345,7 @@ def normalisations() -> list[tuple[str, str]]:
 
 
 def normalised(transcript: Sequence[Entry], names: Names) -> list[Tree]:
-    """The answers of a transcript, as they are compared."""
+    """Return a transcript's responses in normalised form."""
     return [_normal(entry.api, "", entry.answer, names) for entry in transcript]
 
 
@@ -368,7 +368,7 @@ def _normal(api: str, name: str, value: Tree, names: Names, struct: Tree = None)
 
 
 def _by_key(api: str, keys: Sequence[str], elements: Sequence[Tree], names: Names) -> Tree:
-    """The elements by the values of fields, with a number where several have the same."""
+    """Index elements by their key fields, and number those with equal keys."""
     found: dict[str, Tree] = {}
     for element in [_normal(api, "", one, names) for one in elements]:
         text = _key(element, keys)
@@ -380,7 +380,7 @@ def _by_key(api: str, keys: Sequence[str], elements: Sequence[Tree], names: Name
 def _by_part(
     api: str, common: str, keys: Sequence[str], elements: Sequence[Tree], names: Names
 ) -> Tree:
-    """The elements in runs of those with the same value of a field, each run by keys."""
+    """Split elements into runs that share the field `common`, and index each run by `keys`."""
     runs = groupby(elements, lambda one: _key(one, [common]))
     return [[part, _by_key(api, keys, list(run), names)] for part, run in runs]
 
@@ -391,9 +391,7 @@ def _key(element: Tree, keys: Sequence[str]) -> str:
 
 
 def _text(text: str, names: Names) -> str:
-    """Strings, with the prefix shortened, random parts named (member ids, ids in messages), times
-    counted from the scenario's beginning, and the broker's clock left out.
-    """
+    """Normalise a string: shorten the prefix, name random ids, and make times relative."""
     text = text.replace(names.prefix, "@").replace(names.prefix.encode().hex(), "@")
     text = MOMENT.sub(lambda found: f"NOW{int(found.group()) - names.now_ms:+d}", text)
     text = CLOCK_BOUNDS.sub(

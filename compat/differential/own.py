@@ -1,4 +1,4 @@
-"""An Apache Kafka of one's own, for as long as it takes to record it."""
+"""Start a temporary Apache Kafka to record its responses."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 @contextmanager
 def apache_kafka(address: str | None, *, is_secured: bool = False) -> Iterator[Side]:
-    """The broker of that address; without one, an Apache Kafka that is gone afterwards."""
+    """Yield the broker at `address`, or else a temporary Apache Kafka."""
     if address:
         broker = Address.parse(address)
         yield Side.of(broker.host, broker.port)

@@ -1,7 +1,7 @@
-"""One of the two brokers, as a scenario sees it: ask it, and what it answers is kept for comparing.
+"""A scenario's view of one broker: it sends requests, and keeps the responses for comparison.
 
-A scenario's steps have names; both runs of a scenario must take the same steps. What a broker does
-not answer with a response is an outcome as well: it closed the connection, or said nothing.
+A scenario's steps have names, and both runs of a scenario must take the same steps. A closed
+connection and silence are outcomes too.
 """
 
 from __future__ import annotations
@@ -28,10 +28,10 @@ if TYPE_CHECKING:
 
     R = TypeVar("R", bound=Message)
 
-# Nothing but a broker that hangs takes as long, on a machine that is busy with other things.
+# Only a hanging broker takes this long, even on a busy machine.
 TIMEOUT_S = 60.0
 PATIENCE_S = 120.0
-SILENCE_S = 5.0  # after which a request is one that is not answered, where that may be
+SILENCE_S = 5.0  # the wait for a response that may never come
 POLL_INTERVAL_S = 0.02
 SHOWN_BYTES_MAX = 1 << 12  # of a frame
 CLIENT_ID = "differential"
@@ -42,15 +42,15 @@ API_VERSIONS_V0 = b"\0\0\0\x0a\0\x12\0\0\0\0\0\1\xff\xff"
 
 
 class NoAnswer(Exception):
-    """The broker closed the connection or was silent where the scenario needs an answer."""
+    """The broker closed the connection or stayed silent where the scenario needs a response."""
 
 
 @dataclass(frozen=True)
 class Entry:
-    """A step and what came of it. `answer` is a response's fields, or CLOSED, SILENT or GARBLED.
+    """A step and its outcome. `answer` is a response's fields, or CLOSED, SILENT or GARBLED.
 
-    `request` has the request's fields as they were sent, or the bytes of a frame as hex. Silence
-    means nothing unless it is `silence_expected`: two brokers that are late look the same.
+    `request` has the fields as they were sent, or the bytes of a frame as hex. Silence proves
+    nothing unless it is `silence_expected`, since two slow brokers look the same.
     """
 
     step: str
@@ -62,7 +62,7 @@ class Entry:
 
     @property
     def unheard(self) -> bool:
-        """Whether nothing came that could be compared, and something should have."""
+        """Return whether an expected response was missing or garbled."""
         if self.answer == SILENT:
             return not self.silence_expected
         return isinstance(self.answer, str) and self.answer.startswith(GARBLED)
@@ -70,7 +70,7 @@ class Entry:
 
 @dataclass
 class Pending:
-    """A request under way."""
+    """A request whose response has not been read yet."""
 
     peer: Peer
     connection: str
@@ -82,23 +82,23 @@ class Pending:
     silence_expected: bool = False
 
     def answer(self, response: type[R]) -> R:
-        """Wait for the answer. NoAnswer if there is none."""
+        """Wait for the response. Raises NoAnswer if there is none."""
         found = self.peer.receive(self)
         if not isinstance(found, response):
             raise NoAnswer(self.step)
         return found
 
     def outcome(self) -> None:
-        """Wait for what comes of it, whatever that is."""
+        """Wait for the outcome and record it, even if it is no response."""
         self.peer.receive(self)
 
 
 @dataclass
 class Peer:
-    """A broker, in one run of one scenario.
+    """One broker, in one run of one scenario.
 
-    `versions` are those that both brokers serve, by API key; `prefix` starts the names of what the
-    scenario makes; `now_ms` is the same for both.
+    `versions` are those that both brokers serve, by API key. `prefix` starts the name of everything
+    that the scenario creates. `now_ms` is the same for both brokers.
     """
 
     host: str
@@ -112,20 +112,20 @@ class Peer:
     _correlation_id: int = 0
 
     def name(self, text: str) -> str:
-        """A name of a topic or group that is this scenario's alone."""
+        """Return a topic or group name that only this scenario uses."""
         return f"{self.prefix}-{text}"
 
     def serves(self, *requests: type[Message]) -> bool:
-        """Whether both brokers serve all of them."""
+        """Return whether both brokers serve all of these APIs."""
         return all(self.versions.get(request.API_KEY or 0) for request in requests)
 
     def shared(self, request: type[Message], first: int = 0, last: int = 999) -> list[int]:
-        """The versions from `first` to `last` that both brokers serve."""
+        """Return the versions from `first` to `last` that both brokers serve."""
         known = self.versions.get(request.API_KEY or 0, range(0))
         return [version for version in known if first <= version <= last]
 
     def last(self, request: type[Message], below: int = 999) -> int:
-        """The newest version that both serve, of those below a bound."""
+        """Return the newest version below `below` that both brokers serve."""
         return max(self.shared(request, last=below - 1))
 
     def ask(
@@ -138,7 +138,7 @@ class Peer:
         connection: str = "main",
         client_id: str = CLIENT_ID,
     ) -> R:
-        """Send, wait and keep the answer. NoAnswer if there is none."""
+        """Send a request, and record and return its response. Raises NoAnswer if there is none."""
         pending = self.send(step, request, version, connection=connection, client_id=client_id)
         return pending.answer(response)
 
@@ -152,10 +152,10 @@ class Peer:
         timeout_s: float = TIMEOUT_S,
         silence_expected: bool = False,
     ) -> Message | None:
-        """As `ask`, for what may not be answered; None then.
+        """Send a request like `ask`, but return None if there is no response.
 
-        `timeout_s` is SILENCE_S where one of the two is known to be silent, and so is it where both
-        are expected to be.
+        Pass SILENCE_S as `timeout_s` if one broker is known to stay silent. `silence_expected`
+        implies that timeout.
         """
         if silence_expected:
             timeout_s = min(timeout_s, SILENCE_S)
@@ -165,7 +165,7 @@ class Peer:
         return self.receive(pending)
 
     def quietly(self, request: Message, version: int, response: type[R]) -> R:
-        """Ask, and keep nothing: for what prepares a scenario."""
+        """Send a request without recording it, to prepare a scenario."""
         kept = len(self.transcript)
         try:
             return self.ask("preparation", request, version, response, connection="quiet")
@@ -175,7 +175,7 @@ class Peer:
     def ask_own(
         self, step: str, request: Message, version: int, response: type[R], items: str, name: str
     ) -> None:
-        """Ask for all, and of the list `items` keep what the scenario made, by its `name`."""
+        """Send a listing request, and record only the `items` that this scenario created."""
         answer = tree_of(self.quietly(request, version, response), version)
         found = answer[items]
         assert isinstance(found, list)
@@ -190,7 +190,7 @@ class Peer:
         response: type[R],
         holds: Callable[[R], bool],
     ) -> R:
-        """Ask until it holds, and keep nothing. NoAnswer after PATIENCE_S."""
+        """Repeat a request, unrecorded, until `holds`. Raises NoAnswer after PATIENCE_S."""
         deadline = time.monotonic() + PATIENCE_S
         while not holds(found := self.quietly(request, version, response)):
             if time.monotonic() > deadline:
@@ -207,10 +207,10 @@ class Peer:
         connection: str = "main",
         client_id: str = CLIENT_ID,
     ) -> Pending:
-        """Send without waiting. Answers come in order on one connection."""
+        """Send a request without waiting. Responses on one connection come in order."""
         self._correlation_id += 1
         header = request_header(request.API_KEY or 0, version, self._correlation_id, client_id)
-        # What a connection that is closed already comes to is what is read from it.
+        # If the connection is closed already, the following read reports that.
         with suppress(ConnectionClosed):
             self._client(connection).send_frame(header + encode(request, version))
         sent = tree_of(request, version)
@@ -218,7 +218,7 @@ class Peer:
         return Pending(self, connection, step, key, version, sent, self._correlation_id)
 
     def unanswered(self, request: Message, version: int, *, connection: str = "main") -> None:
-        """Send what gets no answer."""
+        """Send a request that gets no response."""
         self.send("", request, version, connection=connection)
 
     def receive(self, pending: Pending) -> Message | None:
@@ -261,27 +261,27 @@ class Peer:
         api: str = FRAMES,
         version: int = 0,
     ) -> None:
-        """Send bytes as they are; what is kept is whether an answer comes, not what it says."""
+        """Send raw bytes, and record only whether a response comes."""
         answer = self._raw(data, connection, SILENCE_S if silence_expected else TIMEOUT_S)
         kept = answer if isinstance(answer, str) else ANSWERED
         sent = data.hex() if len(data) <= SHOWN_BYTES_MAX else f"{len(data)} bytes"
         self._keep(step, api, version, sent, kept, silence_expected=silence_expected)
 
     def exchange(self, step: str, data: bytes, *, connection: str) -> None:
-        """Send bytes as they are; what is kept is the frame that comes back, as hex."""
+        """Send raw bytes, and record the response frame as hex."""
         answer = self._raw(data, connection, TIMEOUT_S)
         kept = answer if isinstance(answer, str) else answer.hex()
         self._keep(step, FRAMES, 0, data.hex(), kept)
 
     def alive(self, step: str, connection: str) -> None:
-        """Keep whether a connection, if it is there still, serves."""
+        """Record whether a connection is still served."""
         if connection in self._clients:
             self.outcome(step, API_VERSIONS_V0, connection)
         else:
             self.note(step, CLOSED)
 
     def _raw(self, data: bytes, connection: str, timeout_s: float) -> bytes | str:
-        """The frame that comes back, or CLOSED or SILENT; then the connection is gone."""
+        """Send raw bytes and return the response frame, or CLOSED or SILENT and disconnect."""
         client = self._client(connection)
         client.set_timeout(timeout_s)
         try:
@@ -295,7 +295,7 @@ class Peer:
         return answer
 
     def note(self, step: str, answer: Tree) -> None:
-        """Keep something that was derived from answers."""
+        """Record a value that was derived from responses."""
         self._keep(step, NOTE, 0, None, answer)
 
     def drop(self, connection: str) -> None:

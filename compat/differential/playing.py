@@ -1,4 +1,4 @@
-"""Plays scenarios on brokers, and keeps what came of each step."""
+"""Run scenarios on brokers, and record the outcome of each step."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ Served = dict[int, range]
 
 @dataclass(frozen=True)
 class Side:
-    """A broker, and what it says of itself."""
+    """A broker's address, node id and advertised versions."""
 
     host: str
     port: int
@@ -38,7 +38,7 @@ class Side:
 
     @classmethod
     def of(cls, host: str, port: int) -> Side:
-        """Ask it. OSError if it cannot be reached."""
+        """Query a broker's versions and metadata. Raises OSError if it cannot be reached."""
         with RawClient(host, port) as client:
             versions = client.ask(ApiVersionsRequest(), 0, ApiVersionsResponse)
             metadata = client.ask(MetadataRequest(topics=[]), 1, MetadataResponse)
@@ -52,7 +52,7 @@ class Side:
 
 @dataclass
 class Played:
-    """What came of one scenario on one broker. `end` says what ended it before its last step."""
+    """The transcript of one scenario on one broker. `end` says why it stopped early, if it did."""
 
     names: Names
     transcript: list[Entry]
@@ -60,7 +60,7 @@ class Played:
 
 
 def askable(left: Served, right: Served) -> Served:
-    """The versions that both serve and that a request can be made of."""
+    """Return the versions that both brokers serve and that we can encode."""
     found = {}
     for key, first in left.items():
         second, api = right.get(key, range(0)), API_TABLE.get(key)
@@ -71,7 +71,7 @@ def askable(left: Served, right: Served) -> Served:
 
 
 def playable(scenarios: Sequence[Scenario], versions: Served) -> list[Scenario]:
-    """Those whose APIs there are."""
+    """Return the scenarios whose APIs are all served."""
     return [s for s in scenarios if all(versions.get(r.API_KEY or 0) for r in s.requests)]
 
 
@@ -83,10 +83,9 @@ def play_all(
     *,
     at_once: int,
 ) -> list[dict[str, Played]]:
-    """Each scenario on all sides at the same time, some scenarios at a time, some when all else is
-    done.
+    """Run each scenario on all sides at once, `at_once` at a time, and the `alone` ones last.
 
-    The key of a side is a letter that keeps its names apart, should two be the same broker.
+    A side's key is a letter that keeps its names apart, in case two sides are the same broker.
     """
     alone = [scenario for scenario in scenarios if scenario.alone]
     together = [scenario for scenario in scenarios if not scenario.alone]
@@ -112,7 +111,7 @@ def _play(
         peer = peers[letter]
         try:
             scenario.play(peer)
-        except Exception as error:  # a thread's edge: what ended a scenario is a result of it
+        except Exception as error:  # an exception is one of a scenario's results
             last = traceback.extract_tb(error.__traceback__)[-1]
             ends[letter] = f"{type(error).__name__}: {error} ({last.name})".replace(
                 peer.prefix, "@"

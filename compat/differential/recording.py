@@ -37,7 +37,7 @@ FORMAT = 1
 FOLDER = Path(__file__).parent / "recorded"
 COMPRESSION_LEVEL = 19
 UNPACKED_BYTES_MAX = 1 << 30
-# What a broker must be started with to be compared; groups form at once, else as a user finds it.
+# The settings of a broker under comparison: defaults, except that groups form at once.
 SETTINGS = {"node.id": "1", "group.initial.rebalance.delay.ms": "0"}
 
 
@@ -47,7 +47,7 @@ class RecordingError(Exception):
 
 @dataclass
 class Recording:
-    """What a broker answered, by scenario, and what made it."""
+    """A broker's responses by scenario, and the software and settings that gave them."""
 
     software: str
     made: str
@@ -61,7 +61,7 @@ class Recording:
 
 
 def recorded(release: Release) -> Path:
-    """The file with the answers of Apache Kafka in that release."""
+    """Return the path of the recording of an Apache Kafka release."""
     return FOLDER / f"apache-kafka-{release.version}.json.zst"
 
 
@@ -74,7 +74,7 @@ def record(
     seed: str,
     at_once: int = 4,
 ) -> Recording:
-    """Play the scenarios on a broker."""
+    """Run the scenarios on a broker and return the recording."""
     versions = askable(side.served, side.served)
     chosen = playable(scenarios, versions)
     played = play_all(chosen, {"l": side}, versions, seed, at_once=at_once)
@@ -114,7 +114,7 @@ def write(recording: Recording, path: Path) -> None:
 
 
 def read(path: Path) -> Recording:
-    """RecordingError if the file is something else, OSError if there is none."""
+    """Read a recording. Raises RecordingError if it is invalid, and OSError if it is missing."""
     data = path.read_bytes()
     try:
         text = zstandard.ZstdDecompressor().decompress(data, max_output_size=UNPACKED_BYTES_MAX)

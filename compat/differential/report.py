@@ -46,7 +46,7 @@ INDEX = re.compile(r"\[\d+\]")
 
 @dataclass
 class Cell:
-    """What was asked of one API at one version."""
+    """The counts of steps and differences for one API version."""
 
     steps: int = 0
     unexplained: int = 0
@@ -60,7 +60,7 @@ class Cell:
 
 
 def as_text(report: Report) -> str:
-    """The differences, those alike together, then what was not compared and the counts."""
+    """Format the grouped differences, the steps that were not compared, and the totals."""
     lines = []
     alike: dict[tuple[str, ...], list[Difference]] = {}
     for one in report.differences:
@@ -107,7 +107,7 @@ def _short(value: object) -> str:
 
 
 def as_json(report: Report) -> str:
-    """The document that this module describes."""
+    """Format the report as the JSON that this module's docstring describes."""
     document = {
         "format": FORMAT,
         "left": report.left,
@@ -166,12 +166,12 @@ def _parting(parting: Parting) -> dict[str, Any]:
 
 
 def _in_order(report: Report) -> list[Parting]:
-    """What nothing explains comes first."""
+    """Return the differing steps, the unexplained ones first."""
     return sorted(report.partings, key=lambda parting: parting.explained)
 
 
 def cells(report: Report) -> dict[tuple[str, int], Cell]:
-    """What came of each API at each version; frames and notes, which are of none, under v0."""
+    """Return the counts by API and version. Raw frames and notes count as version 0."""
     found = {key: Cell(steps) for key, steps in report.asked.items()}
     for parting in report.partings:
         cell = found.setdefault((parting.api, parting.version), Cell())
@@ -182,8 +182,8 @@ def cells(report: Report) -> dict[tuple[str, int], Cell]:
 
 
 def as_html(report: Report) -> str:
-    """One page that needs nothing else."""
-    # A tool's dependency (the extra `compat`), which terminal and JSON do without.
+    """Format the report as a self-contained HTML page."""
+    # Only HTML needs this dependency of the extra `compat`.
     from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
     environment = Environment(
@@ -216,7 +216,7 @@ def as_html(report: Report) -> str:
 
 
 def _shown(value: Tree) -> str:
-    """A request or an answer, a field a line; frames are hex already."""
+    """Format a request or response with one field per line, and shorten it if it is long."""
     text = value if isinstance(value, str) else json.dumps(value, indent=1, ensure_ascii=False)
     cut = len(text) - ANSWER_SHOWN_MAX
     return text if cut <= 0 else f"{text[:ANSWER_SHOWN_MAX]}\n... and {cut} characters more"

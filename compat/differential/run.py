@@ -1,4 +1,4 @@
-"""Compares what came of each step on two sides: two brokers, or a recording and a broker."""
+"""Compare the outcome of each step on two sides: two brokers, or a recording and a broker."""
 
 from __future__ import annotations
 
@@ -32,10 +32,7 @@ AT_ONCE = 4
 
 @dataclass(frozen=True)
 class Parting:
-    """A step that was answered in two ways: what was asked and answered, and where they differ.
-
-    Answers are normalised. `entries` are None where a scenario took another step, or none.
-    """
+    """A step with different outcomes: both requests, both normalised responses, the differences."""
 
     scenario: str
     step: str
@@ -52,8 +49,10 @@ class Parting:
 
 @dataclass
 class Report:
-    """What a run found. `lacking` are steps of which the left, a recording, knows nothing,
-    `left_out` recorded steps that the right was not asked, since it does not serve their versions.
+    """The result of a comparison.
+
+    `lacking` lists steps that are missing from the recording on the left. `left_out` lists recorded
+    steps whose versions the broker on the right does not serve.
     """
 
     left: str
@@ -75,18 +74,18 @@ class Report:
 
     @property
     def differences(self) -> list[Difference]:
-        """Those that nothing explains."""
+        """Return the differences that no intended choice explains."""
         return [d for parting in self.partings for d, choice in parting.fields if choice is None]
 
     @property
     def chosen(self) -> list[tuple[Choice, Difference]]:
-        """Those that are meant."""
+        """Return the intended differences, each with its choice."""
         return [(c, d) for parting in self.partings for d, c in parting.fields if c is not None]
 
 
 @dataclass
 class Run:
-    """A report, and the transcripts of the right that it speaks of."""
+    """A report, and the transcripts of both sides."""
 
     report: Report
     left: dict[str, Played]
@@ -101,9 +100,9 @@ def compare_brokers(
     at_once: int = AT_ONCE,
     seed: str = "",
 ) -> Run:
-    """Run the scenarios whose APIs both serve, some at a time.
+    """Run and compare the scenarios whose APIs both brokers serve.
 
-    OSError if a broker cannot be reached.
+    Raises OSError if a broker cannot be reached.
     """
     started = time.monotonic()
     sides = {"l": Side.of(left.host, left.port), "r": Side.of(right.host, right.port)}
@@ -127,7 +126,7 @@ def compare_with_recording(
     at_once: int = AT_ONCE,
     seed: str = "",
 ) -> Run:
-    """Run the scenarios on the one broker, and compare with what the other answered then."""
+    """Run the scenarios on a broker, and compare its responses with a recording."""
     started = time.monotonic()
     side = Side.of(right.host, right.port)
     report = Report(str(recording), right.bootstrap, seed=seed or new_seed())
@@ -142,7 +141,7 @@ def compare_with_recording(
 
 
 def compare_played(recording: Recording, name: str, played: dict[str, Played]) -> Run:
-    """Compare what was played already, on the broker of that name, with a recording."""
+    """Compare existing transcripts of the broker `name` with a recording."""
     report = Report(str(recording), name)
     run = Run(report, recording.scenarios, played)
     _compare(run, _shared(report, recording.served, recording.served), recorded=True)
@@ -150,12 +149,12 @@ def compare_played(recording: Recording, name: str, played: dict[str, Played]) -
 
 
 def new_seed() -> str:
-    """What the names of a run's topics and groups are made from."""
+    """Return a random text for the names of a run's topics and groups."""
     return secrets.token_hex(3)
 
 
 def _shared(report: Report, left: Served, right: Served) -> Served:
-    """The versions to ask for; says in the report who serves what."""
+    """Return the versions to send, and note in the report which side serves which APIs."""
     for key in sorted({*left, *right}):
         name = API_TABLE[key].name if key in API_TABLE else str(key)
         if key not in left or key not in right:
@@ -188,7 +187,7 @@ def _compare_scenario(
     *,
     recorded: bool,
 ) -> None:
-    """Steps are matched by what they are called and ask, for a recording may have more or fewer."""
+    """Compare two transcripts. Steps are matched by name, since a recording may lack some."""
     numbered_left, numbered_right = _numbered(left.transcript), _numbered(right.transcript)
     common = [key for key in numbered_right if key in numbered_left]
     lefts = [numbered_left[key] for key in common]
@@ -199,7 +198,7 @@ def _compare_scenario(
         report.asked[one.api, one.version] += 1
         fields = list(unequal(first, second))
         if not fields and one.unheard and other.unheard:
-            # Equal only since neither answered in time: nothing was compared.
+            # The outcomes are equal only because both timed out, so nothing was compared.
             fields = [(UNHEARD, first, second)]
         if fields:
             report.partings.append(
@@ -213,7 +212,7 @@ def _compare_scenario(
         report.left_out += [f"{name}: {entry.step}" for entry in absent]
         missed, added = [entry for entry in missed if entry not in absent], []
     if missed or added or left.end or right.end:
-        # A scenario that both end is one that asks what neither answers: a mistake in it.
+        # A scenario that ends early on both sides has a mistake in it.
         said = tuple(
             f"{len(steps)} steps the other has not{', from ' + steps[0].step if steps else ''}"
             f"{'; ended by ' + played.end if played.end else ''}"
@@ -227,7 +226,7 @@ def _compare_scenario(
 
 
 def _numbered(transcript: Sequence[Entry]) -> dict[tuple[str, str, int, int], Entry]:
-    """The steps by what they are called and ask, with a number where that is said twice."""
+    """Index steps by name, API and version, and number the repeated ones."""
     seen: Counter[tuple[str, str, int]] = Counter()
     found = {}
     for entry in transcript:

@@ -34,8 +34,9 @@ TIMING = {key: value for key, value in SETTINGS.items() if key != "node.id"}
 
 @pytest.fixture
 def pair(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[tuple[Node, Node]]:
-    """The first node of a cluster of each kind, which does not lead the quorum. The parameter: the
-    roles of all nodes.
+    """Start a cluster of each kind, and provide their first nodes, which do not lead the quorum.
+
+    The fixture's parameter gives the roles of all nodes.
     """
     roles: Mapping[int, str] = request.param
     clusters = [
@@ -68,7 +69,7 @@ def pair(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[tuple[Node,
 def test_a_broker_with_a_separate_controller_responds_as_apache_kafka_does(
     pair: tuple[Node, Node],
 ) -> None:
-    """All that a single node is asked, where another node decides. Only whole requests reach it."""
+    """All single-node scenarios run, except malformed frames."""
     scenarios = [s for s in all_scenarios() if not s.name.startswith("frames.")]
     report = compare_brokers(*pair, scenarios, at_once=AT_ONCE).report
     assert not report.differences, as_text(report)
@@ -78,7 +79,7 @@ def test_a_broker_with_a_separate_controller_responds_as_apache_kafka_does(
 @pytest.mark.full
 @pytest.mark.parametrize("pair", [{1: BOTH, 2: BOTH, 3: BOTH}], indirect=True)
 def test_a_three_node_cluster_responds_as_apache_kafka_does(pair: tuple[Node, Node]) -> None:
-    """Partitions and coordinators are on others too."""
+    """Some partitions and coordinators are on other brokers."""
     run = compare_brokers(*pair, cluster_scenarios(), at_once=AT_ONCE)
     assert not run.report.differences, as_text(run.report)
     assert not {name: played.end for name, played in run.right.items() if played.end}

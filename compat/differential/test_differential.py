@@ -43,7 +43,7 @@ def apache(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BrokerProcess]:
 
 @contextmanager
 def fresh_kbroker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BrokerProcess]:
-    """Each run has a fresh one: a feature's level, once raised, stays."""
+    """Start a new kbroker for each run, since a feature level that was raised stays."""
     yield from _running(Kbroker(tmp_path_factory.mktemp("kbroker"), SETTINGS))
 
 
@@ -57,7 +57,7 @@ def _running(broker: BrokerProcess) -> Iterator[BrokerProcess]:
 
 @pytest.fixture(scope="module")
 def live(apache: BrokerProcess, tmp_path_factory: pytest.TempPathFactory) -> Run:
-    """Without the damaged frames, half of all steps: the recording has those of every API."""
+    """Compare live brokers, without the damaged frames, which the recording covers."""
     scenarios = [s for s in all_scenarios() if not s.name.startswith("frames.of_")]
     with fresh_kbroker(tmp_path_factory) as kbroker:
         return compare_brokers(apache, kbroker, scenarios, at_once=AT_ONCE)
@@ -150,7 +150,7 @@ def test_scenarios_send_a_duplicate_entry_in_every_list_of_every_request(replaye
 
 
 def lists(struct: type[Struct], version: int, path: str = "") -> Iterator[str]:
-    """The lists of a struct and of what is below it."""
+    """Yield the paths of all lists in a struct, at any depth."""
     for field in untagged(struct, version) + tagged(struct, version):
         if field.is_array:
             yield f"{path}{field.name}"
@@ -167,7 +167,7 @@ def test_kbrokers_responses_match_a_live_apache_kafka(live: Run) -> None:
 
 
 def only_silent(report: Report) -> bool:
-    """Whether two of Apache Kafka part in nothing but what it is known never to answer."""
+    """Return whether every difference is a request that Apache Kafka is known to ignore."""
     return all(map(is_known_silence, report.differences))
 
 
@@ -175,7 +175,7 @@ def only_silent(report: Report) -> bool:
 def test_a_live_apache_kafka_matches_its_recording_in_the_scenarios_kbroker_serves(
     live: Run,
 ) -> None:
-    """In the run beside kbroker: what kbroker does not serve is `full`'s to compare."""
+    """This reuses the live run. Another test covers the scenarios that kbroker does not serve."""
     report = compare_played(read(recorded(chosen())), "Apache Kafka", live.left).report
     assert only_silent(report), f"{AGAIN}\n{as_text(report)}"
     assert not report.lacking, f"{AGAIN}\n{as_text(report)}"
@@ -184,7 +184,7 @@ def test_a_live_apache_kafka_matches_its_recording_in_the_scenarios_kbroker_serv
 
 @pytest.mark.full
 def test_two_runs_against_apache_kafka_match_after_normalisation(apache: BrokerProcess) -> None:
-    """Else the normalisations leave something out."""
+    """A difference would mean that a normalisation is missing."""
     report = compare_brokers(apache, apache, all_scenarios(), at_once=AT_ONCE).report
     assert only_silent(report), as_text(report)
     assert len(report.partings) == len(report.differences), as_text(report)

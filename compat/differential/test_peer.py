@@ -1,4 +1,4 @@
-"""What a peer keeps of a connection that is gone."""
+"""The outcome that a Peer records for a connection that was reset."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ CONNECTION = "main"
 
 
 def reset_after_one_answer(listener: socket.socket) -> None:
-    """As a broker's kernel does where something unread is left behind."""
+    """Respond once and reset the connection, as a kernel does when unread data is left."""
     served, _ = listener.accept()
     served.recv(1 << 16)
     served.sendall(ANSWER)

@@ -1,4 +1,4 @@
-"""The runner itself: a broker is equal to itself, another configuration is not, recorded too."""
+"""The runner itself: a broker equals itself and its recording, but not another configuration."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ NAMES = ("topics.configs", "group_offsets.committed", "offsets.listed")
 
 @pytest.fixture(scope="module")
 def brokers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[BrokerProcess]]:
-    """The second allows larger requests and longer notes."""
+    """Start two brokers. The second allows larger batches and longer offset metadata."""
     other = SETTINGS | {"message.max.bytes": "2000000", "offset.metadata.max.bytes": "9000"}
     made: list[BrokerProcess] = [
         Kbroker(tmp_path_factory.mktemp("broker"), settings) for settings in (SETTINGS, other)
@@ -120,7 +120,7 @@ def test_steps_and_scenarios_missing_from_a_recording_are_reported(
     assert f"offsets.listed: {gone.step}" in report.lacking
     assert any(step.startswith("topics.configs: ") for step in report.lacking)
     assert "not in the recording" in as_text(report)
-    # And what the broker does not serve is left out, not missed.
+    # A step that the broker does not serve is reported as left out, not as lacking.
     first = made.scenarios["offsets.listed"].transcript[0]
     made.scenarios["offsets.listed"].transcript[0] = type(first)(
         first.step, first.api, 99, first.request, first.answer
@@ -160,7 +160,7 @@ def test_a_missing_response_on_both_sides_is_a_difference_unless_expected(
 
 
 def test_a_mismatched_response_on_both_sides_is_a_difference(brokers: list[BrokerProcess]) -> None:
-    """An answer to another request, for a scenario that took the first for unanswered."""
+    """The scenario wrongly expects no response to one request, and then reads it for the next."""
 
     def play(peer: Peer) -> None:
         named = ApiVersionsRequest(client_software_name="a", client_software_version="1")

@@ -59,7 +59,7 @@ def await_transactions(peer: Peer) -> None:
 
 @dataclass
 class Producer:
-    """A transactional id, and what its producer has been told."""
+    """A transactional id, with its current producer id and epoch."""
 
     peer: Peer
     name: str
@@ -73,7 +73,7 @@ class Producer:
         return producer
 
     def init(self) -> None:
-        """Once nothing of a transaction is left."""
+        """Get a producer id and epoch, and retry while a previous transaction is still ending."""
         answer = self.peer.until(
             self.init_request(),
             self.peer.last(InitProducerIdRequest),
@@ -143,7 +143,7 @@ class Producer:
         )
 
     def end(self, step: str, version: int, *, committed: bool = True) -> None:
-        """And wait until all partitions know."""
+        """Send EndTxn, and wait until all markers are written."""
         answer = self.peer.probe(step, self.end_request(committed=committed), version)
         self.settle()
         if isinstance(answer, EndTxnResponse) and answer.producer_epoch >= 0:

@@ -1,4 +1,4 @@
-"""Messages as plain data: what one version of a response says, by field names.
+"""Convert messages to plain data, by the field names of one version.
 
 Records become what they say, batch by batch, so that a difference names the field that differs.
 """
@@ -25,7 +25,7 @@ RECORDS_SHOWN_MAX = 50
 
 
 def tree_of(struct: Struct, version: int) -> dict[str, Tree]:
-    """The fields that the version has. Bytes are hex, error codes are names."""
+    """Convert the fields that this version has. Bytes become hex, and error codes names."""
     fields = untagged(type(struct), version) + tagged(type(struct), version)
     return {field.name: _value(field, getattr(struct, field.name), version) for field in fields}
 
@@ -60,7 +60,7 @@ def error_name(code: int) -> str:
 
 
 def _batches(data: bytes) -> list[Tree]:
-    """What whole batches say; the bytes of one that is cut off are counted."""
+    """Convert the complete batches, and count the bytes of a truncated one."""
     found: list[Tree] = []
     view = memoryview(data)
     while len(view) >= HEADER:

@@ -1,4 +1,4 @@
-"""dump-log, Apache Kafka's judge of a broker's files."""
+"""Check a broker's files with Apache Kafka's dump-log."""
 
 from __future__ import annotations
 
@@ -12,10 +12,9 @@ if TYPE_CHECKING:
 
 
 def dump(files: list[Path], *options: str, gaps: bool = False) -> dict[str, str]:
-    """What dump-log says of each file; nothing that it complains of is let through.
+    """Return dump-log's output by file, and assert that it reports no problem.
 
-    `gaps` is whether offsets may be missing, as compaction leaves them. Raises ToolError if
-    dump-log fails.
+    `gaps` allows missing offsets, as compaction leaves them. Raises ToolError if dump-log fails.
     """
     output = run_tool(
         "dump-log", *options, "--files", ",".join(str(file) for file in files), timeout_s=300

@@ -46,7 +46,7 @@ class Maker(LineProcess):
         )
 
     def read(self, file: Path) -> list[str]:
-        """Each batch of a file: base and last offset, size, magic, largest timestamp, records."""
+        """Describe each batch of a file: offsets, size, magic, largest timestamp and records."""
         return self._ask(f"read {file}").split("|")
 
     def _ask(self, question: str) -> str:
@@ -56,7 +56,7 @@ class Maker(LineProcess):
 
 
 def old_segments() -> dict[int, list[Written]]:
-    """By base offset: format 0, format 1, all three mixed, format 2."""
+    """Return four segments by base offset: format 0, format 1, mixed formats, format 2."""
     offset = 0
 
     def written(magic: int, codec: str, count: int, kind: str = "CreateTime") -> Written:
@@ -80,7 +80,7 @@ def old_segments() -> dict[int, list[Written]]:
 
 
 def lay_out(maker: Maker, folder: Path, segments: dict[int, list[Written]]) -> None:
-    """In place of what the partition's folder has of segments. There are no indexes."""
+    """Replace the segments in a partition's folder with these, without indexes."""
     for file in folder.iterdir():
         if _SEGMENT_FILE.fullmatch(file.name):
             file.unlink()

@@ -1,4 +1,4 @@
-"""Everything of a data directory that a client can see, to compare two brokers by."""
+"""Everything that a client can see of a broker's data, for comparing two brokers."""
 
 from __future__ import annotations
 
@@ -44,13 +44,13 @@ if TYPE_CHECKING:
 
 MAX_TIMESTAMP = -3
 TOPIC, BROKER, CLIENT_METRICS, GROUP = 2, 4, 16, 32
-# Who set a value, by DescribeConfigs' config_source: someone, while the broker ran.
+# The config_source values of configs that were set while the broker ran.
 DYNAMIC_SOURCES = {1, 2, 3, 7, 8}
 
 
 @dataclass(slots=True)
 class Partition:
-    """What a partition's leader tells of it."""
+    """A partition's offsets, batches and producers, as its leader reports them."""
 
     start_offset: int
     end_offset: int
@@ -72,7 +72,7 @@ class Topic:
 
 @dataclass(slots=True)
 class Seen:
-    """What one broker shows."""
+    """Everything that one broker shows to clients."""
 
     cluster_id: str
     node_id: int
@@ -87,9 +87,7 @@ class Seen:
 
 
 def look(raw: RawClient, *, groups: Iterable[str], resources: Iterable[tuple[int, str]]) -> Seen:
-    """All topics (of internal ones their batches), these groups' offsets and these resources' own
-    configs.
-    """
+    """Read all topics, the offsets of these groups, and the dynamic configs of these resources."""
     cluster = raw.ask(DescribeClusterRequest(), 1, DescribeClusterResponse)
     listed = raw.ask(ListGroupsRequest(), 5, ListGroupsResponse)
     assert_none(listed.error_code)
@@ -130,7 +128,7 @@ def look(raw: RawClient, *, groups: Iterable[str], resources: Iterable[tuple[int
 
 
 def finalized(raw: RawClient) -> dict[str, int]:
-    """The features that are in force, with their levels."""
+    """Return the finalized level of each feature."""
     request = ApiVersionsRequest(client_software_name="compat", client_software_version="1")
     response = raw.ask(request, 4, ApiVersionsResponse)
     return {each.name: each.max_version_level for each in response.finalized_features}
@@ -180,7 +178,7 @@ def _all_batches(raw: RawClient, name: str, topic_id: bytes, index: int) -> list
 def _read(
     raw: RawClient, topic_id: bytes, index: int, start: int, end: int
 ) -> tuple[list[bytes], list[tuple[int, int]]]:
-    """All batches from `start` to `end`, and which transactions in them were aborted."""
+    """Return all batches from `start` to `end`, and the aborted transactions among them."""
     batches: list[bytes] = []
     aborted: set[tuple[int, int]] = set()
     offset = start
@@ -198,7 +196,7 @@ def _read(
 
 
 def data_records(batches: list[bytes]) -> list[Record]:
-    """Their records, without those of control batches."""
+    """Return the records of these batches, without control records."""
     return [
         record
         for one in batches
@@ -208,7 +206,7 @@ def data_records(batches: list[bytes]) -> list[Record]:
 
 
 def latest_by_key(batches: list[bytes]) -> dict[bytes | None, tuple[int, bytes | None]]:
-    """What compaction must keep: the last offset and value of each key."""
+    """Return the last offset and value of each key, which compaction must keep."""
     return {record.key: (record.offset, record.value) for record in data_records(batches)}
 
 

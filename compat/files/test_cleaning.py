@@ -1,4 +1,4 @@
-"""Apache Kafka and kbroker compact one topic in turns: each goes on where the other stopped."""
+"""Apache Kafka and kbroker take turns compacting one topic, each resuming the other's work."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ TURNS = 4
 KEYS = 20
 KINDS: tuple[type[BrokerProcess], ...] = (Kbroker, ApacheKafka)
 SETTINGS = {"log.cleaner.backoff.ms": "200", "log.initial.task.delay.ms": "200"}
-# Tombstones go with the second cleaning after this, whoever does it.
+# The second compaction after this time removes tombstones, on either broker.
 CONFIG = {**EAGER, "delete.retention.ms": "500"}
 
 Values = dict[bytes, bytes]
@@ -40,7 +40,7 @@ Values = dict[bytes, bytes]
 def test_kbroker_and_apache_kafka_each_continue_the_others_compaction(
     tmp_path: Path, first: type[BrokerProcess]
 ) -> None:
-    """What a transaction has aborted goes too, and its producer goes on with either."""
+    """Aborted records are removed too, and their producer continues on either broker."""
     second = KINDS[1 - KINDS.index(first)]
     expected: Values = {}
     topic: Topic | None = None
@@ -66,7 +66,7 @@ def test_kbroker_and_apache_kafka_each_continue_the_others_compaction(
 
 
 def change(broker: BrokerProcess, raw: RawClient, expected: Values, turn: int) -> None:
-    """New values for most keys, a tombstone, a transaction that commits, and one that aborts."""
+    """Write new values for most keys, a tombstone, and a committed and an aborted transaction."""
     gone = b"k%d" % turn
     for i in range(KEYS):
         key, value = b"k%d" % i, b"%d in turn %d" % (i, turn)
@@ -91,7 +91,7 @@ def change(broker: BrokerProcess, raw: RawClient, expected: Values, turn: int) -
 
 
 def await_compacted(raw: RawClient, topic: Topic, expected: Values) -> None:
-    """Until each key is there once."""
+    """Wait until each key has exactly one record."""
 
     def roll_and_read() -> Counter:
         write(raw, "t", (ROLL, b""), codec=Codec.NONE)
@@ -107,5 +107,5 @@ def latest(raw: RawClient, topic: Topic) -> Values:
 
 
 def cleaned_offset(data: Path) -> int:
-    """Up to where the log counts as compacted."""
+    """Return the offset up to which the log is checkpointed as compacted."""
     return read_offsets(OsDisk(), str(data / CLEANER_OFFSET_CHECKPOINT))["t", 0]

@@ -1,4 +1,4 @@
-"""dump-log finds every file of a stopped broker valid, and in them what was sent."""
+"""dump-log finds every file of a stopped broker valid, and holding the records that were sent."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ OFFSETS_PARTITIONS = 50
 
 @dataclass(frozen=True, slots=True)
 class Traffic:
-    """What a broker that has stopped has in its files."""
+    """A stopped broker, and the number of records in each of its topics."""
 
     broker: BrokerProcess
     records: dict[str, int]  # topic -> records
@@ -54,7 +54,7 @@ def traffic(
 
 
 def make_traffic(broker: BrokerProcess, java_classes: Path, *, kill: bool) -> Traffic:
-    """Use the broker for everything, and stop it."""
+    """Send a broker traffic of every kind, and stop it."""
     records = send_all_kinds(broker.bootstrap)
     with RawClient(broker.host, broker.port) as raw:
         coordinate(raw, "simple")
@@ -71,7 +71,7 @@ def make_traffic(broker: BrokerProcess, java_classes: Path, *, kill: bool) -> Tr
 
 
 def send_all_kinds(bootstrap: str) -> dict[str, int]:
-    """Topics of every kind; how many records each has got."""
+    """Fill topics of every kind, and return the number of records in each."""
     sent: dict[str, int] = {}
     client = Librdkafka()
     for codec in CODECS:
@@ -100,7 +100,7 @@ def send_all_kinds(bootstrap: str) -> dict[str, int]:
 
 
 def fill(bootstrap: str, topic: str, partitions: int, size_bytes: int) -> int:
-    """An idempotent producer's records of 500 bytes; how many."""
+    """Produce idempotent records of 500 bytes, and return their number."""
     producer = Producer(
         {"bootstrap.servers": bootstrap, "enable.idempotence": True, "batch.size": 16_384}
     )
@@ -113,7 +113,7 @@ def fill(bootstrap: str, topic: str, partitions: int, size_bytes: int) -> int:
 
 
 def use_groups(bootstrap: str, java_classes: Path) -> None:
-    """Committed positions, and two members that share a topic and leave."""
+    """Commit offsets, and run two members that share a topic and leave."""
     client = Librdkafka()
     for offset in range(6):
         where = ("codec-none", offset % 2, Position(offset, f"metadata {offset}"))
@@ -168,7 +168,7 @@ def test_every_index_passes_kafkas_sanity_check(traffic: Traffic) -> None:
     sane = dump(indexes, "--index-sanity-check")
     for file, text in sane.items():
         assert "passed sanity check" in text or "is empty" in text, f"{file}: {text}"
-    # And each entry of it is where it says, in a log of several segments.
+    # Check that each index entry points at its batch, in a log of several segments.
     dump(traffic.files("segments-*/*.index") + traffic.files("segments-*/*.timeindex"))
     entries = dump(traffic.files("segments-*/*.index"))
     full = [text.count("offset: ") for text in entries.values()]

@@ -1,6 +1,6 @@
-"""Directories that Apache Kafka and kbroker, each as either release, take over from each other.
+"""Apache Kafka and kbroker, each as either release, take over each other's directories.
 
-Who does not know the cluster's levels refuses the directory, and leaves it as it was.
+A broker that does not know the cluster's feature levels refuses the directory, unchanged.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 pytestmark = [pytest.mark.full, pytest.mark.java]
 
 K43, K44, A43, A44 = "kbroker 4.3", "kbroker 4.4", "apache 4.3", "apache 4.4"
-# Who formatted it, at which release's levels, and who has it one after the other.
+# The formatting broker, the release of the feature levels, and the brokers that run in turn.
 TURNS = (
     # 4.3 does not read what 4.4 leaves, so it comes after one that has started on it.
     (A44, "3.3", (K44, A43, K43, A44, K44)),

@@ -1,8 +1,7 @@
-"""Directories that any release formatted or wrote: kbroker goes on with them, and after it Apache
-Kafka.
+"""kbroker, and then Apache Kafka, take over directories that any release formatted or wrote.
 
-Up to 4.3 `kafka-storage format` leaves what the cluster begins with in `bootstrap.checkpoint`, from
-4.4 on in a snapshot before the log; up to 3.6 it gives a directory no id.
+Up to 4.3, `kafka-storage format` puts the bootstrap records in `bootstrap.checkpoint`, and from 4.4
+on in a snapshot. Up to 3.6 it gives a directory no id.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ DYNAMIC = {"controller.quorum.voters": "", "controller.quorum.bootstrap.servers"
 
 
 def first_records(data: Path) -> list[str]:
-    """What the first leader wrote after its LeaderChange, as Apache Kafka reads it."""
+    """Return the batch after the first LeaderChange, as Apache Kafka's dump-log decodes it."""
     log = data / "__cluster_metadata-0" / f"{0:020}.log"
     text = run_tool("dump-log", "--cluster-metadata-decoder", "--files", str(log))
     batches = re.split(r"^baseOffset: ", text, flags=re.MULTILINE)[2:]
@@ -105,12 +104,12 @@ def assert_alice(broker: BrokerProcess, *, is_there: bool) -> None:
 
 
 def without_secrets(payloads: list[str]) -> list[str]:
-    """Each format makes a salt of its own."""
+    """Remove SCRAM salts and keys, which differ for each formatting."""
     return [re.sub(r'"(salt|storedKey|serverKey)":"[^"]*"', r'"\1"', each) for each in payloads]
 
 
 def write(broker: BrokerProcess, codec: str, sent: Records) -> None:
-    """As `use`, by what a client has that goes by what the broker serves."""
+    """Produce and commit like `use`, with a client that also supports old brokers."""
     client = Librdkafka()
     topic = create_topic(broker.bootstrap, codec, PARTITIONS, retention_ms="-1")
     sent[topic] = sample_records(PARTITIONS)

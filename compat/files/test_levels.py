@@ -1,4 +1,4 @@
-"""Clusters at the levels of older releases: what is written at each, and the way up."""
+"""Clusters at the feature levels of older releases: the records written, and upgrades."""
 
 from __future__ import annotations
 
@@ -92,6 +92,6 @@ def test_metadata_record_versions_match_apache_kafka_at_each_release_level(
             versions.setdefault(kind, set()).add(version)
         written.append(versions)
     theirs, ours = written
-    # Only to show others that the leader lives, of which a node alone has none.
+    # No-op records only show followers that the leader is alive, and a single node has none.
     theirs.pop("NO_OP_RECORD", None)
     assert ours == theirs

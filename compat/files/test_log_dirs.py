@@ -190,7 +190,7 @@ def test_kbroker_and_apache_kafka_take_over_each_others_two_log_directories(
                     more = sample_records(PARTITIONS)
                     client.produce(broker.bootstrap, each, more, idempotent=True)
                     records += more
-                # What the other one wrote moves too.
+                # Also move a partition that the other broker wrote.
                 moved = next(iter(sent))
                 (home,) = lies(raw, moved, 0)
                 assert alter(raw, two.other(home), moved, 0) is ErrorCode.NONE
@@ -203,7 +203,7 @@ def test_kbroker_and_apache_kafka_take_over_each_others_two_log_directories(
 
 @pytest.fixture
 def small(tmp_path: Path) -> Iterator[Path]:
-    """A file system of a few MB. It takes root to mount one."""
+    """Mount a file system of a few MB. This needs root."""
     path = tmp_path / "second"
     path.mkdir()
     command = ["mount", "-t", "tmpfs", "-o", f"size={FULL_MB}m", "tmpfs", str(path)]
@@ -245,11 +245,11 @@ def test_a_full_file_system_refuses_writes_and_recovers_once_space_is_free(
                         refused += 1
             assert refused > 100
             assert len(written[1 - full]) == 2 * FULL_MB * 100
-            # Larger than what fits: the move waits, and is taken back.
+            # The partition does not fit, so the move waits and is cancelled.
             assert alter(raw, two.second, "full", 1 - full) is ErrorCode.NONE
             assert alter(raw, two.first, "full", 1 - full) is ErrorCode.NONE
             assert read_back(broker, written) == written
-            # Room by moving away from it.
+            # Free space by moving a partition away.
             assert alter(raw, two.first, "full", full) is ErrorCode.NONE
             until(partial(is_only_in, raw, "full", full, two.first))
             assert produce_one(raw, "full", full, b"-1")[0] is ErrorCode.NONE
@@ -276,7 +276,7 @@ def test_a_full_file_system_refuses_writes_and_recovers_once_space_is_free(
 
 
 def fill_up(ballast: Path) -> None:
-    """Take every byte that is left."""
+    """Write to a file until the file system is full."""
     with ballast.open("ab", buffering=0) as file:
         try:
             while os.write(file.fileno(), bytes(4096)):
@@ -290,7 +290,7 @@ def read_back(broker: BrokerProcess, written: dict[int, list[int]]) -> dict[int,
 
 
 def numbers(broker: BrokerProcess, topic: str, index: int, count: int) -> list[int]:
-    """What the first so many records of a partition begin with; there must not be more."""
+    """Return the number that each record of a partition begins with, and check their count."""
     client = Librdkafka()
     assert client.offset_range(broker.bootstrap, topic, index) == (0, count)
     found = client.read_from(broker.bootstrap, topic, index, 0, count)

@@ -81,7 +81,7 @@ def test_kbroker_and_apache_kafka_take_over_each_others_data_after_a_stop_or_kil
 
 
 def ready(raw: RawClient, before: Seen) -> None:
-    """Apache Kafka answers before its partitions have leaders and its groups are loaded."""
+    """Wait until all partitions have leaders and all groups are loaded."""
     for name, topic in before.topics.items():
         await_leaders(raw, name, len(topic.partitions))
     for name, partitions in before.internal.items():
@@ -95,12 +95,12 @@ def assert_all_there(before: Seen, found: Seen) -> None:
     assert found.features == before.features
     assert found.configs == before.configs
     assert found.offsets == before.offsets
-    # Coordinators add to what is there, also on their own.
+    # Coordinators may append to internal topics on their own.
     assert found.internal.keys() >= before.internal.keys()
     for name, partitions in before.internal.items():
         for old_batches, new_batches in zip(partitions, found.internal[name], strict=True):
             assert new_batches[: len(old_batches)] == old_batches, name
-    # Whoever serves a group lists it, be it as a classic one that only has offsets.
+    # A group with offsets is listed, at least as a classic group.
     assert found.group_types.keys() >= {group for group, held in before.offsets.items() if held}
     assert found.topics.keys() == before.topics.keys()
     for name, topic in before.topics.items():

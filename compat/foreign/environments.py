@@ -22,7 +22,7 @@ class EnvironmentMissing(Exception):
 
 
 def virtualenv(python: str, *requirements: str) -> Path:
-    """The interpreter of a virtual environment of that Python ("3.10") with these installed.
+    """Return the interpreter of a virtual environment of this Python with these requirements.
 
     Requirements are pip's arguments. Raises EnvironmentMissing if there is no such Python,
     CalledProcessError if pip fails.
@@ -44,12 +44,12 @@ def virtualenv(python: str, *requirements: str) -> Path:
 
 
 def find_python(version: str) -> str:
-    """The interpreter of a version, on the path or among pyenv's."""
+    """Return the interpreter of a Python version, from PATH or pyenv."""
     found = [shutil.which(f"python{version}"), shutil.which("python3")]
     versions = Path(os.environ.get("PYENV_ROOT", "~/.pyenv")).expanduser() / "versions"
     found += [str(path) for path in sorted(versions.glob(f"{version}.*/bin/python"))]
     for candidate in found:
-        if candidate and _version(candidate) == version:  # pyenv's shims may be for nothing
+        if candidate and _version(candidate) == version:  # a pyenv shim may have no interpreter
             return candidate
     raise EnvironmentMissing(f"needs Python {version}, which is not on the path")
 
@@ -61,7 +61,7 @@ def _version(interpreter: str) -> str:
 
 
 def go() -> str:
-    """The go command."""
+    """Return the path of `go`. Raises EnvironmentMissing if there is none."""
     found = shutil.which("go")
     if found is None:
         raise EnvironmentMissing("needs Go 1.26 or newer, which is not on the path")

@@ -57,7 +57,7 @@ class SpawnedService:
 
 
 def run(host: str, port: int, folder: Path) -> dict[str, str]:
-    """Run them in a folder of their own; the outcome of each by its name."""
+    """Run the suite in `folder`, and return each test's outcome by name."""
     requirement = folder / "requirements.txt"
     requirement.write_text(f"kafka-python=={VERSION} --hash=sha256:{SHA256}\n")
     python = virtualenv("3.11", f"kafka-python=={VERSION}", *REQUIREMENTS)
@@ -95,7 +95,7 @@ def run(host: str, port: int, folder: Path) -> dict[str, str]:
 
 
 def _outcomes(report: Path) -> dict[str, str]:
-    """From pytest's report; an error in a fixture is a failure."""
+    """Parse the outcomes from pytest's report. An error in a fixture counts as a failure."""
     found: dict[str, str] = {}
     for case in ElementTree.parse(report).iter("testcase"):
         kinds = {child.tag for child in case}

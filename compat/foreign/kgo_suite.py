@@ -30,7 +30,7 @@ LEFT_OUT = "RegexShare|SCRAM|OAuth"
 
 
 def run(host: str, port: int, folder: Path) -> dict[str, str]:
-    """Run them; the outcome of each by its name."""
+    """Run the suite, and return each test's outcome by name."""
     environment = os.environ | {
         "KGO_SEEDS": f"{host}:{port}",
         "KGO_TEST_RF": "1",

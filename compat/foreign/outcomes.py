@@ -1,4 +1,4 @@
-"""What a foreign suite's tests come to, and what they are expected to come to.
+"""The actual and the expected outcomes of a foreign suite's tests.
 
 An .outcomes file has a line for each test: its outcome on Apache Kafka, its name, and where it does
 not pass a reason. `kbroker:OUTCOME` before the name is what it comes to on kbroker, where that is
@@ -30,7 +30,7 @@ class Expected:
 
 
 def expectations(path: Path) -> dict[str, Expected]:
-    """By the test's name. Raises ValueError on a line that says too little."""
+    """Parse an .outcomes file by test name. Raises ValueError on a malformed line."""
     found: dict[str, Expected] = {}
     for number, line in enumerate(path.read_text().splitlines(), 1):
         if not line.strip() or line.startswith("#"):
@@ -51,7 +51,7 @@ def expectations(path: Path) -> dict[str, Expected]:
 
 
 def differences(expected: dict[str, Expected], found: dict[str, str], broker: str) -> list[str]:
-    """A sentence for each test that came to something else than on Apache Kafka, or as listed."""
+    """Return a sentence for each test whose outcome is not the expected one."""
     sentences: list[str] = []
     for name in sorted(expected.keys() | found.keys()):
         line = expected.get(name)

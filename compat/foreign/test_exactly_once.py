@@ -57,7 +57,7 @@ FLINK = [
 
 
 class Loop:
-    """The program, started again whenever it ends."""
+    """A copy program that is restarted whenever it exits."""
 
     def __init__(self, command: Sequence[str]) -> None:
         self._command = command
@@ -93,7 +93,7 @@ def java_program(name: str, jars: Path, folder: Path, *words: str) -> list[str]:
 
 
 def flink(naming: str, folder: Path) -> list[str]:
-    """`naming` of its transactions: always new ones, or those that brokers say are free."""
+    """Return the command of the Flink loop. `naming` is its strategy for transactional ids."""
     checkpoints = folder / "checkpoints"
     checkpoints.mkdir()
     jars = apache.jars(CACHE / "flink-2.0.1", FLINK)
@@ -136,7 +136,7 @@ def command_of(client: str, folder: Path) -> list[str]:
 def assert_copied_once(
     command: Sequence[str], bootstrap: str, kills: int, kill_a_broker: Callable[[Random], None]
 ) -> None:
-    """From topic `in` to `out`, while the program or a broker is killed so many times."""
+    """Copy topic `in` to `out` while the program or a broker is killed, and compare both."""
     rng = seeded()
     writer = Writer("librdkafka", bootstrap, "in", PARTITIONS, rate=RATE)
     loop = Loop([*command, bootstrap, "in", "out"])
@@ -193,7 +193,7 @@ def test_a_transactional_copy_loop_is_exactly_once_despite_kills(
 def test_a_transactional_copy_loop_is_exactly_once_on_three_nodes(
     command: list[str], kills: int, tmp_path: Path
 ) -> None:
-    """Any of them is killed, and comes back before or after its session has ended."""
+    """A random node is killed, and returns before or after its session has expired."""
     with cluster_admin.running(tmp_path, ours=frozenset({1, 2, 3})) as cluster:
         for topic in ("in", "out"):
             cluster_admin.create(cluster, topic, PARTITIONS)

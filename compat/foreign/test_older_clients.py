@@ -1,6 +1,6 @@
-"""Clients in older releases, each in an environment of its own, see what they see on Apache Kafka.
+"""Older client releases, each in its own environment, get the same results as on Apache Kafka.
 
-Which is what they ought to see: none of these programs comes to an error there.
+None of these programs gets an error there.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ def test_older_client_releases_give_the_expected_result_at_every_step(
 
 
 def expectations(release: Release) -> dict[str, Any]:
-    """What each step comes to."""
+    """Return the expected result of each step."""
     offsets = [i // story.PARTITIONS for i in range(len(story.records()))]
     rows = sorted(
         story.row(partition, offset, key, value, headers, story.TIMESTAMP_MS + i)

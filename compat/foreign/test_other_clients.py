@@ -1,4 +1,4 @@
-"""Clients in other languages: records in each codec, and a group that goes on where it stopped."""
+"""Clients in other languages: records in each codec, and a group that resumes at its offsets."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def test_go_clients_produce_and_consume_with_every_codec(
     program = tmp_path / client
     subprocess.run([go(), "build", "-o", str(program), f"./{client}"], cwd=GO_MODULE, check=True)
     found = run([str(program)], broker.bootstrap, unique(client), tmp_path)
-    # Both name no compression otherwise.
+    # The two clients have different names for no compression.
     counts = {
         "none" if codec in ("", "uncompressed") else codec: n for codec, n in found[0].items()
     }
@@ -53,7 +53,7 @@ def test_kafkajs_produces_and_consumes_plain_and_gzip_records(
 def run(
     command: list[str], bootstrap: str, topic: str, folder: Path
 ) -> tuple[dict[str, int], dict[str, int]]:
-    """Records by codec that the group read, before it was closed and after."""
+    """Run a client program, and return the records by codec that its group read in two sessions."""
     done = subprocess.run(
         [*command, bootstrap, topic],
         cwd=folder,

@@ -1,4 +1,4 @@
-"""The comparison itself: a suite whose outcomes are not as listed is told of, test by test."""
+"""The comparison of outcomes reports each test whose outcome is not as listed."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Clients' own test suites come to the same on this broker as on Apache Kafka.
+"""Clients' own test suites have the same outcomes on this broker as on Apache Kafka.
 
-What each of their tests comes to stands in an .outcomes file beside the suite's module, and why
-where it does not pass. `--broker apache` shows that the file is right.
+An .outcomes file beside each suite's module lists every test's outcome, with a reason if it does
+not pass. `--broker apache` shows that the file is right.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Runs the scripts of docs/guides, and holds what they print against their pages."""
+"""Run the scripts of docs/guides, and compare their output with their pages."""

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 FOLDER: Final = REPOSITORY / "docs" / "guides"
 TIMEOUT_S: Final = 300
 BLOCK: Final = re.compile(r"(<!-- output -->\n```text\n)(.*?)```", re.DOTALL)
-# What differs from run to run: numbers, bars, who leads what, and the blanks between them.
+# Text that differs between runs: numbers, bars, leader marks, and the blanks between them.
 MEASURED: Final = re.compile(r"[0-9][0-9.,]*|#+|LEADER|copy\b| +")
 
 
@@ -33,7 +33,7 @@ def page_of(script: Path) -> Path:
 
 
 def run(script: Path, arguments: Sequence[str] = ()) -> list[str]:
-    """The paragraphs that it prints. AssertionError where it fails: its counts are wrong."""
+    """Run a script and return the paragraphs that it prints. Raises AssertionError if it fails."""
     done = subprocess.run(
         [sys.executable, script, *arguments],
         capture_output=True,
@@ -49,12 +49,12 @@ def run(script: Path, arguments: Sequence[str] = ()) -> list[str]:
 
 
 def shown(page: str) -> list[str]:
-    """The blocks of output in a page."""
+    """Return the output blocks of a page."""
     return [text for _, text in BLOCK.findall(page)]
 
 
 def renewed(page: str, paragraphs: list[str]) -> str:
-    """The page with this output. ValueError unless it has a block for each paragraph."""
+    """Return the page with this output. Raises ValueError unless each paragraph has a block."""
     if len(shown(page)) != len(paragraphs):
         raise ValueError(f"{len(shown(page))} blocks for {len(paragraphs)} paragraphs")
     rest = iter(paragraphs)
@@ -62,6 +62,6 @@ def renewed(page: str, paragraphs: list[str]) -> str:
 
 
 def wording(paragraph: str) -> list[str]:
-    """Its lines without what differs from run to run; lines that say the same count once."""
+    """Return a paragraph's distinct lines, without the text that differs between runs."""
     lines = [MEASURED.sub(" ", line).strip() for line in paragraph.splitlines()]
     return list(dict.fromkeys(lines))

@@ -1,9 +1,8 @@
-"""Some clients behave; then thousands that do not join them; then those are gone again.
+"""Run well-behaved clients alone, then beside thousands of misbehaving connections.
 
-Asserted: every record that the good ones wrote was read back as it was written, all along; memory,
-descriptors and threads stay bounded meanwhile, and are given back; a second crowd costs no more
-than the first. How much slower the good ones were is reported, not judged: that depends on the
-machine.
+The good clients must read back every record that they wrote. Memory, descriptors and threads must
+stay bounded and be released, and a second crowd must cost no more than the first. The slowdown of
+the good clients depends on the machine, so it is only reported.
 """
 
 from __future__ import annotations
@@ -30,8 +29,8 @@ READ_TOPIC, WRITE_TOPIC, GOOD_TOPIC = "crowd-read", "crowd-write", "good"
 PRELOAD_MB = 60  # more than a fetch may ask for
 GONE_S = 4.0  # for the broker to answer long polls, and to give back what it no longer needs
 GONE_MAX_S = 60.0  # for it to notice that a crowd is gone
-# An upper limit of what a connection may cost, whatever it does, in steady state and on average:
-# most of them hold a few kilobytes, who sends or reads half of something some hundred.
+# The most that a connection may cost on average. Most hold a few kilobytes, and those with a
+# half-sent request or half-read response a few hundred.
 CONNECTION_KB_MAX = 100
 SPARE_THREADS = 64  # of the pools that both brokers have: they are of fixed size
 CROWDS = 2
@@ -39,7 +38,7 @@ CROWDS = 2
 
 @dataclass(frozen=True, slots=True)
 class Phase:
-    """What one phase showed."""
+    """The measurements of one phase."""
 
     name: str
     probe: Figures  # one record at a time
@@ -50,7 +49,7 @@ class Phase:
 
 @dataclass(slots=True)
 class AbuseReport:
-    """A whole run."""
+    """The measurements of a whole abuse run."""
 
     broker: str
     connections: int
@@ -158,7 +157,7 @@ class AbuseReport:
 
 
 def run(broker: BrokerProcess, connections: int, phase_s: float, seed: int = 1) -> AbuseReport:
-    """Before, two crowds, and after each of them; ValueError if a good client fails."""
+    """Measure before, during and after each of two crowds. Raises ValueError if a client fails."""
     report = AbuseReport(broker.name, connections)
     topic_id = _prepare(broker)
     probe = CitizenProcess(broker, GOOD_TOPIC, 0)
@@ -168,7 +167,7 @@ def run(broker: BrokerProcess, connections: int, phase_s: float, seed: int = 1) 
         with Sampler(broker, min(phase_s / 10, 1.0)) as sampler:
 
             def phase(name: str, seconds: float) -> None:
-                probe.figures()  # of what came before
+                probe.figures()  # discard the earlier figures
                 bulk.figures()
                 start = len(sampler.samples)
                 time.sleep(seconds)
@@ -199,7 +198,7 @@ def run(broker: BrokerProcess, connections: int, phase_s: float, seed: int = 1) 
 
 
 def await_gone(sampler: Sampler, fds_apart: int) -> None:
-    """Wait until no more descriptors are open than before, or for so long that this is a finding.
+    """Wait until no more descriptors are open than before, or GONE_MAX_S has passed.
 
     A machine that is busy needs its time to close thousands of connections.
     """
@@ -209,7 +208,7 @@ def await_gone(sampler: Sampler, fds_apart: int) -> None:
 
 
 def _prepare(broker: BrokerProcess) -> bytes:
-    """The topics; the id of the one that is read."""
+    """Create and fill the topics, and return the id of the one that the crowd reads."""
     with RawClient(broker.host, broker.port) as raw:
         make_topic(raw, GOOD_TOPIC, 2)
         bounds = {"segment_bytes": "16777216", "retention_bytes": "67108864"}

@@ -42,7 +42,7 @@ class Citizen:
         self.fetch_ms: list[float] = []
 
     def round(self) -> None:
-        """Write and read back."""
+        """Produce one batch, read it back and compare."""
         numbers = range(self._next, self._next + self._records)
         values: list[bytes | None] = [
             (b"%d" % n + self._padding)[: len(self._padding)] for n in numbers
@@ -80,7 +80,7 @@ class Citizen:
         self._rounds += 1
 
     def figures(self) -> dict[str, float]:
-        """Those of the phase that ends now."""
+        """Return the figures of the current phase, and begin a new one."""
         elapsed_s = time.monotonic() - self._started_s
         records = self._rounds * self._records
         report = {

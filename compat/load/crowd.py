@@ -31,18 +31,18 @@ if TYPE_CHECKING:
 
 ADDRESSES = 100  # 127.0.0.2 and up
 AT_A_TIME = 40  # connecting: fewer than a listener's backlog
-AGAIN_S = 1.0  # before whoever was closed comes back
+AGAIN_S = 1.0  # before a closed connection reconnects
 STORM_PAUSE_S = 0.25
 REQUEST_BYTES_MAX = 104_857_600  # socket.request.max.bytes
 RECORD_BYTES = 900_000  # near max.message.bytes
 BIG = 50 << 20
-POLL_MS = 3000  # a broker need not notice before its answer that a client is gone
+POLL_MS = 3000  # a broker may notice a disconnect only when it responds
 FULL_PARTITION, EMPTY_PARTITION = 0, 1
 
 
 @dataclass(slots=True)
 class Tally:
-    """What befell the connections of one role."""
+    """The counts of the connections of one role."""
 
     connections: int = 0
     connected: int = 0
@@ -52,7 +52,7 @@ class Tally:
 
 
 class Member:
-    """One connection after the other, in one role."""
+    """Opens one connection after another, all in the same role."""
 
     def __init__(self, crowd: Crowd, tally: Tally, address: str, rng: random.Random) -> None:
         self.crowd = crowd
@@ -96,7 +96,7 @@ class Member:
         return received
 
     async def read_on(self, stream: trio.SocketStream) -> None:
-        """Until the broker closes it."""
+        """Read until the broker closes the connection."""
         while True:
             await self.read(stream)
 
@@ -116,18 +116,18 @@ def framed(request: Message, version: int) -> bytes:
 
 
 async def silent(member: Member, stream: trio.SocketStream) -> None:
-    """Never says a word."""
+    """Connect and send nothing."""
     await member.read_on(stream)
 
 
 async def idle(member: Member, stream: trio.SocketStream) -> None:
-    """Asks once, as a client does that is then left alone."""
+    """Send one request and then stay idle."""
     await stream.send_all(framed(ApiVersionsRequest(), 0))
     await member.read_on(stream)
 
 
 async def garbage(member: Member, stream: trio.SocketStream) -> None:
-    """Something else: another protocol, or nothing at all."""
+    """Send another protocol or malformed bytes."""
     await stream.send_all(
         member.rng.choice(
             [
@@ -143,7 +143,7 @@ async def garbage(member: Member, stream: trio.SocketStream) -> None:
 
 
 async def byte_a_second(member: Member, stream: trio.SocketStream) -> None:
-    """A good request, a byte a second."""
+    """Send a valid request at one byte per second."""
     for byte in produce_frame(member):
         await stream.send_all(bytes([byte]))
         await trio.sleep(1.0)
@@ -151,7 +151,7 @@ async def byte_a_second(member: Member, stream: trio.SocketStream) -> None:
 
 
 async def reads_nothing(member: Member, stream: trio.SocketStream) -> None:
-    """Asks for as much as may be asked for, again and again, and takes nothing."""
+    """Send many maximum-size fetches and read no response."""
     request = framed(member.crowd.fetch(max_wait_ms=0), 17)
     for _ in range(1000):
         await stream.send_all(request)
@@ -159,7 +159,7 @@ async def reads_nothing(member: Member, stream: trio.SocketStream) -> None:
 
 
 async def reads_slowly(member: Member, stream: trio.SocketStream) -> None:
-    """Takes what it asked for in small pieces."""
+    """Fetch, and read the responses in small pieces."""
     while True:
         await stream.send_all(framed(member.crowd.fetch(max_wait_ms=0), 17))
         for _ in range(100):
@@ -168,27 +168,27 @@ async def reads_slowly(member: Member, stream: trio.SocketStream) -> None:
 
 
 async def asks_ahead(member: Member, stream: trio.SocketStream) -> None:
-    """Small requests with large answers, thousands of them in one go, and takes nothing."""
+    """Pipeline thousands of small requests with large responses, and read none."""
     await stream.send_all(framed(MetadataRequest(topics=None), 12) * 5000)
     await trio.sleep_forever()
 
 
 async def waits(member: Member, stream: trio.SocketStream) -> None:
-    """Long polls for what does not come."""
+    """Long-poll an empty partition."""
     while True:
         await stream.send_all(framed(member.crowd.fetch(empty=True, max_wait_ms=POLL_MS), 17))
         await member.read(stream)
 
 
 async def half_closed(member: Member, stream: trio.SocketStream) -> None:
-    """Ends its own direction in the midst of a request."""
+    """Shut down the sending side in the middle of a request."""
     await stream.send_all(produce_frame(member)[:20])
     await stream.send_eof()
     await member.read_on(stream)
 
 
 async def comes_and_goes(member: Member, stream: trio.SocketStream) -> None:
-    """Connects, and is gone."""
+    """Connect and disconnect repeatedly."""
     while True:
         await trio.aclose_forcefully(stream)
         await trio.sleep(STORM_PAUSE_S * 2 * member.rng.random())
@@ -196,14 +196,14 @@ async def comes_and_goes(member: Member, stream: trio.SocketStream) -> None:
 
 
 async def huge_size(member: Member, stream: trio.SocketStream) -> None:
-    """Says that a request of the largest size comes (or of one too large), and sends some of it."""
+    """Announce a request of the maximum or an invalid size, and send only part of it."""
     size = member.rng.choice([REQUEST_BYTES_MAX, REQUEST_BYTES_MAX, REQUEST_BYTES_MAX + 1, -1])
     await stream.send_all(struct.pack(">i", size) + bytes(30_000))
     await member.read_on(stream)
 
 
 async def at_the_limit(member: Member, stream: trio.SocketStream) -> None:
-    """Records as large as they may be, slowly enough to leave others their share."""
+    """Produce maximum-size records, slowly enough to leave bandwidth for others."""
     request = produce_frame(member, RECORD_BYTES)
     while True:
         await stream.send_all(request)
@@ -234,7 +234,7 @@ ROLES: tuple[tuple[int, Role], ...] = (
 
 
 class Crowd:
-    """All of them."""
+    """All misbehaving connections of one process."""
 
     def __init__(self, host: str, port: int, topic: str, topic_id: bytes) -> None:
         self.host, self.port, self.topic = host, port, topic

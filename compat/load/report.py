@@ -1,4 +1,4 @@
-"""Tables for a terminal, and what a run comes to."""
+"""Tables and verdicts for the terminal."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """One thing that a run is to show, whether it did, and with which figures."""
+    """One check of a run, whether it passed, and its figures."""
 
     title: str
     holds: bool
@@ -19,7 +19,7 @@ class Verdict:
 
 
 def table(lines: Sequence[Sequence[str]]) -> str:
-    """The first line is the header; columns but the first are set to the right."""
+    """Format a table whose first line is the header. All columns but the first align right."""
     widths = [max(len(line[i]) for line in lines) for i in range(len(lines[0]))]
     rows = [
         "  ".join(

@@ -1,4 +1,4 @@
-"""What a broker holds, from /proc and from its data directory, and how a series of it went."""
+"""Sample a broker's memory, descriptors, threads and files, and summarize the series."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ if TYPE_CHECKING:
 
     from compat.brokers import BrokerProcess
 
-# Compaction is not open yet: this one only grows, and is looked at apart.
+# This topic only grows during a run, so it is counted separately.
 OFFSETS_TOPIC = "__consumer_offsets-"
 
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """One look at a broker."""
+    """A broker's resource use at one moment."""
 
     at_s: float
     rss_mb: float
     fds: int
-    fds_apart: int  # from those of the data directory: of logs as many are open as there are files
+    fds_apart: int  # excluding files of the data directory, which may all be open
     threads: int
     cpu_s: float
     files: int
@@ -54,7 +54,7 @@ def look(broker: BrokerProcess, started_s: float) -> Sample:
 
 
 def _descriptors(pid: int, data: Path) -> tuple[int, int]:
-    """All of them, and those of anything but files that are there in the data directory."""
+    """Count all descriptors, and those that are not existing files of the data directory."""
     folder = Path(f"/proc/{pid}/fd")
     names = os.listdir(folder)
     apart = 0
@@ -63,18 +63,18 @@ def _descriptors(pid: int, data: Path) -> tuple[int, int]:
             target = os.readlink(folder / name)
         except FileNotFoundError:
             continue  # it was closed while we looked
-        # A file that is deleted and still open is named so: nobody is to hold one for long.
+        # Count deleted files too, since the broker must not keep them open for long.
         apart += not target.startswith(f"{data}/") or target.endswith(" (deleted)")
     return len(names), apart
 
 
 def _files(data: Path) -> tuple[int, int, int]:
-    """Files, their bytes, and the bytes of `__consumer_offsets`."""
+    """Return the number of files, their bytes, and separately those of `__consumer_offsets`."""
     count = size = offsets = 0
     for folder, _, names in os.walk(data):
         for name in names:
             try:
-                # What is allocated: indexes are made large and sparse.
+                # Count allocated blocks, since indexes are large and sparse.
                 used = os.stat(os.path.join(folder, name)).st_blocks * 512
             except FileNotFoundError:
                 continue  # it was deleted while we looked
@@ -87,7 +87,7 @@ def _files(data: Path) -> tuple[int, int, int]:
 
 
 class Sampler:
-    """Looks at a broker every so often while it is entered."""
+    """A context manager that samples a broker periodically."""
 
     def __init__(self, broker: BrokerProcess, every_s: float) -> None:
         self.samples: list[Sample] = []
@@ -111,7 +111,7 @@ class Sampler:
         self._thread.join()
 
     def look(self) -> Sample:
-        """One more sample, now."""
+        """Take and record a sample now."""
         sample = look(self._broker, self._started_s)
         self.samples.append(sample)
         return sample
@@ -124,7 +124,7 @@ class Sampler:
 
 
 def percentile(values: Sequence[float], share: float) -> float:
-    """The value that this share of them does not exceed; 0 where there are none."""
+    """Return the value that `share` of the values do not exceed, or 0 if there are none."""
     if not values:
         return 0.0
     ordered = sorted(values)
@@ -132,6 +132,6 @@ def percentile(values: Sequence[float], share: float) -> float:
 
 
 def quarters(values: Sequence[float]) -> tuple[float, float]:
-    """The medians of the first and the last quarter."""
+    """Return the medians of the first and the last quarter."""
     size = max(len(values) // 4, 1)
     return median(values[:size]), median(values[-size:])

@@ -1,4 +1,4 @@
-"""At full speed for a long time, with everything at work that runs beside the traffic.
+"""A long run at full speed, with retention, groups and topic changes all active.
 
 Idempotent producers write to partitions whose segments are small, and which lose what is too old or
 too much; consumers follow them in a group and commit, while members come and go; topics are made
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 # Retention looks often, so that a short run sees it too.
 SETTINGS = {
-    # A producer asks for the topics it once wrote to, and would have deleted ones made again.
+    # A producer keeps requesting topics that it wrote to, which would recreate deleted ones.
     "auto.create.topics.enable": "false",
     "log.retention.check.interval.ms": "1000",
     "log.segment.delete.delay.ms": "1000",
@@ -48,9 +48,9 @@ SAMPLES_MIN = 8
 
 @dataclass(frozen=True, slots=True)
 class Series:
-    """What a series may rise by from its first to its last quarter, in parts and absolutely.
+    """How much a series may rise from its first to its last quarter, as a share and absolutely.
 
-    What falls rather than rises where something is wrong has `falls`.
+    `falls` marks a series for which a decrease is the bad direction.
     """
 
     name: str
@@ -99,7 +99,7 @@ class SoakReport:
             self.values.setdefault(series.name, []).append(row[series.name])
 
     def ends(self, series: Series) -> tuple[float, float]:
-        """Medians of the first and the last quarter, of what comes after it has settled."""
+        """Return the medians of the first and last quarter of a series, after it has settled."""
         values = self.values[series.name]
         return quarters(values[int(len(values) * SETTLE_SHARE) :])
 
@@ -146,7 +146,7 @@ class SoakReport:
 
 
 def run(broker: BrokerProcess, seconds: float, every_s: float) -> SoakReport:
-    """ValueError if a client fails, or if there would be too few samples to speak of quarters."""
+    """Run the soak. Raises ValueError if a client fails or there would be too few samples."""
     if seconds / every_s < SAMPLES_MIN / (1 - SETTLE_SHARE):
         raise ValueError(f"{seconds} s with a sample each {every_s} s are too few")
     report = SoakReport(broker.name, seconds)
@@ -189,14 +189,14 @@ def run(broker: BrokerProcess, seconds: float, every_s: float) -> SoakReport:
 
 
 class _Worker(Helper):
-    """A `compat.load.workers`."""
+    """A process that runs `compat.load.workers`."""
 
     def __init__(self, kind: str, broker: BrokerProcess, *arguments: object) -> None:
         super().__init__("compat.load.workers", kind, broker.bootstrap, *arguments)
         self._done: Counter[str] = Counter()
 
     def figures(self) -> dict[str, int]:
-        """Since they were asked for last."""
+        """Return the worker's counts since the last call."""
         self.tell("")
         done: dict[str, int] = json.loads(self.line())
         self._done.update(done)

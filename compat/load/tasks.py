@@ -28,7 +28,7 @@ class Helper:
         )
 
     def line(self) -> str:
-        """The next line that it prints; ValueError if it has ended."""
+        """Return the helper's next output line. Raises ValueError if it has ended."""
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
         if not line:
@@ -44,21 +44,21 @@ class Helper:
             raise ValueError(f"{self._name} ended with {self._process.wait()}") from None
 
     def end(self) -> str:
-        """Close its input; what it had still to print. ValueError if it failed."""
+        """Close the helper's input and return its last output. Raises ValueError if it failed."""
         output, _ = self._process.communicate(timeout=_END_TIMEOUT_S)
         if self._process.returncode:
             raise ValueError(f"{self._name} ended with {self._process.returncode}")
         return output
 
     def kill(self) -> None:
-        """Whatever it does. Nothing if it has ended."""
+        """Kill the helper if it is still running."""
         if self._process.poll() is None:
             self._process.kill()
         self._process.communicate()
 
 
 class CitizenProcess(Helper):
-    """A `compat.load.citizen`."""
+    """A process that runs `compat.load.citizen`."""
 
     def __init__(
         self,
@@ -74,7 +74,7 @@ class CitizenProcess(Helper):
         super().__init__("compat.load.citizen", *arguments)
 
     def figures(self) -> Figures:
-        """Of the time since they were asked for last."""
+        """Return the client's figures since the last call."""
         self.tell("")
         figures: Figures = json.loads(self.line())
         return figures

@@ -1,4 +1,4 @@
-"""How many connections a broker takes from real sockets, as its configuration says."""
+"""Connection limits, with real sockets."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 PATIENCE_S = 60.0
-SILENCE_S = 1.0  # after which a visitor is one who has to wait
+SILENCE_S = 1.0  # after which a connection counts as waiting
 
 
 class Visitors:
@@ -42,7 +42,7 @@ class Visitors:
 
 
 def is_served(visitor: socket.socket, patience_s: float = PATIENCE_S) -> bool:
-    """Whether ApiVersions is answered; not where the broker closes or does not answer."""
+    """Return whether an ApiVersions request on this connection gets a response."""
     visitor.settimeout(patience_s)
     try:
         visitor.sendall(struct.pack(">i", len(API_VERSIONS_V0)) + API_VERSIONS_V0)

@@ -1,7 +1,7 @@
 """The abuse run and the soak, short for every change and long on demand.
 
-What is asserted is what may not depend on the machine: that everyone who behaves is served and
-nothing is lost, and that memory, descriptors and threads are bounded and given back.
+They assert only what does not depend on the machine: well-behaved clients are served, nothing is
+lost, and memory, descriptors and threads are bounded and released.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def test_the_broker_stays_healthy_under_many_misbehaving_connections(
 
 @pytest.mark.full
 def test_a_short_soak_run_is_correct_and_keeps_memory_flat(new_broker: NewBroker) -> None:
-    """Too short for anything but memory to be flat: retention has only begun."""
+    """Only memory can be flat in so short a run, since retention has just begun."""
     broker = new_broker(soak.SETTINGS)
     report = soak.run(broker, 12.0, 1.0)
     right, memory, *_ = report.verdicts()
@@ -51,7 +51,7 @@ def test_a_short_soak_run_is_correct_and_keeps_memory_flat(new_broker: NewBroker
 def test_a_five_minute_soak_run_is_correct_and_keeps_resource_use_flat(
     new_broker: NewBroker,
 ) -> None:
-    """Everything is flat but what depends on who else uses the machine."""
+    """Timings are not checked, since they depend on the machine's load."""
     broker = new_broker(soak.SETTINGS)
     report = soak.run(broker, 300.0, 5.0)
     found = [each for each in report.verdicts() if not each.title.startswith(TIMES)]

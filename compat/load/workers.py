@@ -80,7 +80,7 @@ def consume(done: Done, bootstrap: str, topic: str, group: str) -> Worker:
 
 
 def come_and_go(done: Done, bootstrap: str, topic: str, group: str) -> Worker:
-    """Members of the same group that stay a few seconds."""
+    """Run one short-lived member of the group after another."""
     while True:
         consumer = _consumer(bootstrap, topic, group)
         try:
@@ -95,7 +95,7 @@ def come_and_go(done: Done, bootstrap: str, topic: str, group: str) -> Worker:
 
 
 def topics(done: Done, bootstrap: str) -> Worker:
-    """Topics that are made, written to, and deleted."""
+    """Create, write to and delete topics repeatedly."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
     producer = Producer({"bootstrap.servers": bootstrap, "linger.ms": 0})
     while True:
@@ -121,8 +121,8 @@ def _consumer(bootstrap: str, topic: str, group: str) -> Consumer:
             "group.id": group,
             "auto.offset.reset": "earliest",
             "auto.commit.interval.ms": 1000,
-            # Who is closed between its two requests to join, or without a partition, when
-            # librdkafka sends no LeaveGroup, holds up the rest for this long.
+            # librdkafka sends no LeaveGroup for a member that is closed between its two joins, or
+            # without a partition. Such a member delays the others for this long.
             "session.timeout.ms": 10_000,
             "partition.assignment.strategy": "cooperative-sticky",
         }

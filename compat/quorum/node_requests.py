@@ -1,4 +1,4 @@
-"""What a client sees and does at one node of a cluster."""
+"""Requests to one node of a cluster."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ TURNS_MAX = 10
 
 
 def ask(node: Node, what: Callable[[Cluster], Awaitable[object]]) -> object:
-    """What a client that first asks this node gets."""
+    """Run `what` with a client that bootstraps from this node, and return its result."""
 
     async def run() -> object:
         with trio.fail_after(PATIENCE_S):
@@ -31,7 +31,7 @@ def ask(node: Node, what: Callable[[Cluster], Awaitable[object]]) -> object:
 
 
 def leader(node: Node) -> int:
-    """The node id of the active controller, as this node tells it."""
+    """Return the id of the active controller, as this node reports it."""
 
     async def look(client: Cluster) -> int:
         while True:

@@ -26,9 +26,9 @@ BOTH = f"{BROKER},{CONTROLLER}"
 
 
 class Node(BrokerProcess):
-    """One that is broker, controller or both, as `roles` says. `is_ours` or Apache Kafka's.
+    """A kbroker (`is_ours`) or Apache Kafka node with the given `roles`.
 
-    `start` waits until it serves, which it does once there is a majority: `begin` all first.
+    `start` waits until it serves, which needs a majority. So call `begin` on all nodes first.
     """
 
     def __init__(
@@ -44,7 +44,7 @@ class Node(BrokerProcess):
         format_options: Sequence[str] = (),
         on: Host | None = None,
     ) -> None:
-        """`quorum`: the keys that say how to find it. `on`: not on this host."""
+        """`quorum` holds the configs that locate the quorum. `on` is a host other than this one."""
         super().__init__(folder)
         self.on = on
         self.host = HOST if on is None else on.address
@@ -89,7 +89,7 @@ class Node(BrokerProcess):
         self._process.send_signal(number)
 
     def wait(self) -> int:
-        """Until the process has ended; its exit status."""
+        """Wait until the process has ended, and return its exit status."""
         assert self._process is not None
         return self._process.wait(STOP_TIMEOUT_S)
 
@@ -130,8 +130,9 @@ def nodes(
     roles: Mapping[int, str] | None = None,
     on: Sequence[Host] = (),
 ) -> list[Node]:
-    """Numbered from 1, each a voter for good if it is a controller. `roles`: of those that are not
-    both. `on`: a host for each, if they are not all to be on this one.
+    """Create the nodes of a static quorum, numbered from 1.
+
+    `roles` lists the nodes that are not both broker and controller. `on` gives each its own host.
     """
     pairs = _port_pairs(count)
     places = dict(enumerate(on, 1))
@@ -158,7 +159,7 @@ def nodes(
 
 
 def joining_nodes(folder: Path, *, ours: frozenset[int], count: int = 2) -> list[Node]:
-    """The first is a quorum of its own, which the others can join (KIP-853)."""
+    """Create nodes of which the first is a standalone quorum that the others can join (KIP-853)."""
     pairs = _port_pairs(count)
     quorum = {"controller.quorum.bootstrap.servers": f"{HOST}:{pairs[0][1]}"}
     return [
@@ -177,7 +178,7 @@ def joining_nodes(folder: Path, *, ours: frozenset[int], count: int = 2) -> list
 def added_nodes(
     folder: Path, cluster: Sequence[Node], *, count: int, settings: Mapping[str, str]
 ) -> list[Node]:
-    """Apache Kafka's, whose controllers are no voters yet, for a cluster that runs."""
+    """Create Apache Kafka nodes for a running cluster, whose controllers are not voters yet."""
     controllers = ",".join(f"{HOST}:{node.controller_port}" for node in cluster)
     return [
         Node(
@@ -194,6 +195,6 @@ def added_nodes(
 
 
 def _port_pairs(count: int) -> list[tuple[int, int]]:
-    """For clients and for controllers."""
+    """Return a free client port and controller port for each node."""
     ports = free_ports(2 * count)
     return list(zip(ports[::2], ports[1::2], strict=True))

@@ -36,7 +36,7 @@ def directory_id(node: Node) -> str:
 
 
 def remove(node: Node, removed: Node) -> None:
-    """Apache Kafka's leader sometimes says that it is none, and obeys the next time."""
+    """Remove a controller, and retry: Apache Kafka's leader sometimes claims not to lead."""
     who = ["--controller-id", str(removed.id), "--controller-directory-id", directory_id(removed)]
     for _ in range(TURNS_MAX):
         try:

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[list[Node]]:
-    """The first is kbroker's, the others are Apache Kafka's."""
+    """Start one kbroker node and two Apache Kafka nodes."""
     found = nodes(tmp_path, ours=frozenset({1}))
     try:
         for node in found:

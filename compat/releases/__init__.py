@@ -1,1 +1,1 @@
-"""What each release of Apache Kafka says of itself, taken from its jars into `kbroker/releases`."""
+"""Extract the facts of each Apache Kafka release from its jars into `kbroker/releases`."""

@@ -21,7 +21,7 @@ FOLDER = Path(kbroker.__file__).parent / "releases"
 
 
 def main() -> int:
-    """0, or 1 if `--check` finds a difference."""
+    """Return 0, or 1 if `--check` finds a difference."""
     parser = argparse.ArgumentParser(prog="python -m compat.releases", description=__doc__)
     parser.add_argument("version", help="a release of Apache Kafka, 4.4.0")
     parser.add_argument("--check", action="store_true", help="only say whether the file differs")

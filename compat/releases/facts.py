@@ -18,9 +18,9 @@ JAVA = Path(__file__).parent / "java"
 
 
 def facts_of(version: str) -> dict[str, Any]:
-    """Those of Facts.java, and `records`: the versions of each record definition.
+    """Return the output of Facts.java, plus the versions of each record under `records`.
 
-    CalledProcessError if the program fails.
+    Raises CalledProcessError if the program fails.
     """
     with tempfile.TemporaryDirectory() as folder:
         classes = Path(folder)
@@ -37,7 +37,7 @@ def facts_of(version: str) -> dict[str, Any]:
 
 
 def record_versions(version: str) -> Mapping[str, tuple[int, int]]:
-    """Each record that a log or a file holds: the lowest and the highest version of it."""
+    """Return the lowest and highest version of each record that a log or file can hold."""
     return {
         each.name: each.versions
         for each in definitions_of(texts_of_jars(apache.libs(version)))

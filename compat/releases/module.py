@@ -10,12 +10,12 @@ if TYPE_CHECKING:
 
 
 def module_name(version: str) -> str:
-    """`v4_3` for 4.3.0."""
+    """Return a version's module name, such as `v4_3` for 4.3.0."""
     return "v" + "_".join(version.split(".")[:2])
 
 
 def module_text(version: str, facts: Mapping[str, Any]) -> str:
-    """Formatted, as it is committed."""
+    """Return the formatted source of a release's module."""
     levels = [level for level, _, _ in facts["metadata_versions"]]
     features = {
         name: (
@@ -96,7 +96,7 @@ def module_text(version: str, facts: Mapping[str, Any]) -> str:
 
 
 def _changes(levels: list[int], defaults: list[int]) -> dict[int, int]:
-    """Where the default level differs from the one before."""
+    """Return the default of a feature at each level where that default changes."""
     changes = {}
     last = 0
     for level, default in zip(levels, defaults, strict=True) if defaults else ():
@@ -118,7 +118,7 @@ def _lines(rows: tuple[tuple[Any, ...], ...]) -> str:
 
 
 def _literal(value: Any) -> str:
-    """As `repr`, but with the project's quotes."""
+    """Format a value like `repr`, but with double quotes."""
     if isinstance(value, str):
         return json.dumps(value, ensure_ascii=False)
     if isinstance(value, dict):

@@ -1,5 +1,4 @@
-"""The count at the end: what became of all that was acknowledged. Each function tells what is
-wrong.
+"""The final checks of all acknowledged writes. Each function returns the problems it finds.
 
 Producers send to partition i % PARTITIONS the value i, so it is known what belongs where.
 """
@@ -32,10 +31,10 @@ CONSUMER_OFFSETS: Final = "__consumer_offsets"
 
 
 def all_wrong(cluster: Sequence[Node], load: Load) -> list[str]:
-    """Let the clients finish, look at everything, and end the nodes on the way.
+    """Let the clients finish, check records, offsets and files, and kill the nodes.
 
-    They are killed at once. One that stops hands over to others, which might write on, and the last
-    of Apache Kafka's nodes waits minutes for a controller.
+    A clean stop would hand leadership to others, which might write more. The last Apache Kafka node
+    would also wait minutes for a controller.
     """
     load.finish()
     cluster_admin.in_sync(cluster)
@@ -46,9 +45,7 @@ def all_wrong(cluster: Sequence[Node], load: Load) -> list[str]:
 
 
 def wrong_records(cluster: Sequence[Node], load: Load) -> list[str]:
-    """Of the topic, as a stock client reads it: missing, twice, out of order or in another place
-    than was acknowledged.
-    """
+    """Report records that are missing, duplicated, reordered or at an unexpected offset."""
     wrong = [f"{each.client}: {error}" for each in load.writers for error in each.errors]
     acked = {
         (ack.partition, ack.offset): (writer.client, ack.value)
@@ -82,7 +79,7 @@ def wrong_records(cluster: Sequence[Node], load: Load) -> list[str]:
 
 
 def _read(cluster: Sequence[Node], load: Load) -> Iterator[Message]:
-    """The topic from beginning to end; what does not come in time is missing."""
+    """Yield the topic's records from beginning to end, or until the time is up."""
     consumer = Consumer(
         {
             "bootstrap.servers": bootstrap(cluster),
@@ -106,7 +103,7 @@ def _read(cluster: Sequence[Node], load: Load) -> Iterator[Message]:
 
 
 def wrong_offsets(cluster: Sequence[Node], load: Load) -> list[str]:
-    """Of the groups: commits that were forgotten, and records that nobody has read."""
+    """Report lost offset commits, and records that no member of a group has read."""
     wrong = []
     for group in load.groups:
         stored = ask(cluster, lambda client, group=group: groups.committed_offsets(client, group))
@@ -120,7 +117,7 @@ def wrong_offsets(cluster: Sequence[Node], load: Load) -> list[str]:
 
 
 def wrong_files(cluster: Sequence[Node]) -> list[str]:
-    """Of nodes that have stopped: replicas that differ, and committed offsets that went back."""
+    """Report replicas whose files differ, and committed offsets that went backwards."""
     replicas: dict[str, dict[str, bytes]] = {}
     for node in cluster:
         for folder in node.data.iterdir():

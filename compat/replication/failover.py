@@ -106,15 +106,15 @@ class Clients:
             committer.close()
 
     def begin_turn(self) -> None:
-        """To walk over the acknowledgements of all turns would disturb what is measured."""
+        """Start a new turn. Scanning the acknowledgements of all turns would disturb the timing."""
         self._first = len(self.writer.acked)
 
     def acknowledged(self, partition: int) -> list[float]:
-        """When, since the turn began."""
+        """Return the times of a partition's acknowledgements in this turn."""
         return [ack.at_s for ack in self.writer.acked[self._first :] if ack.partition == partition]
 
     def go_on(self, since_s: float) -> None:
-        """Until there are new acknowledgements everywhere."""
+        """Wait until every partition and group has an acknowledgement after `since_s`."""
         until(
             lambda: all(moments and moments[-1] > since_s for moments in self._all()),
             "some acknowledgements never came",
@@ -127,13 +127,13 @@ class Clients:
 
 
 def longest_pause_s(moments: list[float], from_s: float, to_s: float) -> float:
-    """Between two acknowledgements, the later of which came in that time."""
+    """Return the longest gap between acknowledgements that ends in this period."""
     gaps = [after - before for before, after in pairwise(moments) if from_s < after <= to_s]
     return max(gaps, default=to_s - from_s)
 
 
 def end_one(cluster: list[Node], clients: Clients, way: str, victim: Node) -> dict[str, float]:
-    """The pauses by what the node was."""
+    """End one node, and return the clients' pauses by the roles that it had."""
     leaders = {each.index: each.leader for each in cluster_admin.partitions(cluster, TOPIC)}
     is_active = active_controller(victim) == victim.id
     time.sleep(UNDISTURBED_S)
@@ -168,7 +168,7 @@ def run(
     *,
     is_worst: bool,
 ) -> tuple[Mapping[str, list[float]], list[str]]:
-    """The pauses, and what the producer could not deliver.
+    """End nodes repeatedly, and return the pauses and the producer's errors.
 
     `is_worst`: each turn kills the active controller.
     """

@@ -20,7 +20,7 @@ GROUPS: Final = {"mixed": CLIENTS, "lone": ("librdkafka",)}
 
 
 class Load:
-    """They run from the start on. Use as a context manager."""
+    """Producers and group members that run from construction on. Use it as a context manager."""
 
     def __init__(
         self,
@@ -32,7 +32,7 @@ class Load:
         rate: int,
         clients: Sequence[str] = CLIENTS,
     ) -> None:
-        """`rate`: records a second of each producer."""
+        """`rate` is each producer's records per second."""
         self.topic = topic
         self.partitions = partitions
         addresses = bootstrap(cluster)
@@ -65,9 +65,9 @@ class Load:
         return sum(len(writer.acked) for writer in self.writers)
 
     def goes_on(self) -> None:
-        """Until every producer has had some more acknowledgements, in every partition.
+        """Wait until every producer has new acknowledgements in every partition.
 
-        AssertionError if one has none, or if a member of a group has ended.
+        Raises AssertionError if one has none, or if a group member has ended.
         """
         for member in self.members:
             member.check()
@@ -81,7 +81,7 @@ class Load:
                 time.sleep(0.01)
 
     def finish(self) -> None:
-        """Let the producers deliver what is under way, and the groups read all of it."""
+        """Let the producers deliver their pending records, and the groups read all of them."""
         for writer in self.writers:
             writer.finish()
         ends = {partition: 0 for partition in range(self.partitions)}
@@ -103,7 +103,7 @@ class Load:
             member.stop()
 
     def committed(self, group: str) -> dict[int, int]:
-        """By partition, the largest offset whose commit was acknowledged to a member."""
+        """Return the largest acknowledged commit of each partition."""
         found = dict.fromkeys(range(self.partitions), 0)
         for member in self.groups[group]:
             read: dict[int, int] = {}
@@ -119,7 +119,7 @@ class Load:
         return found
 
     def unread(self, group: str) -> dict[int, list[tuple[int, int]]]:
-        """By partition, what lies below the committed offset and no member has read: from, to."""
+        """Return the ranges below each committed offset that no member has read."""
         ranges: dict[int, list[tuple[int, int]]] = {}
         for member in self.groups[group]:
             for event in member.said("records"):

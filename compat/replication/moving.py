@@ -19,9 +19,7 @@ if TYPE_CHECKING:
 def move(
     tools: ToolProcess, cluster: Sequence[Node], folder: Path, topics: Sequence[str], to: list[int]
 ) -> str:
-    """As the documentation of Apache Kafka has it: generate, execute, verify until it is done. What
-    the tool says in the end.
-    """
+    """Generate, execute and verify a reassignment, and return the tool's final output."""
     common = ["--bootstrap-server", cluster_admin.bootstrap(cluster)]
     wanted, plan = folder / "topics.json", folder / "plan.json"
     wanted.write_text(json.dumps({"version": 1, "topics": [{"topic": name} for name in topics]}))

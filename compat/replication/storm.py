@@ -43,11 +43,11 @@ RATE: Final = 300  # records a second of each producer
 SEGMENT_BYTES: Final = 1 << 20
 PAUSE_S: Final = (1.0, 4.0)
 LONG_PAUSE_S: Final = (10.0, 14.0)  # past the session of a broker
-LONG_PAUSES_SINCE_S: Final = 60.0  # a storm that is shorter has no time for them
+LONG_PAUSES_SINCE_S: Final = 60.0  # shorter runs have no time for long pauses
 
 
 class Storm:
-    """The faults, one at a time."""
+    """Injects faults, one at a time."""
 
     def __init__(self, cluster: list[Node], load: Load, rng: random.Random, last_s: float) -> None:
         self._cluster = cluster
@@ -57,7 +57,7 @@ class Storm:
         self.faults: Counter[str] = Counter()
 
     def run(self, until_s: float) -> None:
-        """Each kind once, then as it comes, until that monotonic time."""
+        """Inject each kind of fault once, then random ones until the monotonic time `until_s`."""
         kinds: list[Callable[[], None]] = [self.kill, self.move, self.empty, self.stop, self.pause]
         if all(node.on for node in self._cluster):
             kinds.append(self.cut)
@@ -93,7 +93,7 @@ class Storm:
         node.send(signal.SIGCONT)
 
     def cut(self) -> None:
-        """A node from all others or from one, for both or for one of them."""
+        """Disconnect a node from one or all others, in one or both directions."""
         alone, *others = self._rng.sample(
             [node.on for node in self._cluster if node.on], len(self._cluster)
         )
@@ -105,7 +105,7 @@ class Storm:
         hosts.heal([alone, *others])
 
     def empty(self) -> None:
-        """The others have everything, and it gets it back from them."""
+        """Restart a node with an empty disk, while the others have all records."""
         cluster_admin.in_sync(self._cluster)
         node = self._rng.choice(self._cluster)
         node.kill()
@@ -115,9 +115,7 @@ class Storm:
         cluster_admin.in_sync(self._cluster)
 
     def move(self) -> None:
-        """Take a partition off a node, and give it back in another order. Sometimes the move is
-        called off.
-        """
+        """Take a replica off a node and add it back in another order, sometimes with a cancel."""
         index = self._rng.randrange(self._load.partitions)
         ids = [node.id for node in self._cluster]
         fewer = self._rng.sample(ids, cluster_admin.COPIES - 1)
@@ -133,7 +131,7 @@ class Storm:
 
 
 def run(cluster: list[Node], java_classes: Path, last_s: float, rng: random.Random) -> list[str]:
-    """What is wrong at the end. The nodes have stopped then."""
+    """Run load and faults, kill the nodes, and return the problems found."""
     cluster_admin.create(cluster, TOPIC, PARTITIONS, segment_bytes=str(SEGMENT_BYTES))
     with Load(cluster, TOPIC, PARTITIONS, java_classes, rate=RATE) as load:
         load.goes_on()
@@ -153,7 +151,7 @@ def run(cluster: list[Node], java_classes: Path, last_s: float, rng: random.Rand
 
 
 def compile_clients(folder: Path) -> Path:
-    """Our Java programs; the folder of their classes."""
+    """Compile our Java programs and return the folder of their classes."""
     sources = (Path(__file__).parent.parent / "clients" / "java").glob("*.java")
     return apache.compile_java(sources, folder)
 

@@ -35,7 +35,7 @@ def directory_id(node: Node) -> str:
 
 
 def ask_controller(tools: ToolProcess, node: BrokerProcess, *arguments: str) -> None:
-    """Apache Kafka's leader sometimes says that it is not ready, and obeys the next time."""
+    """Run `metadata-quorum`, and retry: Apache Kafka's leader is sometimes not ready."""
     for _ in range(TURNS_MAX):
         try:
             tools.run("metadata-quorum", "--bootstrap-server", node.bootstrap, *arguments)

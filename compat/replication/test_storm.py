@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def test_random_faults_in_a_cluster_lose_no_record(tmp_path: Path, java_classes: Path) -> None:
-    """Without cuts, which need a network of one's own."""
+    """This runs without network cuts, which need a network namespace."""
     with cluster_admin.running(tmp_path, ours=frozenset({1, 2, 3})) as cluster:
         assert storm.run(cluster, java_classes, 12, seeded()) == []
 

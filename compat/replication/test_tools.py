@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     Tool = Callable[..., str]
 
 TOPIC = "watched"
-STRICT = "strict"  # with all of its replicas or not at all
+STRICT = "strict"  # its min.insync.replicas is all replicas
 PAIR = "pair"  # on two nodes
 PARTITIONS = 3
 RECORDS = 300  # in each partition
@@ -33,7 +33,7 @@ RECORDS = 300  # in each partition
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Node]]:
-    """All replicas in sync, as every test leaves it."""
+    """Start three nodes with filled topics. Every test leaves all replicas in sync."""
     with cluster_admin.running(
         tmp_path_factory.mktemp("nodes"), ours=frozenset({1, 2, 3})
     ) as nodes:
@@ -48,14 +48,14 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Node]]:
 
 @pytest.fixture
 def tool(tools: ToolProcess, cluster: list[Node]) -> Tool:
-    """`tool(name, *arguments)`: what it says of the cluster."""
+    """Provide a function that runs a Kafka tool against the cluster and returns its output."""
     return lambda name, *arguments: tools.run(
         name, "--bootstrap-server", cluster_admin.bootstrap(cluster), *arguments
     )
 
 
 def listed(said: str) -> set[str]:
-    """The partitions that `topics --describe` lists."""
+    """Return the partitions in the output of `topics --describe`."""
     found = re.findall(r"Topic: (\S+)\s+Partition: (\d+)", said)
     return {f"{topic}-{index}" for topic, index in found}
 
@@ -109,7 +109,7 @@ def test_kafkas_tools_show_under_replicated_partitions_and_cancel_a_reassignment
 
 
 def plan_of(folder: Path, replicas: dict[str, list[list[int]]]) -> list[str]:
-    """The arguments that give a plan to `reassign-partitions`."""
+    """Write a plan and return the arguments that pass it to `reassign-partitions`."""
     file = folder / "plan.json"
     partitions = [
         {"topic": topic, "partition": index, "replicas": target}

@@ -59,7 +59,7 @@ plugin.discovery=service_load
 
 
 class Growing(threading.Thread):
-    """A file that gets lines, each with its number."""
+    """A thread that appends numbered lines to a file."""
 
     def __init__(self, path: Path) -> None:
         super().__init__()
@@ -80,7 +80,7 @@ class Growing(threading.Thread):
 
 
 def ask(port: int, method: str, path: str, content: object = None) -> object:
-    """Of Connect's REST API, once it answers."""
+    """Call Connect's REST API, and retry until it responds."""
     request = urllib.request.Request(
         f"http://127.0.0.1:{port}{path}",
         None if content is None else json.dumps(content).encode(),

@@ -28,7 +28,7 @@ pytestmark = [pytest.mark.full, pytest.mark.item(17, 19)]
 
 KILLS = 20
 RATE = 100  # records a second
-QUIET_S = 40.0  # longer than a transaction of somebody who was killed stays open
+QUIET_S = 40.0  # longer than a killed instance's transaction stays open
 
 
 def test_kafka_streams_processes_each_record_exactly_once_despite_kills(

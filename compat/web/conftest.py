@@ -11,7 +11,7 @@ def browser():
 
 @pytest.fixture
 def page(browser):
-    """A tab whose scripts must not fail or break the content security policy."""
+    """Provide a tab whose scripts must not fail or break the content security policy."""
     with browser.new_context(viewport={"width": 1280, "height": 720}) as context:
         context.set_default_timeout(TIMEOUT_MS)
         tab = context.new_page()

@@ -1,4 +1,4 @@
-"""A user's ways through the console, beside stock clients."""
+"""The console in a browser, used beside stock clients."""
 
 import pytest
 from confluent_kafka import Consumer, Producer

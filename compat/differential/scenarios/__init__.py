@@ -1,7 +1,7 @@
-"""What is asked: a module for each family of APIs, a function for each scenario.
+"""The scenarios: a module for each family of APIs, a function for each scenario.
 
-A scenario talks to one broker through a `Peer`, and is written once for both. What it prepares it
-prepares `quietly`; everything else is a step that is compared.
+A scenario talks to one broker through a `Peer`, and runs once for each broker. Its preparations use
+`quietly`. Everything else is a step that is compared.
 """
 
 from __future__ import annotations
@@ -18,9 +18,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Scenario:
-    """`requests` are the APIs without which it makes no sense. `in_turn`: not on both at once,
-    for what a broker has only one of, should it be compared with itself. `alone`: after all others,
-    for what others would see.
+    """A scenario, and the APIs that it needs (`requests`).
+
+    `in_turn` runs it on one side at a time, for state that a broker compared with itself would
+    share. `alone` runs it after all others, which would otherwise see its effects.
     """
 
     name: str
@@ -33,8 +34,7 @@ class Scenario:
 def scenario(
     *requests: type[Message], in_turn: bool = False, alone: bool = False
 ) -> Callable[[Callable[[Peer], None]], Scenario]:
-    """Marks a function as a scenario that needs these APIs; its name is the module's and
-    its own."""
+    """Mark a function as a scenario that needs these APIs, named `module.function`."""
 
     def made(play: Callable[[Peer], None]) -> Scenario:
         module = play.__module__.rpartition(".")[2]
@@ -44,12 +44,12 @@ def scenario(
 
 
 def all_scenarios() -> list[Scenario]:
-    """Those of every module here, in the order of the modules and in theirs."""
+    """Return the scenarios of every module in this package, in order."""
     return _scenarios_of(__name__)
 
 
 def cluster_scenarios() -> list[Scenario]:
-    """Those that need three brokers, of which the one that is asked is number 1."""
+    """Return the scenarios that need three brokers, and talk to broker 1."""
     return _scenarios_of(f"{__name__}.clusters")
 
 

@@ -1,4 +1,4 @@
-"""What is answered where everything is asked for: all topics, all keys of a broker."""
+"""Requests for everything: all topics, and all configs of a broker."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from compat.differential.peer import Peer
     from compat.differential.tree import Tree
 
-# Where a broker lives and whom it talks to; how it was started.
+# Configs that depend on the broker's addresses and on how it was started.
 OWN_KEYS = (
     "advertised.listeners",
     "broker.id",
@@ -52,7 +52,7 @@ def of_a_broker(peer: Peer) -> None:
     ):
         request = describe(kind, name, synonyms=True)
         answer = peer.quietly(request, version, DescribeConfigsResponse)
-        # All that was set at the start is described: of kbroker, the release that it answers as.
+        # Everything set at startup is described, including the release that kbroker imitates.
         configs = {
             one.name: said(one)
             for one in answer.results[0].configs
@@ -76,7 +76,7 @@ def said(config: DescribeConfigsResourceResult) -> Tree:
 
 @scenario(MetadataRequest)
 def topics(peer: Peer) -> None:
-    """Only the scenario's own are compared."""
+    """List all topics, and compare only the scenario's own."""
     for number in range(3):
         make_topic(peer, f"all-{number}", number + 1)
     for version in peer.shared(MetadataRequest):

@@ -1,4 +1,4 @@
-"""AlterConfigs, the old way: what is not said is removed."""
+"""The legacy AlterConfigs, which removes the keys that a request omits."""
 
 from __future__ import annotations
 

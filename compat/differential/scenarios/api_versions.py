@@ -1,4 +1,4 @@
-"""ApiVersions and DescribeCluster: what a broker says of itself."""
+"""ApiVersions and DescribeCluster."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 @scenario(ApiVersionsRequest)
 def versions(peer: Peer) -> None:
-    """The software's name must be what KIP-511 allows."""
+    """Send valid and invalid client software names and versions (KIP-511)."""
     names = ["client", "a", "with-dash.and.dot", "", " ", "-x", "x-", "a b", "ünicode", "a" * 300]
     for version in peer.shared(ApiVersionsRequest):
         request = ApiVersionsRequest(client_software_name="diff", client_software_version="1.0")
@@ -31,7 +31,7 @@ def versions(peer: Peer) -> None:
 
 @scenario(ApiVersionsRequest, DescribeClusterRequest)
 def destinations(peer: Peer) -> None:
-    """A client says which broker it means to talk to (KIP-1242), and goes on where it is."""
+    """Name the expected cluster and broker (KIP-1242), and then use the connection again."""
     described = peer.quietly(
         DescribeClusterRequest(), peer.last(DescribeClusterRequest), DescribeClusterResponse
     )
@@ -61,7 +61,7 @@ def destinations(peer: Peer) -> None:
 
 @scenario(DescribeClusterRequest)
 def cluster(peer: Peer) -> None:
-    """Endpoint types (KIP-919) and fenced brokers (KIP-1073)."""
+    """Describe the cluster by endpoint type (KIP-919) and with fenced brokers (KIP-1073)."""
     for version in peer.shared(DescribeClusterRequest):
         peer.probe(f"v{version}", DescribeClusterRequest(), version)
         authorized = DescribeClusterRequest(include_cluster_authorized_operations=True)

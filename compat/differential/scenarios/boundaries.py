@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from compat.differential.peer import Peer
     from kbroker.wire.message import Message, Struct
 
-# Left to their own scenarios are those that do harm field by field.
+# APIs that are varied field by field. Those where that does harm have their own scenarios.
 BY_FIELD = (
     ApiKey.PRODUCE,
     ApiKey.FETCH,
@@ -90,7 +90,7 @@ OF_STREAMS = (
     ApiKey.STREAMS_GROUP_DESCRIBE,
     ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE,
 )
-# (API, field=value as in the step's name): why it is not asked.
+# (API, field=value as in the step's name): why it is left out.
 LEFT_OUT = {
     ("Metadata", "allow_auto_topic_creation=True"): "metadata.auto_created asks it",
     ("FindCoordinator", "key_type=1"): "makes an internal topic; groups.coordinators asks it",
@@ -112,7 +112,7 @@ LEFT_OUT = {
     ("ElectLeaders", "topic_partitions=None"): "all topics of all scenarios",
     ("ElectLeaders", "topic_partitions=[]"): "all topics of all scenarios",
 }
-# A millisecond is over or not when the controller begins with it.
+# A timeout of 1 ms may or may not have expired when the controller starts on the request.
 LEFT_OUT |= {
     (api, "timeout_ms=1"): "a race"
     for api in (
@@ -124,7 +124,7 @@ LEFT_OUT |= {
     )
 }
 TIMEOUT_MS = 10_000
-# What a whole request has to say, so that it is understood, waits for nothing and changes little.
+# Fields that make a request valid, keep it from waiting, and limit its effects.
 WHOLE: dict[int, dict[str, object]] = {
     ApiKey.PRODUCE: {"acks": 1, "transactional_id": None},
     ApiKey.METADATA: {"allow_auto_topic_creation": False},
@@ -142,7 +142,7 @@ CODES: dict[str, object] = {
     **dict.fromkeys(("resource_type_filter", "permission_type", "operation"), 2),
     "entity_type": "user",
 }
-# Without a name these ask for everything, or speak of the one group that has none.
+# With an empty name, these mean everything, or the group whose id is empty.
 NAMED = ("group_id", "groups", "groups_names", "topics")
 SIGNED = {"int8": 7, "int16": 15, "int32": 31, "int64": 63}
 
@@ -159,7 +159,7 @@ def filled(peer: Peer, struct: Struct, version: int) -> None:
 
 
 def whole(peer: Peer, key: int, version: int) -> Message:
-    """A request with one element in each list, that does no harm."""
+    """Build a harmless request with one element in each list."""
     request: Message = API_TABLE[key].request()
     filled(peer, request, version)
     there = {field.name for field in fields(request, version)}
@@ -199,7 +199,7 @@ def limits(kind: str) -> list[int]:
 def variations(
     peer: Peer, struct: Struct, version: int, path: str = ""
 ) -> Iterator[tuple[str, Struct, str, object]]:
-    """(what is changed, where, which field, its value)."""
+    """Yield (description, struct, field name, value) for each boundary value of each field."""
     for field in fields(struct, version):
         here = f"{path}{field.name}"
         values: list[object] = []
@@ -229,13 +229,13 @@ def variations(
 
 @scenario()
 def nothing_there(peer: Peer) -> None:
-    """The topic and the group that the requests name are not there."""
+    """Vary the fields of requests that name an unknown topic and group."""
     one_field_at_a_time(peer)
 
 
 @scenario()
 def there(peer: Peer) -> None:
-    """The topic is there, and the group as soon as offsets are committed to it."""
+    """Vary the fields of requests that name an existing topic and, after a commit, group."""
     make_topic(peer, "none", 2)
     one_field_at_a_time(peer)
 

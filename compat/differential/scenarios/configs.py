@@ -69,12 +69,11 @@ def alter(
 
 
 class Applied:
-    """Waits until the broker has applied what it has answered.
+    """Waits until the broker has applied the changes that it has acknowledged.
 
-    Apache Kafka answers a change before the broker itself has learnt of it. Changes are learnt in
-    order, so it waits for more changes, to a topic of its own: until one can be seen, and then for
-    the next, since the parts of the broker learn of a change one after another, and what can be
-    seen first says nothing of the others until the next change comes.
+    Apache Kafka responds before the broker applies a change. Changes apply in order, so this makes
+    two more, to a topic of its own, and waits for each. The second shows that all parts of the
+    broker have seen the first.
     """
 
     def __init__(self, peer: Peer) -> None:
@@ -216,8 +215,9 @@ def topic_changes(peer: Peer) -> None:
 
 @scenario(IncrementalAlterConfigsRequest, DescribeConfigsRequest, alone=True)
 def unknown_operations(peer: Peer) -> None:
-    """Alone, since they are too much for Apache Kafka's controller: it resigns, and is away for a
-    second or more, which others see who ask for the quorum or its voters."""
+    """Send unknown config operations. This runs alone, because Apache Kafka's controller resigns on
+    them and is away for a second or more.
+    """
     applied = Applied(peer)
     for version in peer.shared(IncrementalAlterConfigsRequest):
         changed = Changed(peer, applied, version)

@@ -1,4 +1,4 @@
-"""What is placed on a broker whose log directories are all cordoned (KIP-1066)."""
+"""Replica placement on a broker whose log directories are all cordoned (KIP-1066)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is answered on the data path for a topic that was deleted, and for one made in its place."""
+"""Data requests for a deleted topic, and for a new topic of the same name."""
 
 from __future__ import annotations
 
@@ -32,11 +32,11 @@ if TYPE_CHECKING:
     from compat.differential.peer import Peer
 
 FETCH_WAIT_MS = 30_000
-SETTLED_S = 0.5  # by then a fetch that was sent waits, which cannot be asked
+SETTLED_S = 0.5  # by then the fetch is waiting, which cannot be observed
 
 
 def use(peer: Peer, when: str, topic: Topic, group: str) -> None:
-    """Write, read, ask for ends and commit, by name and by id."""
+    """Produce, fetch, list offsets and commit, by topic name and by id."""
     for version in (3, 12, 13):
         request = produce_request(topic, batch(peer, b"x"), version=version)
         peer.probe(f"{when}: produce v{version}", request, version)
@@ -63,14 +63,14 @@ def use(peer: Peer, when: str, topic: Topic, group: str) -> None:
     OffsetFetchRequest,
 )
 def used(peer: Peer) -> None:
-    """Before its end, after it, and after another has its name."""
+    """Use a topic before its deletion, after it, and after the name is reused."""
     group = peer.name("group")
     await_coordinator(peer, group)
     topic = make_topic(peer, "used", 2)
     fill(peer, topic, batch(peer, b"a"))
     use(peer, "before", topic, group)
     delete(peer, topic)
-    # The coordinator forgets its offsets by and by.
+    # The coordinator deletes the topic's offsets asynchronously.
     peer.until(
         fetch_offsets(9, group, [(topic, [0])]),
         9,
@@ -87,7 +87,7 @@ def used(peer: Peer) -> None:
 
 @scenario(DeleteTopicsRequest, FetchRequest)
 def under_a_fetch(peer: Peer) -> None:
-    """A fetch that waits for records, of a topic that goes meanwhile."""
+    """Delete a topic while a fetch waits for its records."""
     for version in (4, 11, 12, 13, peer.last(FetchRequest)):
         stays, goes = make_topic(peer, f"stays-{version}"), make_topic(peer, f"goes-{version}")
         topics = [fetch_topic(goes, version, part()), fetch_topic(stays, version, part())]

@@ -1,4 +1,4 @@
-"""UpdateFeatures, the quorum's voters, and telemetry, which nobody advertises."""
+"""UpdateFeatures, the quorum's voters, and the telemetry APIs, which are not advertised."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ def update(
 
 @scenario(UpdateFeaturesRequest)
 def one_level(peer: Peer) -> None:
-    """Nothing changes: v0 has no validate_only, and so asks for what is there or refused."""
+    """Validate updates of one feature. v0 cannot validate, so it gets no-ops and bad levels."""
     for version in peer.shared(UpdateFeaturesRequest):
         v = f"v{version} "
         peer.ask(v + "nothing", update(), version, UpdateFeaturesResponse)
@@ -106,7 +106,7 @@ def one_level(peer: Peer) -> None:
 
 @scenario(UpdateFeaturesRequest)
 def several_levels(peer: Peer) -> None:
-    """In an order in which both Java's map and ours come to the same fault first."""
+    """Update several features, ordered so that both brokers meet the same error first."""
     asked = ApiVersionsRequest(client_software_name="a", client_software_version="1")
     answer = peer.quietly(asked, 4, ApiVersionsResponse)
     levels = {each.name: each.max_version_level for each in answer.finalized_features}
@@ -165,7 +165,7 @@ def down_and_up(peer: Peer) -> None:
     alone=True,
 )
 def eligible_leader_replicas(peer: Peer) -> None:
-    """What they forbid to say of min ISR can be said without them, and goes when they come."""
+    """Change min ISR with ELR off and on: ELR forbids some values, and removes them."""
     applied = Applied(peer)
     broker = str(node_id(peer))
     version = peer.last(UpdateFeaturesRequest)
@@ -198,7 +198,7 @@ def eligible_leader_replicas(peer: Peer) -> None:
 
 @scenario(AddRaftVoterRequest, RemoveRaftVoterRequest, DescribeClusterRequest)
 def voters(peer: Peer) -> None:
-    """Voters that are in the configuration neither come nor go."""
+    """Try to add and remove voters of a static quorum."""
     described = peer.quietly(
         DescribeClusterRequest(), peer.last(DescribeClusterRequest), DescribeClusterResponse
     )
@@ -238,16 +238,16 @@ def voters(peer: Peer) -> None:
 
 @scenario(IncrementalAlterConfigsRequest, in_turn=True, alone=True)
 def telemetry(peer: Peer) -> None:
-    """Served by brokers that do not advertise it, at its one version."""
+    """Send the telemetry requests, which are served although they are not advertised."""
     for version in (-1, 1, 2):
         for request in (GetTelemetrySubscriptionsRequest(), PushTelemetryRequest()):
-            # Encoded as v0, which is what a broker would have to take it for.
+            # The body is encoded as v0, the only version there is.
             name = type(request).__name__
             peer.outcome(f"{name} v{version}", _frame(request, version), f"{name}{version}")
     one, other = (md5(f"{peer.prefix} {each}".encode()).digest() for each in range(2))
 
     def get(step: str, instance: bytes = one) -> int:
-        """The subscription's id. Its answer is kept without what follows from the client's."""
+        """Get a subscription and return its id. Fields derived from the client are not recorded."""
         request = GetTelemetrySubscriptionsRequest(client_instance_id=instance)
         answer = peer.quietly(request, 0, GetTelemetrySubscriptionsResponse)
         if answer.error_code:
@@ -283,7 +283,7 @@ def telemetry(peer: Peer) -> None:
     get("after that, forgiven")
     push("a codec that there is not", compression_type=9)
     peer.drop("quiet")
-    # Both learn that a connection is gone a moment after it is.
+    # Both brokers notice a closed connection only after a moment.
     peer.until(
         GetTelemetrySubscriptionsRequest(client_instance_id=one),
         0,

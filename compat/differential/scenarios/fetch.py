@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def fetch_topic(topic: Topic, version: int, *parts: FetchPartition) -> FetchTopic:
-    """By name or by id, as the version has it."""
+    """Build a FetchTopic by name or by id, as the version requires."""
     by_name = version <= NAMES_LAST
     return FetchTopic(
         topic=topic.name if by_name else "",
@@ -55,7 +55,7 @@ def fetch(*topics: FetchTopic, **more: int) -> FetchRequest:
 
 
 def filled(peer: Peer) -> Topic:
-    """Partition 0 has batches of 1 to 4 records, 1 is empty, 2 has larger ones."""
+    """Create a topic: partition 0 has batches of 1 to 4 records, 1 is empty, 2 has large ones."""
     topic = make_topic(peer, "fetched", 4)
     fill(
         peer,
@@ -167,7 +167,7 @@ def limits(peer: Peer) -> None:
 
 @scenario(FetchRequest)
 def waiting(peer: Peer) -> None:
-    """A long poll is answered when there is enough."""
+    """Send long polls, which complete once min_bytes are available."""
     topic = make_topic(peer, "waiting", 2)
     version = peer.last(FetchRequest)
     for number, min_bytes in enumerate((1, 60, 200)):

@@ -1,4 +1,4 @@
-"""Fetch sessions (KIP-227): made, used, changed, closed, misused; and topics that come and go."""
+"""Fetch sessions (KIP-227): opened, used, changed, closed and misused, and recreated topics."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class Session:
         self.id = self.go(step, *topics).session_id
 
     def go(self, step: str, *topics: FetchTopic, forget: Topic | None = None) -> FetchResponse:
-        """The next request of the session."""
+        """Send the session's next fetch."""
         request = fetch(*topics, session=self.id, epoch=self.epoch)
         if forget is not None:
             by_name = self.version <= NAMES_LAST
@@ -130,7 +130,7 @@ def misused(peer: Peer) -> None:
 
 @scenario(FetchRequest, DeleteTopicsRequest, CreateTopicsRequest)
 def topics_come_and_go(peer: Peer) -> None:
-    """A topic of a session is deleted and made again."""
+    """Delete and recreate a topic of a session."""
     for version in (NAMES_LAST, peer.last(FetchRequest)):
         topic = make_topic(peer, f"again-{version}")
         fill(peer, topic, batch(peer, b"old", b"old"))

@@ -1,8 +1,8 @@
-"""Frames that are wrong: what becomes of the connection, and what else is answered.
+"""Malformed frames: their effect on the connection, and the responses to them.
 
-For every API at every version: the smallest request, cut short at each of its bytes, with each byte
-of it overwritten (lengths below zero), with bytes behind it, with tags that are unknown, twice
-there, out of order or over the end; then headers and sizes that are wrong.
+For every API version, the smallest request is truncated at each byte, has each byte overwritten
+(giving negative lengths), and gets trailing bytes and tags that are unknown, duplicated, out of
+order or too long. Wrong headers and sizes follow.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from compat.differential.peer import Peer
     from kbroker.wire.message import Message
 
-# What the smallest request of an API has to say, to be understood and do no harm.
+# The fields that make an API's smallest request valid and harmless.
 SMALLEST: Mapping[int, Mapping[str, object]] = {
     ApiKey.PRODUCE: {"acks": 1},
     ApiKey.METADATA: {"topics": []},
@@ -38,7 +38,7 @@ SMALLEST: Mapping[int, Mapping[str, object]] = {
     ApiKey.INIT_PRODUCER_ID: {"transactional_id": None},
     ApiKey.DELETE_TOPICS: {"topics": []},
 }
-# Their smallest requests do something to the cluster.
+# Even the smallest requests of these APIs change the cluster.
 HARMFUL = (
     ApiKey.UNREGISTER_BROKER,
     ApiKey.ELECT_LEADERS,
@@ -63,7 +63,7 @@ TAGS = {
     "a tag over 32 bits": b"\x01\xff\xff\xff\xff\xff\x01\x00",
 }
 CUT_AT_MOST = 40
-KEY_AND_VERSION = 4  # of a header; more of them says what is meant
+KEY_AND_VERSION = 4  # bytes of a header that identify the API
 
 
 def smallest(peer: Peer, key: int, version: int) -> Message:
@@ -87,12 +87,12 @@ def _send(peer: Peer, api: str, version: int, step: str, data: bytes) -> None:
 
 
 def goes_on(peer: Peer, step: str) -> None:
-    """Whether the connection still serves."""
+    """Record whether the connection is still served."""
     peer.alive(f"{step}: the connection", "frames")
 
 
 class _Request(NamedTuple):
-    """A small request, and how to send bytes in its name: `send(step, frame)`."""
+    """A small request, and `send(step, frame)`, which records bytes under its API."""
 
     name: str
     key: int
@@ -103,7 +103,7 @@ class _Request(NamedTuple):
 
 
 def _requests(peer: Peer, keys: range) -> Iterator[_Request]:
-    """One of each version that is served of these keys; in parts, so that they run side by side."""
+    """Yield the smallest request of each served version of these APIs."""
     for key, served in peer.versions.items():
         if key not in keys or key in HARMFUL:
             continue
@@ -135,7 +135,7 @@ def damaged(peer: Peer, keys: range) -> None:
 
 
 def overwritten(peer: Peer, keys: range) -> None:
-    """Each byte of the body that is no text is ff in its turn: lengths below zero, or of 2 GiB."""
+    """Set each non-text byte of the body to 0xff in turn, giving negative or huge lengths."""
     for name, _, _, header, body, send in _requests(peer, keys):
         for place in range(min(len(body), CUT_AT_MOST)):
             if chr(body[place]).isprintable():
@@ -205,7 +205,7 @@ def sizes(peer: Peer) -> None:
     for size in (-1, -(2**31), 0, 104_857_601, 2**31 - 1):
         peer.outcome(f"a frame of {size}", struct.pack(">i", size), "frames")
         peer.drop("frames")
-    # What is to come is waited for: silence.
+    # The broker waits for the rest of the frame, so silence is expected.
     peer.outcome("a frame of 1", struct.pack(">i", 1), "frames", silence_expected=True)
     peer.drop("frames")
     request = request_header(ApiKey.API_VERSIONS, 0, 5, None)
@@ -221,7 +221,7 @@ def sizes(peer: Peer) -> None:
 
 @scenario(ApiVersionsRequest, ListConfigResourcesRequest)
 def too_much(peer: Peer) -> None:
-    """Around the most elements and tags that are decoded, where a release has such limits."""
+    """Send arrays and tagged sections around the decoder's limits, in releases that have any."""
     version = 1
     key = ApiKey.LIST_CONFIG_RESOURCES
     header = request_header(key, version, 7, "frames")
@@ -246,7 +246,7 @@ def too_much(peer: Peer) -> None:
 
 @scenario(ApiVersionsRequest, MetadataRequest)
 def pipelined(peer: Peer) -> None:
-    """Many at once are answered in their order."""
+    """Send many requests at once, whose responses must come in order."""
     sent = []
     for number in range(40):
         if number % 2:

@@ -51,7 +51,7 @@ def describe(peer: Peer, step: str, *groups: str, version: int | None = None) ->
 def coordinators(peer: Peer) -> None:
     group = peer.name("g")
     await_coordinator(peer, group, peer.name("h"))
-    # The first who asks for a coordinator of transactions makes Apache Kafka make its topic.
+    # The first lookup of a transaction coordinator makes Apache Kafka create its topic.
     peer.until(
         FindCoordinatorRequest(coordinator_keys=[group], key_type=1),
         peer.last(FindCoordinatorRequest),
@@ -98,7 +98,7 @@ def refused_joins(peer: Peer) -> None:
 
 @scenario(JoinGroupRequest, SyncGroupRequest, HeartbeatRequest, LeaveGroupRequest)
 def lone_members(peer: Peer) -> None:
-    """Alone in a group, at every version, from joining to leaving."""
+    """Run a single member from joining to leaving, at every version."""
     for version in peer.shared(JoinGroupRequest):
         group = peer.name(f"lone-{version}")
         await_coordinator(peer, group)
@@ -163,7 +163,7 @@ def lone_members(peer: Peer) -> None:
 
 @scenario(JoinGroupRequest, SyncGroupRequest, HeartbeatRequest, LeaveGroupRequest)
 def rebalances(peer: Peer) -> None:
-    """Two members, then three, then two: what each is told in each state.
+    """Rebalance a group from two members to three and back to two.
 
     The leader's last join waits for the other until the rebalance timeout is over.
     """
@@ -221,7 +221,7 @@ def rebalances(peer: Peer) -> None:
 
 @scenario(JoinGroupRequest)
 def unreadable(peer: Peer) -> None:
-    """Subscriptions that cannot be read. The last of them Apache Kafka 4.3 never answers."""
+    """Join with unreadable subscriptions. Apache Kafka 4.3 never responds to the last one."""
     for step, metadata in UNREADABLE.items():
         group = peer.name(step.replace(" ", "-"))
         await_coordinator(peer, group)
@@ -229,7 +229,7 @@ def unreadable(peer: Peer) -> None:
 
 
 def join_at_last(peer: Peer, step: str, request: JoinGroupRequest) -> None:
-    """A new member's second join, which Apache Kafka may never answer."""
+    """Send a new member's second JoinGroup, to which Apache Kafka may never respond."""
     version = peer.last(JoinGroupRequest)
     request.member_id = peer.quietly(request, version, JoinGroupResponse).member_id
     peer.probe(step, request, version, timeout_s=SILENCE_S)
@@ -237,7 +237,7 @@ def join_at_last(peer: Peer, step: str, request: JoinGroupRequest) -> None:
 
 @scenario(JoinGroupRequest, SyncGroupRequest)
 def protocols(peer: Peer) -> None:
-    """Which protocol a group takes, and who may not join it."""
+    """Compare the protocol that a group selects, and the members that it refuses."""
     group = peer.name("protocols")
     await_coordinator(peer, group)
     both = {"range": subscription("t"), "roundrobin": subscription("t", "u")}
@@ -275,7 +275,7 @@ def protocols(peer: Peer) -> None:
 
 @scenario(JoinGroupRequest, SyncGroupRequest, HeartbeatRequest)
 def sessions(peer: Peer) -> None:
-    """Members that fall silent, and one that never comes back with the id it was given."""
+    """Let sessions expire, including that of a pending member that never rejoins."""
     group, pending_group = peer.name("sessions"), peer.name("pending")
     await_coordinator(peer, group, pending_group)
     version = peer.last(JoinGroupRequest)

@@ -1,4 +1,4 @@
-"""InitProducerId, and what idempotent producers are answered: windows, gaps, epochs, restarts."""
+"""InitProducerId and idempotent produces: the duplicate window, gaps and epochs."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def ids(peer: Peer) -> None:
 
 @scenario(ProduceRequest, InitProducerIdRequest)
 def windows(peer: Peer) -> None:
-    """What is remembered of a producer: its last five batches."""
+    """Resend batches inside and outside the window of a producer's last five."""
     topic = make_topic(peer, "windows", 12)
     one = Producer(peer, topic, 0)
     for number in range(8):
@@ -131,7 +131,7 @@ def windows(peer: Peer) -> None:
 
 @scenario(ProduceRequest, InitProducerIdRequest)
 def pipelined(peer: Peer) -> None:
-    """Several under way at once, as clients send them."""
+    """Send several batches without waiting for responses, as clients do."""
     topic = make_topic(peer, "pipelined")
     producer_id = new_producer(peer)
     version = peer.last(ProduceRequest)

@@ -1,4 +1,4 @@
-"""Where replicas lie and where they shall lie: AlterReplicaLogDirs, and DescribeLogDirs after it.
+"""AlterReplicaLogDirs, and DescribeLogDirs after it.
 
 With one log directory there is nowhere to move to, and the errors are compared; with several (the
 same number on both sides) a partition moves too.
@@ -26,11 +26,11 @@ from kbroker.wire.messages.describe_log_dirs import (
 if TYPE_CHECKING:
     from compat.differential.peer import Peer
 
-LONG = 220  # a topic's name; a copy's directory would have a longer one than there may be
+LONG = 220  # a topic name too long for the directory name of a future log
 
 
 def _directories(peer: Peer, topic: str) -> dict[str, bool]:
-    """The log directories, and whether t-0 of the topic lies there and is no copy."""
+    """Return, for each log directory, whether it has the topic's current log of partition 0."""
     request = DescribeLogDirsRequest(topics=[DescribableLogDirTopic(topic=topic, partitions=[0])])
     version = peer.last(DescribeLogDirsRequest)
     response = peer.quietly(request, version, DescribeLogDirsResponse)
@@ -43,7 +43,7 @@ def _directories(peer: Peer, topic: str) -> dict[str, bool]:
 
 
 def _alter(*wanted: tuple[str, str, int]) -> AlterReplicaLogDirsRequest:
-    """(path, topic, partition)"""
+    """Build an AlterReplicaLogDirs request from (path, topic, partition) triples."""
     return AlterReplicaLogDirsRequest(
         dirs=[
             AlterReplicaLogDir(

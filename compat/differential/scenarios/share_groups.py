@@ -1,4 +1,4 @@
-"""Share groups: members, offsets, the share coordinator, and odd fields in all their requests."""
+"""Share groups: members, offsets, the share coordinator, and unusual field values."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 def formed(peer: Peer, group: str) -> tuple[Member, Member]:
-    """A stable group of two, the first of them leading."""
+    """Form a stable group of two static members, the first of which is the leader."""
     await_coordinator(peer, group)
     one = Member(peer, group, "one", instance="first")
     two = Member(peer, group, "two", instance="second")
@@ -44,7 +44,7 @@ def formed(peer: Peer, group: str) -> tuple[Member, Member]:
 
 @scenario(JoinGroupRequest, SyncGroupRequest, HeartbeatRequest, LeaveGroupRequest)
 def followers(peer: Peer) -> None:
-    """A follower restarts: same generation, another member id, the old one fenced."""
+    """Restart a follower: it keeps the generation, gets a new member id, and fences the old."""
     group = peer.name("followers")
     _, two = formed(peer, group)
     describe(peer, "formed", group)
@@ -85,7 +85,7 @@ def followers(peer: Peer) -> None:
 
 @scenario(JoinGroupRequest, SyncGroupRequest, HeartbeatRequest)
 def leaders(peer: Peer) -> None:
-    """A leader restarts, at the versions that tell it differently (KIP-814)."""
+    """Restart the leader, at the versions whose responses differ (KIP-814)."""
     for version in (5, 8, peer.last(JoinGroupRequest)):
         group = peer.name(f"leaders-{version}")
         one, _ = formed(peer, group)
@@ -98,7 +98,7 @@ def leaders(peer: Peer) -> None:
 
 @scenario(JoinGroupRequest, LeaveGroupRequest, OffsetCommitRequest)
 def removed(peer: Peer) -> None:
-    """An administrator removes static members."""
+    """Remove static members by instance id, as an administrator does."""
     group = peer.name("removed")
     formed(peer, group)
     version = peer.last(LeaveGroupRequest)

@@ -48,7 +48,7 @@ APIS = (
 
 @scenario(*APIS)
 def producers(peer: Peer) -> None:
-    """Who gets which epoch, and who is fenced."""
+    """Initialize producers, and compare their epochs and fencing."""
     await_transactions(peer)
     for version in peer.shared(InitProducerIdRequest):
         v = f"v{version} "
@@ -71,7 +71,7 @@ def producers(peer: Peer) -> None:
 
 @scenario(*APIS, ProduceRequest)
 def partitions(peer: Peer) -> None:
-    """Added by producers and by brokers."""
+    """Add partitions to transactions, as producers and as brokers do."""
     await_transactions(peer)
     topic = make_topic(peer, "added", 3)
     for version in peer.shared(AddPartitionsToTxnRequest):
@@ -109,7 +109,7 @@ def partitions(peer: Peer) -> None:
 
 @scenario(*APIS, ProduceRequest)
 def records(peer: Peer) -> None:
-    """What partitions take."""
+    """Produce transactional batches, valid and invalid."""
     await_transactions(peer)
     for version in peer.shared(ProduceRequest):
         v = f"v{version} "
@@ -134,7 +134,7 @@ def records(peer: Peer) -> None:
 
 @scenario(*APIS, ProduceRequest)
 def ends(peer: Peer) -> None:
-    """Every end in every state."""
+    """Commit and abort in every state of a transaction."""
     await_transactions(peer)
     for version in peer.shared(EndTxnRequest):
         topic = make_topic(peer, f"ended-{version}")
@@ -161,7 +161,7 @@ def ends(peer: Peer) -> None:
 
 @scenario(*APIS, OffsetFetchRequest)
 def offsets(peer: Peer) -> None:
-    """Pending until the end."""
+    """Commit offsets in transactions, and fetch them before and after the end."""
     await_transactions(peer)
     topic = make_topic(peer, "positions", 2)
     missing = Topic(peer.name("missing"), NO_SUCH_ID, 1)
@@ -217,7 +217,7 @@ def offsets(peer: Peer) -> None:
 
 @scenario(*APIS, WriteTxnMarkersRequest, ProduceRequest)
 def markers(peer: Peer) -> None:
-    """As an admin aborts what was left behind."""
+    """Write markers directly, as an administrator does to abort a hanging transaction."""
     await_transactions(peer)
     for version in peer.shared(WriteTxnMarkersRequest):
         v = f"v{version} "
@@ -263,7 +263,7 @@ def markers(peer: Peer) -> None:
 
 @scenario(*APIS, ListTransactionsRequest)
 def listed(peer: Peer) -> None:
-    """Of this scenario's own, by their producer ids."""
+    """List and describe the scenario's own transactions, filtered by producer id."""
     await_transactions(peer)
     topic = make_topic(peer, "listed")
     quiet, busy = (Producer.new(peer, name) for name in ("quiet", "busy"))

@@ -1,9 +1,8 @@
-"""Whatever can stand twice in a request, standing twice: each list of each request at each version.
+"""Duplicate entries in every list of every request, at every version.
 
-An element beside its like, beside one that differs in one field (below it as well), and around that
-one: which of the two counts, whether both are answered, and in which order. What changes the state
-of a broker is asked by `twice_records`, `twice_groups` and `twice_admin`, which look at what has
-come of it.
+An element is sent twice, next to a copy that differs in one field, and around that copy. This shows
+which entry counts, whether both get a result, and in which order. Requests that change a broker's
+state are in `twice_records`, `twice_groups` and `twice_admin`, which check the effect.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ if TYPE_CHECKING:
 
 NO_CREATION_SINCE = 4  # before, Metadata creates what is not there
 OTHER_ID = b"\x02" * 16
-# What is not asked (patterns), and why.
+# Patterns of steps that are left out, and why.
 LEFT_OUT = {
     "AddPartitionsToTxn transactions [ta]*": "a hash map's last stands for both",
     "AlterClientQuotas entries.ops * another key": "a hash map's first is refused",
@@ -40,7 +39,7 @@ LEFT_OUT = {
 
 
 class Named(Topic):
-    """A topic that requests name, and another beside it."""
+    """The topic that requests name, together with a second one."""
 
     def __init__(self, topic: Topic, other: Topic) -> None:
         super().__init__(topic.name, topic.id, topic.partitions)
@@ -49,16 +48,16 @@ class Named(Topic):
 
 @scenario()
 def nothing_there(peer: Peer) -> None:
-    """The topics and the groups that the requests name are not there."""
+    """Send duplicates that name unknown topics and groups."""
     one, other = (Topic(peer.name(n), i, 0) for n, i in (("none", NO_SUCH_ID), ("other", OTHER_ID)))
-    # What is answered in any order is still told apart.
+    # Name the unknown ids, so that unordered results can still be told apart.
     peer.topic_ids |= {one.id.hex(): "no such id", other.id.hex(): "no such id either"}
     everything_twice(peer, Named(one, other))
 
 
 @scenario()
 def there(peer: Peer) -> None:
-    """The topics are there, and the groups as soon as offsets are committed to them."""
+    """Send duplicates that name existing topics and, after a commit, groups."""
     everything_twice(peer, Named(make_topic(peer, "none", 2), make_topic(peer, "other", 2)))
 
 
@@ -87,7 +86,7 @@ def everything_twice(peer: Peer, topic: Named, keys: tuple[ApiKey, ...] = BY_FIE
 
 
 def _with_ids(struct: Struct, version: int, topic: Topic) -> None:
-    """The topic's id wherever one may stand, and then no name where that may be null."""
+    """Set the topic's id in every id field, and set the name to null where that is allowed."""
     for field in fields(struct, version):
         value = getattr(struct, field.name)
         if field.name == "topic_id":
@@ -102,7 +101,7 @@ def _with_ids(struct: Struct, version: int, topic: Topic) -> None:
 def _doubled(
     struct: Struct, version: int, topic: Named, path: str = ""
 ) -> Iterator[tuple[str, Struct, str, list[object]]]:
-    """(what stands twice and how, where, which list, what it is then)."""
+    """Yield (description, struct, list name, new list) for each way to duplicate an element."""
     for field in fields(struct, version):
         here = f"{path}{field.name}"
         if not field.is_array:
@@ -122,7 +121,7 @@ def _doubled(
 def _others(
     field: Field, element: object, version: int, topic: Named
 ) -> Iterator[tuple[str, object]]:
-    """The like of an element, with one field changed."""
+    """Yield copies of an element, each with one field changed."""
     if isinstance(field.element, str):
         yield " another", _another(field, element, topic)
         return
@@ -142,7 +141,7 @@ def _others(
 
 
 def _leaves(struct: Struct, version: int) -> Iterator[tuple[str, ...]]:
-    """The ways to the fields that have no fields of their own; what records say is all one here."""
+    """Yield the paths of a struct's primitive fields, except record sets."""
     for field in fields(struct, version):
         value = getattr(struct, field.name)
         if isinstance(field.element, str):

@@ -1,6 +1,4 @@
-"""Groups, members, topics, keys and assignments that stand twice in what clients ask coordinators,
-with what differs between the two, and what has come of it.
-"""
+"""Duplicate groups, members, topics, keys and assignments in group requests, and their effect."""
 
 from __future__ import annotations
 
@@ -138,7 +136,7 @@ def forgotten(peer: Peer) -> None:
 
 @scenario(JoinGroupRequest)
 def protocols(peer: Peer) -> None:
-    """A protocol twice in a join. Where it has no other, Apache Kafka never answers."""
+    """Join with a duplicate protocol. If it is the only one, Apache Kafka never responds."""
     first, second, other = subscription("t"), subscription("u"), subscription("v")
     for step, named in (
         ("around another", [("range", first), ("sticky", other), ("range", second)]),
@@ -155,7 +153,7 @@ def protocols(peer: Peer) -> None:
 
 @scenario(JoinGroupRequest, SyncGroupRequest)
 def assignments(peer: Peer) -> None:
-    """A member twice in an assignment."""
+    """Sync with a duplicate member in the assignment."""
     for version in peer.shared(SyncGroupRequest):
         for step, names in (
             ("the same", [("m", b"1"), ("m", b"1")]),
@@ -180,7 +178,7 @@ def assignments(peer: Peer) -> None:
 
 @scenario(JoinGroupRequest, LeaveGroupRequest)
 def leaving(peer: Peer) -> None:
-    """A member twice: by its id, by its instance, by both."""
+    """Leave with a duplicate member: by its id, by its instance id, and by both."""
     for version in peer.shared(LeaveGroupRequest, first=3):
         for number, step in enumerate(("id", "instance", "both", "id, then both", "around")):
             group = peer.name(f"leaving-{version}-{number}")
@@ -203,7 +201,7 @@ def leaving(peer: Peer) -> None:
 
 @scenario(DescribeGroupsRequest, DeleteGroupsRequest, OffsetCommitRequest)
 def groups(peer: Peer) -> None:
-    """Described, looked up, listed by states and deleted."""
+    """Describe, find, list and delete groups with duplicate entries."""
     topic = make_topic(peer, "groups")
     one, two, missing = (peer.name(name) for name in ("one", "two", "missing"))
     await_coordinator(peer, one, two)

@@ -1,6 +1,4 @@
-"""Topics and partitions that stand twice where records are written, read and looked up, with what
-differs between the two, and what has come of it.
-"""
+"""Duplicate topics and partitions in produce, fetch and offset requests, and their effect."""
 
 from __future__ import annotations
 
@@ -48,7 +46,7 @@ if TYPE_CHECKING:
 
 
 def produce(version: int, *parts: tuple[Topic, int, bytes], acks: int = 1) -> ProduceRequest:
-    """Each part a topic of its own in the request."""
+    """Build a Produce request in which each part is a separate topic entry."""
     request = ProduceRequest(acks=acks, timeout_ms=10_000)
     for topic, partition, records in parts:
         one = produce_request(topic, records, version=version, partition=partition)
@@ -89,7 +87,7 @@ def produced(peer: Peer) -> None:
 
 @scenario(ProduceRequest)
 def sequences(peer: Peer) -> None:
-    """Of an idempotent producer: what is left out leaves a gap."""
+    """Produce idempotently to duplicate partitions: a dropped batch leaves a sequence gap."""
     version = peer.last(ProduceRequest)
     topic = make_topic(peer, "sequences", 2)
     producer = new_producer(peer)
@@ -156,9 +154,7 @@ def fetch_sessions(peer: Peer) -> None:
 
 @scenario(FetchRequest)
 def fetched_in_order(peer: Peer) -> None:
-    """What was read comes first, in the order of the request, then ids that nobody knows, then
-    partitions that are not there.
-    """
+    """Compare the order of fetch results: data, then unknown topic ids, then unknown partitions."""
     topic, other = make_topic(peer, "order", 2), make_topic(peer, "other", 2)
     missing, gone = (
         Topic(peer.name(name), bytes([i]) * 16, 1) for i, name in ((1, "missing"), (2, "gone"))

@@ -1,5 +1,5 @@
-"""One story in every client: take records, copy them in a transaction with their offsets, repeat.
+"""The same loop in every client: consume records, and copy them in a transaction with offsets.
 
-Each program takes BOOTSTRAP SOURCE TARGET. It ends at the first error, and whoever started it
-starts it again: what must hold then holds in every case.
+Each program takes BOOTSTRAP SOURCE TARGET. It exits at the first error and the test restarts it, so
+exactly-once must hold across restarts.
 """

@@ -128,7 +128,7 @@ class Member:
         return [one.partition for one in self._consumer.assignment()]
 
     def commit(self) -> None:
-        """What was read is committed as it is read."""
+        """Do nothing: records are committed as they are read."""
 
     def close(self) -> None:
         self._wait(self._consumer.stop())

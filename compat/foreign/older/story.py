@@ -1,4 +1,4 @@
-"""What every older client is put through; run by that client's own Python, so without kbroker.
+"""The steps that every older client runs, in its own Python and so without kbroker.
 
 Each step's result, or the class of its error, goes into one JSON object on standard output.
 """
@@ -31,31 +31,31 @@ class Client(ABC):
 
     @abstractmethod
     def create(self, topic: str) -> Any:
-        """Create a topic of PARTITIONS partitions, with an admin client; what came of it."""
+        """Create a topic of PARTITIONS partitions with the admin client, and return the result."""
 
     @abstractmethod
     def administer(self, topic: str) -> Any:
-        """What the admin client shows of the topic, and what deleting it comes to."""
+        """Describe and delete the topic with the admin client, and return the results."""
 
     @abstractmethod
     def produce(self, topic: str, codec: str) -> list[int]:
-        """Send `records()`; their offsets."""
+        """Produce `records()` and return their offsets."""
 
     @abstractmethod
     def produce_idempotently(self, topic: str) -> list[int]:
-        """The same, with an idempotent producer."""
+        """Produce `records()` with an idempotent producer, and return their offsets."""
 
     @abstractmethod
     def consume(self, topic: str, count: int) -> list[list[Any]]:
-        """Partition, offset, key, value, headers, timestamp of each record, as `row` makes them."""
+        """Consume `count` records, and return each in the form of `row`."""
 
     @abstractmethod
     def member(self, topic: str, group: str) -> Any:
-        """A consumer in the group, with `poll()`, `partitions()`, `commit()` and `close()`."""
+        """Return a group member with `poll()`, `partitions()`, `commit()` and `close()`."""
 
 
 def records() -> list[tuple[int, bytes | None, bytes | None, list[tuple[str, bytes]]]]:
-    """Partition, key, value and headers."""
+    """Return the test records as (partition, key, value, headers)."""
     shapes: list[tuple[bytes | None, bytes | None, list[tuple[str, bytes]]]] = [
         (b"key", b"value", []),
         (None, b"no key", []),
@@ -69,7 +69,7 @@ def records() -> list[tuple[int, bytes | None, bytes | None, list[tuple[str, byt
 def row(
     partition: int, offset: int, key: Any, value: Any, headers: Any, timestamp_ms: int
 ) -> list[Any]:
-    """A record as JSON; a long value by its size."""
+    """Convert a record to JSON data. A long value is replaced by its size."""
     shown = None if value is None else value.decode("latin-1")
     return [
         partition,
@@ -82,7 +82,7 @@ def row(
 
 
 def run(make: type[Client]) -> None:
-    """Every step, in order; what one comes to does not keep the next from being tried."""
+    """Run every step in order, even after one has failed, and print the results."""
     client = make(sys.argv[1])
     story: dict[str, Any] = {}
 
@@ -146,7 +146,7 @@ class _Driven:
 
 
 def share(client: Client, topic: str) -> dict[str, Any]:
-    """Two members share the topic, one leaves; a third goes on where they stopped."""
+    """Let two members share the topic and leave, and a third resume at their offsets."""
     group = f"group-{SESSION}"
     count = len(records())
     everything = set(range(PARTITIONS))

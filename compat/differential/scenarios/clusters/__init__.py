@@ -1,1 +1,1 @@
-"""What only a cluster can be asked: through broker 1 of three, which is not the controller."""
+"""Scenarios for three brokers, sent to broker 1, which is not the active controller."""

@@ -35,8 +35,9 @@ GROUP, TRANSACTION = 0, 1
 
 
 def elsewhere(peer: Peer, kind: int) -> str:
-    """A name whose coordinator is not broker 1. The names of the scenario begin in another way from
-    now on, so that it has the same end on both sides.
+    """Return a name whose coordinator is not broker 1.
+
+    This changes the scenario's prefix, so that the name has the same ending on both sides.
     """
     prefix = peer.prefix
     for number in count():

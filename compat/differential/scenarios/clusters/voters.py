@@ -1,4 +1,4 @@
-"""The quorum of three, as a node sees it that does not lead it, and brokers that are there."""
+"""The quorum of three as a follower describes it, and requests about other brokers."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def brokers(peer: Peer) -> None:
 
 @scenario(DescribeConfigsRequest, IncrementalAlterConfigsRequest)
 def configs(peer: Peer) -> None:
-    """Of brokers that are asked, of others, and of none that there is."""
+    """Describe and alter the configs of this broker, another one and an unknown one."""
     for version in peer.shared(DescribeConfigsRequest):
         for node_id in ("1", "2", "9", ""):
             request = describe(BROKER, node_id, ["num.partitions", "log.cleaner.threads"])
@@ -58,7 +58,7 @@ def configs(peer: Peer) -> None:
 
 @scenario(UnregisterBrokerRequest, RemoveRaftVoterRequest)
 def none_goes(peer: Peer) -> None:
-    """Who is not there, and voters of a configuration file."""
+    """Try to remove an unknown broker, and static voters."""
     version = peer.last(UnregisterBrokerRequest)
     peer.probe("a broker", UnregisterBrokerRequest(broker_id=9), version)
     version = peer.last(RemoveRaftVoterRequest)
