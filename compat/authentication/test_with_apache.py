@@ -44,7 +44,9 @@ def new_token(client, node_id=1):
 
 
 @pytest.mark.parametrize(("ours", "to_controller"), [(1, "SSL"), (2, "SASL_SSL")])
-def test_a_mixed_cluster_replicates_and_forwards(tmp_path, files, tools, ask, ours, to_controller):
+def test_a_mixed_cluster_replicates_and_forwards_requests_over_secure_listeners(
+    tmp_path, files, tools, ask, ours, to_controller
+):
     """Node 1 is broker and controller, and node 2 is a broker."""
     controller, *ports = free_ports(5)
     cluster = []

@@ -104,7 +104,7 @@ def test_every_topic_config_has_its_value_type_and_source(raw: RawClient, topic:
         assert (config.read_only, config.is_sensitive) == (False, False), name
 
 
-def test_synonyms_tell_where_a_value_comes_from(raw: RawClient, topic: str) -> None:
+def test_config_synonyms_show_the_source_of_a_value(raw: RawClient, topic: str) -> None:
     before = one(raw, topic, "max.message.bytes")
     assert before.config_source == DEFAULT
     assert [(s.name, s.value, s.source) for s in before.synonyms] == [
@@ -194,7 +194,7 @@ def test_changes_that_are_refused_change_nothing(
 
 
 @pytest.mark.item(27)
-def test_an_unknown_operation_is_an_error(raw: RawClient, topic: str) -> None:
+def test_an_unknown_config_operation_is_an_error(raw: RawClient, topic: str) -> None:
     code, _ = alter(raw, topic, ("retention.ms", 9, "1"))
     # Apache Kafka's parser throws. INVALID_REQUEST is allowed too, and is more helpful.
     assert code in (ErrorCode.UNKNOWN_SERVER_ERROR, ErrorCode.INVALID_REQUEST)

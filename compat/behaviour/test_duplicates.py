@@ -85,7 +85,7 @@ def test_a_duplicate_of_one_of_the_last_five_batches_returns_its_original_offset
     assert producer.end() == 21
 
 
-def test_a_duplicate_of_an_older_batch_is_out_of_order(producer: Producer) -> None:
+def test_a_duplicate_older_than_the_last_five_batches_is_out_of_order(producer: Producer) -> None:
     for i in range(7):
         producer.send(i)
     assert_error(producer.send(0).error_code, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)

@@ -116,7 +116,7 @@ def test_a_partition_with_an_error_is_in_every_incremental_response(session: Ses
     assert partitions_in(session.ask()) == set()
 
 
-def test_a_wrong_epoch_and_an_unknown_session_are_errors(session: Session) -> None:
+def test_a_wrong_fetch_session_epoch_or_id_is_refused(session: Session) -> None:
     session.epoch += 1
     assert_error(session.ask().error_code, ErrorCode.INVALID_FETCH_SESSION_EPOCH)
     session.epoch -= 1

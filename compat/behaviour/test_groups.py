@@ -71,7 +71,7 @@ def test_the_first_find_coordinator_succeeds_or_fails_with_a_retriable_error(
 
 @pytest.mark.item(21)
 @pytest.mark.parametrize("version", range(7))
-def test_every_version_finds_the_coordinator(
+def test_every_find_coordinator_version_finds_the_group_coordinator(
     raw: RawClient, broker: Broker, group: str, version: int
 ) -> None:
     if version >= 4:

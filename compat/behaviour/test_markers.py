@@ -37,7 +37,7 @@ def topic(raw: RawClient, unique: Callable[[str], str]) -> tuple[str, bytes]:
 
 @pytest.mark.parametrize("committed", [True, False], ids=["commit", "abort"])
 @pytest.mark.parametrize("count", [1, 5])
-def test_a_marker_takes_one_offset(
+def test_a_transaction_marker_takes_one_offset(
     raw: RawClient,
     new_producer: NewProducer,
     topic: tuple[str, bytes],

@@ -156,7 +156,7 @@ def test_two_batches_for_a_partition_are_refused(raw: RawClient, topic: str) -> 
     assert_error(answer.error_code, ErrorCode.INVALID_RECORD)
 
 
-def test_zstd_needs_version_7(raw: RawClient, topic: str) -> None:
+def test_zstd_is_refused_before_produce_version_7(raw: RawClient, topic: str) -> None:
     squeezed = batch(bytes(1000), codec=Codec.ZSTD)
     answer = produce(raw, topic, squeezed, version=6)
     assert_error(answer.error_code, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)

@@ -106,7 +106,9 @@ def test_no_fetch_session_is_created_with_fewer_cache_slots_than_shards(sessions
 
 
 @pytest.mark.parametrize(("sessions", "room"), [(8, 8), (15, 8), (16, 16)], indirect=["sessions"])
-def test_a_consumer_evicts_no_session_that_is_in_use(sessions: Sessions, room: int) -> None:
+def test_a_consumer_cannot_evict_a_fetch_session_that_is_in_use(
+    sessions: Sessions, room: int
+) -> None:
     opened = sessions.open_many(room)
     assert 0 not in opened
     assert sessions.open_many(SHARDS, size=PARTITIONS) == [0] * SHARDS
@@ -123,7 +125,7 @@ def test_a_closed_fetch_session_frees_a_slot_only_in_its_own_shard(sessions: Ses
 
 
 @pytest.mark.parametrize("sessions", [16], indirect=True)
-def test_a_follower_evicts_the_smallest_session_of_a_consumer(sessions: Sessions) -> None:
+def test_a_follower_evicts_the_smallest_consumer_fetch_session(sessions: Sessions) -> None:
     larger = sessions.open_many(SHARDS, size=3)
     smaller = sessions.open_many(SHARDS, size=2)
     first = sessions.open_many(SHARDS, size=1, replica_id=FOLLOWER)

@@ -120,7 +120,9 @@ def test_an_assignment_is_sent_only_when_it_changes(
     assert member.ask(member.epoch).assignment is None
 
 
-def test_members_have_epochs_and_may_share_a_partition(new_member: NewMember) -> None:
+def test_share_group_members_are_fenced_by_epoch_and_may_share_a_partition(
+    new_member: NewMember,
+) -> None:
     one, two = new_member(), new_member()
     assert one.assigned == two.assigned
     assert_error(one.ask(two.epoch + 5).error_code, ErrorCode.FENCED_MEMBER_EPOCH)
@@ -133,7 +135,7 @@ def test_members_have_epochs_and_may_share_a_partition(new_member: NewMember) ->
     assert assigned_by(again) == one.assigned
 
 
-def test_the_group_is_described_and_listed(
+def test_a_share_group_is_described_and_listed(
     raw: RawClient, group: str, new_member: NewMember, topic: str
 ) -> None:
     member = new_member()
@@ -158,7 +160,7 @@ def test_the_group_is_described_and_listed(
     assert described(group).group_state == "Empty"
 
 
-def test_records_are_accepted_released_and_rejected(
+def test_only_released_records_are_redelivered_after_acknowledgement(
     raw: RawClient, group: str, new_member: NewMember, topic: str
 ) -> None:
     member = new_member()

@@ -247,7 +247,7 @@ def test_a_producer_id_that_does_not_match_the_transactional_id_is_refused(
 
 
 @pytest.mark.parametrize("version", range(3, 12))
-def test_a_partition_that_was_not_added_is_refused(
+def test_a_produce_to_a_partition_not_added_to_the_transaction_is_refused(
     raw: RawClient, new_producer: NewProducer, topic: str, version: int
 ) -> None:
     """Produce versions before 12 do not add the partition themselves."""

@@ -22,7 +22,9 @@ def member(broker, ours, new_topic, unique):
         yield member
 
 
-def test_our_commands_describe_the_group_and_spread_its_backlog(member, ours, ours_json, unique):
+def test_kbroker_commands_describe_a_consumer_group_and_spread_its_backlog(
+    member, ours, ours_json, unique
+):
     (group,) = ours_json("groups", "describe", member.group)
     assert [group[key] for key in ("type", "state", "assignor", "lag")] == [
         "consumer",

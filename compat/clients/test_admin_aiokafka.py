@@ -34,7 +34,9 @@ def run(broker: Broker, work: Callable[[Any], Awaitable[None]]) -> None:
     asyncio.run(with_client())
 
 
-def test_creates_describes_and_deletes_topics(broker: Broker, unique: Callable[[str], str]) -> None:
+def test_aiokafka_creates_describes_and_deletes_topics(
+    broker: Broker, unique: Callable[[str], str]
+) -> None:
     from aiokafka.admin import NewPartitions, NewTopic
 
     name = unique("topic")
@@ -61,7 +63,7 @@ def test_creates_describes_and_deletes_topics(broker: Broker, unique: Callable[[
     run(broker, work)
 
 
-def test_describes_configs(broker: Broker, new_topic: Callable[..., str]) -> None:
+def test_aiokafka_describes_topic_configs(broker: Broker, new_topic: Callable[..., str]) -> None:
     from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 
     topic = new_topic(1, retention_ms="4321")
@@ -77,7 +79,7 @@ def test_describes_configs(broker: Broker, new_topic: Callable[..., str]) -> Non
     run(broker, work)
 
 
-def test_describes_the_cluster(broker: Broker) -> None:
+def test_aiokafka_describes_the_cluster(broker: Broker) -> None:
     async def work(admin: Any) -> None:
         cluster = await admin.describe_cluster()
         found = [(one["host"], one["port"]) for one in cluster["brokers"]]
@@ -86,7 +88,7 @@ def test_describes_the_cluster(broker: Broker) -> None:
     run(broker, work)
 
 
-def test_lists_and_describes_groups(
+def test_aiokafka_lists_and_describes_groups(
     broker: Broker,
     clients: dict[str, StockClient],
     new_topic: Callable[..., str],

@@ -27,7 +27,9 @@ def admin(broker: Broker) -> Iterator[Any]:
     client.close()
 
 
-def test_creates_describes_and_deletes_topics(admin: Any, unique: Callable[[str], str]) -> None:
+def test_kafka_python_creates_describes_and_deletes_topics(
+    admin: Any, unique: Callable[[str], str]
+) -> None:
     one, two = unique("one"), unique("two")
     topics = {
         one: {"num_partitions": 3, "configs": {"retention.ms": "12345"}},
@@ -66,7 +68,7 @@ def test_invalid_admin_requests_raise_kafkas_errors(
         admin.delete_topics([unique("absent")])
 
 
-def test_adds_partitions(admin: Any, new_topic: Callable[..., str]) -> None:
+def test_kafka_python_adds_partitions_to_a_topic(admin: Any, new_topic: Callable[..., str]) -> None:
     from kafka import errors
 
     topic = new_topic(2)
@@ -108,14 +110,14 @@ def test_alters_configs_incrementally(admin: Any, new_topic: Callable[..., str])
     comes_to(modified, {"cleanup.policy": "compact", "max.message.bytes": "5000"})
 
 
-def test_describes_the_cluster(admin: Any, broker: Broker) -> None:
+def test_kafka_python_describes_the_cluster(admin: Any, broker: Broker) -> None:
     cluster = admin.describe_cluster()
     assert cluster["cluster_id"]
     assert [(b["host"], b["port"]) for b in cluster["brokers"]] == [(broker.host, broker.port)]
     assert cluster["controller_id"] == cluster["brokers"][0]["broker_id"]
 
 
-def test_lists_describes_and_deletes_groups(
+def test_kafka_python_lists_describes_and_deletes_groups(
     admin: Any,
     broker: Broker,
     clients: dict[str, StockClient],
@@ -142,7 +144,7 @@ def test_lists_describes_and_deletes_groups(
     assert group not in {one["group_id"] for one in admin.list_groups()}
 
 
-def test_lists_partition_offsets(
+def test_kafka_python_lists_earliest_latest_and_max_timestamp_offsets(
     admin: Any,
     broker: Broker,
     clients: dict[str, StockClient],

@@ -47,7 +47,7 @@ def partitions_of(admin: AdminClient, topic: str) -> int:
     return len(admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions)
 
 
-def test_creates_describes_and_deletes_topics(
+def test_librdkafka_creates_describes_and_deletes_topics(
     admin: AdminClient, unique: Callable[[str], str]
 ) -> None:
     good, bad = unique("topic"), "no/slash"
@@ -73,7 +73,9 @@ def test_validate_only_creates_no_topic(admin: AdminClient, unique: Callable[[st
     assert topic not in admin.list_topics(timeout=TIMEOUT_S).topics
 
 
-def test_adds_partitions(admin: AdminClient, new_topic: Callable[..., str]) -> None:
+def test_librdkafka_adds_partitions_to_a_topic(
+    admin: AdminClient, new_topic: Callable[..., str]
+) -> None:
     topic = new_topic(2)
     (grown,) = admin.create_partitions([NewPartitions(topic, 6)], operation_timeout=30).values()
     assert error_name(grown) == ""
@@ -108,13 +110,13 @@ def test_alters_configs_incrementally(admin: AdminClient, new_topic: Callable[..
     assert alter("retention.ms", "soon", AlterConfigOpType.SET) == "INVALID_CONFIG"
 
 
-def test_describes_the_cluster(admin: AdminClient, broker: Broker) -> None:
+def test_librdkafka_describes_the_cluster(admin: AdminClient, broker: Broker) -> None:
     cluster = admin.describe_cluster(request_timeout=TIMEOUT_S).result(TIMEOUT_S)
     assert cluster.cluster_id
     assert [(node.host, node.port) for node in cluster.nodes] == [(broker.host, broker.port)]
 
 
-def test_lists_describes_and_deletes_groups(
+def test_librdkafka_lists_describes_and_deletes_groups(
     admin: AdminClient,
     broker: Broker,
     clients: dict[str, StockClient],
@@ -141,7 +143,7 @@ def test_lists_describes_and_deletes_groups(
     assert error_name(gone) == "GROUP_ID_NOT_FOUND"
 
 
-def test_lists_offsets(
+def test_librdkafka_lists_offsets_by_special_value_and_by_timestamp(
     admin: AdminClient,
     broker: Broker,
     clients: dict[str, StockClient],

@@ -42,7 +42,7 @@ def written(
     return topics
 
 
-def test_reads_what_each_client_wrote_with_each_codec(
+def test_every_client_reads_the_records_of_every_other_client_in_every_codec(
     broker: Broker, client: StockClient, written: dict[str, list[Record]]
 ) -> None:
     counts = {topic: len(records) for topic, records in written.items()}

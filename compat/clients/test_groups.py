@@ -237,7 +237,9 @@ def test_a_group_continues_after_a_restart_of_the_broker(
     ],
     ids="-".join,
 )
-def test_members_of_the_consumer_protocol_join_leave_and_die(new_broker, new_member, names):
+def test_partitions_are_reassigned_as_consumer_protocol_members_join_leave_and_crash(
+    new_broker, new_member, names
+):
     broker = new_broker(CONSUMER_PROTOCOL_SETTINGS)
     place = (broker.bootstrap, "group", create_topic(broker.bootstrap, "t", PARTITIONS))
     members = [new_member(client, *place, assignor="remote-uniform") for client in names]
@@ -262,7 +264,7 @@ def test_members_of_the_consumer_protocol_join_leave_and_die(new_broker, new_mem
         ("aiokafka", "range"),
     ],
 )
-def test_a_classic_member_reads_on_while_its_group_migrates(
+def test_a_classic_member_keeps_consuming_while_its_group_migrates(
     new_broker, new_member, client, assignor
 ):
     broker = new_broker(CONSUMER_PROTOCOL_SETTINGS)

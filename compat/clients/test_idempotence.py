@@ -101,7 +101,7 @@ SENDERS = {
         pytest.param("java"),
     ],
 )
-def test_restarts_leave_no_gap_and_no_duplicate(
+def test_broker_restarts_cause_no_gap_or_duplicate_for_an_idempotent_producer(
     new_broker: NewBroker, clients: dict[str, StockClient], java: JavaClient, sender: str
 ) -> None:
     from compat.clients.conftest import create_topic

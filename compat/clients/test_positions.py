@@ -31,7 +31,7 @@ def stamped(
 
 
 @pytest.mark.parametrize("offset", [0, 1, 9, 40])
-def test_seeks_into_the_middle_of_a_batch(
+def test_a_client_can_seek_into_the_middle_of_a_batch(
     broker: Broker, client: StockClient, stamped: tuple[str, list[Record]], offset: int
 ) -> None:
     topic, records = stamped
@@ -40,7 +40,7 @@ def test_seeks_into_the_middle_of_a_batch(
     assert [one.record for one in found] == records[offset : offset + 10]
 
 
-def test_finds_the_first_record_at_or_after_a_timestamp(
+def test_a_client_finds_the_first_record_at_or_after_a_timestamp(
     broker: Broker, client: StockClient, stamped: tuple[str, list[Record]]
 ) -> None:
     topic, records = stamped

@@ -65,7 +65,9 @@ def queue_config(name):
 @pytest.mark.parametrize(
     "mode", ["batch_optimized", pytest.param("record_limit", marks=pytest.mark.full)]
 )
-def test_consumers_finish_a_topic_and_tools_manage_the_group(broker, java_classes, unique, mode):
+def test_java_share_consumers_finish_a_topic_and_kafkas_tools_manage_their_group(
+    broker, java_classes, unique, mode
+):
     group, topic = unique("workers"), unique("jobs")
 
     def tool(*words):
@@ -112,7 +114,7 @@ def test_consumers_finish_a_topic_and_tools_manage_the_group(broker, java_classe
 
 @pytest.mark.full
 @pytest.mark.own_broker
-def test_a_group_continues_on_each_node_of_a_cluster(java_classes):
+def test_a_share_group_continues_as_leadership_moves_across_three_nodes(java_classes):
     settings = {
         "errors.deadletterqueue.auto.create.topics.enable": "true",
         "share.coordinator.state.topic.num.partitions": "3",

@@ -54,7 +54,7 @@ def limits(peer):
 
 
 @pytest.mark.full
-def test_limits_are_enforced_as_in_apache_kafka(tmp_path):
+def test_consumer_group_limits_are_enforced_as_in_apache_kafka(tmp_path):
     with ExitStack() as stack:
         brokers = [kind(tmp_path / kind.name, SETTINGS | LIMITS) for kind in (ApacheKafka, Kbroker)]
         for broker in brokers:

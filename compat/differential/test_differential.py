@@ -90,7 +90,7 @@ def test_recordings_of_two_releases_differ_only_where_the_release_data_explains_
     assert {cause_of(each, *releases) for each in found} == causes(*releases)
 
 
-def test_api_versions_equals_that_of_apache_kafka(replayed: Run) -> None:
+def test_the_api_versions_response_equals_that_of_apache_kafka(replayed: Run) -> None:
     """Compare the APIs in order, and the features, with no intended difference allowed."""
     theirs, ours = (
         next(

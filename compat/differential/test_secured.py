@@ -17,7 +17,7 @@ from .secured import recorded_secured, secured_broker
 
 
 @pytest.mark.skipif(chosen() is not NEWEST, reason="only the newest release is recorded")
-def test_every_api_refuses_and_throttles_as_apache_kafka_does(tmp_path):
+def test_every_api_is_authorized_and_throttled_as_in_apache_kafka(tmp_path):
     broker = secured_broker(Kbroker, tmp_path)
     broker.start()
     try:

@@ -51,7 +51,9 @@ def remove(node: Node, removed: Node) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("first_is_ours", [True, False])
-def test_a_controller_joins_leads_and_leaves(tmp_path: Path, first_is_ours: bool) -> None:
+def test_a_controller_joins_and_leads_a_mixed_quorum_and_the_original_one_leaves(
+    tmp_path: Path, first_is_ours: bool
+) -> None:
     first, second = joining_nodes(tmp_path, ours=frozenset({1 if first_is_ours else 2}))
     try:
         first.begin()

@@ -97,7 +97,7 @@ def test_apache_kafka_takes_over_a_node_of_a_cluster_that_stopped_together(tmp_p
 
 
 @pytest.mark.full
-def test_bootstrap_servers_in_place_of_the_voters_do_not_split_a_cluster(tmp_path):
+def test_replacing_static_voters_with_bootstrap_servers_is_refused_at_startup(tmp_path):
     with cluster_admin.running(tmp_path, ours=ALL) as cluster:
         stop_together(cluster)
         node = cluster[0]

@@ -73,7 +73,9 @@ def counts(broker):
     return Counter({key: int(value) for key, value in records})
 
 
-def test_an_application_counts_and_the_tools_manage_its_group(new_broker, tmp_path):
+def test_a_streams_application_counts_records_and_kafkas_tools_manage_its_group(
+    new_broker, tmp_path
+):
     broker = new_broker(SETTINGS)
 
     def tool(name, *words):

@@ -37,7 +37,7 @@ def visit(page, served):
     return lambda route: page.goto(f"{url.partition('#')[0]}#/{route}")
 
 
-def test_a_topic_is_created_written_read_and_deleted(page, visit):
+def test_the_console_creates_writes_reads_and_deletes_a_topic(page, visit):
     visit("topics")
     submit(page, "Create topic", "Create", topic="no spaces", configs="retention.ms=987654321")
     shows(page, "INVALID_TOPIC", "dialog")
@@ -86,7 +86,7 @@ def test_a_live_tail_keeps_a_bounded_number_of_rows(page, visit, config):
 
 
 @pytest.mark.full
-def test_a_group_shows_its_members_and_lag_and_is_reset_once_empty(page, visit, config):
+def test_the_console_shows_a_groups_members_and_lag_and_resets_it_once_empty(page, visit, config):
     producer = Producer(config)
     for value in "abc":
         assert send(producer, "read", value) is None

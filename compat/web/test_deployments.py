@@ -54,7 +54,7 @@ def test_the_console_works_against_an_apache_kafka_broker(tmp_path):
         kafka.kill()
 
 
-def test_a_share_group_is_shown_counted_and_reset():
+def test_the_console_shows_and_resets_a_share_group_and_metrics_count_its_bytes():
     with started(
         "serve", "--listen=127.0.0.1:0", "--console", "--metrics=0", "--topic=t"
     ) as served:

@@ -64,7 +64,7 @@ def test_prometheus_scrapes_a_broker(tmp_path):
 
 
 @pytest.mark.full
-def test_a_killed_node_loses_its_leaders_and_its_place_in_the_isr(tmp_path, page):
+def test_metrics_show_the_leader_and_isr_changes_when_a_node_is_killed(tmp_path, page):
     options = ["--nodes=3", "--port=0", "--topic=t:3", "--metrics=0", "--console", "--control=0"]
     with (
         started("cluster", "start", *options) as served,

@@ -124,7 +124,7 @@ def test_a_topic_recreated_in_one_delta_is_listed_as_both_deleted_and_created() 
     assert list(delta.topics_created) == [b"u" * 16]
 
 
-def test_records_of_a_transaction_count_at_its_end_and_not_if_it_is_aborted() -> None:
+def test_a_metadata_transaction_is_applied_at_its_end_and_dropped_if_aborted() -> None:
     image = MetadataImage()
     delta = image.apply([BeginTransactionRecord(name="x"), *new_topic()], 0, 1)
     assert image.in_transaction

@@ -111,7 +111,7 @@ async def test_a_node_writes_only_record_versions_that_its_metadata_version_supp
 
 
 @pytest.mark.parametrize("level", METADATA_LEVELS)
-async def test_metadata_version_rises_while_the_node_runs(level: int) -> None:
+async def test_metadata_version_can_be_upgraded_on_a_running_node(level: int) -> None:
     machine = Machine(levels={MV: 7})
     async with machine.running() as controller:
         await create(controller, "old")

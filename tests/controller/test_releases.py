@@ -10,7 +10,7 @@ from kbroker.releases.release import DEFAULT, RELEASES, Release
 
 
 @pytest.mark.parametrize("release", RELEASES.values(), ids=str)
-def test_every_level_that_we_support_has_a_name(release: Release) -> None:
+def test_every_supported_metadata_version_has_a_unique_name(release: Release) -> None:
     low, high = levels_of(release).supported[METADATA_VERSION]
     names = release.metadata_level_names
     assert list(names) == list(range(low, high + 1))

@@ -92,7 +92,7 @@ def test_a_log_directory_refuses_a_partition_that_differs_only_in_case(first, se
     )
 
 
-def test_the_topic_id_is_compared_in_a_directory_that_appeared_after_the_start():
+def test_a_partition_directory_that_appears_after_startup_is_checked_for_its_topic_id():
     disk = SimDisk(Random(1))
     log_dir = start(disk)
     fill(open_log(disk, "/data/orders-0", SMALL, now_ms=NOW_MS, rng=Random(1), topic_id=ID), 3)

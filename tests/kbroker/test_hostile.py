@@ -185,7 +185,7 @@ async def test_any_request_gets_a_response_or_closes_its_connection(
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-async def test_requests_of_all_kinds_in_one_packet_are_answered_in_order(
+async def test_pipelined_random_requests_get_their_responses_in_order(
     seed: int, clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
     """Responses end at the first request that closes the connection. Some clients leave early."""

@@ -17,7 +17,7 @@ def test_a_client_metrics_pattern_does_not_backtrack():
     assert pattern.matches("a" * 30_000 + "x")
 
 
-def test_an_invalid_expression_is_explained_as_text():
+def test_an_invalid_regular_expression_raises_with_a_readable_reason():
     with pytest.raises(PatternError, match=r"^missing \): \(é$") as raised:
         Pattern("(é")
     assert raised.value.reason == "missing closing )"

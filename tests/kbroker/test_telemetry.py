@@ -104,7 +104,9 @@ async def test_without_subscriptions_no_metrics_are_requested(rig: TelemetryClie
     assert rig.get() == (int.from_bytes(bytes.fromhex("d4c75bde"), signed=True), 300_000, [])
 
 
-async def test_a_client_without_an_id_is_given_one(rig: TelemetryClient) -> None:
+async def test_a_client_without_an_instance_id_is_assigned_a_unique_one(
+    rig: TelemetryClient,
+) -> None:
     first, _ = rig.telemetry.subscribe(ZERO_UUID, None, rig.connection)
     second, _ = rig.telemetry.subscribe(ZERO_UUID, None, rig.connection)
     assert len({first, second, ZERO_UUID}) == 3

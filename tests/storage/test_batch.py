@@ -75,7 +75,7 @@ def test_batches_of_apache_kafka_are_read(codec: Codec) -> None:
     assert list(timestamps(batch)) == [(7 + index, 1000 + index) for index in range(7)]
 
 
-def test_a_header_is_read_at_a_position() -> None:
+def test_a_batch_header_is_read_from_the_middle_of_a_buffer() -> None:
     batch = build_batch([NewRecord(5, None, b"v")], base_offset=3)
     assert BatchHeader(b"garbage" + batch, 7).base_offset == 3
 
@@ -216,7 +216,7 @@ def test_records_before_a_broken_one_are_still_yielded() -> None:
         next(walk)
 
 
-def test_a_batch_without_records_is_empty() -> None:
+def test_a_batch_with_no_records_yields_nothing() -> None:
     # As the cleaner leaves one behind to keep a producer's last sequence.
     assert list(records(batch_with(b"", 0))) == []
 

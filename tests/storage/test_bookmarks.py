@@ -22,7 +22,7 @@ def append(log, count, size=10):
 @settings(max_examples=25, deadline=None)
 @given(st.lists(st.tuples(st.integers(0, 5), st.integers(0, 6000), st.integers(0, 20)), max_size=6))
 @example([(5, 100, 2), (5, 10, 20)])
-def test_searches_agree_with_a_scan_across_appends_and_truncations(steps):
+def test_offset_lookups_match_a_scan_after_appends_and_truncations(steps):
     log = new_log()
     segment = log.segments.active
     for count, size, keep in steps:

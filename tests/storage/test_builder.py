@@ -45,7 +45,7 @@ def build_golden(codec: Codec) -> bytes:
     )
 
 
-def test_an_uncompressed_batch_is_kafkas_byte_for_byte() -> None:
+def test_an_uncompressed_batch_matches_kafkas_byte_for_byte() -> None:
     assert build_golden(Codec.NONE) == BATCHES[Codec.NONE]
 
 

@@ -88,7 +88,7 @@ def test_a_clean_shutdown_marker_survives_a_power_loss_only_if_all_files_do(else
 @pytest.mark.parametrize(
     ("operation", "path"), [("syncfs", ""), ("append", "t-0/leader"), ("rename", "t-0/leader")]
 )
-def test_a_failure_leaves_no_marker_and_the_other_logs_are_synced(operation, path):
+def test_a_failed_close_writes_no_clean_shutdown_marker_but_syncs_the_other_logs(operation, path):
     disk, log_dir = written()
     disk.fail_next(operation, path_part=path)
     with pytest.raises(DiskError):

@@ -319,7 +319,7 @@ class World:
 
 
 @pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + SEEDS))
-def test_a_power_loss_at_any_call_leaves_a_valid_log(seed: int) -> None:
+def test_a_power_loss_at_any_disk_call_leaves_a_valid_log(seed: int) -> None:
     world = World(seed)
     for life in range(LIVES):
         world.disk.crash_at = world.disk.calls + world.rng.randint(1, 400)
@@ -336,7 +336,7 @@ def test_a_power_loss_at_any_call_leaves_a_valid_log(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(FIRST_SEED, FIRST_SEED + SEEDS // 2))
-def test_a_failed_call_takes_the_log_offline_and_leaves_it_valid(seed: int) -> None:
+def test_a_failed_disk_call_takes_the_log_offline_and_leaves_it_valid(seed: int) -> None:
     world = World(seed)
     world.open()
     for _ in range(LIVES):

@@ -69,7 +69,7 @@ def test_appends_follow_the_written_bytes_in_a_preallocated_file(
     assert file.read_at(0, 2) == b"ab"
 
 
-def test_a_mapping_and_the_file_show_each_others_writes(place: tuple[Disk, str]) -> None:
+def test_a_memory_mapping_and_its_file_see_each_others_writes(place: tuple[Disk, str]) -> None:
     disk, directory = place
     path = f"{directory}/f"
     view = disk.map(path, 8192)
@@ -127,7 +127,7 @@ def test_macos_uses_fullfsync_and_falls_back_to_fsync_if_it_is_unsupported(
 
 @pytest.mark.skipif(sys.platform == "win32", reason="there is no limit to lower")
 @pytest.mark.parametrize("size", [3, 8, 4096])
-def test_a_file_that_cannot_be_mapped_has_its_old_size(tmp_path: Path, size: int) -> None:
+def test_a_failed_mmap_leaves_the_file_size_unchanged(tmp_path: Path, size: int) -> None:
     """A mapping takes a descriptor of its own, and there may be none left."""
     import resource
 
@@ -184,7 +184,7 @@ def test_remove_tree_deletes_nested_files_and_directories(place: tuple[Disk, str
     assert disk.list_dir(directory) == []
 
 
-def test_a_range_stays_readable_after_its_file_is_unlinked(place: tuple[Disk, str]) -> None:
+def test_a_file_range_stays_readable_after_its_file_is_unlinked(place: tuple[Disk, str]) -> None:
     disk, directory = place
     file = disk.open(f"{directory}/f", create=True)
     file.append(b"abcdef")
@@ -207,7 +207,7 @@ def test_a_locked_directory_cannot_be_locked_again_until_it_is_released(
     disk.lock(directory).release()
 
 
-def test_the_descriptor_closes_with_the_last_reference(tmp_path: Path) -> None:
+def test_a_file_descriptor_is_closed_when_its_last_reference_is_dropped(tmp_path: Path) -> None:
     file = OsDisk().open(str(tmp_path / "f"), create=True)
     fd = file.fileno()
     found = FileRange(file, 0, 0)

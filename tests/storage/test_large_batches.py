@@ -20,7 +20,7 @@ def segment_of(value_sizes, interval_bytes):
 
 
 @pytest.mark.parametrize("interval_bytes", [0, 4096, 40_000])
-def test_a_search_finds_the_same_batch_as_a_scan(interval_bytes):
+def test_an_offset_lookup_in_large_batches_matches_a_scan(interval_bytes):
     segment = segment_of(Random(1).choices([10, 500, 4000], k=80), interval_bytes)
     for position, header in segment.headers():
         for offset in range(header.base_offset, header.next_offset):

@@ -139,7 +139,9 @@ def test_truncating_from_the_start_removes_older_epochs_and_moves_the_first_one(
     assert LeaderEpochCache(disk, "/log").entries == entries
 
 
-def test_an_unwritten_epoch_is_written_by_the_flush(disk: SimDisk, cache: LeaderEpochCache) -> None:
+def test_a_deferred_epoch_entry_is_written_by_the_next_flush(
+    disk: SimDisk, cache: LeaderEpochCache
+) -> None:
     cache.assign(9, 60, write=False)
     assert cache.latest_epoch == 9
     assert LeaderEpochCache(disk, "/log").latest_epoch == 7
@@ -208,14 +210,16 @@ def test_a_failed_flush_is_tried_again(disk: SimDisk, cache: LeaderEpochCache) -
     assert LeaderEpochCache(disk, "/log").latest_epoch == 9
 
 
-def test_clearing_empties_the_file(disk: SimDisk, cache: LeaderEpochCache) -> None:
+def test_clearing_the_epoch_cache_empties_its_checkpoint(
+    disk: SimDisk, cache: LeaderEpochCache
+) -> None:
     cache.clear()
     assert cache.entries == []
     assert disk.read_file(PATH) == b"0\n0\n"
 
 
 @pytest.mark.parametrize(("epoch", "start_offset"), [(-1, 5), (3, -1)])
-def test_negative_entries_are_refused(
+def test_a_negative_epoch_or_start_offset_is_refused(
     cache: LeaderEpochCache, epoch: int, start_offset: int
 ) -> None:
     with pytest.raises(ValueError, match="leader epoch"):

@@ -148,7 +148,7 @@ def test_the_smallest_batch_has_26_bytes() -> None:
 
 @pytest.mark.parametrize("magic", [0, 1])
 @pytest.mark.parametrize("at", [12, 16 + 1, -1])
-def test_a_wrong_crc_is_corrupt(magic: int, at: int) -> None:
+def test_an_old_format_message_with_a_wrong_crc_is_corrupt(magic: int, at: int) -> None:
     content = bytearray(old_message(magic, OldRecord(0, 5, b"key", b"value")))
     content[at] ^= 1
     with pytest.raises(CorruptBatch, match="stored crc"):

@@ -99,7 +99,7 @@ def test_log_append_time_is_set_on_the_records_and_returned() -> None:
     assert append(open_at(new_disk())).append_time_ms == -1
 
 
-def test_the_topics_codec_is_applied() -> None:
+def test_an_append_is_compressed_with_the_topics_codec() -> None:
     log = open_at(new_disk(), replace(SMALL, compression_type="gzip"))
     append(log, 3)
     (batch,) = log.batches(0)
@@ -416,7 +416,9 @@ def test_a_log_stays_online_and_recovers_when_descriptors_run_out(
 
 
 @pytest.mark.parametrize("descriptors", ["enough", "that others give back"])
-def test_an_aborted_transaction_is_unstable_then_indexed(descriptors: str) -> None:
+def test_an_aborted_transaction_is_unstable_until_its_marker_and_is_then_indexed(
+    descriptors: str,
+) -> None:
     disk = new_disk()
     log = open_at(disk)
     log.free_descriptors = lambda: True

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-def test_a_fresh_directory_is_formatted_once() -> None:
+def test_a_formatted_directory_keeps_its_meta_properties_when_reopened() -> None:
     disk = new_disk()
     log_dir = open_log_dir(disk, "/data/new/deep", rng=Random(1), now_ms=NOW_MS)
     assert log_dir.meta is None
@@ -315,7 +315,7 @@ def test_all_logs_of_a_directory_that_has_failed_are_offline() -> None:
             append(log)
 
 
-def test_a_failed_log_keeps_the_directory_from_being_clean() -> None:
+def test_a_log_that_fails_to_close_prevents_the_clean_shutdown_marker() -> None:
     disk = new_disk()
     log_dir = start(disk)
     for index in range(2):

@@ -21,13 +21,15 @@ def filled(entries: list[tuple[int, int]], max_bytes: int = 4096) -> OffsetIndex
 
 
 @given(st.sets(st.integers(0, 10_000), max_size=200), st.integers(0, 11_000))
-def test_a_lookup_finds_the_last_entry_at_or_below(relative: set[int], target: int) -> None:
+def test_an_offset_index_lookup_finds_the_last_entry_at_or_below_the_offset(
+    relative: set[int], target: int
+) -> None:
     entries = [(100 + offset, offset * 7) for offset in sorted(relative)]
     expected = max((entry for entry in entries if entry[0] <= target), default=(100, 0))
     assert filled(entries).lookup(target) == expected
 
 
-def test_entries_are_in_kafkas_format() -> None:
+def test_offset_index_entries_are_in_kafkas_format() -> None:
     disk = new_disk()
     index = OffsetIndex(disk, PATH, 100, 4096)
     index.append(105, 1000)
@@ -36,7 +38,7 @@ def test_entries_are_in_kafkas_format() -> None:
     assert disk.read_file(PATH) == struct.pack(">iiii", 5, 1000, 100, 70_000)
 
 
-def test_the_file_is_preallocated_while_it_grows_and_trimmed_at_the_end() -> None:
+def test_an_index_file_is_preallocated_while_active_and_trimmed_on_close() -> None:
     disk = new_disk()
     index = OffsetIndex(disk, PATH, 100, 4095)
     assert not disk.exists(PATH)
@@ -70,7 +72,9 @@ def test_the_index_file_is_not_opened_until_its_first_use() -> None:
 @pytest.mark.parametrize(
     ("offset", "kept"), [(99, 0), (105, 0), (106, 1), (110, 1), (111, 2), (500, 3)]
 )
-def test_truncating_drops_the_entries_at_or_above(offset: int, kept: int) -> None:
+def test_truncating_an_offset_index_drops_the_entries_at_or_above_the_offset(
+    offset: int, kept: int
+) -> None:
     entries = [(105, 1), (110, 2), (120, 3)]
     index = filled(entries)
     index.truncate_to(offset)

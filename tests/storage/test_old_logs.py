@@ -207,7 +207,7 @@ def test_an_index_ending_at_a_minimum_size_batch_is_not_rebuilt() -> None:
         (SEGMENTS[:1], None),
     ],
 )
-def test_the_largest_timestamp_is_found(
+def test_the_max_timestamp_search_works_across_old_format_segments(
     segments: list[OldSegment], expected: tuple[int, int, int] | None
 ) -> None:
     for state in STATES:

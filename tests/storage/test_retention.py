@@ -121,7 +121,7 @@ def test_a_compact_only_topic_ignores_retention_ms_and_retention_bytes() -> None
     assert delete_old_segments(log, NOW_MS + 10**9) == 0
 
 
-def test_files_are_renamed_at_once_and_unlinked_after_the_delay() -> None:
+def test_deleted_segments_are_renamed_at_once_and_unlinked_after_the_delay() -> None:
     disk = new_disk()
     log = open_at(disk, replace(PAIRS, file_delete_delay_ms=500))
     for i in range(5):

@@ -20,13 +20,15 @@ def filled(entries: list[tuple[int, int]], max_bytes: int = 4096) -> TimeIndex:
 
 
 @given(st.sets(st.integers(0, 10_000), max_size=100), st.integers(0, 11_000))
-def test_a_lookup_finds_the_last_entry_at_or_below(timestamps: set[int], target: int) -> None:
+def test_a_time_index_lookup_finds_the_last_entry_at_or_below_the_timestamp(
+    timestamps: set[int], target: int
+) -> None:
     entries = [(timestamp, 100 + i) for i, timestamp in enumerate(sorted(timestamps))]
     expected = max((entry for entry in entries if entry[0] <= target), default=(-1, 100))
     assert filled(entries).lookup(target) == expected
 
 
-def test_entries_are_in_kafkas_format() -> None:
+def test_time_index_entries_are_in_kafkas_format() -> None:
     disk = new_disk()
     index = TimeIndex(disk, PATH, 100, 4096)
     index.maybe_append(1_700_000_000_000, 105)
@@ -50,7 +52,9 @@ def test_a_full_time_index_reserves_one_entry_for_the_segment_roll() -> None:
 
 
 @pytest.mark.parametrize(("offset", "kept"), [(101, 0), (102, 1), (103, 1), (104, 2)])
-def test_truncating_drops_the_entries_at_or_above(offset: int, kept: int) -> None:
+def test_truncating_a_time_index_drops_the_entries_at_or_above_the_offset(
+    offset: int, kept: int
+) -> None:
     index = filled([(1, 101), (5, 103)])
     index.truncate_to(offset)
     assert index.entries == kept

@@ -91,7 +91,7 @@ def test_a_valid_batch_is_accepted_without_a_copy(codec: Codec) -> None:
     assert not prepared.is_rebuilt
 
 
-def test_a_read_only_batch_is_copied_for_the_offsets_to_be_set() -> None:
+def test_a_read_only_batch_is_copied_so_that_its_offsets_can_be_assigned() -> None:
     prepared = prepare(memoryview(BASE), CONFIG, NOW_MS)
     assert not prepared.batch.readonly
     assert prepared.batch == BASE
@@ -124,7 +124,9 @@ def test_an_incomplete_second_batch_is_left_out(tail: bytes) -> None:
         (patch(BASE, 16, 7, 1, fix_crc=False), CorruptBatch),
     ],
 )
-def test_a_second_batch_is_refused(tail: bytes, error: type[Exception]) -> None:
+def test_a_second_batch_for_the_same_partition_is_refused(
+    tail: bytes, error: type[Exception]
+) -> None:
     with pytest.raises(error):
         accept(BASE + tail)
 
@@ -150,7 +152,7 @@ def test_a_batch_length_below_the_header_size_is_corrupt(length: int) -> None:
         accept(patch(BASE, 8, length, 4, fix_crc=False))
 
 
-def test_a_wrong_crc_is_corrupt() -> None:
+def test_a_batch_with_a_wrong_crc_is_refused_as_corrupt() -> None:
     with pytest.raises(CorruptBatch, match="crc"):
         accept(BASE[:-1] + b"!")
 
@@ -161,7 +163,7 @@ def test_a_client_batch_with_a_nonzero_base_offset_is_refused() -> None:
 
 
 @pytest.mark.parametrize("count", [-1, 0, 6, 8, 2**31 - 1])
-def test_a_count_that_is_not_the_offset_range_is_refused(count: int) -> None:
+def test_a_record_count_that_contradicts_the_last_offset_delta_is_refused(count: int) -> None:
     with pytest.raises(InvalidRecord, match="inconsistent"):
         accept(patch(BASE, RECORD_COUNT_AT, count, 4))
     with pytest.raises(InvalidRecord, match="inconsistent"):
@@ -204,7 +206,7 @@ def test_an_impossible_length_of_the_first_record_is_refused(
 
 
 @pytest.mark.parametrize("length", [0x01, 0x00, 0x0A, 0x14, 0x18, 0x7E])
-def test_a_single_record_must_fill_its_batch(length: int) -> None:
+def test_a_single_record_whose_length_does_not_match_its_batch_is_refused(length: int) -> None:
     with pytest.raises(InvalidRecord):
         accept(patch(SINGLE, 61, length, 1))
 
@@ -466,7 +468,7 @@ def test_recompression_refuses_timestamps_that_overflow_64_bits(
 
 
 @pytest.mark.parametrize("codec", Codec)
-def test_log_append_time_is_stamped(codec: Codec) -> None:
+def test_a_log_append_time_topic_stamps_every_record_with_the_brokers_time(codec: Codec) -> None:
     prepared = accept(build_batch(RECORDS, codec=codec), APPEND_TIME, now_ms=10**9)
     assert prepared.append_time_ms == 10**9
     assert prepared.header.timestamp_type is TimestampType.LOG_APPEND_TIME

@@ -72,7 +72,7 @@ def test_a_request_and_its_response_share_a_module() -> None:
     assert (request.ids, request.class_, request.part.error_code) == ([], "", 127)
 
 
-def test_a_struct_name_used_twice_gets_the_messages_name_in_front() -> None:
+def test_a_duplicate_struct_name_is_prefixed_with_its_message_name() -> None:
     scope = load(run([REQUEST, RESPONSE])["messages/small.py"])
     assert type(scope["SmallRequest"]().part) is scope["SmallRequestPart"]
     assert type(scope["SmallResponse"]().part) is scope["SmallResponsePart"]
@@ -96,7 +96,7 @@ def test_quoted_null_defaults_to_none_and_json_null_to_the_empty_value() -> None
     assert (record.a, record.b, record.c, record.d) == (None, [], True, None)
 
 
-def test_an_empty_list_is_told_from_null() -> None:
+def test_generated_classes_keep_an_empty_list_distinct_from_null() -> None:
     cls = load(run([DEFAULTS])["records/kraft_defaults.py"])["KRaftDefaults"]
     assert (cls(b=None).b, cls(a=[]).a) == (None, [])
 
@@ -116,7 +116,7 @@ def test_schema_names_are_converted_to_snake_case(name: str, expected: str) -> N
     assert snake_case(name) == expected
 
 
-def test_files_are_written_from_jars_or_folders_and_checked(
+def test_the_generator_writes_from_jars_or_folders_and_detects_stale_files(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     schemas = tmp_path / "schemas" / "kafka-clients"

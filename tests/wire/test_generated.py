@@ -32,7 +32,7 @@ GENERATED = [
 ]
 
 
-def test_every_definition_of_kafka_4_4_is_there() -> None:
+def test_every_schema_of_kafka_4_4_has_a_generated_class() -> None:
     gone = 2 * 4  # requests and responses without a valid version
     assert len(all_classes()) + gone == 281
 
@@ -49,7 +49,9 @@ def structs_of(cls: type[Struct]) -> set[type[Struct]]:
 
 
 @pytest.mark.parametrize("cls", all_classes(), ids=lambda cls: cls.__name__)
-def test_slots_fields_and_parameters_agree(cls: type[Message]) -> None:
+def test_each_generated_class_has_matching_slots_fields_and_constructor_parameters(
+    cls: type[Message],
+) -> None:
     for struct in structs_of(cls):
         names = tuple(f.name for f in fields_of(struct))
         parameters = list(inspect.signature(struct).parameters.values())

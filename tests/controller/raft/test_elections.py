@@ -145,7 +145,7 @@ def test_a_pre_vote_changes_nothing_in_the_voter() -> None:
     assert voter.node.role == before
 
 
-def test_a_timeout_leads_to_a_pre_vote_and_only_a_majority_of_those_to_a_new_epoch() -> None:
+def test_a_timed_out_voter_becomes_a_candidate_only_after_winning_a_pre_vote() -> None:
     stands = LoneNode()
     stands.time_out()
     assert isinstance(stands.node.role, Prospective)
@@ -304,7 +304,7 @@ def test_a_follower_refused_by_a_resigned_leader_starts_a_pre_vote_after_a_short
     assert follows.now_ms == RaftConfig().election_timeout_ms // 20
 
 
-def test_three_nodes_elect_one_leader_whom_all_follow() -> None:
+def test_three_voters_elect_one_leader_that_all_nodes_follow() -> None:
     quorum = Quorum(3, seed=1, observers=1)
     quorum.run(LONG_MS)
     leader = quorum.leader
@@ -392,7 +392,7 @@ def test_a_restarted_leader_grants_no_vote_in_its_old_epoch() -> None:
     assert again.ask(vote(4, LogPosition(3, 9))) == VoteReply(Known(5), Refusal.FENCED_LEADER_EPOCH)
 
 
-def test_older_records_are_committed_only_with_one_of_the_leaders_own_epoch() -> None:
+def test_older_records_commit_only_together_with_a_record_of_the_leaders_epoch() -> None:
     """Figure 8 of the Raft paper: a majority has them, and they may yet be overwritten."""
     role = Leader(epoch=4, start_offset=5, granting=frozenset({1, 2}))
     leading = Leading(role, ONE, VoterSet.of(ONE, TWO, THREE), 0, 300)

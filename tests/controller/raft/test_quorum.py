@@ -69,7 +69,7 @@ def test_the_end_of_an_epoch_is_where_a_larger_one_starts(
 
 
 @given(epochs_and_log(), st.data())
-def test_truncation_and_snapshots_keep_the_epochs_of_what_is_left(
+def test_the_epoch_log_stays_correct_after_truncating_its_end_and_its_start(
     both: tuple[list[int], EpochLog], data: st.DataObject
 ) -> None:
     epochs, log = both

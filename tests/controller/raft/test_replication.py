@@ -264,7 +264,7 @@ def test_a_snapshot_fetch_resumes_at_the_same_position_after_a_lost_response() -
     assert follows.step(Answered(lost.token, late)).store is None
 
 
-def test_a_snapshot_that_is_gone_halfway_is_replaced_by_a_newer_one() -> None:
+def test_a_follower_restarts_with_a_newer_snapshot_if_the_old_one_is_deleted_midway() -> None:
     follows = told_of(SNAPSHOT)
     follows.hear(FetchSnapshot, 2, chunk(follows, SNAPSHOT, 0, b"123456"))
     gone = FetchSnapshotReply(follows.known(2), SNAPSHOT, Refusal.SNAPSHOT_NOT_FOUND, 6)
@@ -293,7 +293,7 @@ def test_a_longer_diverging_log_is_replaced_by_the_fetched_snapshot() -> None:
     assert follows.node.log.end == LogPosition(3, 40)
 
 
-def test_a_snapshot_that_the_log_holds_already_changes_nothing() -> None:
+def test_a_snapshot_that_the_log_already_covers_is_ignored() -> None:
     follows = follower((1, 5), (3, 100))
     assert follows.step(SnapshotStored(SNAPSHOT, SILENT)).start_over_at is None
     assert follows.node.log.end_offset == 105

@@ -57,7 +57,7 @@ def answer(
     return result.response.topics[0].partitions[0]
 
 
-def test_the_isr_shrinks_and_grows(cluster: Cluster) -> None:
+def test_a_leader_can_shrink_and_expand_the_isr(cluster: Cluster) -> None:
     partition = cluster.image.topics["t"].partitions[0]
     before = partition.partition_epoch
     shrunk = answer(cluster, 1, 3)

@@ -133,7 +133,7 @@ def test_a_partition_without_a_live_replica_stays_leaderless() -> None:
     assert leaders(cluster) == [NO_LEADER]
 
 
-def test_a_replica_whose_directory_has_another_id_since_a_restart_leads_again() -> None:
+def test_a_replica_whose_directory_id_changed_in_a_restart_is_elected_again() -> None:
     """This happens when a broker's logs are copied to a new disk."""
     cluster, elections = Cluster(), AutomaticElections(RULES, 0)
     cluster.create(topic("t"))

@@ -281,7 +281,7 @@ def test_an_unfenced_broker_does_not_lead_partitions_in_its_offline_directory() 
     assert [each.leader for each in partitions.values()] == [-1, 1]
 
 
-def test_a_replica_whose_directory_was_taken_away_does_not_lead_with_an_empty_log() -> None:
+def test_a_replica_whose_directory_was_removed_is_not_elected_with_an_empty_log() -> None:
     """One disk has failed, and the broker restarts cleanly with only the other."""
     cluster = Cluster(brokers=0)
     failed, left = b"directory one...", b"directory two..."

@@ -182,7 +182,7 @@ REFUSED = [
 
 
 @pytest.mark.parametrize(("asked", "code", "message"), REFUSED, ids=lambda value: str(value)[:70])
-def test_a_refused_resource_has_kafkas_error_and_is_left_alone(
+def test_an_invalid_config_change_gets_kafkas_error_and_changes_nothing(
     cluster: Cluster, asked: AlterConfigsResource, code: ErrorCode, message: str
 ) -> None:
     before = dict(cluster.image.configs)

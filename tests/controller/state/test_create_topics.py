@@ -135,7 +135,7 @@ def cluster() -> Cluster:
 
 
 @pytest.mark.parametrize(("asked", "code", "message"), REFUSED, ids=lambda value: str(value)[:60])
-def test_a_refused_topic_has_kafkas_error(
+def test_an_invalid_topic_gets_kafkas_error_and_message(
     cluster: Cluster, asked: CreatableTopic, code: ErrorCode, message: str
 ) -> None:
     (result,) = cluster.create(asked).topics

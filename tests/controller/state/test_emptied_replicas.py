@@ -55,7 +55,7 @@ def test_the_successor_of_a_leader_that_lost_its_data_is_elected_uncleanly(is_cl
 
 
 @pytest.mark.parametrize("elr", [0, 1])
-def test_an_empty_replica_leads_once_all_are_empty(elr):
+def test_a_replica_with_an_empty_disk_is_elected_once_all_replicas_are_empty(elr):
     cluster, partition = stopped(elr)
     for broker_id in (1, 2, 3):
         restart_empty(cluster, broker_id)

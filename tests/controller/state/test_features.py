@@ -160,7 +160,7 @@ def test_setting_a_feature_to_its_current_level_writes_the_record_again(upgrade_
 
 
 @pytest.mark.parametrize("upgrade_type", [UPGRADE, SAFE, UNSAFE])
-def test_a_feature_that_is_off_may_be_switched_off(upgrade_type: int) -> None:
+def test_disabling_a_feature_that_is_already_disabled_succeeds(upgrade_type: int) -> None:
     cluster = Cluster(levels=RELEASES["3.9"])
     response, records = cluster.update_features(to("group.version", 0, upgrade_type))
     assert (response.error_code, response.error_message) == (0, None)
@@ -292,7 +292,7 @@ def test_kraft_version_is_upgraded_without_a_feature_record_and_cannot_be_downgr
     assert cluster.image.features == LEVELS.fresh
 
 
-def test_every_feature_but_metadata_version_may_be_off() -> None:
+def test_every_feature_except_metadata_version_supports_level_zero() -> None:
     lowest = {name: low for name, (low, _) in LEVELS.supported.items()}
     assert lowest.pop(METADATA_VERSION) > 0
     assert len(lowest) > 1

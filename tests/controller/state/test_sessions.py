@@ -39,7 +39,7 @@ def lose_both(cluster: Cluster, epoch: int = EPOCH) -> None:
         cluster.contacts.disconnected(2, epoch, 3_000, beats=beats)
 
 
-def test_a_broker_that_loses_all_connections_is_fenced_soon() -> None:
+def test_a_broker_that_loses_all_connections_is_fenced_before_its_session_timeout() -> None:
     cluster = two_brokers()
     assert not cluster.contacts.disconnected(2, EPOCH, 2_000, beats=True)
     assert cluster.sessions.next_expiry_ms(cluster.image) == 10_000
