@@ -2,7 +2,7 @@
 
 Source: Kafka's Cleaner and MemoryRecords.filterTo. Offsets never change. Tombstones, and markers of
 transactions with no records left, first get a delete horizon (KIP-534), so that lagging readers
-still see them. An empty batch may stay because its header records its producer's last sequence or
+still see them. An empty batch may stay because its header records its producer's last sequences or
 the end of the log.
 """
 
@@ -46,6 +46,7 @@ class LastBatch(NamedTuple):
 
     last_offset: int | None  # None if only a marker is left
     producer_epoch: int
+    retriable: tuple[int, ...]  # last offsets of all the batches that it may send again
 
 
 class Kept(NamedTuple):
@@ -113,7 +114,11 @@ class BatchCleaner:
             return False
         if last.last_offset is None:
             return header.is_control and header.producer_epoch == last.producer_epoch
-        return header.last_offset == last.last_offset
+        # A replica that copies the cleaned log must recognize each retry. The batches of a
+        # finished transaction are not retried, and would keep its marker alive.
+        return header.last_offset == last.last_offset or (
+            not header.is_transactional and header.last_offset in last.retriable
+        )
 
     def _clean_marker(self, header: BatchHeader, batch: memoryview) -> Kept | None:
         is_needless, aborted = self._transactions.end(header, batch)

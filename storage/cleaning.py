@@ -377,5 +377,5 @@ def _last_batches(log: Log, high_watermark: int) -> dict[int, LastBatch]:
         offsets = [each.last_offset for each in entry.batches]
         committed = [offset for offset in offsets if offset < high_watermark]
         last_offset = next(reversed(committed or offsets), None)
-        found[producer_id] = LastBatch(last_offset, entry.producer_epoch)
+        found[producer_id] = LastBatch(last_offset, entry.producer_epoch, tuple(offsets))
     return found

@@ -470,11 +470,7 @@ class Log:
     def replay(self, producers: ProducerState) -> None:
         """Rebuild the producer state up to the log end offset."""
         replay_producers(
-            producers,
-            self.segments,
-            log_start_offset=self.log_start_offset,
-            end_offset=self.log_end_offset,
-            now_ms=self.now_ms,
+            producers, self.segments, end_offset=self.log_end_offset, now_ms=self.now_ms
         )
 
     def with_descriptors(self, use: Callable[[], T]) -> T:

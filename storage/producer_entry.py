@@ -12,7 +12,7 @@ from .batch import NO_PRODUCER_EPOCH, NO_SEQUENCE, NO_TIMESTAMP, decrement_seque
 from .producer_snapshot import SnapshotEntry
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator, Sequence
 
 NO_COORDINATOR_EPOCH = -1
 
@@ -33,6 +33,9 @@ class BatchMetadata:
     @property
     def first_offset(self) -> int:
         return self.last_offset - self.offset_delta
+
+
+_NO_BATCH = BatchMetadata(NO_SEQUENCE, -1, 0, NO_TIMESTAMP)
 
 
 class ProducerStateEntry:
@@ -68,35 +71,39 @@ class ProducerStateEntry:
         return self.batches[-1].last_sequence if self.batches else NO_SEQUENCE
 
     @classmethod
-    def from_snapshot(cls, saved: SnapshotEntry) -> ProducerStateEntry:
-        """Restore an entry from a snapshot, which has only the last batch."""
-        batches = []
-        if saved.last_offset >= 0:
-            batches.append(
-                BatchMetadata(
-                    saved.last_sequence, saved.last_offset, saved.offset_delta, saved.timestamp
-                )
-            )
-        first_offset = saved.current_transaction_first_offset
+    def from_snapshot(cls, rows: Sequence[SnapshotEntry]) -> ProducerStateEntry:
+        """Restore an entry from its rows in a snapshot, oldest first."""
+        last = rows[-1]
+        first_offset = last.current_transaction_first_offset
         return cls(
-            saved.producer_id,
-            saved.producer_epoch,
-            saved.coordinator_epoch,
-            saved.timestamp,
+            last.producer_id,
+            last.producer_epoch,
+            last.coordinator_epoch,
+            last.timestamp,
             first_offset if first_offset >= 0 else None,
-            batches,
+            (
+                BatchMetadata(row.last_sequence, row.last_offset, row.offset_delta, row.timestamp)
+                for row in rows
+                if row.last_offset >= 0
+            ),
         )
 
-    def to_snapshot(self) -> SnapshotEntry:
-        last = self.batches[-1] if self.batches else None
+    def to_snapshot(self) -> Iterator[SnapshotEntry]:
+        """Yield a row for each batch, oldest first. The last is the row that Kafka would write."""
+        for batch in self.batches[:-1]:
+            # Kafka skips expired rows one by one, so none may outlive the last.
+            yield self._row(batch, min(batch.timestamp, self.last_timestamp))
+        yield self._row(self.batches[-1] if self.batches else _NO_BATCH, self.last_timestamp)
+
+    def _row(self, batch: BatchMetadata, timestamp: int) -> SnapshotEntry:
         first_offset = self.current_transaction_first_offset
         return SnapshotEntry(
             self.producer_id,
             self.producer_epoch,
-            last.last_sequence if last else NO_SEQUENCE,
-            last.last_offset if last else -1,
-            last.offset_delta if last else 0,
-            self.last_timestamp,
+            batch.last_sequence,
+            batch.last_offset,
+            batch.offset_delta,
+            timestamp,
             self.coordinator_epoch,
             -1 if first_offset is None else first_offset,
         )

@@ -14,15 +14,13 @@ if TYPE_CHECKING:
 
 
 def replay_producers(
-    producers: ProducerState,
-    segments: Segments,
-    *,
-    log_start_offset: int,
-    end_offset: int,
-    now_ms: int,
+    producers: ProducerState, segments: Segments, *, end_offset: int, now_ms: int
 ) -> None:
-    """Rebuild `producers` from the log up to `end_offset` (exclusive)."""
-    producers.truncate_and_reload(log_start_offset, end_offset, now_ms)
+    """Rebuild `producers` from the log up to `end_offset` (exclusive).
+
+    Batches below the log start offset count too, as long as their segment exists.
+    """
+    producers.truncate_and_reload(segments.first.base_offset, end_offset, now_ms)
     from_offset = producers.map_end_offset
     if from_offset < end_offset:
         for segment in segments.from_offset(from_offset):

@@ -2,6 +2,11 @@
 
 It contains the version (int16), the CRC-32C of what follows (uint32), the number of entries
 (int32), and the entries.
+
+Kafka writes one entry for each producer, with its last batch. It appends a producer's next batch
+only after it has responded to the previous one. kbroker does not wait, so several batches may be
+unacknowledged at a stop, and it writes an entry for each retained batch, oldest first. Kafka, and
+kbroker before 0.4.0, read such a file by keeping the last entry of each producer.
 """
 
 from __future__ import annotations
@@ -29,7 +34,7 @@ _OFFSET_DIGITS = 20
 
 
 class SnapshotEntry(NamedTuple):
-    """One producer in a snapshot. Missing offsets and coordinator epochs are -1."""
+    """A producer and one of its batches. Missing offsets and coordinator epochs are -1."""
 
     producer_id: int
     producer_epoch: int
@@ -80,7 +85,7 @@ def decode_snapshot(content: bytes, path: str) -> list[SnapshotEntry]:
     (count,) = _COUNT.unpack_from(content, _PREFIX.size)
     entries = view[_PREFIX.size + _COUNT.size :]
     if count * _ENTRY.size != len(entries):
-        raise CorruptSnapshot(path, f"{count} producers announced in {len(entries)} bytes")
+        raise CorruptSnapshot(path, f"{count} entries announced in {len(entries)} bytes")
     return [SnapshotEntry(*fields) for fields in _ENTRY.iter_unpack(entries)]
 
 

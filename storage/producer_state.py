@@ -11,7 +11,8 @@ from __future__ import annotations
 
 import logging
 from heapq import heappop, heappush
-from itertools import chain
+from itertools import chain, groupby
+from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple
 
 from .batch import CONTROL_MASK, INT64_MAX, TRANSACTIONAL_MASK
@@ -218,16 +219,14 @@ class ProducerState:
         return self.commit(prepared, header.last_offset)
 
     def adopt(self, other: ProducerState) -> None:
-        """Copy the producers that only `other` knows, because their batches were deleted."""
-        ongoing = dict(self._ongoing)
-        for producer_id, entry in other._producers.items():
-            if producer_id in self._producers:
-                continue
-            self._producers[producer_id] = entry
-            if entry.current_transaction_first_offset is not None:
-                ongoing[entry.current_transaction_first_offset] = producer_id
-            self._oldest_timestamp = min(self._oldest_timestamp, entry.last_timestamp)
-        self._ongoing = dict(sorted(ongoing.items()))
+        """Take over the producers of `other`, the state of the same log at the same end offset.
+
+        It also knows the batches that were deleted before they could be copied.
+        """
+        self._producers.update(other._producers)
+        self._ongoing = dict(other._ongoing)
+        self._oldest_timestamp = min(self._oldest_timestamp, other._oldest_timestamp)
+        self._last_snapshot_offset = 0  # an existing snapshot lacks them
 
     # Transactions.
 
@@ -378,17 +377,19 @@ class ProducerState:
 
     # Truncation and loading.
 
-    def truncate_and_reload(self, log_start_offset: int, log_end_offset: int, now_ms: int) -> None:
-        """Load the newest snapshot within the log's offsets, or else an empty state.
+    def truncate_and_reload(self, base_offset: int, log_end_offset: int, now_ms: int) -> None:
+        """Load the newest snapshot within the log's segments, or else an empty state.
 
-        Snapshots outside (log start, log end] are deleted. The caller then replays the log from
-        `map_end_offset` through `update`.
+        `base_offset` is that of the first segment. Snapshots outside [base offset, log end] are
+        deleted. The caller then replays the log from `map_end_offset` through `update`.
+
+        Kafka also deletes those up to the log start offset, and so forgets deleted batches, which
+        their producer may still retry.
         """
         for snapshot in self.snapshots.offsets:
-            if snapshot > log_end_offset or snapshot <= log_start_offset:
+            if not base_offset <= snapshot <= log_end_offset:
                 self.snapshots.delete(snapshot)
         if log_end_offset == self.map_end_offset:
-            self.on_log_start_offset_incremented(log_start_offset)
             return
         self._clear()
         while (offset := self.snapshots.latest_offset) is not None:
@@ -405,7 +406,7 @@ class ProducerState:
             self._load(entries, now_ms)
             self.map_end_offset = self._last_snapshot_offset = offset
             return
-        self.map_end_offset = self._last_snapshot_offset = log_start_offset
+        self.map_end_offset = self._last_snapshot_offset = base_offset
 
     def truncate_fully_and_start_at(self, offset: int) -> None:
         """Forget everything, snapshots included; the log is empty and starts at `offset`."""
@@ -419,8 +420,6 @@ class ProducerState:
         """Apply a higher log start offset. Producers stay until they expire."""
         self.on_high_watermark(log_start_offset)
         self.map_end_offset = max(self.map_end_offset, log_start_offset)
-        latest = self.snapshots.latest_offset
-        self._last_snapshot_offset = log_start_offset if latest is None else latest
 
     def _clear(self) -> None:
         self._producers.clear()
@@ -431,8 +430,8 @@ class ProducerState:
 
     def _load(self, entries: Iterable[SnapshotEntry], now_ms: int) -> None:
         ongoing = []
-        for saved in entries:
-            entry = ProducerStateEntry.from_snapshot(saved)
+        for _, rows in groupby(entries, attrgetter("producer_id")):
+            entry = ProducerStateEntry.from_snapshot(list(rows)[-BATCHES_RETAINED:])
             if self._expired(entry, now_ms):
                 continue
             self._producers[entry.producer_id] = entry
@@ -449,7 +448,7 @@ class ProducerState:
         offset = self.map_end_offset
         if offset <= self._last_snapshot_offset:
             return None
-        entries = (entry.to_snapshot() for entry in self._producers.values())
+        entries = chain.from_iterable(entry.to_snapshot() for entry in self._producers.values())
         path = self.snapshots.write(offset, entries, sync=sync)
         self._last_snapshot_offset = offset
         return path

@@ -81,7 +81,7 @@ class Recovery:
         end_offset = suspects[0].base_offset
         self._found.indexed_to = min(self._found.indexed_to, end_offset)
         try:
-            self._replay(log_start_offset, end_offset)
+            self._replay(end_offset)
         except CorruptBatch as error:
             # A crash cannot damage synced data, so leave this for an operator.
             raise CorruptFile(
@@ -101,9 +101,13 @@ class Recovery:
                     logger.warning("%s: %s", segment.path(names.LOG), reason)
                     if self.lacks_from is None and segment.base_offset > end_offset:
                         self.lacks_from = end_offset
+                    if segment.base_offset <= log_start_offset:
+                        # A deleted segment has reappeared. The gap may have held the markers of
+                        # its transactions, which would otherwise stay open for good.
+                        producers.truncate_fully_and_start_at(segment.base_offset)
                 producers.map_end_offset = segment.base_offset
                 producers.take_snapshot()
-            end_offset = self._recover_segment(segment, suspects[slot + 1 :], log_start_offset)
+            end_offset = self._recover_segment(segment, suspects[slot + 1 :])
             if segment is self._found.segments[-1]:
                 break
         producers.map_end_offset = end_offset
@@ -118,19 +122,16 @@ class Recovery:
                 self._directory, f"the log is damaged below the recovery point: {reason}"
             )
 
-    def _replay(self, log_start_offset: int, end_offset: int) -> None:
+    def _replay(self, end_offset: int) -> None:
         assert self.producers is not None
         replay_producers(
             self.producers,
             Segments(self._found.segments),
-            log_start_offset=log_start_offset,
             end_offset=end_offset,
             now_ms=self._now_ms,
         )
 
-    def _recover_segment(
-        self, segment: LogSegment, behind: list[LogSegment], log_start_offset: int
-    ) -> int:
+    def _recover_segment(self, segment: LogSegment, behind: list[LogSegment]) -> int:
         """Truncate a segment's invalid tail, reindex the rest, and return the next offset.
 
         A truncation also drops the segments `behind`, unless they are known to be synced.
@@ -146,8 +147,7 @@ class Recovery:
             for position, batch in segment.batches(0):
                 header = header_of(batch)
                 self._check(segment, header, batch, end_offset, leader_epoch)
-                if header.last_offset >= log_start_offset:
-                    self._update_producers(segment, header, batch)
+                self._update_producers(segment, header, batch)
                 if header.leader_epoch > leader_epoch:
                     leader_epoch = header.leader_epoch
                     self._assign_epoch(self.epochs, header)

@@ -141,10 +141,11 @@ def discard_segment(log: Log, segment: LogSegment, now_ms: int) -> None:
 
     Raises DiskError on failure.
     """
+    producers = log.producers  # loaded while the segment is there
     log.segments.remove(segment)
     due_ms = now_ms + log.config.file_delete_delay_ms
     log.checkpoint_queue[log] = None
     log.directory.discard_segment(segment, due_ms)
-    snapshot = log.producers.snapshots.release(segment.base_offset)
+    snapshot = producers.snapshots.release(segment.base_offset)
     if snapshot is not None:
         log.directory.discard_snapshot(snapshot, due_ms)

@@ -49,14 +49,18 @@ class ClusterView:
         return node_id in self._brokers
 
     def nodes(self, *, fenced: bool = False) -> list[BrokerNode]:
-        """Return the brokers with this listener, by id. `fenced` includes fenced ones."""
+        """Return the brokers with this listener, by id. `fenced` includes fenced ones.
+
+        If there is none, as when all brokers stop together, this broker is returned. librdkafka
+        forgets the brokers that a response omits, and may never reconnect once it has none.
+        """
         found = (self.node(node_id) for node_id in sorted(self._brokers))
-        return [node for node in found if node is not None and (fenced or not node.is_fenced)]
+        nodes = [node for node in found if node is not None and (fenced or not node.is_fenced)]
+        return nodes or [self._own_node()]
 
     def controller_id(self) -> int:
-        """Pick a live broker, which forwards to the controller, or NO_NODE if there is none."""
-        nodes = self.nodes()
-        return self._services.rng.choice(nodes).node_id if nodes else NO_NODE
+        """Pick a live broker, which forwards to the controller."""
+        return self._services.rng.choice(self.nodes()).node_id
 
     def reachable(self, node_ids: list[int]) -> list[int]:
         return [node_id for node_id in node_ids if self.node(node_id) is not None]
@@ -75,6 +79,12 @@ class ClusterView:
             and not node.is_fenced
             and _has_online(self._brokers[node_id], directory)
         )
+
+    def _own_node(self) -> BrokerNode:
+        """Describe this broker as live, even if it is fenced or no longer registered."""
+        services = self._services
+        rack = services.config.broker_rack
+        return BrokerNode(services.node_id, *self._connection.advertised, rack, is_fenced=False)
 
     def _look_up(self, node_id: int) -> BrokerNode | None:
         endpoint = self._services.endpoint(node_id, self._connection)

@@ -65,7 +65,7 @@ class MetadataCache:
         """
         request, version = key[:2]
         size = len(request) + len(encoded)
-        if size > BYTES_MAX or not response.brokers or any(t.error_code for t in response.topics):
+        if size > BYTES_MAX or any(t.error_code for t in response.topics):
             return
         if self._bytes + size > BYTES_MAX or len(self._entries) >= ENTRIES_MAX:
             self._clear()

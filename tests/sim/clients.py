@@ -132,6 +132,8 @@ class Scene:
                     MetadataResponse,
                     12,
                 )
+        if not response.brokers:
+            raise Violation("Metadata lists no broker")
         partitions = {each.partition_index: each for each in response.topics[0].partitions}
         partition = partitions.get(where[1])
         addresses = {each.node_id: (each.host, each.port) for each in response.brokers}
@@ -189,7 +191,6 @@ class Producer:
         self._sequence = 0
         self._count = 0
         self._waiting: list[tuple[int, list[bytes]]] = []  # first sequence, values
-        self._sent = 0  # of those that wait: may have been written
         self._refused = 0
 
     async def run(self) -> None:
@@ -209,8 +210,7 @@ class Producer:
                     self._add()
             sent = self._waiting[:IN_FLIGHT_MAX]
             with trio.fail_after(ANSWER_S):
-                for i, (sequence, values) in enumerate(sent):
-                    self._sent = max(self._sent, i + 1)
+                for sequence, values in sent:
                     await leader.send(self._request(sequence, values), PRODUCE)
                 for batch in sent:
                     response = await leader.receive(
@@ -246,28 +246,16 @@ class Producer:
         code = ErrorCode(answer.error_code)
         if code is ErrorCode.NONE and batch is self._waiting[0]:
             self._refused = 0
-            self._sent -= 1
             del self._waiting[0]
             self._scene.model.acknowledged_at(self._where, answer.base_offset, batch[1])
             return
         if code is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
             self._refused += batch is self._waiting[0]
             if self._refused == REFUSED_MAX:
-                self._give_up(batch[0])
+                raise Violation(f"{self._name}: sequence {batch[0]} is refused as out of order")
         elif not (code.retriable or code is ErrorCode.NONE):
             raise Violation(f"{self._name}: sequence {batch[0]} is refused: {code.name}")
         raise TryAgain  # with all that wait, in order
-
-    def _give_up(self, sequence: int) -> None:
-        """After a restart a broker knows the last batch of a producer, as in Apache Kafka, and no
-        longer the four before it. If the answers to several were lost, nobody can tell what became
-        of them. In any other case the broker has forgotten what it acknowledged.
-        """
-        if self._sent < 2:
-            raise Violation(f"{self._name}: sequence {sequence} is refused as out of order")
-        self._waiting.clear()
-        self._producer = None
-        self._sequence = self._sent = self._refused = 0
 
 
 async def write_carelessly(scene: Scene, where: Where, name: str, rng: Random) -> None:

@@ -397,9 +397,7 @@ def reopened(disk: SimDisk, *, log_start: int = 0, log_end: int, now_ms: int = 0
     return state
 
 
-def test_a_snapshot_restores_the_last_batch_of_each_producer(
-    disk: SimDisk, state: ProducerState
-) -> None:
+def test_a_snapshot_restores_every_producer(disk: SimDisk, state: ProducerState) -> None:
     append(state, data_batch(0, 3))
     append(state, data_batch(3, 2, transactional=True))
     append(state, data_batch(0, producer_id=8, transactional=True))
@@ -413,7 +411,7 @@ def test_a_snapshot_restores_the_last_batch_of_each_producer(
     duplicate = append(again, data_batch(3, 2, transactional=True))
     assert isinstance(duplicate, Duplicate)
     assert duplicate.first_offset == 3
-    refused(again, data_batch(0, 3, transactional=True), OutOfOrderSequence)
+    assert isinstance(append(again, data_batch(0, 3)), Duplicate)
     append(again, data_batch(5, transactional=True))
     assert again.producers[9].coordinator_epoch == 6
     assert again.producers[9].producer_epoch == 4
@@ -444,7 +442,7 @@ def test_truncation_drops_later_snapshots(disk: SimDisk, state: ProducerState) -
     for offset in range(5):
         append(state, data_batch(offset))
         state.take_snapshot()
-    state.truncate_and_reload(1, 3, 0)
+    state.truncate_and_reload(2, 3, 0)
     assert state.snapshots.offsets == (2, 3)
     assert state.map_end_offset == 3
     append(state, data_batch(3))

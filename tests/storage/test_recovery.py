@@ -368,14 +368,14 @@ def test_damage_below_the_recovery_point_raises_and_deletes_nothing() -> None:
     assert disk.exists(path(6, names.LOG))
 
 
-def test_no_snapshots_are_taken_below_the_log_start() -> None:
+def test_recovery_takes_snapshots_of_segments_below_the_log_start_too() -> None:
     disk = closed(9)
     for name in disk.list_dir(DIRECTORY):
         if name.endswith(names.SNAPSHOT):
             disk.unlink(f"{DIRECTORY}/{name}")
     log = open_at(disk, PAIRS, log_start_offset=5)
     assert base_offsets(log) == [0, 2, 4, 6, 8]
-    assert log.producers.snapshots.offsets == (6, 8)
+    assert log.producers.snapshots.offsets == (2, 4, 6, 8)
 
 
 def test_a_log_that_ends_below_its_start_offset_restarts_empty_at_that_offset() -> None:

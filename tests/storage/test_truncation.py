@@ -12,7 +12,7 @@ from kbroker.storage import names
 from kbroker.storage.batch import (
     BatchHeader,
 )
-from kbroker.storage.closing import close, release_descriptors
+from kbroker.storage.closing import release_descriptors
 from kbroker.storage.errors import (
     OffsetOutOfRange,
 )
@@ -123,17 +123,6 @@ def test_the_log_start_only_moves_forward() -> None:
     assert log.epochs.entries == [(4, 4), (5, 5)]
     with pytest.raises(OffsetOutOfRange):
         increment_log_start_offset(log, 7)
-
-
-def test_no_producer_snapshot_is_written_when_the_log_start_is_at_the_log_end() -> None:
-    """As on Apache Kafka: what would be in the snapshot is behind the log start."""
-    disk = new_disk()
-    log = open_at(disk)
-    append(log, producer_id=7, sequence=0)
-    append(log, producer_id=7, sequence=1)
-    increment_log_start_offset(log, 2)
-    close(log)
-    assert not any(name.endswith(names.SNAPSHOT) for name in disk.list_dir(DIRECTORY))
 
 
 CUTS: Final[Mapping[str, Callable[[Log], Iterator[Callable[[], None]]]]] = {

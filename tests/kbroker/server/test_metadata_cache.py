@@ -142,11 +142,9 @@ def test_cached_metadata_responses_pick_the_same_random_controller_as_uncached_o
     assert cached.handled == 14
 
 
-@pytest.mark.parametrize("reason", ["error", "metrics", "quota", "size", "no brokers"])
-async def test_metadata_is_not_cached_with_errors_metrics_quotas_large_size_or_no_brokers(
-    reason, monkeypatch
-):
-    cluster = ClusterImage() if reason == "no brokers" else three_brokers()
+@pytest.mark.parametrize("reason", ["error", "metrics", "quota", "size"])
+async def test_metadata_is_not_cached_with_errors_metrics_quotas_or_large_size(reason, monkeypatch):
+    cluster = three_brokers()
     broker = Broker(cluster)
     if reason == "metrics":
         broker.dispatcher.create_meter = lambda api, _: meter_for(api, {})
