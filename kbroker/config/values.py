@@ -19,7 +19,7 @@ LONG_MAX = (1 << 63) - 1
 ARRAY_MAX = INT_MAX - 8  # the maximum length of a Java array
 DOUBLE_MAX = sys.float_info.max
 
-_JAVA_BLANKS = "".join(map(chr, range(33)))  # what String.trim() removes
+JAVA_BLANKS = "".join(map(chr, range(33)))  # what String.trim() removes
 _PATTERN_BLANKS = " \t\n\x0b\f\r"  # \s of a Java pattern
 # The values come from requests: without `++`, a long run of digits takes quadratic time.
 _DOUBLE = r"[+-]?(?:NaN|Infinity|(?:[0-9]++\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?[fFdD]?)"
@@ -48,7 +48,7 @@ _BITS = {ConfigType.SHORT: 15, ConfigType.INT: 31, ConfigType.LONG: 63}
 
 def parse(name: str, config_type: ConfigType, text: str) -> Value:
     """Parse `text` as `config_type`. Raises ConfigError if it is not a value of that type."""
-    trimmed = text.strip(_JAVA_BLANKS)
+    trimmed = text.strip(JAVA_BLANKS)
     match config_type:
         case ConfigType.INT | ConfigType.LONG | ConfigType.SHORT:
             number = java_integer(trimmed, _BITS[config_type])

@@ -67,16 +67,20 @@ class Endpoint:
 
     async def read(self, body: str | None = None, headers: Mapping[str, str] = {}) -> bytes:
         """Return the content, with a POST if there is a body. Raises EndpointError on failure."""
+        with trio.move_on_after(TIMEOUT_S):
+            return await trio.to_thread.run_sync(
+                self.read_blocking, body, headers, abandon_on_cancel=True
+            )
+        raise EndpointError(f"the URL did not respond within {TIMEOUT_S:g} s")
+
+    def read_blocking(self, body: str | None = None, headers: Mapping[str, str] = {}) -> bytes:
+        """Do as `read` in the calling thread."""
         try:
-            with trio.move_on_after(TIMEOUT_S):
-                return await trio.to_thread.run_sync(
-                    self._read, body, headers, abandon_on_cancel=True
-                )
+            return self._read(body, headers)
         except OSError as error:
             raise EndpointError(f"cannot read the URL: {error.strerror or error}") from None
         except (http.client.HTTPException, ValueError) as error:
             raise EndpointError(f"cannot read the URL: {type(error).__name__}") from None
-        raise EndpointError(f"the URL did not respond within {TIMEOUT_S:g} s")
 
     def _read(self, body: str | None, headers: Mapping[str, str]) -> bytes:
         url = self._url

@@ -7,6 +7,7 @@ import re
 from functools import partial
 from typing import TYPE_CHECKING, Final, NoReturn
 
+from kbroker.config.values import JAVA_BLANKS
 from kbroker.security.authentication.errors import AuthenticationError, PublicAuthenticationError
 from kbroker.security.model.principal import Principal
 
@@ -76,6 +77,8 @@ def accept_claims(
     Raises InvalidToken if they name no principal or are not valid at this time.
     """
     name = claims.get(principal_claim)
+    if isinstance(name, str):
+        name = name.strip(JAVA_BLANKS)  # or a blank would make a principal that no Deny names
     # JSON can hold half a surrogate pair, which no Kafka string can.
     if not isinstance(name, str) or not name.strip() or re.search("[\ud800-\udfff]", name):
         raise InvalidToken(f"the token has no valid claim {principal_claim!r}")

@@ -1,17 +1,20 @@
 """Validates signed bearer tokens with the keys of an identity provider's JWKS (KIP-768).
 
-A login never waits for the provider: a task keeps the keys fresh. Only public-key algorithms are
-accepted, so that nobody can sign a token with what the JWKS publishes.
+A login never waits for the provider: a task keeps the keys fresh. A file is read at each login.
+Only public-key algorithms are accepted, so that nobody can sign a token with what the JWKS
+publishes.
 """
 
 from __future__ import annotations
 
 import json
 import logging
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 import jwt
 import trio
+from cryptography.exceptions import UnsupportedAlgorithm
 
 from kbroker.config import BrokerConfig as Keys
 
@@ -29,6 +32,7 @@ if TYPE_CHECKING:
 
 # A token with an unknown key id makes the broker read the keys early, but not more often than this.
 REFRESH_INTERVAL_S_MIN: Final = 1.0
+RSA_BITS_MIN: Final = 2048  # RFC 7518
 _ALGORITHMS: Final = {  # by key type
     "RSA": ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),
     "EC": ("ES256", "ES384", "ES512"),
@@ -65,10 +69,17 @@ class SignedValidator:
         self._settings = settings
         self._clock = clock
         self._keys: list[tuple[jwt.PyJWK, tuple[str, ...]]] = []
+        self._content: bytes | None = None  # the JWKS that was parsed last, valid or not
+        self._problem: str | None = None  # why the keys could not be refreshed since then
         self._key_missed = trio.Event()
 
     def validate(self, token: str) -> Success:
         """Return the token's login. Raises InvalidToken if the token is not acceptable."""
+        if self._endpoint.is_file:
+            try:
+                self._use(self._endpoint.read_blocking())
+            except EndpointError as error:
+                self._complain(error)
         claims = self._verify(token)
         claim_ms(claims, "iat")  # Kafka requires it
         return accept_claims(claims, self._principal_claim, self._clock.wall_ms(), self._skew_ms)
@@ -101,14 +112,16 @@ class SignedValidator:
         raise InvalidToken("the token is not signed by any key of the JWKS")
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Load the keys, and then keep them fresh. Raises ConfigError if the first load fails."""
+        """Load the keys, and then keep them fresh. Raises ConfigError if it starts without any."""
         try:
             await self._load()
+            if not self._keys:
+                raise EndpointError("the JWKS has no public key for signatures")
         except EndpointError as error:
             raise self._settings.error(Keys.sasl_oauthbearer_jwks_endpoint_url, error) from error
         task_status.started()
         interval_s = self._settings[Keys.sasl_oauthbearer_jwks_endpoint_refresh_ms] / 1000
-        while True:
+        while not self._endpoint.is_file:
             await trio.sleep(REFRESH_INTERVAL_S_MIN)
             with trio.move_on_after(max(interval_s - REFRESH_INTERVAL_S_MIN, 0)):
                 await self._key_missed.wait()
@@ -116,7 +129,7 @@ class SignedValidator:
             try:
                 await self._load()
             except EndpointError as error:
-                log.warning("keeping the previous keys of %s: %s", self._endpoint.key_name, error)
+                self._complain(error)
 
     async def _load(self) -> None:
         settings = self._settings
@@ -132,21 +145,44 @@ class SignedValidator:
             await trio.sleep(min(backoff_ms, left_ms) / 1000)
             left_ms -= backoff_ms
             backoff_ms *= 2
-        self._keys = _signing_keys(content)
+        self._use(content)
+
+    def _use(self, content: bytes) -> None:
+        """Replace the keys with the usable ones of a JWKS. Raises EndpointError if it is none."""
+        if content != self._content:
+            self._content = content
+            entries = _entries(content)
+            self._keys = list(filter(None, map(_signing_key, entries)))
+            if not self._keys:
+                log.warning("the JWKS of %s has no usable key", self._endpoint.key_name)
+        self._problem = None
+
+    def _complain(self, error: EndpointError) -> None:
+        if str(error) != self._problem:
+            self._problem = str(error)
+            log.warning("keeping the previous keys of %s: %s", self._endpoint.key_name, error)
 
 
-def _signing_keys(content: bytes) -> list[tuple[jwt.PyJWK, tuple[str, ...]]]:
-    """Return each signing key of a JWKS with its algorithms. Raises EndpointError without any."""
-    keys = []
+def _entries(content: bytes) -> list[Any]:
+    """Return the entries of a JWKS. Raises EndpointError if the content is no JWKS."""
+    with suppress(ValueError, TypeError, KeyError, RecursionError):
+        if isinstance(entries := json.loads(content)["keys"], list):
+            return entries
+    raise EndpointError("the content is not a valid JWKS")
+
+
+def _signing_key(entry: Any) -> tuple[jwt.PyJWK, tuple[str, ...]] | None:
+    """Return an entry's key with its algorithms, or None if it must not verify signatures."""
     try:
-        for entry in json.loads(content)["keys"]:
-            possible = _ALGORITHMS.get(entry["kty"], ())
-            algorithms = tuple(each for each in possible if entry.get("alg", each) == each)
-            if algorithms and entry.get("use", "sig") == "sig":
-                public = {name: value for name, value in entry.items() if name != "d"}
-                keys.append((jwt.PyJWK(public), algorithms))
-    except (ValueError, TypeError, KeyError, RecursionError, jwt.PyJWTError):
-        raise EndpointError("the content is not a valid JWKS") from None
-    if not keys:
-        raise EndpointError("the JWKS has no public key for signatures")
-    return keys
+        possible = _ALGORITHMS.get(entry["kty"], ())
+        algorithms = tuple(each for each in possible if entry.get("alg", each) == each)
+        operations = entry.get("key_ops", ["verify"])
+        if not algorithms or entry.get("use", "sig") != "sig" or "verify" not in operations:
+            return None
+        public = {name: value for name, value in entry.items() if name != "d"}
+        key = jwt.PyJWK(public, algorithms[0])
+    except (ValueError, TypeError, KeyError, UnsupportedAlgorithm, jwt.PyJWTError):
+        return None  # RFC 7517 says to skip it, and the other keys must still be replaced
+    if entry["kty"] == "RSA" and key.key.key_size < RSA_BITS_MIN:
+        return None
+    return key, algorithms

@@ -6,12 +6,15 @@ import json
 import ssl
 import threading
 from base64 import b64encode
-from contextlib import contextmanager, nullcontext
+from contextlib import asynccontextmanager, contextmanager, nullcontext
+from functools import cache
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
 
 import jwt
 import pytest
 import trio
+from cryptography.hazmat.primitives.asymmetric import ed448, rsa
 
 from kbroker.client.errors import AuthenticationFailed
 from kbroker.node.errors import StartupError
@@ -72,30 +75,105 @@ async def test_only_a_valid_signed_token_is_accepted(tmp_path):
             assert not await is_accepted(rig, tmp_path, token)
 
 
-async def test_jwks_keys_are_refreshed_and_kept_while_the_provider_fails(
+async def test_keys_are_refreshed_and_kept_while_the_provider_fails(
     tmp_path, autojump_clock, monkeypatch, caplog
 ):
-    # Virtual time must not run ahead of the thread that reads a file.
-    monkeypatch.setattr("kbroker.security.authentication.sasl.endpoint.Endpoint.read", read_at_once)
-    keys = tmp_path / "jwks"
-    keys.write_text(jwks())
-    settings = validating(keys.as_uri()) | {"sasl.oauthbearer.jwks.endpoint.refresh.ms": "10000"}
+    async def read(endpoint, *_):
+        return endpoint.read_blocking() if endpoint.is_file else published.encode()
+
+    # Virtual time must not run ahead of the thread that reads a URL.
+    monkeypatch.setattr("kbroker.security.authentication.sasl.endpoint.Endpoint.read", read)
+    published = jwks()
+    settings = validating("http://provider.invalid/keys")
+    settings["sasl.oauthbearer.jwks.endpoint.refresh.ms"] = "10000"
     async with running("SASL_PLAINTEXT", settings) as rig:
         content = claims(rig.clock.wall_ms() // 1000)
         old, new = signed(content), signed(content, "second", "second")
-        keys.write_text("sesame")
+        published = "sesame"
         await trio.sleep(11)
         assert "keeping the previous keys" in caplog.text
         assert await is_accepted(rig, tmp_path, old)
-        keys.write_text(jwks("second"))
+        published = jwks("second")
         assert not await is_accepted(rig, tmp_path, new)
         await trio.sleep(2)
         assert await is_accepted(rig, tmp_path, new)
         assert not await is_accepted(rig, tmp_path, old)
+        published = '{"keys": []}'
+        await trio.sleep(11)
+        assert not await is_accepted(rig, tmp_path, new)
 
 
-async def read_at_once(endpoint):
-    return endpoint._read(None, {})
+@asynccontextmanager
+async def with_jwks_file(folder):
+    """Yield a broker, a function that replaces the entries of its JWKS, and valid claims."""
+
+    def publish(*entries):
+        keys.write_text(json.dumps({"keys": entries}))
+
+    keys = folder / "jwks"
+    keys.write_text(jwks())
+    settings = validating(keys.as_uri()) | {"connection.failed.authentication.delay.ms": "0"}
+    async with running("SASL_PLAINTEXT", settings) as rig:
+        yield rig, publish, claims(rig.clock.wall_ms() // 1000)
+
+
+def entry(name, **changes):
+    return json.loads(jwks(name))["keys"][0] | changes
+
+
+async def test_a_jwks_file_is_checked_at_each_login(tmp_path, caplog):
+    async with with_jwks_file(tmp_path) as (rig, publish, content):
+        publish(entry("other"))
+        assert not await is_accepted(rig, tmp_path, signed(content))
+        token = signed(content, "other", "other")
+        for damage in (lambda path: path.write_text("{"), Path.unlink):
+            damage(tmp_path / "jwks")
+            assert [await is_accepted(rig, tmp_path, token) for _ in range(2)] == [True, True]
+        assert caplog.text.count("keeping the previous keys") == 2
+        publish()
+        assert not await is_accepted(rig, tmp_path, token)
+
+
+async def test_unusable_entries_of_a_jwks_do_not_stop_a_rotation(tmp_path):
+    public = ed448.Ed448PrivateKey.generate().public_key()
+    others = [
+        jwt.algorithms.OKPAlgorithm.to_jwk(public, as_dict=True),
+        *({"kty": "OKP", "crv": "X25519", "x": "AA"}, {"kty": "RSA", "n": 5, "e": []}),
+        *({"kty": []}, {}, "text", None, entry("first", x="AA"), entry("first", key_ops=5)),
+    ]
+    async with with_jwks_file(tmp_path) as (rig, publish, content):
+        publish(*others, entry("second"))
+        assert await is_accepted(rig, tmp_path, signed(content, "second", "second"))
+        assert not await is_accepted(rig, tmp_path, signed(content))
+
+
+@pytest.mark.filterwarnings("ignore:The RSA key")
+@pytest.mark.parametrize(
+    ("bits", "changes", "is_valid"),
+    [
+        (2048, {}, True),
+        (1024, {}, False),
+        (2048, {"key_ops": ["encrypt"]}, False),
+        (2048, {"use": "enc"}, False),
+    ],
+)
+async def test_only_a_strong_key_for_signatures_verifies_a_token(tmp_path, bits, changes, is_valid):
+    public = jwt.algorithms.RSAAlgorithm.to_jwk(rsa_key(bits).public_key(), as_dict=True)
+    async with with_jwks_file(tmp_path) as (rig, publish, content):
+        publish(public | changes)
+        token = jwt.encode(content, rsa_key(bits), "RS256")
+        assert await is_accepted(rig, tmp_path, token) == is_valid
+
+
+@cache
+def rsa_key(bits):
+    return rsa.generate_private_key(65537, bits)
+
+
+async def test_the_subject_of_a_token_is_trimmed(tmp_path):
+    async with with_jwks_file(tmp_path) as (rig, _, content):
+        assert await is_accepted(rig, tmp_path, signed(content | {"sub": "\t\0alice "}))
+        assert not await is_accepted(rig, tmp_path, signed(content | {"sub": "\0"}))
 
 
 @pytest.mark.parametrize("content", ["sesame", '{"keys": [{"kty": "oct", "k": "sesame"}]}'])
