@@ -2,11 +2,27 @@
 
 from __future__ import annotations
 
+import re
+
+# A PEM block, or a secret's assignment, that a missing or stray backslash has put into a value.
+_SECRET = (
+    r"(?s)-----BEGIN.*?(?:-----END[ A-Z]*+-*+|\Z)"
+    r"|(?i:(?<![\w.-])[\w.-]*?(?:password|secret|secret\.key|jaas\.config)\s*+=).+"
+)
+
+
+def without_secrets(text: str) -> str:
+    """Return a message with whatever looks like a private key or a password replaced."""
+    return re.sub(_SECRET, "[hidden]", text)
+
 
 class ConfigError(ValueError):
     """A configuration that cannot be used. `str(error)` is Kafka's sentence where Kafka has one."""
 
+    def __init__(self, message: str) -> None:
+        super().__init__(without_secrets(message))
+
 
 def invalid_value(name: str, shown: str, reason: str) -> ConfigError:
     """Build an error worded like Kafka's ConfigException(name, value, message)."""
-    return ConfigError(f"Invalid value {shown} for configuration {name}: {reason}")
+    return ConfigError(f"Invalid value {without_secrets(shown)} for configuration {name}: {reason}")

@@ -5,6 +5,7 @@ A mistake fails startup, because otherwise the setting would be silently ignored
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
 from kbroker.config.keys.client import CLIENT_KEYS
@@ -12,7 +13,7 @@ from kbroker.config.keys.former import FORMER_KEYS
 
 from .authorizer import ALLOW_WITHOUT_ACL, SUPER_USERS
 from .broker import BROKER_KEYS, OWN_KEYS, is_broker_key
-from .errors import invalid_value
+from .errors import ConfigError, invalid_value
 from .keys.quotas import QUOTA_KEYS
 from .likeness import meant, nearest
 
@@ -51,25 +52,42 @@ def is_of_plugin(name: str) -> bool:
     return name.startswith(_PLUGIN_PREFIXES)
 
 
-def _shown_value(name: str, text: str) -> str:
+def _shown_value(name: str, text: str, near: tuple[str, ...]) -> str:
     """Return an unknown key's value for a message, hidden if it may be a secret."""
-    return "[hidden]" if any(part in name for part in _SECRETS) else text
+    words = " ".join((name, text, *near)).lower()
+    return "[hidden]" if any(part in words for part in _SECRETS) else text
+
+
+def _is_stray(name: str, text: str) -> bool:
+    """Return True if an unknown key may be a line of the value above it, and so a secret."""
+    if name in CLIENT_KEYS or re.fullmatch(r"[a-z0-9_-]+(\.[a-z0-9_-]+)+", name):
+        return False
+    # Base64 may end in "=", which separates it from an empty value.
+    return not (text.strip("=") and re.fullmatch(r"[\w.-]+", name)) and not nearest(name)
 
 
 def check_names(config: BrokerConfig) -> None:
     """Raise ConfigError for a mistaken key, with its value and the most similar valid key."""
     has_plugins = any(config.value(name) != BROKER_KEYS[name].default for name in _PLUGIN_CLASSES)
+    has_broken_pem = "-----END" in config.static
+    place = "the first line"
     for name, text in config.static.items():
         if is_known(name):
+            place = f"a line after {name}"
             continue
         near = nearest(name)
-        if not near and (has_plugins or is_of_plugin(name)):
+        if not near and (is_of_plugin(name) or (has_plugins and not has_broken_pem)):
             continue
+        if _is_stray(name, text):
+            raise ConfigError(
+                f"Invalid configuration: {place} sets no known key. It is not shown, since it may "
+                "be a secret. If a value has several lines, end all but the last with a backslash."
+            )
         if name in CLIENT_KEYS:
             why = "this key is for clients, and no broker uses it"
         else:
             why = "; ".join(filter(None, ("no Kafka has this key", meant(near))))
-        raise invalid_value(name, _shown_value(name, text), why)
+        raise invalid_value(name, _shown_value(name, text, near), why)
 
 
 def notice(config: BrokerConfig) -> str | None:
@@ -86,4 +104,5 @@ def _ignored(config: BrokerConfig) -> Iterator[tuple[str, list[str]]]:
     later = [name for name in unknown if is_broker_key(name)]
     yield f"keys of Kafka releases after {config.release.name}", later
     others = [name for name in unknown if name not in FORMER_KEYS and not is_broker_key(name)]
-    yield "keys of plugins", others
+    hidden = {name for name in others if _is_stray(name, config.static[name])}
+    yield "keys of plugins", ["[hidden]" if name in hidden else name for name in others]

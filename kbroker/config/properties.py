@@ -133,7 +133,10 @@ def _unescape(text: str) -> str:
         if character == "u":
             digits = text[position : position + 4]
             if len(digits) != 4 or not all(d in "0123456789abcdefABCDEF" for d in digits):
-                raise ConfigError(f"Malformed \\uxxxx escape in the properties: \\u{digits}.")
+                # Without the digits, which may be a part of a password.
+                raise ConfigError(
+                    "Malformed \\uxxxx escape in the properties. Write a backslash as \\\\."
+                )
             out.append(chr(int(digits, 16)))
             position += 4
         else:

@@ -90,7 +90,8 @@ def _directory_lookup(roots: list[str] | None) -> Lookup:
             with open(file, encoding="utf-8") as opened:
                 return opened.read()
         except (OSError, UnicodeDecodeError) as error:
-            raise ConfigError(f"Could not read file {file} for property {key}: {error}") from error
+            reason = getattr(error, "strerror", "it is not UTF-8")
+            raise ConfigError(f"Could not read file {file} for property {key}: {reason}") from None
 
     return look_up
 

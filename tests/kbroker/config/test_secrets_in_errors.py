@@ -1,0 +1,52 @@
+"""No mistake in a configuration puts a secret into an error or a warning."""
+
+import pytest
+
+from kbroker.config import BrokerConfig, ConfigError
+from kbroker.config.listeners import advertised_listeners
+from kbroker.config.names import check_names, notice
+from kbroker.config.properties import load_properties
+
+BODY = "MIIEvQIBADANBgkqSESAME+hkiG9w0BAQEFAASCBKcwggSjAgEAAoIBAQC7VJTUt\nSESAME=="
+PEM = f"-----BEGIN PRIVATE KEY-----\n{BODY}\n-----END PRIVATE KEY-----"
+ONE_LINE = PEM.replace("\n", " ")
+JAAS = "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required"
+MISTAKES = {
+    "PEM without backslashes": f"ssl.keystore.key={PEM}",
+    "PEM below its key": f"ssl.keystore.key=\n{PEM}",
+    "PEM with one backslash": f"ssl.keystore.key=\\\n{PEM}",
+    "PEM without its markers": f"ssl.keystore.key=\n{BODY}",
+    "PEM in an unknown key": f"my.identity={ONE_LINE}",
+    "PEM in a number": f"num.partitions={ONE_LINE}",
+    "password below its key": "ssl.key.password=\nsesame",
+    "token on its own line": "eyJhbGciOiJub25lIn0.eyJzdWIiOiSESAMEIn0.",
+    "misspelt password": "SSL.KEY.PASWORD=sesame",
+    "JAAS options on one line": f'{JAAS}\nusername="a" password="sesame";',
+    "JAAS secret in camel case": f'{JAAS}\nclientSecret="sesame";',
+    "JAAS user": f'{JAAS}\nuser_alice="sesame";',
+    "stray backslash": "num.partitions=3\\\nssl.key.password=open sesame",
+    "stray backslash in listeners": "listeners=A://:1\\\ndelegation.token.secret.key=sesame",
+    "malformed escape": "ssl.key.password=\\usesame",
+}
+
+
+@pytest.mark.parametrize("plugin", ["", "metric.reporters=com.acme.Reporter\n"])
+@pytest.mark.parametrize("mistake", MISTAKES)
+def test_a_mistake_is_reported_without_the_secret(tmp_path, caplog, mistake, plugin):
+    path = tmp_path / "server.properties"
+    path.write_text(plugin + MISTAKES[mistake])
+    try:
+        config = BrokerConfig(load_properties(str(path)))
+        advertised_listeners(config)
+        check_names(config)
+        said = notice(config)
+    except ConfigError as error:
+        said = str(error)
+    assert "sesa" not in (said + caplog.text).lower()
+
+
+@pytest.mark.parametrize("plugin", [{}, {"metric.reporters": "com.acme.Reporter"}])
+def test_the_error_for_a_pasted_pem_names_its_key_and_the_remedy(tmp_path, plugin):
+    (tmp_path / "file").write_text(f"ssl.keystore.key={PEM}")
+    with pytest.raises(ConfigError, match=r"after ssl\.keystore\.key .* backslash"):
+        check_names(BrokerConfig(plugin | load_properties(str(tmp_path / "file"))))
