@@ -29,6 +29,10 @@ class ConfigSchema(Protocol):
         """Return True if APPEND and SUBTRACT work on the key."""
         ...
 
+    def is_ignored(self, resource_type: int, key: str) -> bool:
+        """Return True if a stored value of the key is ignored, because it cannot be dynamic."""
+        ...
+
     def default_text(self, resource_type: int, key: str) -> str | None:
         """Return the key's default value, from which APPEND starts if the key is unset."""
         ...

@@ -247,8 +247,15 @@ def _check_keys(keys: list[str], without_value: list[str]) -> None:
 def altered(
     current: Mapping[str, str], resource: AlterConfigsResource, schema: ConfigSchema
 ) -> dict[str, str]:
-    """Return a resource's configs after the changes. Raises RequestError if one is invalid."""
-    values = dict(current)
+    """Return a resource's configs after the changes. Raises RequestError if one is invalid.
+
+    Stored values that are ignored are left out, or they would make every other change invalid.
+    """
+    values = {
+        key: value
+        for key, value in current.items()
+        if not schema.is_ignored(resource.resource_type, key)
+    }
     for config in resource.configs:
         new = _new_value(resource.resource_type, config, current.get(config.name), schema)
         if new is None:

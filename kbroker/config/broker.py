@@ -23,6 +23,7 @@ from kbroker.releases.release import find_release
 from .authorizer import authorizer_settings
 from .checks import check_broker
 from .errors import ConfigError
+from .fixed import LISTENER_PREFIX, is_fixed_name
 from .key import READ_ONLY, Key, T, keys_of, known_keys
 from .values import Value, text_of
 
@@ -34,7 +35,6 @@ if TYPE_CHECKING:
 # Keys that Kafka requires. Here they have defaults, which count as set in the properties file.
 _REQUIRED = ("node.id", "process.roles", "controller.listener.names")
 
-_LISTENER_PREFIX = "listener.name."
 # Keys that carry a SASL mechanism between the listener prefix and their name.
 _MECHANISM_KEYS = (
     "sasl.jaas.config",
@@ -78,7 +78,7 @@ class BrokerConfig(
 
     def for_listener(self, listener: str, key: Key[T]) -> T:
         """Return a listener's `listener.name.NAME.KEY` override, or else the key's value."""
-        own = f"{_LISTENER_PREFIX}{listener.lower()}.{key.name}"
+        own = f"{LISTENER_PREFIX}{listener.lower()}.{key.name}"
         return cast("T", self._values[own]) if own in self._values else self.resolve(key)
 
     def text(self, name: str) -> str | None:
@@ -114,9 +114,13 @@ class BrokerConfig(
     def update_dynamic(self, defaults: Mapping[str, str], own: Mapping[str, str]) -> frozenset[str]:
         """Apply dynamic values and return the changed keys, including per-listener ones.
 
-        Raises ConfigError, changing nothing, if a value is invalid. No controller stores such a
-        value.
+        Values of fixed keys are left out. Raises ConfigError, changing nothing, if a value is
+        invalid. No controller stores such a value.
         """
+        defaults, own = (
+            {name: text for name, text in layer.items() if not self.is_fixed(name)}
+            for layer in (defaults, own)
+        )
         texts = dict(self.static)
         for layer in (defaults, own):
             for name in layer:
@@ -141,7 +145,7 @@ class BrokerConfig(
     def find_key(self, name: str) -> Key[Value] | None:
         """Return the definition of `name`, or of its base key if it is per-listener."""
         key = self.keys.get(name) or OWN_KEYS.get(name)
-        if key is None and name.startswith(_LISTENER_PREFIX):
+        if key is None and name.startswith(LISTENER_PREFIX):
             key = self.keys.get(_base_name(name))
         return key
 
@@ -153,7 +157,7 @@ class BrokerConfig(
         key = self.keys.get(name)
         if key is not None:
             return tuple(synonym.name for synonym in key.synonyms) or (name,)
-        if match_listener and name.startswith(_LISTENER_PREFIX):
+        if match_listener and name.startswith(LISTENER_PREFIX):
             return (name, _base_name(name))
         return (name,)
 
@@ -161,6 +165,10 @@ class BrokerConfig(
         """Return True if the key can be set while the broker runs."""
         key = self.keys.get(name)
         return key is not None and key.scope is not READ_ONLY
+
+    def is_fixed(self, name: str) -> bool:
+        """Return True if a dynamic value of the key is refused, and a stored one ignored."""
+        return is_fixed_name(name, self.keys)
 
     def _parse_all(self, texts: Mapping[str, str]) -> dict[str, Value]:
         return {
@@ -192,13 +200,13 @@ def broker_keys(release: Release) -> Mapping[str, Key[Value]]:
 def is_broker_key(name: str) -> bool:
     """Return True if any release has the key, with or without a listener prefix."""
     return name in BROKER_KEYS or (
-        name.startswith(_LISTENER_PREFIX) and _base_name(name) in BROKER_KEYS
+        name.startswith(LISTENER_PREFIX) and _base_name(name) in BROKER_KEYS
     )
 
 
 def _base_name(name: str) -> str:
     """Extract KEY from `listener.name.NAME.[MECHANISM.]KEY`."""
-    _, _, base = name.removeprefix(_LISTENER_PREFIX).partition(".")
+    _, _, base = name.removeprefix(LISTENER_PREFIX).partition(".")
     return next((key for key in _MECHANISM_KEYS if base.endswith(key)), base)
 
 

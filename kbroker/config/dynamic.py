@@ -133,15 +133,24 @@ class DynamicConfigs:
 
     def _tell_without_effect(self, resource_type: int, name: str) -> None:
         """Warn about set keys that have no effect, once per resource type and key."""
-        found = []
+        found: list[str] = []
+        fixed: list[str] = []
         for key_name, text in self.overrides(resource_type, name).items():
             key = self._find(resource_type, key_name)
             is_idle = key is None or (not key.has_effect and text != text_of(key.default))
             if key_name in QUOTA_KEYS:
                 is_idle = False
-            if is_idle and (resource_type, key_name) not in self._told:
+            is_fixed = resource_type == ResourceType.BROKER and self.broker.is_fixed(key_name)
+            if (is_idle or is_fixed) and (resource_type, key_name) not in self._told:
                 self._told.add((resource_type, key_name))
-                found.append(key_name)
+                (fixed if is_fixed else found).append(key_name)
+        if fixed:
+            logger.warning(
+                "the dynamic values of these keys are ignored, because the keys are read only at "
+                "the start (set on %s; `kbroker configs unset` removes them): %s",
+                _resource_text(resource_type, name),
+                ", ".join(sorted(fixed)),
+            )
         if found:
             where, keys = _resource_text(resource_type, name), ", ".join(sorted(found))
             logger.warning("these keys have no effect (first set on %s): %s", where, keys)

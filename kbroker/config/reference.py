@@ -9,7 +9,7 @@ from kbroker.releases.release import NAMES, RELEASES
 
 from .broker import BROKER_KEYS, OWN_KEYS, BrokerConfig
 from .client_metrics import CLIENT_METRICS_KEYS
-from .key import READ_ONLY, Key
+from .fixed import is_fixed_key
 from .topic import GROUP_KEYS, TOPIC_KEYS
 from .values import ConfigType, Value, text_of
 
@@ -17,6 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from kbroker.releases.release import ConfiguredResource
+
+    from .key import Key
 
 
 def reference() -> str:
@@ -84,7 +86,7 @@ def _default(key: Key[Value]) -> str:
 
 
 def _scope(key: Key[Value]) -> str:
-    shown = "" if key.scope is READ_ONLY else key.scope.value
+    shown = "" if is_fixed_key(key) else key.scope.value
     if key.synonyms:
         shown += (", " if shown else "") + "the first that is set of " + _synonyms(key)
     return shown

@@ -23,6 +23,7 @@ from .client_metrics import (
 )
 from .describe import ALL, describe_topic
 from .errors import ConfigError
+from .fixed import STORE_KEYS
 from .key import PER_BROKER, READ_ONLY, Key
 from .keys.quotas import QUOTA_KEYS
 from .topic import (
@@ -41,15 +42,6 @@ if TYPE_CHECKING:
     from collections.abc import Container, Mapping
 
 _TAGS = "streams.rack.aware.assignment.tags"
-# Kafka can open and close listeners at run time. Here they are fixed at startup.
-_FIXED_AT_START = ("listeners", "listener.security.protocol.map")
-# The reconfigurable keys of SslConfigs. They can be updated only per listener.
-STORE_KEYS = (
-    *("ssl.key.password", "ssl.keystore.certificate.chain", "ssl.keystore.key"),
-    *("ssl.keystore.location", "ssl.keystore.password", "ssl.keystore.type"),
-    *("ssl.truststore.certificates", "ssl.truststore.location", "ssl.truststore.password"),
-    *("ssl.truststore.type",),
-)
 
 
 class ConfigProblem(NamedTuple):
@@ -79,6 +71,10 @@ class ConfigSchema:
         """Return True if APPEND and SUBTRACT work on the key."""
         found = self._keys.get(resource_type, {}).get(key)
         return found is not None and found.type is ConfigType.LIST
+
+    def is_ignored(self, resource_type: int, key: str) -> bool:
+        """Return True if a stored value of the key is ignored, because it cannot be dynamic."""
+        return resource_type == ResourceType.BROKER and self._broker.is_fixed(key)
 
     def default_text(self, resource_type: int, key: str) -> str | None:
         """Return the key's default as text, from which APPEND and SUBTRACT start."""
@@ -184,9 +180,11 @@ class ConfigSchema:
                     "Cannot update these configs at default cluster level, broker id must be "
                     f"specified: [{', '.join(own)}]"
                 )
-            fixed = [key for key in known if key in _FIXED_AT_START]
-            if fixed:
+            if fixed := [key for key in values if self._broker.is_fixed(key)]:
                 return _not_dynamic(fixed)
+            for key, text in values.items():
+                if key not in keys and (prefixed := self._broker.find_key(key)) is not None:
+                    prefixed.parse(text)
             if name != CLUSTER_DEFAULT and int(name) != self._broker.node_id:
                 return None  # that broker has checked against its own properties file
             trial = BrokerConfig(self._broker.static)

@@ -7,16 +7,16 @@ only key stores and trust stores can change (KIP-226). Open connections keep the
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import trio
 
 from kbroker.client.security import secured
 from kbroker.complaints import Complaints
 from kbroker.config import BrokerConfig, ConfigError
+from kbroker.config.fixed import STORE_KEYS
 from kbroker.config.listeners import inter_broker_listener, listener_names, secure_listeners
 from kbroker.config.roles import BROKER, meets_others
-from kbroker.config.schema import STORE_KEYS
 from kbroker.security.authentication.sasl.clients import sasl_client
 from kbroker.security.authentication.sasl.modules import check_mechanism, server_sections
 from kbroker.security.authentication.sasl.servers import SaslServer
@@ -34,7 +34,7 @@ from .errors import StartupError
 
 if TYPE_CHECKING:
     import ssl
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Callable, Mapping
 
     from kbroker.client.connection import Connect
     from kbroker.client.errors import AuthenticationFailed
@@ -42,8 +42,6 @@ if TYPE_CHECKING:
     from kbroker.controller.delta import ImageDelta
     from kbroker.controller.image import MetadataImage
     from kbroker.security.authentication.tls.server import TlsServer
-
-_SECURITY_PREFIXES: Final = ("ssl.", "sasl.", "principal.", "connections.max.reauth.ms")
 
 log = logging.getLogger("kbroker.authentication")
 
@@ -115,8 +113,6 @@ class NodeAuthentication:
         else:
             previous = config.dynamic
             trial.update_dynamic(config.dynamic_defaults, values)
-        if fixed := self._fixed(name for name in values if values[name] != config.text(name)):
-            raise ConfigError(f"Cannot update these configs dynamically: [{', '.join(fixed)}]")
         for name in self._with_store_keys([*values, *previous]):
             server, _ = self._load_stores(trial, name)
             if server is not None and (current := self.listeners[name].tls) is not None:
@@ -131,8 +127,6 @@ class NodeAuthentication:
             changed = delta.configs_changed.get((ResourceType.BROKER, resource_name))
             if not changed:
                 continue
-            if fixed := self._fixed(name for name in changed if changed[name] is not None):
-                log.warning("dynamic values of these keys have no effect: %s", ", ".join(fixed))
             for name in self._with_store_keys(list(changed)):
                 try:
                     self._use_stores(name)
@@ -140,16 +134,6 @@ class NodeAuthentication:
                     log.error("listener %s keeps its previous certificates: %s", name, error)
                 else:
                     log.info("reloaded the certificates of listener %s", name)
-
-    def _fixed(self, names: Iterable[str]) -> list[str]:
-        """Return the security keys among `names` that are read only at the start."""
-        return [
-            name
-            for name in names
-            if (key := self._config.find_key(name)) is not None
-            and key.name.startswith(_SECURITY_PREFIXES)
-            and key.name not in STORE_KEYS
-        ]
 
     def _with_store_keys(self, names: list[str]) -> list[str]:
         """Return the listeners that have a key of their stores among `names`."""

@@ -167,3 +167,27 @@ async def test_a_certificate_is_replaced_without_a_restart(autojump_clock, tmp_p
             assert await rig.name(trust) == await principal_name(old)
     async with running("SSL", settings, rig.machine) as rig:
         assert await rig.name(trust) == "ANONYMOUS"
+
+
+async def test_a_reload_changes_only_the_stores_even_if_other_keys_are_stored(
+    autojump_clock, monkeypatch, caplog
+):
+    async def assert_certificate_is_required(rig):
+        with pytest.raises(ClientError):
+            await rig.name()
+        assert await rig.name(alice) == "CN=alice"
+
+    def accept_all(*_):
+        return None
+
+    alice, settings = identity("CN=alice"), {"ssl.client.auth": "required"}
+    async with running("SSL", settings) as rig:
+        connection = await rig.open(alice)
+        with monkeypatch.context() as earlier_release:
+            earlier_release.setattr("kbroker.config.ConfigSchema.check", accept_all)
+            assert await set_key(connection, "ssl.client.auth", "none") is None
+        assert "are ignored" in caplog.text
+        assert await set_key(connection, "ssl.truststore.certificates", CA.certificate) is None
+        await assert_certificate_is_required(rig)
+    async with running("SSL", settings, rig.machine) as rig:
+        await assert_certificate_is_required(rig)

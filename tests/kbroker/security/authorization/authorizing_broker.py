@@ -36,7 +36,10 @@ from kbroker.wire.messages.sasl_authenticate import (
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 from tests.sim.broker import Client, Machine
 
-JAAS = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="secret";'
+JAAS = (
+    "org.apache.kafka.common.security.plain.PlainLoginModule required "
+    'user_alice="secret" user_carol="secret";'
+)
 LOGIN_PORT = 9094
 AUTHORIZING = {
     "authorizer.class.name": STANDARD_AUTHORIZER,
@@ -48,10 +51,10 @@ AUTHORIZING = {
 DENIED = ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
 
-async def log_in(stream):
+async def log_in(stream, user="alice"):
     client = Client(stream)
     await client.call(SaslHandshakeRequest(mechanism="PLAIN"), SaslHandshakeResponse)
-    login = SaslAuthenticateRequest(auth_bytes=b"\0alice\0secret")
+    login = SaslAuthenticateRequest(auth_bytes=f"\0{user}\0secret".encode())
     assert not (await client.call(login, SaslAuthenticateResponse)).error_code
     return client
 
