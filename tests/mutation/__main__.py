@@ -23,7 +23,7 @@ _START_S = 60.0  # to import everything, on a busy machine
 
 
 def main() -> int:
-    """0 if every mutant that is not equivalent was noticed, 1 if some live, 2 if it cannot run."""
+    """Return 0 if all non-equivalent mutants were caught, 1 if some survive, 2 on an error."""
     arguments = _arguments()
     try:
         mutants = sample(_TOP, arguments.only or SCOPE, arguments.count, arguments.seed)
@@ -70,7 +70,7 @@ def _arguments() -> argparse.Namespace:
 
 
 def _known(path: Path) -> dict[str, str]:
-    """The last verdict of each mutant in a file of an earlier run; none where there is no file."""
+    """Return the last verdict of each mutant from an earlier run's file, if it exists."""
     lines = path.read_text().splitlines() if path.exists() else []
     return {row["key"]: row["verdict"] for row in map(json.loads, lines)}
 
@@ -78,7 +78,7 @@ def _known(path: Path) -> dict[str, str]:
 def _run(
     mutants: list[Mutant], checkouts: list[Checkout], selection: Selection, out: Path | None
 ) -> dict[str, str]:
-    """The verdicts, by the mutant's key."""
+    """Test each mutant and return the verdicts by mutant key."""
     idle: SimpleQueue[Checkout] = SimpleQueue()
     for checkout in checkouts:
         idle.put(checkout)

@@ -33,7 +33,7 @@ _COLLECTION_FAILED, _NO_TESTS = 2, 5
 
 
 class Checkout:
-    """The tree under `folder`: the tests there import the code there, not what is installed."""
+    """A copy of the tree in `folder`, whose tests import its code and not the installed one."""
 
     def __init__(self, source: Path, folder: Path) -> None:
         self.top = folder
@@ -44,15 +44,15 @@ class Checkout:
                 shutil.copytree(source / name, folder / name, symlinks=True, ignore=skipped)
             else:
                 shutil.copy(source / name, folder / name)
-        # Compiled files that go by the source's hash: two edits within a second are told apart.
+        # Validate bytecode by hash, so that two edits within a second are told apart.
         compileall.compile_dir(
             folder, quiet=2, invalidation_mode=py_compile.PycInvalidationMode.CHECKED_HASH
         )
 
     def trace(self, out: Path) -> None:
-        """Run all tests once and write what they cover into `out`.
+        """Run all tests once and write their coverage into `out`.
 
-        Those that the tracer makes fail are told, and left out. SystemExit if none could be run.
+        Tests that fail under the tracer are reported and left out. Exits if none could be run.
         """
         out.mkdir(parents=True, exist_ok=True)
         (out / "top").write_text(str(self.top))
@@ -63,9 +63,9 @@ class Checkout:
             sys.exit(f"the tests cannot be run: pytest ended with status {status}")
 
     def run(self, tests: list[str], timeout_s: float) -> str:
-        """Run `tests` in their order until one fails: "passed", or how the edit was noticed.
+        """Run `tests` in order until one fails. Return "passed", or how the edit was caught.
 
-        What a run leaves behind (processes, a hanging test) ends with it.
+        Any processes that the run leaves behind are ended.
         """
         chosen = self.top / "chosen.json"
         chosen.write_text(json.dumps(tests))

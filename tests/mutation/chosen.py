@@ -25,7 +25,7 @@ _order = {
     )
 }
 resource.setrlimit(resource.RLIMIT_AS, (_MEMORY_BYTES_MAX, _MEMORY_BYTES_MAX))
-# One failing example is enough here: nobody reads it, so it need not be made small.
+# One failing example is enough, and nobody reads it, so skip shrinking.
 settings.register_profile(
     "mutation", deadline=None, database=None, phases=(Phase.explicit, Phase.generate)
 )

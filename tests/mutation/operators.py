@@ -50,14 +50,14 @@ _COSMIC_RAY = (
 
 
 class Operator(Protocol):
-    """What Cosmic Ray asks of an operator."""
+    """The interface that Cosmic Ray requires of an operator."""
 
     def mutation_positions(self, node: Node) -> Iterator[Position]:
-        """The places at which the operator can change `node`."""
+        """Yield the places at which the operator can change `node`."""
         ...
 
     def mutate(self, node: Node, index: int) -> Node:
-        """`node`, changed at the place with that number."""
+        """Return `node`, changed at the place with this index."""
         ...
 
 
@@ -89,7 +89,7 @@ def _is_effect(statement: Node) -> bool:
 
 
 def all_operators() -> dict[str, Operator]:
-    """Every operator by its name, in a fixed order."""
+    """Return every operator by name, in a fixed order."""
     operators: dict[str, Operator] = {name: get_operator(f"core/{name}")() for name in _COSMIC_RAY}
     operators["DeleteStatement"] = DeleteStatement()
     return operators

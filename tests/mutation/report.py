@@ -20,7 +20,7 @@ _PACKAGES = (
 
 
 def table(verdicts: list[tuple[Mutant, str]], equivalent: Mapping[str, str]) -> str:
-    """Markdown: the counts of each package and of all, then who lives, then the equivalent."""
+    """Format the counts by package in Markdown, then list surviving and equivalent mutants."""
     counts: dict[str, Counter[str]] = {}
     living, named = [], []
     for mutant, verdict in verdicts:

@@ -31,7 +31,7 @@ SCOPE = (
     "kbroker/handlers/fetch.py",
     "kbroker/handlers/list_offsets.py",
 )
-# What a log line says and when is not judged here, and neither is the text of an exception.
+# Log lines and the texts of exceptions are not mutated.
 _LOG_LINE = re.compile(r"\s*([\w.]+\.)?_?log(ger)?\.(debug|info|warning|error|exception)\(")
 
 
@@ -40,8 +40,8 @@ class Mutant:
     """One edit. `before` and `after` are the lines that it changes, without their indentation."""
 
     path: str  # of the module, from the top of the checkout
-    line: int  # first and
-    last_line: int  # last of what it changes
+    line: int  # the first line that it changes
+    last_line: int  # the last line that it changes
     where: str  # the class and function around it
     operator: str
     occurrence: int
@@ -50,12 +50,12 @@ class Mutant:
 
     @property
     def key(self) -> str:
-        """The same for the same edit, wherever in its file the function stands."""
+        """Return an identifier of the edit that does not depend on line numbers."""
         return f"{self.path}::{self.where}: {self.before} -> {self.after}"
 
 
 def mutated(source: str, operator: str, occurrence: int) -> str:
-    """`source` with that edit. Raises ValueError if there is none with that number."""
+    """Return `source` with this edit. Raises ValueError if the occurrence does not exist."""
     code = mutate_code(source, all_operators()[operator], occurrence)
     if code is None:
         raise ValueError(f"{operator} has no occurrence {occurrence}")
@@ -63,7 +63,7 @@ def mutated(source: str, operator: str, occurrence: int) -> str:
 
 
 def modules(top: Path, scope: Iterable[str]) -> list[Path]:
-    """The modules in scope, sorted. Raises FileNotFoundError for a path that is not there."""
+    """Return the modules in scope, sorted. Raises FileNotFoundError for a missing path."""
     found: set[Path] = set()
     for name in scope:
         path = top / name
@@ -74,7 +74,7 @@ def modules(top: Path, scope: Iterable[str]) -> list[Path]:
 
 
 def sample(top: Path, scope: Iterable[str], count: int, seed: int) -> list[Mutant]:
-    """`count` mutants, each at a place of its own, chosen from all places with equal chances.
+    """Return `count` mutants at distinct places, chosen uniformly from all places.
 
     A place with many possible edits counts once, or comparisons would crowd out all else.
     """
@@ -95,7 +95,7 @@ def sample(top: Path, scope: Iterable[str], count: int, seed: int) -> list[Mutan
 
 
 def _is_python(source: str) -> bool:
-    """The bare `*` of a signature is no multiplication, and cannot become a division."""
+    """Return whether the source compiles: the bare `*` of a signature cannot become `/`."""
     try:
         compile(source, "mutant", "exec", dont_inherit=True)
     except SyntaxError:
@@ -123,7 +123,7 @@ def _mutant(
 
 
 def _edits(source: str) -> Iterator[tuple[Position, str, int, str]]:
-    """(position, operator, occurrence, where) of every edit that is worth a test run."""
+    """Yield (position, operator, occurrence, where) for every edit that is worth a test run."""
     operators = all_operators()
     counts = dict.fromkeys(operators, 0)
     yield from _walk(get_ast(source), operators, counts, "", False)
@@ -145,10 +145,7 @@ def _walk(
 
 
 def _is_outside(node: Node) -> bool:
-    """Whether no edit inside changes what the program does.
-
-    An assert states what is so; it is a test itself.
-    """
+    """Return whether a node is not mutated: an assert, a TYPE_CHECKING block or a log line."""
     if node.type == "assert_stmt":
         return True
     if node.type == "if_stmt":
@@ -157,7 +154,7 @@ def _is_outside(node: Node) -> bool:
 
 
 def _is_annotation(node: Node, child: Node) -> bool:
-    """Annotations are never evaluated: every module imports them from __future__."""
+    """Return whether `child` is an annotation, which is never evaluated."""
     if node.type == "annassign":
         return child is node.children[1]
     if node.type == "tfpdef":

@@ -20,7 +20,7 @@ _UNSEEN = "tests/kbroker/test_parts.py::"
 
 
 class Selection:
-    """What the traced run saw: for each line of a module the tests that run it."""
+    """The tests that run each line of each module, from the traced run."""
 
     def __init__(self, traced: Path, top: Path) -> None:
         self._data = CoverageData(str(traced / "coverage.sqlite"))
@@ -30,9 +30,9 @@ class Selection:
         self._lines: dict[str, dict[int, set[str]]] = {}
 
     def tests(self, mutant: Mutant) -> list[str]:
-        """The tests of the module's own test file first, then the others, the quick ones first.
+        """Return the tests for a mutant: its module's own test file first, then the quickest.
 
-        For what runs when a module is imported, all tests that run any line of it.
+        For code that runs at import, all tests that run any line of the module count.
         """
         by_line = self._by_line(mutant.path)
         lines = range(mutant.line, mutant.last_line + 1)  # `if (` alone is no line that runs
@@ -57,7 +57,7 @@ class Selection:
         return chosen
 
     def seconds(self, tests: list[str]) -> float:
-        """How long these tests took when they were traced."""
+        """Return how long these tests took in the traced run."""
         return sum(self._seconds[test] for test in tests)
 
     def _by_line(self, path: str) -> dict[int, set[str]]:

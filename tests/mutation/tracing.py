@@ -42,7 +42,7 @@ def pytest_runtest_logreport(report: pytest.TestReport) -> None:
 
 
 def pytest_unconfigure() -> None:
-    """A test that fails under the tracer judges no mutant."""
+    """Save the coverage and the durations of the tests that passed under the tracer."""
     _coverage.stop()
     _coverage.save()
     passed = {test: seconds for test, seconds in _seconds.items() if test not in _failed}

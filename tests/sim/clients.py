@@ -1,6 +1,6 @@
-"""Clients of a simulated cluster that tell a model what they are told.
+"""Clients of a simulated cluster, which report every response to the model.
 
-Each goes on through every fault until it is told to finish, and then finishes what it has begun.
+Each retries through all faults until it is told to finish, and then completes its pending work.
 """
 
 from __future__ import annotations
@@ -52,23 +52,23 @@ if TYPE_CHECKING:
     from .cluster import SimCluster
     from .model import Model, Where
 
-ANSWER_S = 10.0  # after which a client gives up a connection
+ANSWER_S = 10.0  # the request timeout
 AGAIN_S = 0.1
 IN_FLIGHT_MAX = 5
-REFUSED_MAX = 20  # in a row, where the first batch that waits comes out of order
+REFUSED_MAX = 20  # consecutive out-of-order errors for the oldest pending batch
 PRODUCE, FETCH = 12, 12
 
 
 class TryAgain(Exception):
-    """An answer with an error that may pass."""
+    """A response had a retriable error."""
 
 
 class OutOfRange(Violation):
-    """Nothing is at the offset, and nothing ends there."""
+    """The fetch offset is outside the log."""
 
 
 class Scene:
-    """What clients share."""
+    """The cluster, the model and the leader epochs that all clients share."""
 
     def __init__(self, cluster: SimCluster, model: Model, finish: trio.Event) -> None:
         self.cluster = cluster
@@ -76,7 +76,7 @@ class Scene:
         self.finish = finish
         self.lulls = Lulls(())
         self._asked = 0
-        self._epochs: dict[Where, int] = {}  # of the latest leaders that clients know
+        self._epochs: dict[Where, int] = {}  # the latest leader epochs that clients know
 
     async def pause(self, seconds: float) -> None:
         """Wait before the next request; longer in a lull."""
@@ -84,24 +84,25 @@ class Scene:
         await trio.sleep_until(until_s + self.lulls.rest_s(until_s))
 
     def _node_ids(self) -> list[int]:
-        """Another one first each time."""
+        """Return the node ids, rotated by one on each call."""
         self._asked += 1
         nodes = self.cluster.nodes
         return [nodes[(self._asked + i) % len(nodes)].id for i in range(len(nodes))]
 
     @property
     def has_others(self) -> bool:
-        """Whether a partition has more than one replica."""
+        """Return whether partitions have more than one replica."""
         return len(self.cluster.nodes) > 1
 
     def epoch_of(self, where: Where) -> int:
-        """Of the latest leader that clients have heard of."""
+        """Return the latest leader epoch that any client has seen for a partition."""
         return self._epochs[where]
 
     @property
     def has_deposed_coordinator(self) -> bool:
-        """Whether a node believes that it coordinates groups that another one has taken over. It
-        tells their offsets as it last knew them, as in Apache Kafka.
+        """Return whether a node still acts as a coordinator after another has taken over.
+
+        Such a node returns stale offsets, as in Apache Kafka.
         """
         replicas = [
             each
@@ -115,15 +116,15 @@ class Scene:
         )
 
     def client(self) -> AbstractAsyncContextManager[Cluster]:
-        """The client of kbroker's commands. ClientError."""
+        """Connect the client that kbroker's commands use. Raises ClientError."""
         return self.cluster.client(*self._node_ids())
 
     @asynccontextmanager
     async def leader(self, where: Where, follower: Random | None = None) -> AsyncIterator[Caller]:
-        """A connection to the leader of a partition, or to any replica that `follower` chooses.
-        TryAgain, ConnectionEnded.
+        """Connect to a partition's leader, or to a replica chosen with `follower`.
 
-        Whoever has heard of a leader asks none before it (KIP-320).
+        Leaders older than one already seen are not used (KIP-320). Raises TryAgain or
+        ConnectionEnded.
         """
         async with self.any_node() as caller:
             with trio.fail_after(ANSWER_S):
@@ -149,12 +150,12 @@ class Scene:
             yield caller
 
     def any_node(self) -> AbstractAsyncContextManager[Caller]:
-        """A connection to one of the nodes. ConnectionEnded."""
+        """Connect to one of the nodes. Raises ConnectionEnded."""
         return self.caller(self.cluster.node(self._node_ids()[0]).name, PORT)
 
     @asynccontextmanager
     async def caller(self, host: str, port: int) -> AsyncIterator[Caller]:
-        """A connection to a node by its address. ConnectionEnded."""
+        """Connect to a node by its address. Raises ConnectionEnded."""
         try:
             with trio.fail_after(ANSWER_S):
                 stream = await self.cluster.here.open_stream(host, port)
@@ -168,7 +169,7 @@ MAY_PASS = (TryAgain, ConnectionEnded, trio.TooSlowError)
 
 
 async def new_producer(broker: Caller) -> tuple[int, int]:
-    """The id and epoch of an idempotent producer. MAY_PASS."""
+    """Get the id and epoch of a new idempotent producer. Raises one of MAY_PASS."""
     with trio.fail_after(ANSWER_S):
         given = await broker.call(
             InitProducerIdRequest(transactional_id=None), InitProducerIdResponse, 4
@@ -255,13 +256,11 @@ class Producer:
                 raise Violation(f"{self._name}: sequence {batch[0]} is refused as out of order")
         elif not (code.retriable or code is ErrorCode.NONE):
             raise Violation(f"{self._name}: sequence {batch[0]} is refused: {code.name}")
-        raise TryAgain  # with all that wait, in order
+        raise TryAgain  # resend all pending batches, in order
 
 
 async def write_carelessly(scene: Scene, where: Where, name: str, rng: Random) -> None:
-    """Batches that the leader alone acknowledges. They may get lost, so nothing is made of the
-    answers; but none is sent twice.
-    """
+    """Produce with acks=1 and without retries. The records may be lost, so results are ignored."""
     for number in count():
         if scene.finish.is_set():
             return
@@ -277,7 +276,7 @@ async def write_carelessly(scene: Scene, where: Where, name: str, rng: Random) -
 
 
 async def read(scene: Scene, where: Where, rng: Random, *, to_end: bool = False) -> None:
-    """Read a partition from its beginning on; `to_end`: to the latest offset, once."""
+    """Read a partition from its beginning. With `to_end`, stop at the latest offset."""
     model = scene.model
     offset = latest = 0
     while to_end or not scene.finish.is_set():
@@ -288,13 +287,15 @@ async def read(scene: Scene, where: Where, rng: Random, *, to_end: bool = False)
                 while to_end or not scene.finish.is_set():
                     with trio.fail_after(ANSWER_S):
                         if to_end or rng.random() < 0.2:
-                            # One that leads no more may not know it. Nobody alone can tell.
+                            # A deposed leader may not know it yet, so other clients may have seen
+                            # more.
                             least = latest if scene.has_others and not to_end else None
                             end = latest = await _latest(model, leader, where, isolation, least)
                             if to_end and offset >= end:
                                 model.read_whole(where, offset)
                                 return
-                        # A new leader may learn late what is committed; alone it knows.
+                        # A new leader may learn the high watermark late. A single replica always
+                        # knows it.
                         least = told if scene.has_others else model.end_of(where)
                         offset, told = await _fetch(
                             model,
@@ -311,7 +312,7 @@ async def read(scene: Scene, where: Where, rng: Random, *, to_end: bool = False)
 
 
 async def read_followers(scene: Scene, where: Where, rng: Random) -> None:
-    """Read a partition from whichever replica there is: they may be behind, and never differ."""
+    """Read a partition from random replicas, which may lag but must never differ."""
     offset = 0
     while not scene.finish.is_set():
         try:
@@ -321,7 +322,7 @@ async def read_followers(scene: Scene, where: Where, rng: Random) -> None:
                         offset, _ = await _fetch(scene.model, replica, where, offset, rng)
         except MAY_PASS:
             pass
-        except OutOfRange:  # of one that has just begun
+        except OutOfRange:  # from a replica that has just started
             pass
         await scene.pause(AGAIN_S)
 
@@ -329,7 +330,7 @@ async def read_followers(scene: Scene, where: Where, rng: Random) -> None:
 async def _latest(
     model: Model, leader: Caller, where: Where, isolation: Isolation, least: int | None
 ) -> int:
-    """`least`: what this reader was told before; None: what any reader was."""
+    """Get and check the latest offset. It must reach `least`, or else what any reader has seen."""
     if least is None:
         least = model.end_of(where)
     request = ListOffsetsRequest(
@@ -360,7 +361,10 @@ async def _fetch(
     isolation: Isolation = Isolation.READ_UNCOMMITTED,
     epoch: int = -1,
 ) -> tuple[int, int]:
-    """Where the reader goes on, and the high watermark, which may not lie below `least`."""
+    """Fetch and check records. Return the next offset and the high watermark.
+
+    The high watermark must not be below `least`.
+    """
     partition = FetchPartition(
         partition=where[1],
         current_leader_epoch=epoch,
@@ -399,7 +403,7 @@ def _check(code: int, where: Where) -> None:
 
 
 async def consume(scene: Scene, group: str, topic: str, name: str, rng: Random) -> None:
-    """Members of a group, one after the other, that read and commit."""
+    """Run one group member after another, each of which reads and commits."""
     life = 0
     while not scene.finish.is_set():
         life += 1
@@ -433,7 +437,7 @@ async def _consume(
 
 
 async def commit_alone(scene: Scene, group: str, where: Where) -> None:
-    """Commits without being a member, each one more than the last, and looks what is there."""
+    """Commit rising offsets without joining the group, and check that each is stored."""
     model = scene.model
     offset = 0
     while not scene.finish.is_set():

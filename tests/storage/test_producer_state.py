@@ -95,7 +95,7 @@ def append(
     *,
     transaction_version: int = -1,
 ) -> Duplicate | CompletedTransaction | None:
-    """Append at the end of what the state knows, as a log does."""
+    """Append a batch to the producer state at its end offset, as a log does."""
     header = BatchHeader(batch)
     prepared = state.check_and_prepare(
         header, origin, batch=memoryview(batch), transaction_version=transaction_version
@@ -296,7 +296,7 @@ def test_a_marker_without_a_transaction_completes_nothing(state: ProducerState) 
     append(state, data_batch(0, epoch=3, transactional=True))
 
 
-def test_a_plain_write_within_a_transaction_is_refused(state: ProducerState) -> None:
+def test_a_non_transactional_write_during_a_transaction_is_refused(state: ProducerState) -> None:
     append(state, data_batch(0, transactional=True))
     refused(state, data_batch(1), InvalidTransactionState)
     append(state, marker())
@@ -342,7 +342,9 @@ def test_a_broken_marker_is_an_invalid_record(
         state.update(BatchHeader(broken), memoryview(broken))
 
 
-def test_a_transaction_left_behind_is_late(state: ProducerState) -> None:
+def test_a_transaction_open_far_beyond_its_timeout_is_reported_as_late(
+    state: ProducerState,
+) -> None:
     assert not state.has_late_transaction(10**9, 1000)
     append(state, data_batch(0, transactional=True, timestamp=100))
     assert not state.has_late_transaction(100 + 301_000, 1000)
@@ -493,7 +495,7 @@ def test_full_truncation_drops_every_transaction(state: ProducerState) -> None:
     assert (state.first_unstable_offset, state.first_undecided_offset) == (None, None)
 
 
-def test_without_a_snapshot_the_whole_log_is_to_be_replayed(disk: SimDisk) -> None:
+def test_without_a_snapshot_producer_state_is_rebuilt_from_the_log_start(disk: SimDisk) -> None:
     assert reopened(disk, log_start=10, log_end=20).map_end_offset == 10
 
 
@@ -549,7 +551,7 @@ sends = st.tuples(
 
 @settings(max_examples=60)
 @given(history=st.lists(sends, max_size=60), first=st.integers(0, INT32_MAX))
-def test_retries_never_write_twice_nor_out_of_order(
+def test_random_producer_retries_never_write_duplicates_or_reorder_batches(
     history: list[tuple[int, int, int, str]], first: int
 ) -> None:
     disk = SimDisk(Random(1))

@@ -43,7 +43,7 @@ def path(offset: int, suffix: str) -> str:
 
 
 def closed(batches: int, *, count: int = 1) -> SimDisk:
-    """A disk with a log of two batches a segment that was closed in order."""
+    """Return a disk with a cleanly closed log of two batches per segment."""
     disk = new_disk()
     log = open_at(disk, PAIRS)
     for i in range(batches):
@@ -65,7 +65,7 @@ def test_after_a_clean_stop_no_segment_is_opened() -> None:
     assert base_offsets(log) == [0, 2, 4, 6]
 
 
-def test_after_a_clean_stop_the_producers_come_from_the_snapshot() -> None:
+def test_after_a_clean_stop_producer_state_is_loaded_from_the_snapshot() -> None:
     disk = closed(7)
     log = open_at(disk, PAIRS, clean=True, recovery_point=7)
     assert disk.exists(path(7, names.SNAPSHOT))
@@ -78,7 +78,7 @@ def test_without_a_checkpoint_the_end_offset_is_read_from_the_last_segment() -> 
 
 
 def test_records_in_a_segment_that_the_checkpoint_says_is_empty_are_found() -> None:
-    """Somebody has put it there: its records are seen at once."""
+    """An operator may have copied the segment there."""
     disk = closed(1)
     assert open_at(disk, PAIRS, clean=True, recovery_point=0).log_end_offset == 1
     assert open_at(closed(7), PAIRS, clean=True, recovery_point=6).log_end_offset == 7
@@ -187,7 +187,7 @@ def test_only_segments_from_the_recovery_point_on_are_checked() -> None:
 
 
 def test_an_offset_gap_between_segments_does_not_remove_later_segments() -> None:
-    """Apache Kafka keeps what lies behind them, and so do we."""
+    """Apache Kafka keeps them too."""
     disk = closed(7)
     disk.open(path(2, names.LOG)).truncate(ONE)
     log = open_at(disk, PAIRS)
@@ -213,7 +213,7 @@ def test_a_missing_segment_does_not_remove_other_segments(missing: int, clean: b
 
 
 def test_a_raft_log_is_truncated_at_an_offset_gap_unless_it_was_already_synced() -> None:
-    """Raft's: records behind missing ones mean nothing."""
+    """In a Raft log, records after missing ones are meaningless."""
     disk = closed(7)
     disk.open(path(2, names.LOG)).truncate(ONE)
     behind = disk.read_file(path(4, names.LOG))
@@ -303,7 +303,7 @@ def test_no_index_is_rebuilt_after_a_clean_shutdown_and_a_power_loss(
 ) -> None:
     disk = new_disk()
     log = open_at(disk)
-    flush(log)  # of the names as they are before the first batch
+    flush(log)  # syncs the directory before the first batch
     append(log, timestamp=timestamp)
     close(log)
     disk.power_loss(Random(1))
@@ -337,7 +337,7 @@ def test_recovery_removes_epochs_whose_records_are_lost() -> None:
 
 
 @pytest.mark.parametrize("damage", [b"", b"x" * 40])
-def test_a_damaged_snapshot_is_replaced_by_an_older_one_and_the_log(
+def test_a_damaged_producer_snapshot_is_rebuilt_from_an_older_one_and_the_log(
     damage: bytes, caplog: pytest.LogCaptureFixture
 ) -> None:
     disk = closed(7)
@@ -359,7 +359,7 @@ def test_corrupt_partition_metadata_is_dropped_after_a_crash_and_raises_otherwis
 
 def test_damage_below_the_recovery_point_raises_and_deletes_nothing() -> None:
     disk = closed(7)
-    # No snapshot tells of the producers there, and the batches cannot be walked.
+    # No snapshot covers these producers, and the batches cannot be scanned.
     for offset in (2, 4, 6, 7):
         disk.unlink(path(offset, names.SNAPSHOT))
     overwrite(disk, path(2, names.LOG), 8, b"\0\0\0\0")

@@ -176,7 +176,7 @@ def test_truncation_retries_after_freeing_descriptors_when_it_runs_out(
 def test_a_crash_at_any_point_of_a_truncation_leaves_a_usable_log(
     cut: str, is_power_lost: bool
 ) -> None:
-    """As a follower's log is cut: in steps, and with other records behind the cut afterwards."""
+    """The log is truncated in steps, as on a follower, and then gets different records."""
     crashes = 0
     while _crash(cut, crashes + 1, is_power_lost):
         crashes += 1
@@ -184,7 +184,7 @@ def test_a_crash_at_any_point_of_a_truncation_leaves_a_usable_log(
 
 
 def _crash(cut: str, call: int, is_power_lost: bool) -> bool:
-    """Whether there was such a call in which to crash."""
+    """Crash at this disk call of a truncation and check the log. Return whether the call came."""
     disk = new_disk(call)
     directory = start(disk)
     config = replace(SMALL, segment_bytes=2 * ONE)
