@@ -352,7 +352,7 @@ def test_a_librdkafka_consumer_shares_partitions_with_a_raw_protocol_member(
 
 
 @pytest.mark.usefixtures("topic_id")
-def test_a_group_is_upgraded_and_downgraded_online(
+def test_a_group_converts_from_classic_to_consumer_and_back_without_downtime(
     raw: RawClient, group: str, new_member: NewMember, topic: str
 ) -> None:
     """The classic member stays a member throughout, and so do the group's offsets."""

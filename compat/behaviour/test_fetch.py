@@ -86,7 +86,7 @@ def test_partition_max_bytes_limits_the_batches_returned(
 
 
 @pytest.mark.item(12)
-def test_only_the_first_partition_may_exceed_the_limit(
+def test_only_the_first_partition_of_a_fetch_may_exceed_max_bytes(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
     name = unique("two")

@@ -111,7 +111,7 @@ def delete_topic(broker: Kbroker, raw: RawClient) -> None:
 
 
 @pytest.mark.parametrize("free", [remove_filler, lower_retention, delete_records, delete_topic])
-def test_a_broker_with_a_full_disk_recovers_its_data_once_space_is_freed(
+def test_a_broker_with_a_full_disk_serves_reads_and_resumes_writes_once_space_is_free(
     broker: Kbroker, free: Callable[[Kbroker, RawClient], None]
 ) -> None:
     with RawClient(broker.host, broker.port) as raw:
