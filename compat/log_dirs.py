@@ -19,16 +19,12 @@ from kbroker.wire.messages.describe_log_dirs import (
     DescribeLogDirsResponse,
 )
 from kbroker.wire.messages.metadata import (
-    MetadataRequest,
-    MetadataRequestTopic,
     MetadataResponse,
 )
 from kbroker.wire.messages.produce import (
-    PartitionProduceData,
-    ProduceRequest,
     ProduceResponse,
-    TopicProduceData,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -93,9 +89,7 @@ def lies(raw: RawClient, topic: str, index: int) -> dict[str, bool]:
 
 def leader_and_offline(raw: RawClient, topic: str, index: int) -> tuple[ErrorCode, int, list[int]]:
     """Error, leader and offline replicas of the partition, as Metadata has them."""
-    request = MetadataRequest(
-        topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False
-    )
+    request = request_for.metadata(topic, allow_auto_topic_creation=False)
     response = raw.ask(request, 12, MetadataResponse)
     found = {each.partition_index: each for each in response.topics[0].partitions}[index]
     return ErrorCode(found.error_code), found.leader_id, found.offline_replicas
@@ -106,12 +100,7 @@ def produce_one(
 ) -> tuple[ErrorCode, int]:
     """Error and offset of a record."""
     batch = build_batch([NewRecord(now_ms(), b"k", value)])
-    partition = PartitionProduceData(index=index, records=batch)
-    request = ProduceRequest(
-        acks=-1,
-        timeout_ms=10_000,
-        topic_data=[TopicProduceData(name=topic, partition_data=[partition])],
-    )
+    request = request_for.produce(topic, batch, partition=index)
     response = raw.ask(request, 12, ProduceResponse)
     answer = response.responses[0].partition_responses[0]
     return ErrorCode(answer.error_code), answer.base_offset

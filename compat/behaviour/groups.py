@@ -20,9 +20,6 @@ from kbroker.wire.messages.join_group import (
 )
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
 from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
     OffsetCommitResponse,
 )
 from kbroker.wire.messages.offset_fetch import (
@@ -33,11 +30,10 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponseGroup,
 )
 from kbroker.wire.messages.sync_group import (
-    SyncGroupRequest,
-    SyncGroupRequestAssignment,
     SyncGroupResponse,
 )
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
+from tests.kit import request_for
 from tests.kit.waiting import read_until
 
 from .topic_requests import assert_none
@@ -111,17 +107,14 @@ def sync(
     instance: str | None = None,
     protocol_name: str = "range",
 ) -> SyncGroupResponse:
-    request = SyncGroupRequest(
-        group_id=group,
-        generation_id=joined.generation_id,
-        member_id=joined.member_id,
+    request = request_for.sync(
+        group,
+        joined.member_id,
+        joined.generation_id,
+        assignments or {},
         group_instance_id=instance,
         protocol_type="consumer",
         protocol_name=protocol_name,
-        assignments=[
-            SyncGroupRequestAssignment(member_id=member, assignment=data)
-            for member, data in (assignments or {}).items()
-        ],
     )
     return raw.ask(request, 5, SyncGroupResponse)
 
@@ -157,18 +150,15 @@ def commit(
     version: int = 9,
 ) -> int:
     """The partition's error."""
-    one = OffsetCommitRequestPartition(
-        partition_index=partition,
-        committed_offset=offset,
-        committed_leader_epoch=leader_epoch,
-        committed_metadata=metadata,
-    )
-    request = OffsetCommitRequest(
-        group_id=group,
-        generation_id_or_member_epoch=generation,
+    request = request_for.commit(
+        group,
+        topic,
+        {partition: offset},
+        generation=generation,
+        metadata=metadata,
+        leader_epoch=leader_epoch,
         member_id=member_id,
         group_instance_id=instance,
-        topics=[OffsetCommitRequestTopic(name=topic, partitions=[one])],
     )
     response = raw.ask(request, version, OffsetCommitResponse)
     return response.topics[0].partitions[0].error_code

@@ -17,9 +17,6 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatResponse,
 )
 from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
     OffsetCommitResponse,
 )
 from kbroker.wire.messages.offset_fetch import (
@@ -28,6 +25,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
+from tests.kit import request_for
 from tests.kit.batches import batch
 from tests.kit.waiting import attempts, comes_to
 
@@ -229,12 +227,8 @@ def test_describe_returns_members_with_their_epochs_and_assignments(
 def commit_by_id(
     raw: RawClient, group: str, topic_id: bytes, offset: int, epoch: int, member_id: str
 ) -> int:
-    partition = OffsetCommitRequestPartition(partition_index=0, committed_offset=offset)
-    request = OffsetCommitRequest(
-        group_id=group,
-        generation_id_or_member_epoch=epoch,
-        member_id=member_id,
-        topics=[OffsetCommitRequestTopic(topic_id=topic_id, partitions=[partition])],
+    request = request_for.commit(
+        group, "", {0: offset}, topic_id=topic_id, generation=epoch, member_id=member_id
     )
     return raw.ask(request, 10, OffsetCommitResponse).topics[0].partitions[0].error_code
 
@@ -395,7 +389,6 @@ def test_a_group_converts_from_classic_to_consumer_and_back_without_downtime(
     )
     classic = classic_join(raw, classic_request(group, topic, classic.member_id))
     assert [one.member_id for one in classic.members] == [classic.member_id]
-    request = OffsetFetchRequestGroup(group_id=group, topics=None)
-    found = raw.ask(OffsetFetchRequest(groups=[request]), 9, OffsetFetchResponse).groups[0]
+    found = raw.ask(request_for.committed_offsets(group), 9, OffsetFetchResponse).groups[0]
     assert found.topics[0].partitions[0].committed_offset == 3
     assert_none(leave(raw, group, (classic.member_id, None)).error_code)

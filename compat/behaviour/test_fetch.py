@@ -15,7 +15,8 @@ from kbroker.wire.messages.delete_topics import (
     DeleteTopicsResponse,
     DeleteTopicState,
 )
-from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from kbroker.wire.messages.fetch import FetchPartition, FetchResponse
+from tests.kit import request_for
 from tests.kit.batches import batch
 
 from .topic_requests import (
@@ -174,11 +175,8 @@ def test_a_fetch_of_an_unknown_topic_or_partition_fails_without_waiting(
     raw: RawClient, five: tuple[str, bytes], unique: Callable[[str], str]
 ) -> None:
     started = time.monotonic()
-    one = FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1000)
-    request = FetchRequest(
-        max_wait_ms=LONG_MS,
-        min_bytes=1,
-        topics=[FetchTopic(topic=unique("absent"), partitions=[one])],
+    request = request_for.fetch(
+        unique("absent"), 0, partition_max_bytes=1000, max_wait_ms=LONG_MS, min_bytes=1
     )
     response = raw.ask(request, 12, FetchResponse)
     code = response.responses[0].partitions[0].error_code

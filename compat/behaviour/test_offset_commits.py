@@ -14,15 +14,9 @@ from kbroker.wire.messages.delete_topics import (
     DeleteTopicState,
 )
 from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
     OffsetCommitResponse,
 )
 from kbroker.wire.messages.offset_delete import (
-    OffsetDeleteRequest,
-    OffsetDeleteRequestPartition,
-    OffsetDeleteRequestTopic,
     OffsetDeleteResponse,
 )
 from kbroker.wire.messages.offset_fetch import (
@@ -32,6 +26,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
+from tests.kit import request_for
 from tests.kit.waiting import comes_to
 
 from .groups import commit, coordinate, fetch_offsets, join, join_request, sync
@@ -144,11 +139,7 @@ def test_offsets_are_committed_and_fetched_by_topic_id_in_version_10(
     topic_id = make_topic(raw, name)
 
     def commit_to(topic_id: bytes) -> int:
-        partition = OffsetCommitRequestPartition(partition_index=0, committed_offset=5)
-        request = OffsetCommitRequest(
-            group_id=group,
-            topics=[OffsetCommitRequestTopic(topic_id=topic_id, partitions=[partition])],
-        )
+        request = request_for.commit(group, "", {0: 5}, topic_id=topic_id)
         (topic,) = raw.ask(request, 10, OffsetCommitResponse).topics
         assert topic.topic_id == topic_id
         return topic.partitions[0].error_code
@@ -225,10 +216,7 @@ def test_offset_delete_removes_single_offsets_unless_the_group_is_subscribed(
         assert_none(commit(raw, group, topic, 7, partition=partition))
 
     def delete(group: str, *partitions: int) -> OffsetDeleteResponse:
-        wanted = [OffsetDeleteRequestPartition(partition_index=p) for p in partitions]
-        request = OffsetDeleteRequest(
-            group_id=group, topics=[OffsetDeleteRequestTopic(name=topic, partitions=wanted)]
-        )
+        request = request_for.delete_offsets(group, {topic: partitions})
         return raw.ask(request, 0, OffsetDeleteResponse)
 
     response = delete(group, 0, 2, 9)

@@ -9,7 +9,8 @@ import pytest
 
 from kbroker.storage.batch import BatchHeader, records
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from kbroker.wire.messages.fetch import FetchResponse
+from tests.kit import request_for
 from tests.kit.batches import batch
 from tests.kit.waiting import comes_to
 
@@ -164,12 +165,8 @@ def test_every_fetch_version_lists_the_aborted_transactions(
     producer.abort()
     comes_to(lambda: ends(raw, name), (3, 3))
     producer.send(name, b"open")
-    one = FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1 << 20)
-    request = FetchRequest(
-        max_wait_ms=1,
-        min_bytes=1,
-        isolation_level=READ_COMMITTED,
-        topics=[FetchTopic(topic=name, topic_id=topic_id, partitions=[one])],
+    request = request_for.fetch(
+        name, 0, topic_id=topic_id, max_wait_ms=1, min_bytes=1, isolation_level=READ_COMMITTED
     )
     data = raw.ask(request, version, FetchResponse).responses[0].partitions[0]
     assert (data.error_code, data.high_watermark, data.last_stable_offset) == (0, 4, 3)

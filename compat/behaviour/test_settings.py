@@ -9,9 +9,9 @@ from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.metadata import (
     MetadataRequest,
-    MetadataRequestTopic,
     MetadataResponse,
 )
+from tests.kit import request_for
 from tests.kit.batches import batch
 
 from .groups import coordinate, join, join_request
@@ -35,7 +35,7 @@ def test_broker_settings_give_the_node_id_and_the_defaults_of_auto_created_topic
         }
     )
     with RawClient(broker.host, broker.port) as raw:
-        request = MetadataRequest(topics=[MetadataRequestTopic(name="auto")])
+        request = request_for.metadata("auto")
         raw.ask(request, 12, MetadataResponse)
         await_leaders(raw, "auto", 3)
         assert describe(raw, "auto").partitions[0].leader_id == 1
@@ -48,7 +48,7 @@ def test_broker_settings_give_the_node_id_and_the_defaults_of_auto_created_topic
 def test_metadata_creates_no_topic_when_auto_creation_is_disabled(new_broker: NewBroker) -> None:
     broker = new_broker({"auto.create.topics.enable": "false"})
     with RawClient(broker.host, broker.port) as raw:
-        request = MetadataRequest(topics=[MetadataRequestTopic(name="never")])
+        request = request_for.metadata("never")
         for _ in range(2):
             (topic,) = raw.ask(request, 12, MetadataResponse).topics
             assert_error(topic.error_code, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)

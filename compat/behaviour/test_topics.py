@@ -38,6 +38,7 @@ from kbroker.wire.messages.metadata import (
     MetadataRequestTopic,
     MetadataResponse,
 )
+from tests.kit import request_for
 from tests.kit.batches import batch
 from tests.kit.waiting import comes_to
 
@@ -274,7 +275,7 @@ def test_metadata_auto_creates_a_requested_topic_with_a_valid_name(
     raw: RawClient, unique: Callable[[str], str]
 ) -> None:
     name = unique("auto")
-    request = MetadataRequest(topics=[MetadataRequestTopic(name=name)])
+    request = request_for.metadata(name)
     first = raw.ask(request, 12, MetadataResponse).topics[0]
     # Apache Kafka creates it meanwhile; to be ready at once is allowed, and better.
     allowed = {
@@ -284,7 +285,7 @@ def test_metadata_auto_creates_a_requested_topic_with_a_valid_name(
     }
     assert first.error_code in allowed
     comes_to(lambda: describe(raw, name).error_code, ErrorCode.NONE)
-    bad = MetadataRequest(topics=[MetadataRequestTopic(name="no/slash")])
+    bad = request_for.metadata("no/slash")
     answer = raw.ask(bad, 12, MetadataResponse).topics[0]
     assert_error(answer.error_code, ErrorCode.INVALID_TOPIC_EXCEPTION)
 

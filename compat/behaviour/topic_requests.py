@@ -14,32 +14,24 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.fetch import (
-    FetchPartition,
     FetchRequest,
     FetchResponse,
-    FetchTopic,
     PartitionData,
 )
 from kbroker.wire.messages.list_offsets import (
-    ListOffsetsPartition,
     ListOffsetsPartitionResponse,
-    ListOffsetsRequest,
     ListOffsetsResponse,
-    ListOffsetsTopic,
 )
 from kbroker.wire.messages.metadata import (
-    MetadataRequest,
-    MetadataRequestTopic,
     MetadataResponse,
     MetadataResponseTopic,
 )
 from kbroker.wire.messages.produce import (
-    PartitionProduceData,
     PartitionProduceResponse,
     ProduceRequest,
     ProduceResponse,
-    TopicProduceData,
 )
+from tests.kit import request_for
 from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
@@ -91,9 +83,7 @@ def await_leaders(
 
 def describe(raw: RawClient, name: str) -> MetadataResponseTopic:
     """The topic's metadata; does not create it."""
-    request = MetadataRequest(
-        topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=False
-    )
+    request = request_for.metadata(name, allow_auto_topic_creation=False)
     return raw.ask(request, 12, MetadataResponse).topics[0]
 
 
@@ -105,12 +95,8 @@ def produce_request(
     acks: int = -1,
     transactional_id: str | None = None,
 ) -> ProduceRequest:
-    data = PartitionProduceData(index=partition, records=records)
-    return ProduceRequest(
-        transactional_id=transactional_id,
-        acks=acks,
-        timeout_ms=10_000,
-        topic_data=[TopicProduceData(name=topic, partition_data=[data])],
+    return request_for.produce(
+        topic, records, partition=partition, acks=acks, transactional_id=transactional_id
     )
 
 
@@ -146,20 +132,19 @@ def fetch_request(
     isolation_level: int = READ_UNCOMMITTED,
 ) -> FetchRequest:
     """`session` is its id and epoch."""
-    one = FetchPartition(
+    return request_for.fetch(
+        "",
+        offset,
         partition=partition,
-        fetch_offset=offset,
-        current_leader_epoch=leader_epoch,
+        topic_id=topic_id,
         partition_max_bytes=partition_max_bytes,
-    )
-    return FetchRequest(
+        leader_epoch=leader_epoch,
         max_wait_ms=max_wait_ms,
+        session_epoch=session[1],
         min_bytes=min_bytes,
         max_bytes=max_bytes,
         isolation_level=isolation_level,
         session_id=session[0],
-        session_epoch=session[1],
-        topics=[FetchTopic(topic_id=topic_id, partitions=[one])],
     )
 
 
@@ -210,13 +195,12 @@ def list_offset(
     partition: int = 0,
 ) -> ListOffsetsPartitionResponse:
     """Ask one partition's offset for a timestamp or special value."""
-    one = ListOffsetsPartition(
-        partition_index=partition, timestamp=timestamp, current_leader_epoch=leader_epoch
-    )
-    request = ListOffsetsRequest(
-        replica_id=-1,
+    request = request_for.list_offset(
+        topic,
+        timestamp,
+        partition=partition,
+        leader_epoch=leader_epoch,
         isolation_level=isolation_level,
-        topics=[ListOffsetsTopic(name=topic, partitions=[one])],
     )
     response = raw.ask(request, version, ListOffsetsResponse)
     return response.topics[0].partitions[0]

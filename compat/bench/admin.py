@@ -15,8 +15,6 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.metadata import (
-    MetadataRequest,
-    MetadataRequestTopic,
     MetadataResponse,
 )
 from kbroker.wire.messages.produce import (
@@ -25,6 +23,7 @@ from kbroker.wire.messages.produce import (
     ProduceResponse,
     TopicProduceData,
 )
+from tests.kit import request_for
 from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
@@ -87,10 +86,7 @@ def await_leaders(broker: BrokerProcess, topics: Topics) -> None:
     waiting = dict(topics)
     with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
         for _ in attempts(lambda: f"{len(waiting)} topics have no leaders", interval_s=POLL_S):
-            request = MetadataRequest(
-                topics=[MetadataRequestTopic(name=name) for name in waiting],
-                allow_auto_topic_creation=False,
-            )
+            request = request_for.metadata(*waiting, allow_auto_topic_creation=False)
             for topic in client.ask(request, METADATA, MetadataResponse).topics:
                 led = sum(1 for each in topic.partitions if each.leader_id >= 0)
                 if topic.name and led == waiting[topic.name]:

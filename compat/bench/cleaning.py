@@ -16,11 +16,9 @@ from compat.bench.process_stats import cpu_s
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -113,9 +111,7 @@ def _fill(broker: BrokerProcess, name: str, sizes: Sizes) -> None:
 
 def _alter(broker: BrokerProcess, kind: int, name: str, key: str, value: str) -> None:
     """Set a configuration key of a resource."""
-    config = AlterableConfig(name=key, config_operation=0, value=value)
-    resource = AlterConfigsResource(resource_type=kind, resource_name=name, configs=[config])
-    request = IncrementalAlterConfigsRequest(resources=[resource])
+    request = request_for.set_configs(kind, name, {key: value})
     with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
         (changed,) = client.ask(request, ALTER, IncrementalAlterConfigsResponse).responses
     if changed.error_code:

@@ -20,8 +20,6 @@ from kbroker.wire.messages.find_coordinator import (
 )
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.join_group import (
-    JoinGroupRequest,
-    JoinGroupRequestProtocol,
     JoinGroupResponse,
 )
 from kbroker.wire.messages.leave_group import (
@@ -30,10 +28,9 @@ from kbroker.wire.messages.leave_group import (
     MemberIdentity,
 )
 from kbroker.wire.messages.sync_group import (
-    SyncGroupRequest,
-    SyncGroupRequestAssignment,
     SyncGroupResponse,
 )
+from tests.kit import request_for
 from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
@@ -75,13 +72,12 @@ class Member:
         topic = TOPIC.encode()
         subscription = struct.pack(">hih", 0, 1, len(topic)) + topic + struct.pack(">i", -1)
         self._under_way = self.client.send(
-            JoinGroupRequest(
-                group_id=GROUP,
+            request_for.join(
+                GROUP,
+                {"range": subscription},
                 session_timeout_ms=TIMEOUT_MS // 2,
                 rebalance_timeout_ms=TIMEOUT_MS,
                 member_id=self.member_id,
-                protocol_type="consumer",
-                protocols=[JoinGroupRequestProtocol(name="range", metadata=subscription)],
             ),
             JOIN,
         )
@@ -97,16 +93,14 @@ class Member:
     def begin_sync(self, partitions: int) -> None:
         """A leader's tells who gets what of `partitions` partitions."""
         self._under_way = self.client.send(
-            SyncGroupRequest(
-                group_id=GROUP,
-                generation_id=self.generation,
-                member_id=self.member_id,
-                assignments=[
-                    SyncGroupRequestAssignment(
-                        member_id=member_id, assignment=_assignment(slot, partitions, self.others)
-                    )
+            request_for.sync(
+                GROUP,
+                self.member_id,
+                self.generation,
+                {
+                    member_id: _assignment(slot, partitions, self.others)
                     for slot, member_id in enumerate(self.others)
-                ],
+                },
             ),
             SYNC,
         )

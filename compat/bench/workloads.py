@@ -11,17 +11,8 @@ from compat.bench.probe import send_all
 from compat.raw import CLIENT_ID, RawClient
 from kbroker.wire import codec, frame
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
-from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
-from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
-)
-from kbroker.wire.messages.produce import (
-    PartitionProduceData,
-    ProduceRequest,
-    TopicProduceData,
-)
+from kbroker.wire.messages.metadata import MetadataResponse
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -79,13 +70,8 @@ def _framed(request: Message, version: int) -> bytes:
 
 
 def _append(topic: str, partition: int, records: bytes, acks: int) -> Entry:
-    partitions = [PartitionProduceData(index=partition, records=records)]
     request = _framed(
-        ProduceRequest(
-            acks=acks,
-            timeout_ms=WAIT_MS,
-            topic_data=[TopicProduceData(name=topic, partition_data=partitions)],
-        ),
+        request_for.produce(topic, records, partition=partition, acks=acks, timeout_ms=WAIT_MS),
         PRODUCE,
     )
     # Correlation id, one topic with its name, one partition, its index.
@@ -121,14 +107,8 @@ def idempotent_appends(_broker: BrokerProcess, topic: str, connections: int) -> 
 
 
 def _fetch(topic: str, partition: int, offset: int, wait_ms: int) -> bytes:
-    partitions = [
-        FetchPartition(partition=partition, fetch_offset=offset, partition_max_bytes=1 << 20)
-    ]
-    request = FetchRequest(
-        max_wait_ms=wait_ms,
-        min_bytes=1,
-        max_bytes=1 << 20,
-        topics=[FetchTopic(topic=topic, partitions=partitions)],
+    request = request_for.fetch(
+        topic, offset, partition=partition, max_wait_ms=wait_ms, min_bytes=1, max_bytes=1 << 20
     )
     return _framed(request, FETCH)
 
@@ -145,7 +125,7 @@ def advancing_fetches(broker: BrokerProcess, topic: str, connections: int) -> It
     with RawClient(broker.host, broker.port) as client:
         for partition in range(PARTITIONS):
             send_all(client, topic, [produce_frame(topic, partition, records)] * LOG_RECORDS)
-        describe = MetadataRequest(topics=[MetadataRequestTopic(name=topic)])
+        describe = request_for.metadata(topic)
         (described,) = client.ask(describe, METADATA_WITH_IDS, MetadataResponse).topics
         for number in range(connections):
             offset = 1 + number * LOG_RECORDS // connections
@@ -179,11 +159,7 @@ def woken_fetches(_broker: BrokerProcess, topic: str, connections: int) -> Itera
 def commits(_broker: BrokerProcess, topic: str, connections: int) -> Iterator[Entry]:
     """Each connection commits for a group of its own, without being a member."""
     for number in range(connections):
-        partitions = [OffsetCommitRequestPartition(partition_index=0, committed_offset=number)]
-        request = OffsetCommitRequest(
-            group_id=f"bench-{number:04}",
-            topics=[OffsetCommitRequestTopic(name=topic, partitions=partitions)],
-        )
+        request = request_for.commit(f"bench-{number:04}", topic, {0: number})
         # Correlation id, throttle time, one topic with its name, one partition, its index.
         error_at = 4 + 4 + 4 + 2 + len(topic) + 4 + 4
         yield Entry(_framed(request, COMMIT), error_at=error_at)
@@ -191,9 +167,7 @@ def commits(_broker: BrokerProcess, topic: str, connections: int) -> Iterator[En
 
 def metadata(_broker: BrokerProcess, topic: str, connections: int) -> Iterator[Entry]:
     """Of one topic."""
-    request = MetadataRequest(
-        topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False
-    )
+    request = request_for.metadata(topic, allow_auto_topic_creation=False)
     for _ in range(connections):
         yield Entry(_framed(request, METADATA))
 

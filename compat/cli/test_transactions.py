@@ -19,11 +19,9 @@ from kbroker.wire.messages.describe_producers import (
     TopicRequest,
 )
 from kbroker.wire.messages.produce import (
-    PartitionProduceData,
-    ProduceRequest,
     ProduceResponse,
-    TopicProduceData,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -86,16 +84,7 @@ def leave_behind(broker: Broker, topic: str, producer_id: int) -> None:
         base_sequence=0,
         is_transactional=True,
     )
-    request = ProduceRequest(
-        transactional_id="nobody",
-        acks=-1,
-        timeout_ms=10_000,
-        topic_data=[
-            TopicProduceData(
-                name=topic, partition_data=[PartitionProduceData(index=0, records=batch)]
-            )
-        ],
-    )
+    request = request_for.produce(topic, batch, transactional_id="nobody")
     with RawClient(broker.host, broker.port) as raw:
         answer = raw.ask(request, 11, ProduceResponse)
     assert answer.responses[0].partition_responses[0].error_code == 0

@@ -21,10 +21,9 @@ from kbroker.storage.origin import Origin
 from kbroker.storage.os_disk import OsDisk
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_fetch import (
-    OffsetFetchRequest,
-    OffsetFetchRequestGroup,
     OffsetFetchResponse,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -114,7 +113,7 @@ def ask(broker: BrokerProcess) -> int:
     from compat.behaviour.groups import coordinate
 
     with RawClient(broker.host, broker.port) as raw:
-        request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=GROUP, topics=None)])
+        request = request_for.committed_offsets(GROUP)
         if not (broker.data / "__consumer_offsets-0").exists():
             coordinate(raw, GROUP)
         return raw.ask(request, 8, OffsetFetchResponse).groups[0].error_code

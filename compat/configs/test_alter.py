@@ -13,16 +13,12 @@ from compat.configs.candidates import candidates
 from compat.raw import RawClient
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.create_topics import (
-    CreatableTopic,
-    CreateTopicsRequest,
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -70,8 +66,7 @@ def brokers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[RawClient
             process.start()
         clients = [RawClient(process.host, process.port) for process in processes]
         for client in clients:
-            topic = CreatableTopic(name=TOPIC, num_partitions=1, replication_factor=1)
-            client.ask(CreateTopicsRequest(topics=[topic]), 7, CreateTopicsResponse)
+            client.ask(request_for.create_topic(TOPIC), 7, CreateTopicsResponse)
         yield clients
         for client in clients:
             client.close()
@@ -91,9 +86,7 @@ def answers(
         found.append((response.responses[0].error_code, response.responses[0].error_message))
 
     for key, text in changes:
-        config = AlterableConfig(name=key, config_operation=0, value=text)
-        one = AlterConfigsResource(resource_type=resource, resource_name=name, configs=[config])
-        request = IncrementalAlterConfigsRequest(resources=[one], validate_only=True)
+        request = request_for.set_configs(resource, name, {key: text}, validate_only=True)
         sent.append(client.send(request, 1))
         if len(sent) == WINDOW:
             receive()

@@ -10,7 +10,6 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindC
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.join_group import (
     JoinGroupRequest,
-    JoinGroupRequestProtocol,
     JoinGroupResponse,
 )
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
@@ -26,9 +25,9 @@ from kbroker.wire.messages.offset_fetch import (
 )
 from kbroker.wire.messages.sync_group import (
     SyncGroupRequest,
-    SyncGroupRequestAssignment,
     SyncGroupResponse,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -60,14 +59,14 @@ def join(
 ) -> JoinGroupRequest:
     if protocols is None:
         protocols = {"range": subscription("t")}
-    return JoinGroupRequest(
-        group_id=group,
+    return request_for.join(
+        group,
+        protocols,
+        protocol_type=protocol_type,
         member_id=member_id,
         group_instance_id=instance,
-        protocol_type=protocol_type,
         session_timeout_ms=session_ms,
         rebalance_timeout_ms=rebalance_ms,
-        protocols=[JoinGroupRequestProtocol(name=n, metadata=m) for n, m in protocols.items()],
     )
 
 
@@ -81,17 +80,14 @@ def sync(
     protocol_type: str | None = CONSUMER,
     protocol: str | None = "range",
 ) -> SyncGroupRequest:
-    return SyncGroupRequest(
-        group_id=group,
-        member_id=member_id,
-        generation_id=generation,
+    return request_for.sync(
+        group,
+        member_id,
+        generation,
+        assignments or {},
         group_instance_id=instance,
         protocol_type=protocol_type,
         protocol_name=protocol,
-        assignments=[
-            SyncGroupRequestAssignment(member_id=one, assignment=data)
-            for one, data in (assignments or {}).items()
-        ],
     )
 
 

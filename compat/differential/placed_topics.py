@@ -15,16 +15,14 @@ from kbroker.wire.messages.describe_producers import (
     TopicRequest,
 )
 from kbroker.wire.messages.list_offsets import (
-    ListOffsetsPartition,
     ListOffsetsRequest,
     ListOffsetsResponse,
-    ListOffsetsTopic,
 )
 from kbroker.wire.messages.metadata import (
     MetadataRequest,
-    MetadataRequestTopic,
     MetadataResponse,
 )
+from tests.kit import request_for
 
 from .peer import Peer
 from .topic_requests import LATEST, Topic, create_topic
@@ -69,9 +67,7 @@ def await_placed(peer: Peer, name: str, placed: Mapping[int, Sequence[int]]) -> 
             for p in topic.partitions
         } == {i: (brokers[0], list(brokers), sorted(brokers)) for i, brokers in placed.items()}
 
-    asked = MetadataRequest(
-        topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=False
-    )
+    asked = request_for.metadata(name, allow_auto_topic_creation=False)
     version = peer.last(MetadataRequest)
     for node_id in (1, 2, 3):
         with at(peer, node_id) as other:
@@ -88,10 +84,8 @@ def await_placed(peer: Peer, name: str, placed: Mapping[int, Sequence[int]]) -> 
 
 def _await_led(peer: Peer, name: str, partition: int) -> None:
     """Wait until a broker serves as the leader."""
-    wanted = ListOffsetsPartition(partition_index=partition, timestamp=LATEST)
-    topic = ListOffsetsTopic(name=name, partitions=[wanted])
     peer.until(
-        ListOffsetsRequest(replica_id=-1, topics=[topic]),
+        request_for.list_offset(name, LATEST, partition=partition),
         peer.last(ListOffsetsRequest),
         ListOffsetsResponse,
         lambda answer: not answer.topics[0].partitions[0].error_code,

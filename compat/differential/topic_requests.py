@@ -26,7 +26,6 @@ from kbroker.wire.messages.list_offsets import (
 )
 from kbroker.wire.messages.metadata import (
     MetadataRequest,
-    MetadataRequestTopic,
     MetadataResponse,
 )
 from kbroker.wire.messages.produce import (
@@ -35,7 +34,7 @@ from kbroker.wire.messages.produce import (
     ProduceResponse,
     TopicProduceData,
 )
-from tests.kit import batches
+from tests.kit import batches, request_for
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -83,7 +82,7 @@ def usable(peer: Peer, name: str, partitions: int) -> Topic:
     that it is one.
     """
     found = peer.until(
-        MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=False),
+        request_for.metadata(name, allow_auto_topic_creation=False),
         peer.last(MetadataRequest),
         MetadataResponse,
         lambda answer: (
@@ -119,14 +118,13 @@ def await_end(peer: Peer, name: str) -> None:
     """Wait until a topic that is being deleted is gone."""
     gone = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     peer.until(
-        MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=False),
+        request_for.metadata(name, allow_auto_topic_creation=False),
         peer.last(MetadataRequest),
         MetadataResponse,
         lambda answer: answer.topics[0].error_code == gone,
     )
-    asked = [ListOffsetsPartition(partition_index=0, timestamp=LATEST)]
     peer.until(
-        ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name=name, partitions=asked)]),
+        request_for.list_offset(name, LATEST),
         peer.last(ListOffsetsRequest),
         ListOffsetsResponse,
         lambda answer: answer.topics[0].partitions[0].error_code == gone,

@@ -33,10 +33,7 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
 )
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from kbroker.wire.messages.delete_records import (
-    DeleteRecordsPartition,
-    DeleteRecordsRequest,
     DeleteRecordsResponse,
-    DeleteRecordsTopic,
 )
 from kbroker.wire.messages.delete_topics import (
     DeleteTopicsRequest,
@@ -68,6 +65,7 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesRequest,
     UpdateFeaturesResponse,
 )
+from tests.kit import request_for
 from tests.kit.batches import batch
 from tests.kit.waiting import attempts, comes_to, read_until, until
 
@@ -183,10 +181,7 @@ class Contents:
         for _ in range(5):
             assert_none(produce(raw, "trimmed", batch(b"x", b"y", b"z")).error_code)
         start = list_offset(raw, "trimmed", -1).offset - 4
-        partition = DeleteRecordsPartition(partition_index=0, offset=start)
-        request = DeleteRecordsRequest(
-            topics=[DeleteRecordsTopic(name="trimmed", partitions=[partition])], timeout_ms=10_000
-        )
+        request = request_for.delete_records("trimmed", start)
         answer = raw.ask(request, 2, DeleteRecordsResponse).topics[0].partitions[0]
         assert_none(answer.error_code)
         assert answer.low_watermark == start

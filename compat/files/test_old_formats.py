@@ -39,11 +39,9 @@ from compat.files.old_formats import (
 from compat.raw import RawClient
 from kbroker.storage.formats import SIZE_MIN, header_of
 from kbroker.wire.messages.delete_records import (
-    DeleteRecordsPartition,
-    DeleteRecordsRequest,
     DeleteRecordsResponse,
-    DeleteRecordsTopic,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -235,10 +233,7 @@ def fetched(
 
 def delete_before(raw: RawClient, topic: str, offset: int) -> int:
     """The low watermark then."""
-    partition = DeleteRecordsPartition(partition_index=0, offset=offset)
-    request = DeleteRecordsRequest(
-        topics=[DeleteRecordsTopic(name=topic, partitions=[partition])], timeout_ms=10_000
-    )
+    request = request_for.delete_records(topic, offset)
     answer = raw.ask(request, 2, DeleteRecordsResponse).topics[0].partitions[0]
     assert not answer.error_code, answer
     return answer.low_watermark

@@ -15,11 +15,9 @@ from compat.files.seen import finalized
 from compat.raw import RawClient
 from kbroker.releases.release import NAMES
 from kbroker.wire.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from compat.brokers import BrokerProcess
@@ -59,10 +57,7 @@ def use(broker: BrokerProcess, what: str, sent: Records) -> None:
 
 
 def set_config(raw: RawClient, topic: str, key: str, value: str) -> None:
-    resource = AlterConfigsResource(
-        resource_type=2, resource_name=topic, configs=[AlterableConfig(name=key, value=value)]
-    )
-    request = IncrementalAlterConfigsRequest(resources=[resource])
+    request = request_for.set_configs(2, topic, {key: value})
     response = raw.ask(request, 1, IncrementalAlterConfigsResponse)
     assert response.responses[0].error_code == 0, response
 

@@ -31,21 +31,17 @@ from compat.load.broker_defaults import alter
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
-    CreatableTopic,
-    CreateTopicsRequest,
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.delete_records import (
-    DeleteRecordsPartition,
-    DeleteRecordsRequest,
     DeleteRecordsResponse,
-    DeleteRecordsTopic,
 )
 from kbroker.wire.messages.delete_topics import (
     DeleteTopicsRequest,
     DeleteTopicsResponse,
     DeleteTopicState,
 )
+from tests.kit import request_for
 from tests.kit.batches import batch
 from tests.kit.waiting import attempts
 
@@ -97,9 +93,7 @@ def lower_retention(broker: Kbroker, raw: RawClient) -> None:
 
 
 def delete_records(broker: Kbroker, raw: RawClient) -> None:
-    partition = DeleteRecordsPartition(partition_index=0, offset=200)
-    topic = DeleteRecordsTopic(name=TOPIC, partitions=[partition])
-    request = DeleteRecordsRequest(topics=[topic], timeout_ms=10_000)
+    request = request_for.delete_records(TOPIC, 200)
     response = raw.ask(request, 2, DeleteRecordsResponse)
     assert not response.topics[0].partitions[0].error_code
 
@@ -183,8 +177,7 @@ def await_room(raw: RawClient, number: int) -> None:
 
 
 def create_topic(raw: RawClient, name: str) -> int:
-    topic = CreatableTopic(name=name, num_partitions=1, replication_factor=1)
-    response = raw.ask(CreateTopicsRequest(topics=[topic]), 7, CreateTopicsResponse)
+    response = raw.ask(request_for.create_topic(name), 7, CreateTopicsResponse)
     return response.topics[0].error_code
 
 

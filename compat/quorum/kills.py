@@ -35,10 +35,9 @@ from kbroker.client.connection import Connection
 from kbroker.client.errors import ClientError
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
-    CreatableTopic,
-    CreateTopicsRequest,
     CreateTopicsResponse,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -71,10 +70,7 @@ class Load:
                 await trio.sleep(TOPIC_EVERY_S)
 
     async def _create(self, name: str) -> bool:
-        request = CreateTopicsRequest(
-            timeout_ms=10_000,
-            topics=[CreatableTopic(name=name, num_partitions=1, replication_factor=1)],
-        )
+        request = request_for.create_topic(name, timeout_ms=10_000)
         through = self.through
         try:
             connection = await Connection.open(through.host, through.port, trio.open_tcp_stream)

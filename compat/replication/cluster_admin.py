@@ -15,11 +15,9 @@ from kbroker.client.cluster_state import ElectionType
 from kbroker.client.errors import ClientError, check
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
-    ReassignablePartition,
-    ReassignableTopic,
 )
+from tests.kit import request_for
 from tests.kit.waiting import read_until
 
 if TYPE_CHECKING:
@@ -130,10 +128,7 @@ def elect_preferred(cluster: Sequence[Node]) -> None:
 
 def reassign(cluster: Sequence[Node], topic: str, index: int, replicas: list[int] | None) -> bool:
     """Begin to move a partition; None: take back what is under way. Whether there was any."""
-    target = ReassignablePartition(partition_index=index, replicas=replicas)
-    request = AlterPartitionReassignmentsRequest(
-        timeout_ms=20_000, topics=[ReassignableTopic(name=topic, partitions=[target])]
-    )
+    request = request_for.reassign(topic, {index: replicas}, timeout_ms=20_000)
 
     async def alter(client: Cluster) -> bool:
         async def once() -> bool:

@@ -11,7 +11,8 @@ from kbroker.wire.messages.describe_quorum import (
     DescribeQuorumRequestTopicData,
     DescribeQuorumResponse,
 )
-from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+from kbroker.wire.messages.metadata import MetadataResponse
+from tests.kit import request_for
 from tests.kit.batches import batch
 
 if TYPE_CHECKING:
@@ -33,9 +34,7 @@ async def values(client: Client, topic: str) -> list[bytes | None]:
 
 async def metadata(client: Client, topic: str, *, create: bool = False) -> MetadataResponse:
     return await client.call(
-        MetadataRequest(
-            topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=create
-        ),
+        request_for.metadata(topic, allow_auto_topic_creation=create),
         MetadataResponse,
     )
 

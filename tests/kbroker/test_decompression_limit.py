@@ -10,17 +10,12 @@ from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.list_offsets import (
-    ListOffsetsPartition,
-    ListOffsetsRequest,
     ListOffsetsResponse,
-    ListOffsetsTopic,
 )
 from kbroker.wire.messages.produce import (
-    PartitionProduceData,
-    ProduceRequest,
     ProduceResponse,
-    TopicProduceData,
 )
+from tests.kit import request_for
 from tests.sim.broker import Machine
 
 from .scene import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
@@ -35,8 +30,7 @@ def broker(machine, limit):
 
 async def produce(client, codec, size):
     batch = build_batch([NewRecord(NOW_MS, codec.name.encode(), bytes(size))], codec=codec)
-    topic = TopicProduceData(name="t", partition_data=[PartitionProduceData(records=batch)])
-    request = ProduceRequest(acks=-1, timeout_ms=1000, topic_data=[topic])
+    request = request_for.produce("t", batch, timeout_ms=1000)
     return (await client.call(request, ProduceResponse, 12)).responses[0].partition_responses[0]
 
 
@@ -63,8 +57,7 @@ async def test_timestamp_searches_and_compaction_obey_the_decompression_limit(
         await produce(client, Codec.ZSTD, 5000)
         await produce(client, Codec.ZSTD, 5000)
     async with broker(machine, limit) as client:
-        topic = ListOffsetsTopic(name="t", partitions=[ListOffsetsPartition(timestamp=NOW_MS)])
-        request = ListOffsetsRequest(replica_id=-1, topics=[topic])
+        request = request_for.list_offset("t", NOW_MS)
         found = (await client.call(request, ListOffsetsResponse, 7)).topics[0].partitions[0]
         assert found.offset == (0 if fits else -1)
         for _ in range(3):  # to finish the segment

@@ -1,1 +1,1 @@
-"""Helpers that `tests/` and `compat/` share: waiting, free ports and record batches."""
+"""Helpers that `tests/` and `compat/` share: waits, free ports, batches and requests."""

@@ -18,11 +18,9 @@ from kbroker.client.cluster_state import ElectionType, elect_leaders
 from kbroker.client.errors import ClientError
 from kbroker.partitions.partition import Partition
 from kbroker.wire.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
-    ReassignablePartition,
-    ReassignableTopic,
 )
+from tests.kit import request_for
 
 from .faults import Fault, befall, syncs
 
@@ -156,10 +154,7 @@ async def _elect(
     for leader in leaders:
         await trio.sleep(rng.uniform(0, pause_s_max))
         replicas = [leader, *(each for each in partition.replicas if each != leader)]
-        order = ReassignablePartition(partition_index=partition.index, replicas=replicas)
-        request = AlterPartitionReassignmentsRequest(
-            topics=[ReassignableTopic(name=partition.topic, partitions=[order])]
-        )
+        request = request_for.reassign(partition.topic, {partition.index: replicas})
         with suppress(ClientError):
             async with cluster.client(CONTROLLER) as client:
                 await client.ask_any(request, AlterPartitionReassignmentsResponse)

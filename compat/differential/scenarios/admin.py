@@ -22,13 +22,9 @@ from compat.differential.scenarios.topics import MISSING_BROKER
 from compat.differential.topic_requests import batch, fill, make_topic, new_producer
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
 )
 from kbroker.wire.messages.delete_records import (
-    DeleteRecordsPartition,
     DeleteRecordsRequest,
-    DeleteRecordsTopic,
 )
 from kbroker.wire.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
 from kbroker.wire.messages.describe_producers import DescribeProducersRequest, TopicRequest
@@ -48,6 +44,7 @@ from kbroker.wire.messages.list_partition_reassignments import (
 )
 from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
 from kbroker.wire.messages.unregister_controller import UnregisterControllerRequest
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from compat.differential.peer import Peer
@@ -78,10 +75,7 @@ def deleted_records(peer: Peer) -> None:
             ("compacted", compact.name, 0, 1),
             ("an internal topic", "__consumer_offsets", 0, 0),
         ):
-            one = DeleteRecordsPartition(partition_index=partition, offset=offset)
-            request = DeleteRecordsRequest(
-                topics=[DeleteRecordsTopic(name=name, partitions=[one])], timeout_ms=10_000
-            )
+            request = request_for.delete_records(name, offset, partition=partition)
             peer.probe(f"v{version} {step}", request, version)
             ends(peer, f"v{version} {step}", topic)
         fill(peer, topic, batch(peer, b"f"))
@@ -184,10 +178,7 @@ def reassignments(peer: Peer) -> None:
             ("missing topic", peer.name("missing"), 0, [node]),
             ("no name", "", 0, [node]),
         ):
-            one = ReassignablePartition(partition_index=partition, replicas=replicas)
-            request = AlterPartitionReassignmentsRequest(
-                topics=[ReassignableTopic(name=name, partitions=[one])]
-            )
+            request = request_for.reassign(name, {partition: replicas})
             peer.probe(f"v{version} {step}", request, version)
             if version >= 1:
                 request.allow_replication_factor_change = False

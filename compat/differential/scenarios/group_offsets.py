@@ -13,8 +13,6 @@ from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsRespo
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest
 from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequest,
-    OffsetDeleteRequestPartition,
-    OffsetDeleteRequestTopic,
 )
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
@@ -22,6 +20,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopic,
     OffsetFetchRequestTopics,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -58,16 +57,7 @@ def fetch_group(
 
 
 def forget(group: str, topics: Mapping[str, list[int]]) -> OffsetDeleteRequest:
-    return OffsetDeleteRequest(
-        group_id=group,
-        topics=[
-            OffsetDeleteRequestTopic(
-                name=name,
-                partitions=[OffsetDeleteRequestPartition(partition_index=i) for i in indexes],
-            )
-            for name, indexes in topics.items()
-        ],
-    )
+    return request_for.delete_offsets(group, topics)
 
 
 @scenario(OffsetCommitRequest, OffsetFetchRequest)

@@ -28,8 +28,6 @@ from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsRespo
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest
 from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequest,
-    OffsetDeleteRequestPartition,
-    OffsetDeleteRequestTopic,
 )
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
@@ -37,6 +35,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopics,
 )
 from kbroker.wire.messages.sync_group import SyncGroupRequest
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -202,10 +201,7 @@ def _changed(peer: Peer, step: str, topic: Topic) -> None:
         peer.probe(f"{step}: deleted v{version}", deletion, version)
         _state(peer, f"{step}: after deletion v{version}", one.group)
     one, _ = _in(peer, f"{step}-offsets", step)
-    part = OffsetDeleteRequestPartition(partition_index=0)
-    offsets = OffsetDeleteRequest(
-        group_id=one.group, topics=[OffsetDeleteRequestTopic(name=topic.name, partitions=[part])]
-    )
+    offsets = request_for.delete_offsets(one.group, {topic.name: [0]})
     peer.probe(f"{step}: offsets deleted", offsets, peer.last(OffsetDeleteRequest))
     for version in peer.shared(LeaveGroupRequest):
         one, two = _in(peer, f"{step}-left-{version}", step)

@@ -14,6 +14,7 @@ from kbroker.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsRequestCursor as Cursor,
 )
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -25,8 +26,8 @@ BAD_NAMES = ("", ".", "..", "a b", "a/b", "ü", "x" * 249, "x" * 250, "__share_g
 
 def named(names: Iterable[str], **options: bool) -> MetadataRequest:
     options.setdefault("allow_auto_topic_creation", False)
-    return MetadataRequest(
-        topics=[MetadataRequestTopic(name=name) for name in names],
+    return request_for.metadata(
+        *names,
         allow_auto_topic_creation=options["allow_auto_topic_creation"],
         include_cluster_authorized_operations=options.get("cluster_operations", False),
         include_topic_authorized_operations=options.get("topic_operations", False),

@@ -8,15 +8,14 @@ from compat.differential.scenarios import scenario
 from compat.differential.topic_requests import Topic, batch, fill, make_topic
 from kbroker.storage.compression import Codec
 from kbroker.wire.messages.list_offsets import (
-    ListOffsetsPartition,
     ListOffsetsRequest,
-    ListOffsetsTopic,
 )
 from kbroker.wire.messages.offset_for_leader_epoch import (
     OffsetForLeaderEpochRequest,
     OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from compat.differential.peer import Peer
@@ -33,14 +32,14 @@ def offsets(
     isolation: int = 0,
     replica_id: int = -1,
 ) -> ListOffsetsRequest:
-    one = ListOffsetsPartition(
-        partition_index=partition, timestamp=timestamp, current_leader_epoch=epoch
-    )
-    return ListOffsetsRequest(
+    return request_for.list_offset(
+        name,
+        timestamp,
+        partition=partition,
+        leader_epoch=epoch,
         replica_id=replica_id,
         isolation_level=isolation,
         timeout_ms=5000,
-        topics=[ListOffsetsTopic(name=name, partitions=[one])],
     )
 
 

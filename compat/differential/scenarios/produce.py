@@ -36,12 +36,10 @@ from kbroker.storage.batch import (
 from kbroker.storage.compression import Codec
 from kbroker.storage.crc import crc32c
 from kbroker.wire.messages.create_topics import (
-    CreatableTopic,
-    CreatableTopicConfig,
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
-from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
+from kbroker.wire.messages.fetch import FetchRequest
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsRequest,
@@ -51,6 +49,7 @@ from kbroker.wire.messages.produce import (
     PartitionProduceData,
     ProduceRequest,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from compat.differential.peer import Peer
@@ -79,10 +78,13 @@ def ends(peer: Peer, step: str, topic: Topic, partition: int = 0) -> None:
 
 def read_back(peer: Peer, step: str, topic: Topic, partition: int = 0) -> None:
     """All that a partition holds."""
-    part = FetchPartition(partition=partition, fetch_offset=0, partition_max_bytes=1 << 22)
-    request = FetchRequest(
+    request = request_for.fetch(
+        topic.name,
+        0,
+        partition=partition,
+        topic_id=topic.id,
+        partition_max_bytes=1 << 22,
         max_bytes=1 << 22,
-        topics=[FetchTopic(topic=topic.name, topic_id=topic.id, partitions=[part])],
     )
     peer.probe(f"{step}: read back", request, peer.last(FetchRequest))
 
@@ -239,10 +241,8 @@ def decompressed(peer: Peer) -> None:
     limit."""
     version = peer.last(ProduceRequest)
     key = "max.decompressed.message.bytes"
-    config = CreatableTopicConfig(name=key, value="100")
     name = peer.name("limited")
-    limited = CreatableTopic(name=name, num_partitions=1, replication_factor=1, configs=[config])
-    request = CreateTopicsRequest(topics=[limited], timeout_ms=30_000)
+    request = request_for.create_topic(name, configs={key: "100"}, timeout_ms=30_000)
     made = peer.probe(f"made with {key}", request, peer.last(CreateTopicsRequest))
     if not isinstance(made, CreateTopicsResponse) or made.topics[0].error_code:
         return  # a release that has no such limit

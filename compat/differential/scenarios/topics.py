@@ -23,6 +23,7 @@ from kbroker.wire.messages.metadata import (
     MetadataRequestTopic,
     MetadataResponse,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from compat.differential.peer import Peer
@@ -240,9 +241,7 @@ def made_again(peer: Peer) -> None:
         removal = DeleteTopicsRequest(topics=[DeleteTopicState(name=topic.name)], timeout_ms=15_000)
         peer.probe(f"{number} deleted", removal, peer.last(DeleteTopicsRequest))
         await_end(peer, topic.name)
-        by_name = MetadataRequest(
-            topics=[MetadataRequestTopic(name=topic.name)], allow_auto_topic_creation=False
-        )
+        by_name = request_for.metadata(topic.name, allow_auto_topic_creation=False)
         by_id = MetadataRequest(
             topics=[MetadataRequestTopic(topic_id=topic.id, name=None)],
             allow_auto_topic_creation=False,

@@ -75,6 +75,7 @@ from kbroker.wire.messages.list_partition_reassignments import (
     ListPartitionReassignmentsTopics,
 )
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from compat.differential.peer import Peer
@@ -84,10 +85,7 @@ NO_DIRECTORY = "/no/such/directory"
 
 def named(peer: Peer, step: str, *topics: str) -> None:
     """What Metadata says of topics now."""
-    request = MetadataRequest(
-        topics=[MetadataRequestTopic(name=name) for name in topics],
-        allow_auto_topic_creation=False,
-    )
+    request = request_for.metadata(*topics, allow_auto_topic_creation=False)
     peer.probe(step, request, peer.last(MetadataRequest))
 
 
@@ -402,10 +400,7 @@ def metadata(peer: Peer) -> None:
             ("missing", [missing, topic.name, missing]),
             ("wrong", ["a b", topic.name, "a b"]),
         ):
-            request = MetadataRequest(
-                topics=[MetadataRequestTopic(name=name) for name in names],
-                allow_auto_topic_creation=False,
-            )
+            request = request_for.metadata(*names, allow_auto_topic_creation=False)
             peer.probe(f"v{version} {step}", request, version)
     for version in peer.shared(MetadataRequest, first=12):
         by_name = MetadataRequestTopic(name=topic.name)

@@ -19,13 +19,11 @@ from kbroker.local.inputs import UserError
 from kbroker.wire.codes import UpgradeType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
-    ReassignablePartition,
-    ReassignableTopic,
 )
 from tests.kbroker.node.replicated import TOPIC, create, in_sync, led, others, produce
 from tests.kbroker.node.several import NODES, few_logs, settings
+from tests.kit import request_for
 from tests.sim.cluster import HERE, simulate
 
 from .status_report import status
@@ -64,9 +62,7 @@ def command(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str])
 
 async def reassign(client: Cluster, *replicas: int) -> None:
     """Reassign the topic's only partition."""
-    partition = ReassignablePartition(partition_index=0, replicas=list(replicas))
-    topic = ReassignableTopic(name=TOPIC, partitions=[partition])
-    request = AlterPartitionReassignmentsRequest(timeout_ms=5000, topics=[topic])
+    request = request_for.reassign(TOPIC, {0: list(replicas)}, timeout_ms=5000)
     response = await client.ask_any(request, AlterPartitionReassignmentsResponse)
     assert response.responses[0].partitions[0].error_code == ErrorCode.NONE
 

@@ -32,26 +32,12 @@ from kbroker.storage import batch as record_batch
 from kbroker.storage.disk import FileRange
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
-from kbroker.wire.messages.join_group import (
-    JoinGroupRequest,
-    JoinGroupRequestProtocol,
-    JoinGroupResponse,
-)
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
-from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
-)
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup, OffsetFetchRequestTopics
-from kbroker.wire.messages.sync_group import (
-    SyncGroupRequest,
-    SyncGroupRequestAssignment,
-    SyncGroupResponse,
-)
 from kbroker.wire.records.partition_record import PartitionRecord
 from kbroker.wire.records.topic_record import TopicRecord
 from tests.kbroker.scene import NOW_MS, TrioClock
+from tests.kit import request_for
 from tests.sim.disk import SimDisk
 
 if TYPE_CHECKING:
@@ -60,6 +46,17 @@ if TYPE_CHECKING:
     from kbroker.coordinators.group.classic.result import GroupResult, OnCommit
     from kbroker.storage.errors import StorageError
     from kbroker.storage.verification import Verification
+    from kbroker.wire.messages.join_group import (
+        JoinGroupRequest,
+        JoinGroupResponse,
+    )
+    from kbroker.wire.messages.offset_commit import (
+        OffsetCommitRequest,
+    )
+    from kbroker.wire.messages.sync_group import (
+        SyncGroupRequest,
+        SyncGroupResponse,
+    )
 
 GROUP = "orders"
 TOPIC_ID = b"t" * 16
@@ -93,15 +90,12 @@ def join_request(
 ) -> JoinGroupRequest:
     if protocols is None:
         protocols = {"range": subscription("t")}
-    return JoinGroupRequest(
-        group_id=group_id,
+    return request_for.join(
+        group_id,
+        protocols,
+        protocol_type=protocol_type,
         member_id=member_id,
         group_instance_id=instance_id,
-        protocol_type=protocol_type,
-        protocols=[
-            JoinGroupRequestProtocol(name=name, metadata=metadata)
-            for name, metadata in protocols.items()
-        ],
         session_timeout_ms=session_timeout_ms,
         rebalance_timeout_ms=rebalance_timeout_ms,
     )
@@ -117,17 +111,14 @@ def sync_request(
     protocol_type: str | None = None,
     protocol_name: str | None = None,
 ) -> SyncGroupRequest:
-    return SyncGroupRequest(
-        group_id=group_id,
-        generation_id=generation_id,
-        member_id=member_id,
+    return request_for.sync(
+        group_id,
+        member_id,
+        generation_id,
+        assignments or {},
         group_instance_id=instance_id,
         protocol_type=protocol_type,
         protocol_name=protocol_name,
-        assignments=[
-            SyncGroupRequestAssignment(member_id=name, assignment=assignment)
-            for name, assignment in (assignments or {}).items()
-        ],
     )
 
 
@@ -144,27 +135,17 @@ def commit_request(
     leader_epoch: int = -1,
     retention_ms: int = -1,
 ) -> OffsetCommitRequest:
-    return OffsetCommitRequest(
-        group_id=group_id,
+    return request_for.commit(
+        group_id,
+        topic,
+        offsets,
+        topic_id=topic_id,
+        generation=generation_id,
+        metadata=metadata,
+        leader_epoch=leader_epoch,
         member_id=member_id,
-        generation_id_or_member_epoch=generation_id,
         group_instance_id=instance_id,
         retention_time_ms=retention_ms,
-        topics=[
-            OffsetCommitRequestTopic(
-                name=topic,
-                topic_id=topic_id,
-                partitions=[
-                    OffsetCommitRequestPartition(
-                        partition_index=index,
-                        committed_offset=offset,
-                        committed_leader_epoch=leader_epoch,
-                        committed_metadata=metadata,
-                    )
-                    for index, offset in offsets.items()
-                ],
-            )
-        ],
     )
 
 

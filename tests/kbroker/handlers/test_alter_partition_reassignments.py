@@ -5,12 +5,8 @@ from __future__ import annotations
 from kbroker.handlers import alter_partition_reassignments, list_partition_reassignments
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
-)
 from kbroker.wire.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
+from tests.kit import request_for
 
 from .admin import admin
 
@@ -18,9 +14,7 @@ from .admin import admin
 async def test_what_is_not_there_does_not_move() -> None:
     async with admin() as broker:
         altered = await alter_partition_reassignments.handle(
-            AlterPartitionReassignmentsRequest(
-                topics=[ReassignableTopic(name="t", partitions=[ReassignablePartition()])]
-            ),
+            request_for.reassign("t", {0: None}),
             broker.ctx(ApiKey.ALTER_PARTITION_REASSIGNMENTS, 1),
         )
         (topic,) = altered.responses

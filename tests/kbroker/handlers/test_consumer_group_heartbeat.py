@@ -17,9 +17,6 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
 )
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
 from kbroker.wire.messages.update_features import (
@@ -28,6 +25,7 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesResponse,
 )
 from tests.kbroker.scene import TrioClock
+from tests.kit import request_for
 from tests.sim.broker import Machine
 
 SAFE_DOWNGRADE = 2
@@ -71,10 +69,12 @@ async def test_the_brokers_list_of_protocols_turns_it_off(autojump_clock):
 async def test_the_assignment_interval_changes_at_run_time(autojump_clock):
     async with broker({"group.consumer.assignment.interval.ms": "15000"}) as client:
         assert [(await join(client)).member_epoch for _ in range(2)] == [2, 2]
-        key = AlterableConfig(name="group.consumer.assignment.interval.ms", value="0")
-        resource = AlterConfigsResource(resource_type=ResourceType.BROKER, configs=[key])
         await client.call(
-            IncrementalAlterConfigsRequest(resources=[resource]), IncrementalAlterConfigsResponse, 1
+            request_for.set_configs(
+                ResourceType.BROKER, "", {"group.consumer.assignment.interval.ms": "0"}
+            ),
+            IncrementalAlterConfigsResponse,
+            1,
         )
         assert (await join(client)).member_epoch == 4
 

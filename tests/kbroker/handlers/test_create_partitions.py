@@ -9,7 +9,7 @@ from kbroker.wire.messages.create_partitions import (
     CreatePartitionsRequest,
     CreatePartitionsTopic,
 )
-from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from tests.kit import request_for
 
 from .admin import admin
 
@@ -17,9 +17,7 @@ from .admin import admin
 async def test_partitions_are_in_the_image_when_the_answer_comes() -> None:
     async with admin() as broker:
         await create_topics.handle(
-            CreateTopicsRequest(
-                topics=[CreatableTopic(name="t", num_partitions=1, replication_factor=1)]
-            ),
+            request_for.create_topic("t"),
             broker.ctx(ApiKey.CREATE_TOPICS, 7),
         )
         response = await create_partitions.handle(

@@ -11,6 +11,7 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
+from tests.kit import request_for
 
 from .admin import admin
 
@@ -31,9 +32,7 @@ async def test_topics_are_in_the_image_when_the_answer_comes() -> None:
 
 async def test_the_answer_can_be_said_in_every_version() -> None:
     async with admin() as broker:
-        request = CreateTopicsRequest(
-            topics=[CreatableTopic(name="t", num_partitions=2, replication_factor=1)]
-        )
+        request = request_for.create_topic("t", 2)
         response = await create_topics.handle(request, broker.ctx(ApiKey.CREATE_TOPICS, 7))
         for version in range(2, 8):
             again = decode(CreateTopicsResponse, version, encode(response, version))

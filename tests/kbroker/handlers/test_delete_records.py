@@ -20,12 +20,8 @@ from kbroker.wire.messages.delete_records import (
     DeleteRecordsResponse,
     DeleteRecordsTopic,
 )
-from kbroker.wire.messages.list_offsets import (
-    ListOffsetsPartition,
-    ListOffsetsRequest,
-    ListOffsetsTopic,
-)
 from tests.kbroker.broker_parts import NOW_MS
+from tests.kit import request_for
 
 from .data_path import DataPath, batch, partition_state
 
@@ -85,14 +81,7 @@ def answers_of(response: DeleteRecordsResponse) -> Answers:
 
 
 def earliest(path: DataPath) -> int:
-    request = ListOffsetsRequest(
-        replica_id=-1,
-        topics=[
-            ListOffsetsTopic(
-                name="t", partitions=[ListOffsetsPartition(partition_index=0, timestamp=-2)]
-            )
-        ],
-    )
+    request = request_for.list_offset("t", -2)
     return list_offsets.handle(request, path.context(2, 7)).topics[0].partitions[0].offset
 
 

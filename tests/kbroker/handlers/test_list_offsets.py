@@ -26,6 +26,7 @@ from kbroker.wire.messages.offset_for_leader_epoch import (
 )
 from tests.kbroker.broker_parts import NOW_MS
 from tests.kbroker.cluster_image import NODE_ID
+from tests.kit import request_for
 
 from .data_path import DataPath, partition_state
 
@@ -145,10 +146,7 @@ def test_a_new_leader_tells_consumers_no_end_before_it_knows_what_is_committed(
         note_follower_fetch(partition, 2, -1, end_offset=end_offset, start_offset=0)
 
     def told(timestamp: int, replica_id: int = -1) -> tuple[int, int]:
-        wanted = ListOffsetsPartition(timestamp=timestamp)
-        request = ListOffsetsRequest(
-            replica_id=replica_id, topics=[ListOffsetsTopic(name="u", partitions=[wanted])]
-        )
+        request = request_for.list_offset("u", timestamp, replica_id=replica_id)
         (topic,) = list_offsets.handle(request, path.context(2, version)).topics
         return topic.partitions[0].error_code, topic.partitions[0].offset
 

@@ -23,6 +23,7 @@ from kbroker.wire.messages.metadata import (
 )
 from tests.kbroker.broker_parts import CLUSTER_ID, DIALLED
 from tests.kbroker.cluster_image import NODE_ID, topic_id
+from tests.kit import request_for
 
 from .image_services import ClusterRig
 
@@ -41,10 +42,7 @@ async def ask(rig: ClusterRig, request: MetadataRequest, version: int = LATEST) 
 
 
 def named(*names: str, auto_create: bool = False) -> MetadataRequest:
-    return MetadataRequest(
-        topics=[MetadataRequestTopic(name=name) for name in names],
-        allow_auto_topic_creation=auto_create,
-    )
+    return request_for.metadata(*names, allow_auto_topic_creation=auto_create)
 
 
 def only(response: MetadataResponse) -> MetadataResponseTopic:

@@ -7,11 +7,10 @@ import pytest
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequest,
-    OffsetDeleteRequestPartition,
-    OffsetDeleteRequestTopic,
     OffsetDeleteResponse,
 )
 from tests.kbroker.coordinators.shards import GROUP, commit_request
+from tests.kit import request_for
 
 from .group_services import GroupRig
 
@@ -20,16 +19,7 @@ if TYPE_CHECKING:
 
 
 def delete(group_id: str, **topics: list[int]) -> OffsetDeleteRequest:
-    return OffsetDeleteRequest(
-        group_id=group_id,
-        topics=[
-            OffsetDeleteRequestTopic(
-                name=name,
-                partitions=[OffsetDeleteRequestPartition(partition_index=i) for i in indexes],
-            )
-            for name, indexes in topics.items()
-        ],
-    )
+    return request_for.delete_offsets(group_id, topics)
 
 
 async def test_offsets_are_deleted_and_what_does_not_exist_is_named(nursery: trio.Nursery) -> None:

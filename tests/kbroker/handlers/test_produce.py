@@ -20,10 +20,10 @@ from kbroker.wire.messages.produce import (
     PartitionProduceResponse,
     ProduceRequest,
     ProduceResponse,
-    TopicProduceData,
 )
 from tests.kbroker.broker_parts import NOW_MS
 from tests.kbroker.cluster_image import topic_id
+from tests.kit import request_for
 
 from .data_path import DataPath, batch, partition_state
 
@@ -48,17 +48,14 @@ def request(
     acks: int = 1,
     transactional_id: str | None = None,
 ) -> ProduceRequest:
-    return ProduceRequest(
+    return request_for.produce(
+        topic,
+        records,
+        partition=index,
+        topic_id=topic_id(topic),
         acks=acks,
         timeout_ms=1000,
         transactional_id=transactional_id,
-        topic_data=[
-            TopicProduceData(
-                name=topic,
-                topic_id=topic_id(topic),
-                partition_data=[PartitionProduceData(index=index, records=records)],
-            )
-        ],
     )
 
 

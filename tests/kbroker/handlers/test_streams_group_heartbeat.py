@@ -6,12 +6,12 @@ from kbroker.node.settings import TopicSpec
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages import incremental_alter_configs as configs
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest
 from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from tests.kbroker.coordinators.group.streams.streams_group import join_request, stateful, tasks
 from tests.kbroker.scene import TrioClock
+from tests.kit import request_for
 from tests.sim.broker import Machine
 
 SAFE_DOWNGRADE = 2
@@ -32,12 +32,7 @@ async def join(client, member_id="one", **fields):
 
 
 async def configure(client, resource_type, name, key, value):
-    resource = configs.AlterConfigsResource(
-        resource_type=resource_type,
-        resource_name=name,
-        configs=[configs.AlterableConfig(name=key, value=value)],
-    )
-    await ask(client, configs.IncrementalAlterConfigsRequest(resources=[resource]))
+    await ask(client, request_for.set_configs(resource_type, name, {key: value}))
 
 
 async def test_internal_topics_are_created_and_settings_change_at_run_time(autojump_clock):

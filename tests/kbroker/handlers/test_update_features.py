@@ -18,8 +18,6 @@ from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.create_topics import (
-    CreatableTopic,
-    CreateTopicsRequest,
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.update_features import (
@@ -29,6 +27,7 @@ from kbroker.wire.messages.update_features import (
 )
 from kbroker.wire.records.partition_record import PartitionRecord
 from kbroker.wire.records.register_broker_record import RegisterBrokerRecord
+from tests.kit import request_for
 from tests.sim.broker import DATA, Client, Machine
 
 MV = "metadata.version"
@@ -75,10 +74,7 @@ async def update(client: Client, name: str, level: int, version: int) -> UpdateF
 
 async def create(client: Client, name: str) -> None:
     response = await client.call(
-        CreateTopicsRequest(
-            topics=[CreatableTopic(name=name, num_partitions=1, replication_factor=1)],
-            timeout_ms=1_000,
-        ),
+        request_for.create_topic(name, timeout_ms=1_000),
         CreateTopicsResponse,
     )
     assert response.topics[0].error_code == ErrorCode.NONE

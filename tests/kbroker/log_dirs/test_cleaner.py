@@ -19,13 +19,11 @@ from kbroker.storage.truncation import truncate_to
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
     OffsetCommitResponse,
 )
 from tests.kbroker.partitions.topic_logs import new_topic_logs
 from tests.kbroker.scene import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
+from tests.kit import request_for
 from tests.sim.broker import DATA, Machine
 
 if TYPE_CHECKING:
@@ -209,11 +207,7 @@ async def test_committed_offsets_do_not_fill_the_disk(
         )
         sizes = []
         for offset in range(1, 241):
-            partition = OffsetCommitRequestPartition(
-                partition_index=0, committed_offset=offset, committed_metadata="m" * 30_000
-            )
-            topic = OffsetCommitRequestTopic(name="t", partitions=[partition])
-            request = OffsetCommitRequest(group_id="g", topics=[topic])
+            request = request_for.commit("g", "t", {0: offset}, metadata="m" * 30_000)
             answer = await client.call(request, OffsetCommitResponse, 8)
             assert answer.topics[0].partitions[0].error_code == 0
             if offset % 60 == 0:

@@ -17,16 +17,12 @@ from kbroker.wire.messages.find_coordinator import (
     FindCoordinatorResponse,
 )
 from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
     OffsetCommitResponse,
 )
 from kbroker.wire.messages.offset_fetch import (
-    OffsetFetchRequest,
-    OffsetFetchRequestGroup,
     OffsetFetchResponse,
 )
+from tests.kit import request_for
 from tests.kit.waiting import until_async
 from tests.sim.broker import DATA
 
@@ -134,18 +130,13 @@ async def test_commits_on_a_full_disk_are_refused_and_none_is_lost() -> None:
 
 
 async def commit(admin: Admin, offset: int) -> ErrorCode:
-    partition = OffsetCommitRequestPartition(partition_index=0, committed_offset=offset)
-    request = OffsetCommitRequest(
-        group_id="g",
-        generation_id_or_member_epoch=-1,
-        topics=[OffsetCommitRequestTopic(name="t", partitions=[partition])],
-    )
+    request = request_for.commit("g", "t", {0: offset})
     response = await admin.client.call(request, OffsetCommitResponse, 9)
     return ErrorCode(response.topics[0].partitions[0].error_code)
 
 
 async def committed(admin: Admin) -> int:
-    request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id="g", topics=None)])
+    request = request_for.committed_offsets("g")
     response = await admin.client.call(request, OffsetFetchResponse, 9)
     return response.groups[0].topics[0].partitions[0].committed_offset
 

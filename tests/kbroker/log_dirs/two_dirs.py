@@ -15,15 +15,11 @@ from kbroker.wire.messages.alter_replica_log_dirs import (
     AlterReplicaLogDirTopic,
 )
 from kbroker.wire.messages.create_topics import (
-    CreatableTopic,
     CreateTopicsRequest,
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.delete_records import (
-    DeleteRecordsPartition,
-    DeleteRecordsRequest,
     DeleteRecordsResponse,
-    DeleteRecordsTopic,
 )
 from kbroker.wire.messages.delete_topics import (
     DeleteTopicsRequest,
@@ -38,18 +34,14 @@ from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from kbroker.wire.messages.list_offsets import (
-    ListOffsetsPartition,
-    ListOffsetsRequest,
     ListOffsetsResponse,
-    ListOffsetsTopic,
 )
 from kbroker.wire.messages.metadata import (
-    MetadataRequest,
-    MetadataRequestTopic,
     MetadataResponse,
     MetadataResponsePartition,
 )
 from tests.kbroker.broker_requests import one
+from tests.kit import request_for
 from tests.kit.waiting import until_async
 from tests.sim.broker import DATA, Machine
 
@@ -156,9 +148,7 @@ class Admin:
         return list(found) == [path] and not found[path].is_future_key
 
     async def partition(self, topic: str, index: int = 0) -> MetadataResponsePartition:
-        response = await self.client.call(
-            MetadataRequest(topics=[MetadataRequestTopic(name=topic)]), MetadataResponse, 11
-        )
+        response = await self.client.call(request_for.metadata(topic), MetadataResponse, 11)
         found = {each.partition_index: each for each in response.topics[0].partitions}
         return found[index]
 
@@ -166,13 +156,7 @@ class Admin:
         return (await self.partition(topic, index)).leader_id
 
     async def start_offset(self, topic: str) -> int:
-        request = ListOffsetsRequest(
-            topics=[
-                ListOffsetsTopic(
-                    name=topic, partitions=[ListOffsetsPartition(partition_index=0, timestamp=-2)]
-                )
-            ]
-        )
+        request = request_for.list_offset(topic, -2, replica_id=0)
         response = await self.client.call(request, ListOffsetsResponse, 7)
         return response.topics[0].partitions[0].offset
 
@@ -184,16 +168,12 @@ class Admin:
 
 def create(topic: str, partitions: int) -> tuple[CreateTopicsRequest, type[CreateTopicsResponse]]:
     """For `Client.call`."""
-    made = CreatableTopic(name=topic, num_partitions=partitions, replication_factor=1)
-    return CreateTopicsRequest(topics=[made], timeout_ms=5000), CreateTopicsResponse
+    return request_for.create_topic(topic, partitions, timeout_ms=5000), CreateTopicsResponse
 
 
 async def delete_before(admin: Admin, offset: int) -> None:
     """DeleteRecords of t-0."""
-    one_partition = DeleteRecordsPartition(partition_index=0, offset=offset)
-    request = DeleteRecordsRequest(
-        topics=[DeleteRecordsTopic(name="t", partitions=[one_partition])], timeout_ms=5000
-    )
+    request = request_for.delete_records("t", offset, timeout_ms=5000)
     response = await admin.client.call(request, DeleteRecordsResponse)
     assert response.topics[0].partitions[0].error_code == 0
 

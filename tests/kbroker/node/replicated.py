@@ -18,10 +18,7 @@ from kbroker.storage.formats import batches, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import Message
 from kbroker.wire.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
-    ReassignablePartition,
-    ReassignableTopic,
 )
 from kbroker.wire.messages.create_topics import (
     CreatableReplicaAssignment,
@@ -31,26 +28,18 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.fetch import (
-    FetchPartition,
-    FetchRequest,
     FetchResponse,
-    FetchTopic,
     PartitionData,
 )
 from kbroker.wire.messages.list_offsets import (
-    ListOffsetsPartition,
     ListOffsetsPartitionResponse,
-    ListOffsetsRequest,
     ListOffsetsResponse,
-    ListOffsetsTopic,
 )
 from kbroker.wire.messages.produce import (
-    PartitionProduceData,
     PartitionProduceResponse,
-    ProduceRequest,
     ProduceResponse,
-    TopicProduceData,
 )
+from tests.kit import request_for
 from tests.sim.cluster import DATA, PORT
 
 from .several import NODES, brokers_of
@@ -109,10 +98,7 @@ async def reassign(
     cluster: SimCluster, through: int, replicas: list[int] | None, index: int = 0
 ) -> ErrorCode:
     """Have a partition move to these nodes, or (None) stay where it was."""
-    wanted = ReassignablePartition(partition_index=index, replicas=replicas)
-    request = AlterPartitionReassignmentsRequest(
-        topics=[ReassignableTopic(name=TOPIC, partitions=[wanted])]
-    )
+    request = request_for.reassign(TOPIC, {index: replicas})
     async with cluster.client(through) as client:
         response = await client.ask_any(request, AlterPartitionReassignmentsResponse)
     assert response.error_code == ErrorCode.NONE
@@ -200,29 +186,20 @@ async def produce_response(
 ) -> ProduceResponse:
     """The whole answer."""
     records = build_batch([NewRecord(1, None, value) for value in values])
-    partition = PartitionProduceData(index=index, records=records)
-    request = ProduceRequest(
-        acks=acks,
-        timeout_ms=timeout_ms,
-        topic_data=[TopicProduceData(name=TOPIC, partition_data=[partition])],
-    )
+    request = request_for.produce(TOPIC, records, partition=index, acks=acks, timeout_ms=timeout_ms)
     return await ask(cluster, leader, request, ProduceResponse)
 
 
 async def fetch(cluster: SimCluster, node_id: int, offset: int = 0) -> PartitionData:
     """What a consumer gets there at once. ClientError."""
-    wanted = FetchPartition(fetch_offset=offset, partition_max_bytes=1 << 20)
-    request = FetchRequest(max_bytes=1 << 20, topics=[FetchTopic(topic=TOPIC, partitions=[wanted])])
+    request = request_for.fetch(TOPIC, offset, max_bytes=1 << 20)
     response = await ask(cluster, node_id, request, FetchResponse)
     return response.responses[0].partitions[0]
 
 
 async def latest(cluster: SimCluster, node_id: int) -> ListOffsetsPartitionResponse:
     """Where the partition ends for a consumer. ClientError."""
-    wanted = ListOffsetsPartition(timestamp=-1)
-    request = ListOffsetsRequest(
-        replica_id=-1, topics=[ListOffsetsTopic(name=TOPIC, partitions=[wanted])]
-    )
+    request = request_for.list_offset(TOPIC, -1)
     response = await ask(cluster, node_id, request, ListOffsetsResponse)
     return response.topics[0].partitions[0]
 

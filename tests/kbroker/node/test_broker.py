@@ -24,24 +24,20 @@ from kbroker.wire.messages.delete_topics import (
     DeleteTopicsResponse,
     DeleteTopicState,
 )
-from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.find_coordinator import (
     FindCoordinatorRequest,
     FindCoordinatorResponse,
 )
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
     OffsetCommitResponse,
 )
 from kbroker.wire.messages.offset_fetch import (
-    OffsetFetchRequest,
-    OffsetFetchRequestGroup,
     OffsetFetchResponse,
 )
 from tests.kbroker.broker_requests import metadata, metadata_end, one, values
+from tests.kit import request_for
 from tests.sim.broker import DATA, Client, ConnectionEnded, Machine
 from tests.sim.disk import PowerLoss
 
@@ -145,28 +141,12 @@ async def test_committed_offsets_are_there_after_a_restart() -> None:
     machine = Machine()
     async with machine.broker(TopicSpec("t", 1)) as client:
         await find_coordinator(client)
-        commit = OffsetCommitRequest(
-            group_id="g",
-            generation_id_or_member_epoch=-1,
-            topics=[
-                OffsetCommitRequestTopic(
-                    name="t",
-                    partitions=[
-                        OffsetCommitRequestPartition(
-                            partition_index=0,
-                            committed_offset=42,
-                            committed_leader_epoch=0,
-                            committed_metadata="note",
-                        )
-                    ],
-                )
-            ],
-        )
+        commit = request_for.commit("g", "t", {0: 42}, metadata="note", leader_epoch=0)
         response = await client.call(commit, OffsetCommitResponse, 9)
         assert response.topics[0].partitions[0].error_code == 0
     async with machine.broker() as client:
         fetched = await client.call(
-            OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id="g", topics=None)]),
+            request_for.committed_offsets("g"),
             OffsetFetchResponse,
             9,
         )
@@ -441,11 +421,8 @@ async def test_a_long_poll_is_answered_when_the_broker_stops(
     responses: list[FetchResponse] = []
 
     async def poll(client: Client) -> None:
-        request = FetchRequest(
-            max_wait_ms=60_000,
-            min_bytes=1,
-            max_bytes=1000,
-            topics=[FetchTopic(topic="t", partitions=[FetchPartition(partition_max_bytes=1000)])],
+        request = request_for.fetch(
+            "t", 0, partition_max_bytes=1000, max_wait_ms=60_000, min_bytes=1, max_bytes=1000
         )
         responses.append(await client.call(request, FetchResponse, 12))
 

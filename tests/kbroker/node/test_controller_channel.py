@@ -16,9 +16,7 @@ from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
-    CreatableTopic,
     CreatableTopicResult,
-    CreateTopicsRequest,
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.describe_quorum import (
@@ -28,6 +26,7 @@ from kbroker.wire.messages.describe_quorum import (
 )
 from kbroker.wire.messages.envelope import EnvelopeResponse
 from tests.kbroker.client.peer import Peer, api_versions, framed
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -101,7 +100,7 @@ class Leader:
 
 async def create(channel: QuorumChannel) -> int:
     """The error code."""
-    request = CreateTopicsRequest(topics=[CreatableTopic(name="t", num_partitions=1)])
+    request = request_for.create_topic("t", 1, 0)
     return (
         (await channel.forward(request, Caller(ANONYMOUS, "10.0.0.1", "test", VERSION)))
         .topics[0]

@@ -14,15 +14,12 @@ from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages import alter_configs
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest
-from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from kbroker.wire.messages.create_topics import CreateTopicsRequest
 from kbroker.wire.messages.envelope import EnvelopeRequest, EnvelopeResponse
-from kbroker.wire.messages.incremental_alter_configs import (
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-)
 from kbroker.wire.messages.metadata import MetadataRequest
 from tests.kbroker.node.replicated import another
 from tests.kbroker.node.several import NODES, leader, settings
+from tests.kit import request_for
 from tests.sim.cluster import simulate
 
 if TYPE_CHECKING:
@@ -69,13 +66,11 @@ def test_only_what_a_client_may_ask_the_controller_comes_in_one(
 @pytest.mark.parametrize(
     "request_",
     [
-        CreateTopicsRequest(topics=[CreatableTopic(name="t")]),
+        request_for.create_topic("t", 0, 0),
         alter_configs.AlterConfigsRequest(
             resources=[alter_configs.AlterConfigsResource(resource_type=ResourceType.BROKER)]
         ),
-        IncrementalAlterConfigsRequest(
-            resources=[AlterConfigsResource(resource_type=ResourceType.BROKER)]
-        ),
+        request_for.set_configs(ResourceType.BROKER, "", {}),
     ],
     ids=lambda value: type(value).__name__,
 )

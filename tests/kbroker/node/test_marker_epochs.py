@@ -14,6 +14,7 @@ from kbroker.partitions.turns import TimedTurn
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages import alter_partition_reassignments as moves
 from tests.kbroker.transactional import EXPLICIT, Producer
+from tests.kit import request_for
 from tests.sim.cluster import simulate
 
 from .replicated import CONTROLLER, TOPIC, create_on, produce, reassign
@@ -108,10 +109,7 @@ def test_a_late_marker_of_a_former_coordinator_does_not_end_the_next_transaction
 
 
 async def make_broker_2_the_coordinator(cluster):
-    order = moves.ReassignablePartition(partition_index=0, replicas=[2, 1])
-    request = moves.AlterPartitionReassignmentsRequest(
-        topics=[moves.ReassignableTopic(name=TRANSACTION_STATE, partitions=[order])]
-    )
+    request = request_for.reassign(TRANSACTION_STATE, {0: [2, 1]})
     async with cluster.client(1) as client:
         await client.ask_any(request, moves.AlterPartitionReassignmentsResponse)
         (election,) = await elect_leaders(client, ElectionType.PREFERRED, [(TRANSACTION_STATE, 0)])

@@ -18,15 +18,10 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.join_group import (
-    JoinGroupRequest,
-    JoinGroupRequestProtocol,
     JoinGroupResponse,
 )
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
     OffsetCommitResponse,
 )
 from kbroker.wire.messages.offset_fetch import (
@@ -40,6 +35,7 @@ from kbroker.wire.messages.sync_group import (
     SyncGroupRequestAssignment,
     SyncGroupResponse,
 )
+from tests.kit import request_for
 from tests.sim.clients import Producer, Scene, commit_alone, consume
 from tests.sim.cluster import simulate
 from tests.sim.model import Model
@@ -104,13 +100,12 @@ class Member:
     generation: int = -1
 
     async def join(self, node_id: int) -> JoinGroupResponse:
-        request = JoinGroupRequest(
-            group_id=GROUP,
+        request = request_for.join(
+            GROUP,
+            {"range": b""},
             session_timeout_ms=10_000,
             rebalance_timeout_ms=10_000,
             member_id=self.member_id,
-            protocol_type="consumer",
-            protocols=[JoinGroupRequestProtocol(name="range")],
         )
         response = await ask(self.cluster, node_id, request, JoinGroupResponse)
         if response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
@@ -148,12 +143,8 @@ class Member:
         return ErrorCode(response.error_code)
 
     async def commit(self, node_id: int, offset: int) -> ErrorCode:
-        partition = OffsetCommitRequestPartition(partition_index=0, committed_offset=offset)
-        request = OffsetCommitRequest(
-            group_id=GROUP,
-            generation_id_or_member_epoch=self.generation,
-            member_id=self.member_id,
-            topics=[OffsetCommitRequestTopic(name=TOPIC, partitions=[partition])],
+        request = request_for.commit(
+            GROUP, TOPIC, {0: offset}, generation=self.generation, member_id=self.member_id
         )
         response = await ask(self.cluster, node_id, request, OffsetCommitResponse)
         return ErrorCode(response.topics[0].partitions[0].error_code)
@@ -163,9 +154,7 @@ async def committed(
     cluster: SimCluster, node_id: int, *, require_stable: bool = False
 ) -> int | ErrorCode:
     """The group's offset of the first partition, or why it is not told."""
-    request = OffsetFetchRequest(
-        groups=[OffsetFetchRequestGroup(group_id=GROUP, topics=None)], require_stable=require_stable
-    )
+    request = request_for.committed_offsets(GROUP, require_stable=require_stable)
     (group,) = (await ask(cluster, node_id, request, OffsetFetchResponse)).groups
     if group.error_code != ErrorCode.NONE:
         return ErrorCode(group.error_code)

@@ -21,20 +21,16 @@ from kbroker.wire.messages.find_coordinator import (
     FindCoordinatorResponse,
 )
 from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
     OffsetCommitResponse,
 )
 from kbroker.wire.messages.offset_fetch import (
-    OffsetFetchRequest,
-    OffsetFetchRequestGroup,
     OffsetFetchResponse,
     OffsetFetchResponseGroup,
 )
 from tests.kbroker.cluster_image import NODE_ID, topic_id
 from tests.kbroker.log_dirs.two_dirs import Admin
 from tests.kbroker.partitions.topic_logs import TopicLogs
+from tests.kit import request_for
 from tests.sim.broker import Client, Machine
 
 
@@ -92,18 +88,13 @@ async def find(client: Client) -> None:
 
 
 async def commit(client: Client, offset: int, group_id: str = "g") -> None:
-    partition = OffsetCommitRequestPartition(partition_index=0, committed_offset=offset)
-    request = OffsetCommitRequest(
-        group_id=group_id,
-        generation_id_or_member_epoch=-1,
-        topics=[OffsetCommitRequestTopic(name="kept", partitions=[partition])],
-    )
+    request = request_for.commit(group_id, "kept", {0: offset})
     response = await client.call(request, OffsetCommitResponse, 9)
     assert response.topics[0].partitions[0].error_code == ErrorCode.NONE
 
 
 async def fetch(client: Client) -> OffsetFetchResponseGroup:
-    request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id="g", topics=None)])
+    request = request_for.committed_offsets("g")
     return (await client.call(request, OffsetFetchResponse, 9)).groups[0]
 
 

@@ -14,23 +14,16 @@ from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codes import ConfigOperation, ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_records import (
-    DeleteRecordsPartition,
     DeleteRecordsPartitionResult,
-    DeleteRecordsRequest,
     DeleteRecordsResponse,
-    DeleteRecordsTopic,
 )
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 from kbroker.wire.messages.fetch import (
-    FetchPartition,
-    FetchRequest,
     FetchResponse,
-    FetchTopic,
     PartitionData,
 )
 from kbroker.wire.messages.metadata import (
     MetadataRequest,
-    MetadataRequestTopic,
     MetadataResponse,
 )
 from kbroker.wire.messages.write_txn_markers import (
@@ -39,6 +32,7 @@ from kbroker.wire.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
+from tests.kit import request_for
 from tests.sim.cluster import simulate
 
 from .replicated import (
@@ -76,8 +70,7 @@ async def end_of(cluster: SimCluster, node_id: int) -> tuple[int, int]:
 async def delete_records(
     cluster: SimCluster, node_id: int, offset: int, timeout_ms: int = 5000
 ) -> DeleteRecordsPartitionResult:
-    topic = DeleteRecordsTopic(name=TOPIC, partitions=[DeleteRecordsPartition(offset=offset)])
-    request = DeleteRecordsRequest(topics=[topic], timeout_ms=timeout_ms)
+    request = request_for.delete_records(TOPIC, offset, timeout_ms=timeout_ms)
     return (await ask(cluster, node_id, request, DeleteRecordsResponse)).topics[0].partitions[0]
 
 
@@ -170,13 +163,13 @@ def test_a_consumer_reads_from_the_replica_in_its_rack(seed: int) -> None:
         topic_id = await id_of_topic(cluster)
 
         async def fetch(node_id: int, offset: int, *, wait_ms: int = 0) -> PartitionData:
-            partition = FetchPartition(fetch_offset=offset, partition_max_bytes=1 << 20)
-            request = FetchRequest(
+            request = request_for.fetch(
+                TOPIC,
+                offset,
+                topic_id=topic_id,
                 max_wait_ms=wait_ms,
                 min_bytes=1,
                 rack_id=f"r{near.id}",
-                session_epoch=-1,
-                topics=[FetchTopic(topic=TOPIC, topic_id=topic_id, partitions=[partition])],
             )
             response = await ask(cluster, node_id, request, FetchResponse)
             return response.responses[0].partitions[0]
@@ -258,9 +251,7 @@ def test_who_asks_for_a_topic_gets_it_whoever_is_the_controller(version: int) ->
         await cluster.ready()
         for node in cluster.nodes:
             name = f"auto-{node.id}"
-            request = MetadataRequest(
-                topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=True
-            )
+            request = request_for.metadata(name, allow_auto_topic_creation=True)
             spoken = {int(ApiKey.METADATA): (version, version)}
             response = await ask(cluster, node.id, request, MetadataResponse, spoken)
             assert [(e.name, e.error_code) for e in response.topics] == [(name, ErrorCode.NONE)]

@@ -18,8 +18,6 @@ from kbroker.node.quorum import standalone
 from kbroker.wire.codes import ConfigOperation, ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
-    CreatableTopic,
-    CreateTopicsRequest,
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.remove_raft_voter import (
@@ -27,6 +25,7 @@ from kbroker.wire.messages.remove_raft_voter import (
     RemoveRaftVoterResponse,
 )
 from tests.kbroker.node.several import NODES, brokers_of, leader, leader_of, settings
+from tests.kit import request_for
 from tests.sim.cluster import DATA, HERE, Node, SimCluster, simulate
 
 if TYPE_CHECKING:
@@ -152,10 +151,7 @@ def test_nobody_waits_for_a_controller_that_stands_still(seed: int) -> None:
         began_s = cluster.world.now_s
         connection = await Connection.open(other.name, 9092, cluster.here.open_stream)
         answer = await connection.ask(
-            CreateTopicsRequest(
-                timeout_ms=20_000,
-                topics=[CreatableTopic(name="meanwhile", num_partitions=1, replication_factor=1)],
-            ),
+            request_for.create_topic("meanwhile", timeout_ms=20_000),
             CreateTopicsResponse,
         )
         assert not answer.topics[0].error_code

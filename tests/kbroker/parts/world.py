@@ -21,6 +21,7 @@ from kbroker.wire.messages import (
     join_group,
     offset_commit,
 )
+from tests.kit import request_for
 from tests.kit.batches import batch
 from tests.sim.broker import DATA, Machine
 
@@ -258,12 +259,8 @@ async def members(world: World) -> Parts:
 
     async def join() -> None:
         client = await world.connect()
-        request = join_group.JoinGroupRequest(
-            group_id=group,
-            session_timeout_ms=30_000,
-            rebalance_timeout_ms=30_000,
-            protocol_type="consumer",
-            protocols=[join_group.JoinGroupRequestProtocol(name="range", metadata=bytes(8))],
+        request = request_for.join(
+            group, {"range": bytes(8)}, session_timeout_ms=30_000, rebalance_timeout_ms=30_000
         )
         answer = await client.call(request, join_group.JoinGroupResponse, 3)
         assert answer.error_code == ErrorCode.NONE
@@ -282,12 +279,8 @@ async def pending_members(world: World) -> Parts:
     ids: list[str] = []
     for _ in range(3):
         answer = await world.ask(
-            join_group.JoinGroupRequest(
-                group_id=group,
-                session_timeout_ms=30_000,
-                rebalance_timeout_ms=30_000,
-                protocol_type="consumer",
-                protocols=[join_group.JoinGroupRequestProtocol(name="range", metadata=bytes(8))],
+            request_for.join(
+                group, {"range": bytes(8)}, session_timeout_ms=30_000, rebalance_timeout_ms=30_000
             ),
             4,
         )

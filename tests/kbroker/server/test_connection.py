@@ -37,12 +37,8 @@ from kbroker.wire.messages.fetch import (
     FetchResponse,
 )
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
-from kbroker.wire.messages.produce import (
-    PartitionProduceData,
-    ProduceRequest,
-    TopicProduceData,
-)
 from tests.kbroker.broker_parts import connection
+from tests.kit import request_for
 from tests.sim.disk import SimDisk, SimFile
 from tests.sim.network import WINDOW_BYTES
 
@@ -454,8 +450,7 @@ def _framed_to(size: int, correlation_id: int) -> bytes:
     """Build a request whose frame has `size` bytes."""
 
     def of(records: int) -> bytes:
-        data = [PartitionProduceData(records=bytes(records))]
-        request = ProduceRequest(acks=1, topic_data=[TopicProduceData(partition_data=data)])
+        request = request_for.produce("", bytes(records), acks=1, timeout_ms=0)
         return framed(request, 3, correlation_id)
 
     return of(size - len(of(0)))

@@ -10,10 +10,10 @@ from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages import describe_share_group_offsets as offsets
-from kbroker.wire.messages import incremental_alter_configs as configs
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tests.kbroker.scene import TrioClock
+from tests.kit import request_for
 from tests.sim.broker import Caller, Machine
 from tests.sim.share_session import ShareSession
 
@@ -33,11 +33,7 @@ class ShareGroup:
         return await self.client.call(request, API_TABLE[request.API_KEY].response)
 
     async def configure(self, values, kind=ResourceType.GROUP, name="g"):
-        changes = [configs.AlterableConfig(name=key, value=text) for key, text in values.items()]
-        resource = configs.AlterConfigsResource(
-            resource_type=kind, resource_name=name, configs=changes
-        )
-        response = await self.call(configs.IncrementalAlterConfigsRequest(resources=[resource]))
+        response = await self.call(request_for.set_configs(kind, name, values))
         assert not response.responses[0].error_code
 
     async def beat(self, member="m", epoch=0):

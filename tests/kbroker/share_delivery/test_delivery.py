@@ -6,11 +6,12 @@ import trio
 from kbroker.storage import formats
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError
-from kbroker.wire.messages import delete_records, describe_configs, list_offsets
+from kbroker.wire.messages import describe_configs
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from kbroker.wire.messages.list_groups import ListGroupsRequest
 from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from tests.kbroker.transactional import Producer
+from tests.kit import request_for
 from tests.sim.broker import Machine
 from tests.sim.share_session import ACCEPT, RELEASE, RENEW
 
@@ -31,10 +32,7 @@ PRUNING = {
 async def stored_count(rig):
     ends = []
     for timestamp in (-1, -2):
-        topic = list_offsets.ListOffsetsTopic(
-            name=STATE, partitions=[list_offsets.ListOffsetsPartition(timestamp=timestamp)]
-        )
-        response = await rig.call(list_offsets.ListOffsetsRequest(replica_id=-1, topics=[topic]))
+        response = await rig.call(request_for.list_offset(STATE, timestamp))
         ends.append(response.topics[0].partitions[0].offset)
     return ends[0] - ends[1]
 
@@ -119,10 +117,7 @@ async def test_deleting_locked_records_does_not_stall_a_partition_at_its_lock_li
         await rig.produce(100)
         await session.fetch()
         await rig.produce(10)
-        topic = delete_records.DeleteRecordsTopic(
-            name="t", partitions=[delete_records.DeleteRecordsPartition(offset=105)]
-        )
-        await rig.call(delete_records.DeleteRecordsRequest(topics=[topic]))
+        await rig.call(request_for.delete_records("t", 105, timeout_ms=0))
         assert await session.fetch() == [(105, 109, 1)]
         await session.acknowledge((0, 99, RELEASE), (105, 109, ACCEPT))
         assert await rig.lag() == 0

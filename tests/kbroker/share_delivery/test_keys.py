@@ -10,11 +10,11 @@ from kbroker.coordinators.share.apis import INITIALIZE
 from kbroker.partitions.partition import Partition
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages import incremental_alter_configs as configs
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.initialize_share_group_state import PartitionData
 from tests.kbroker.node.replicated import CONTROLLER, TOPIC, apart, create_on
 from tests.kbroker.node.transacting import calling
+from tests.kit import request_for
 from tests.sim.broker import Machine
 from tests.sim.cluster import simulate
 from tests.sim.share_session import ACCEPT
@@ -79,12 +79,9 @@ def test_every_share_group_config_with_an_effect_has_a_test():
 
 async def test_broker_minimums_and_maximums_bound_the_configs_of_a_share_group(autojump_clock):
     async def accepts(name, value):
-        resource = configs.AlterConfigsResource(
-            resource_type=ResourceType.GROUP,
-            resource_name="g",
-            configs=[configs.AlterableConfig(name=f"share.{name}", value=str(value))],
+        request = request_for.set_configs(
+            ResourceType.GROUP, "g", {f"share.{name}": str(value)}, validate_only=True
         )
-        request = configs.IncrementalAlterConfigsRequest(resources=[resource], validate_only=True)
         return not (await rig.call(request)).responses[0].error_code
 
     async with running(BOUND_SETTINGS | {INTERVAL: "5"}) as rig:

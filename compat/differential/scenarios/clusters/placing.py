@@ -9,8 +9,6 @@ from compat.differential.scenarios import scenario
 from compat.differential.scenarios.topics import MISSING_BROKER, create, new
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
 )
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsAssignment,
@@ -23,6 +21,7 @@ from kbroker.wire.messages.list_partition_reassignments import (
     ListPartitionReassignmentsRequest,
     ListPartitionReassignmentsTopics,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -106,10 +105,7 @@ def moved(peer: Peer) -> None:
             ("one less", [3, 1], True),
             ("another", [3, 2], True),
         ):
-            one = ReassignablePartition(partition_index=0, replicas=replicas)
-            request = AlterPartitionReassignmentsRequest(
-                topics=[ReassignableTopic(name=topic.name, partitions=[one])]
-            )
+            request = request_for.reassign(topic.name, {0: replicas})
             peer.probe(f"v{version} {step}", request, version)
             if moves and replicas:
                 await_placed(peer, topic.name, {0: replicas})

@@ -10,9 +10,7 @@ from compat.differential.scenarios.fetch import fetch, fetch_topic, part
 from compat.differential.scenarios.offsets import offsets
 from compat.differential.topic_requests import batch, fill, produce_request
 from kbroker.wire.messages.delete_records import (
-    DeleteRecordsPartition,
     DeleteRecordsRequest,
-    DeleteRecordsTopic,
 )
 from kbroker.wire.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
 from kbroker.wire.messages.describe_producers import DescribeProducersRequest, TopicRequest
@@ -20,7 +18,7 @@ from kbroker.wire.messages.describe_topic_partitions import DescribeTopicPartiti
 from kbroker.wire.messages.describe_topic_partitions import TopicRequest as DescribedTopic
 from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
 from kbroker.wire.messages.list_offsets import ListOffsetsRequest
-from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from kbroker.wire.messages.metadata import MetadataRequest
 from kbroker.wire.messages.offset_for_leader_epoch import (
     OffsetForLeaderEpochRequest,
     OffsetForLeaderPartition,
@@ -32,6 +30,7 @@ from kbroker.wire.messages.write_txn_markers import (
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from compat.differential.peer import Peer
@@ -144,11 +143,7 @@ def deleted(peer: Peer) -> None:
     for version in peer.shared(DeleteRecordsRequest):
         for partition, name in PARTITIONS.items():
             for offset in (1, 9, -1):
-                one = DeleteRecordsPartition(partition_index=partition, offset=offset)
-                request = DeleteRecordsRequest(
-                    topics=[DeleteRecordsTopic(name=topic.name, partitions=[one])],
-                    timeout_ms=10_000,
-                )
+                request = request_for.delete_records(topic.name, offset, partition=partition)
                 peer.probe(f"v{version} {name}, {offset}", request, version)
 
 
@@ -168,9 +163,7 @@ def ended(peer: Peer) -> None:
 def described(peer: Peer) -> None:
     topic = filled(peer, "described")
     for version in peer.shared(MetadataRequest, first=4):
-        request = MetadataRequest(
-            topics=[MetadataRequestTopic(name=topic.name)], allow_auto_topic_creation=False
-        )
+        request = request_for.metadata(topic.name, allow_auto_topic_creation=False)
         peer.probe(f"metadata v{version}", request, version)
     version = peer.last(DescribeTopicPartitionsRequest)
     asked = DescribeTopicPartitionsRequest(topics=[DescribedTopic(name=topic.name)])

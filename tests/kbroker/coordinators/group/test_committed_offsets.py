@@ -17,11 +17,6 @@ from kbroker.coordinators.group.records import (
 from kbroker.coordinators.runtime.replaced import LATEST
 from kbroker.coordinators.runtime.result import Now, Result
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.offset_delete import (
-    OffsetDeleteRequest,
-    OffsetDeleteRequestPartition,
-    OffsetDeleteRequestTopic,
-)
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup, OffsetFetchRequestTopics
 from tests.kbroker.coordinators.shards import (
     GROUP,
@@ -34,6 +29,7 @@ from tests.kbroker.coordinators.shards import (
     subscription,
     sync_request,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from kbroker.coordinators.group.shard import GroupShard
@@ -276,15 +272,7 @@ def test_deleting_a_group_ends_what_its_transactions_hold() -> None:
 
 
 def delete(rig: ShardRig, *indexes: int, topic: str = "t") -> tuple[int, list[int]]:
-    request = OffsetDeleteRequest(
-        group_id=GROUP,
-        topics=[
-            OffsetDeleteRequestTopic(
-                name=topic,
-                partitions=[OffsetDeleteRequestPartition(partition_index=i) for i in indexes],
-            )
-        ],
-    )
+    request = request_for.delete_offsets(GROUP, {topic: indexes})
     result = rig.shard.decide_delete_offsets(request, rig.now)
     rig.apply(result)
     assert result.response is not None

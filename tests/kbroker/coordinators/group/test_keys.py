@@ -6,6 +6,7 @@ from kbroker.config.broker import BROKER_KEYS
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages import incremental_alter_configs as configs
 from tests.kbroker.scene import TrioClock
+from tests.kit import request_for
 from tests.sim.broker import Machine
 
 RANGES = {
@@ -59,12 +60,9 @@ def test_every_key_with_an_effect_is_tested():
 @pytest.mark.parametrize("prefix", ["group.consumer.", "group.streams."])
 async def test_the_bounds_limit_the_values_of_a_group(autojump_clock, prefix):
     async def accepts(name, value):
-        resource = configs.AlterConfigsResource(
-            resource_type=ResourceType.GROUP,
-            resource_name="g",
-            configs=[configs.AlterableConfig(name=name, value=str(value))],
+        request = request_for.set_configs(
+            ResourceType.GROUP, "g", {name: str(value)}, validate_only=True
         )
-        request = configs.IncrementalAlterConfigsRequest(resources=[resource], validate_only=True)
         response = await client.call(request, configs.IncrementalAlterConfigsResponse, 1)
         return not response.responses[0].error_code
 

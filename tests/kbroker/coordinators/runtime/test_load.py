@@ -39,9 +39,6 @@ from kbroker.wire.messages.offset_commit import (
     OffsetCommitResponseTopic,
 )
 from kbroker.wire.messages.offset_delete import (
-    OffsetDeleteRequest,
-    OffsetDeleteRequestPartition,
-    OffsetDeleteRequestTopic,
     OffsetDeleteResponse,
 )
 from kbroker.wire.messages.offset_fetch import (
@@ -63,6 +60,7 @@ from tests.kbroker.coordinators.shards import (
     join_request,
     sync_request,
 )
+from tests.kit import request_for
 from tests.sim.clock import TickingClock
 
 if TYPE_CHECKING:
@@ -199,16 +197,7 @@ ANSWERS: dict[str, tuple[Callable[[GroupCoordinator], Any], object]] = {
         old_fetch_answer,
     ),
     "OffsetDelete": (
-        lambda c: c.delete_offsets(
-            OffsetDeleteRequest(
-                group_id=GROUP,
-                topics=[
-                    OffsetDeleteRequestTopic(
-                        name="t", partitions=[OffsetDeleteRequestPartition(partition_index=0)]
-                    )
-                ],
-            )
-        ),
+        lambda c: c.delete_offsets(request_for.delete_offsets(GROUP, {"t": [0]})),
         OffsetDeleteResponse(error_code=LOADING),
     ),
     "DescribeGroups": (

@@ -14,12 +14,10 @@ from kbroker.server.tls import HANDSHAKE_TIMEOUT_S
 from kbroker.wire import codec, frame
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
 from tests.kbroker.handlers.data_path import batch
+from tests.kit import request_for
 
 from .secured_broker import ADDRESS, CA, identity, login, principal_name, running
 
@@ -136,10 +134,9 @@ async def test_a_stalled_tls_handshake_does_not_block_other_clients_and_times_ou
 
 
 async def set_key(connection, key, value):
-    config = AlterableConfig(name=f"listener.name.in.{key}", value=str(value))
-    resource = AlterConfigsResource(resource_type=4, resource_name="1", configs=[config])
     response = await connection.ask(
-        IncrementalAlterConfigsRequest(resources=[resource]), IncrementalAlterConfigsResponse
+        request_for.set_configs(4, "1", {f"listener.name.in.{key}": str(value)}),
+        IncrementalAlterConfigsResponse,
     )
     return response.responses[0].error_message
 

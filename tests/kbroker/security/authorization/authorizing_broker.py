@@ -18,8 +18,6 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_client_quotas import AlterClientQuotasResponse
 from kbroker.wire.messages.create_acls import CreateAclsResponse
 from kbroker.wire.messages.create_topics import (
-    CreatableTopic,
-    CreateTopicsRequest,
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.delete_acls import (
@@ -34,6 +32,7 @@ from kbroker.wire.messages.sasl_authenticate import (
     SaslAuthenticateResponse,
 )
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
+from tests.kit import request_for
 from tests.sim.broker import Client, Machine
 
 JAAS = (
@@ -118,7 +117,6 @@ def fetching(**more):
 
 
 async def create(client, name, version=7, partitions=1):
-    topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=1)
-    request = CreateTopicsRequest(topics=[topic], timeout_ms=10_000)
+    request = request_for.create_topic(name, partitions, timeout_ms=10_000)
     response = await client.call(request, CreateTopicsResponse, version)
     return response.topics[0].error_code, response.throttle_time_ms

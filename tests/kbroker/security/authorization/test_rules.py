@@ -17,7 +17,6 @@ from kbroker.security.model.acl import (
 )
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages import incremental_alter_configs as configs
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
@@ -35,10 +34,9 @@ from kbroker.wire.messages.describe_client_quotas import (
 from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.incremental_alter_configs import (
-    IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
-from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+from kbroker.wire.messages.metadata import MetadataResponse
 from kbroker.wire.messages.produce import ProduceResponse
 from tests.kbroker.security.authorization.authorizing_broker import (
     DENIED,
@@ -51,6 +49,7 @@ from tests.kbroker.security.authorization.authorizing_broker import (
     running,
     set_quota,
 )
+from tests.kit import request_for
 from tests.sim.broker import DATA, ConnectionEnded, Machine
 
 
@@ -87,7 +86,7 @@ async def test_a_fetch_that_names_a_replica_needs_cluster_action():
     """CVE-2018-1288."""
     async with running() as (admin, alice):
         await add(admin, acl("ALL"))
-        asked = MetadataRequest(topics=[MetadataRequestTopic(name="t")])
+        asked = request_for.metadata("t")
         await alice.fetch("t", 0)  # a cached right to read must not count
         by_id = fetching()
         by_id.replica_state.replica_id = 2
@@ -194,11 +193,9 @@ async def test_altered_configs_are_authorized_first_and_provider_variables_are_n
         "config.providers.env.class": "org.apache.kafka.common.config.provider."
         "EnvVarConfigProvider",
     }
-    change = configs.AlterableConfig(name="log.retention.ms", value="${env:PLANTED}")
-    resource = configs.AlterConfigsResource(
-        resource_type=ResourceType.BROKER, resource_name="1", configs=[change]
+    request = request_for.set_configs(
+        ResourceType.BROKER, "1", {"log.retention.ms": "${env:PLANTED}"}
     )
-    request = IncrementalAlterConfigsRequest(resources=[resource])
     async with running(settings=values) as (admin, alice):
         (refused,) = (await alice.call(request, IncrementalAlterConfigsResponse)).responses
         (invalid,) = (await admin.call(request, IncrementalAlterConfigsResponse)).responses

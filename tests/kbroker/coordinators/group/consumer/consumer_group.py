@@ -8,13 +8,9 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatRequestTopicPartitions,
 )
-from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
-)
 from tests.kbroker.coordinators.group.modern_shard import CLIENT, ModernRig
 from tests.kbroker.coordinators.shards import GROUP
+from tests.kit import request_for
 
 SESSION_MS = 45_000
 REBALANCE_MS = 20_000
@@ -62,14 +58,8 @@ class ConsumerRig(ModernRig):
         return self.listed(), {each[:3]: each.value for group in groups for each in group.records()}
 
     def commit_as(self, member_id, epoch, index=0, version=9, writer=None):
-        partitions = [OffsetCommitRequestPartition(partition_index=index, committed_offset=7)]
-        request = OffsetCommitRequest(
-            group_id=GROUP,
-            member_id=member_id,
-            generation_id_or_member_epoch=epoch,
-            topics=[
-                OffsetCommitRequestTopic(name="t", topic_id=self.topic_id, partitions=partitions)
-            ],
+        request = request_for.commit(
+            GROUP, "t", {index: 7}, topic_id=self.topic_id, generation=epoch, member_id=member_id
         )
         result = self.shard.decide_commit(request, version, self.now, writer)
         return result if isinstance(result, ErrorCode) else self.apply(result)

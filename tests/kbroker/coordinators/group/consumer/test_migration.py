@@ -7,7 +7,6 @@ from kbroker.coordinators.runtime.result import Parked
 from kbroker.wire.codec import encode
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
-from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from kbroker.wire.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 from kbroker.wire.records.consumer_protocol_assignment import ConsumerProtocolAssignment
 from kbroker.wire.records.consumer_protocol_subscription import (
@@ -17,6 +16,7 @@ from kbroker.wire.records.consumer_protocol_subscription import (
 from tests.kbroker.coordinators.group.consumer.consumer_group import ConsumerRig
 from tests.kbroker.coordinators.group.modern_shard import CLIENT
 from tests.kbroker.coordinators.shards import GROUP
+from tests.kit import request_for
 
 
 class Classic:
@@ -30,14 +30,13 @@ class Classic:
         rig, parked = self.rig, Parked()
         owned = [TopicPartition(topic="t", partitions=self.indexes)]
         metadata = encode(ConsumerProtocolSubscription(topics=["t"], owned_partitions=owned), 3)
-        request = JoinGroupRequest(
-            group_id=GROUP,
+        request = request_for.join(
+            GROUP,
+            {"sticky": b"\0\3" + metadata},
             member_id=self.member_id,
             group_instance_id=self.instance_id,
             session_timeout_ms=10_000,
             rebalance_timeout_ms=5000,
-            protocol_type="consumer",
-            protocols=[JoinGroupRequestProtocol(name="sticky", metadata=b"\0\3" + metadata)],
         )
         rig.uuids += 1
         result = rig.shard.decide_join(request, CLIENT, parked, f"{rig.uuids:032x}", rig.now)

@@ -7,11 +7,6 @@ import pytest
 
 from kbroker.coordinators.group.streams.status import StatusCode
 from kbroker.wire.errors import ErrorCode, RequestError
-from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
-)
 from kbroker.wire.messages.streams_group_heartbeat import (
     CopartitionGroup,
     KeyValue,
@@ -21,6 +16,7 @@ from kbroker.wire.messages.streams_group_heartbeat import (
     TopicInfo,
     Topology,
 )
+from tests.kit import request_for
 
 from .streams_group import REBALANCE_MS, StreamsRig, owning, stateful, tasks
 
@@ -220,12 +216,7 @@ def test_an_older_epoch_commits_only_for_tasks_held_since_then():
     one.send()
 
     def commit(index):
-        partitions = [OffsetCommitRequestPartition(partition_index=index)]
-        request = OffsetCommitRequest(
-            member_id="one",
-            generation_id_or_member_epoch=one.epoch,
-            topics=[OffsetCommitRequestTopic(name="in", partitions=partitions)],
-        )
+        request = request_for.commit("", "in", {index: 0}, generation=one.epoch, member_id="one")
         return rig.rules.validate_commit(rig.shard.group("g"), request, 9, is_transactional=False)
 
     assert (commit(0), commit(3)) == (ErrorCode.NONE, ErrorCode.STALE_MEMBER_EPOCH)

@@ -1,0 +1,157 @@
+"""Build requests for one topic or one group, without their nested structures.
+
+Use the module's name: `request_for.fetch("t", 0)`. In each function, `fields` are further fields
+of the request itself. Where a test needs several topics, it builds the request by hand.
+"""
+
+from __future__ import annotations
+
+from kbroker.wire.messages import alter_partition_reassignments as _reassignments
+from kbroker.wire.messages import create_topics as _create_topics
+from kbroker.wire.messages import delete_records as _delete_records
+from kbroker.wire.messages import fetch as _fetch
+from kbroker.wire.messages import incremental_alter_configs as _alter_configs
+from kbroker.wire.messages import join_group as _join_group
+from kbroker.wire.messages import list_offsets as _list_offsets
+from kbroker.wire.messages import metadata as _metadata
+from kbroker.wire.messages import offset_commit as _offset_commit
+from kbroker.wire.messages import offset_delete as _offset_delete
+from kbroker.wire.messages import offset_fetch as _offset_fetch
+from kbroker.wire.messages import produce as _produce
+from kbroker.wire.messages import sync_group as _sync_group
+
+NO_ID = bytes(16)
+
+
+def metadata(*topics, **fields):
+    named = [_metadata.MetadataRequestTopic(name=name) for name in topics]
+    return _metadata.MetadataRequest(topics=named, **fields)
+
+
+def create_topic(topic, partitions=1, replicas=1, *, configs=None, **fields):
+    own = [_create_topics.CreatableTopicConfig(name=k, value=v) for k, v in (configs or {}).items()]
+    one = _create_topics.CreatableTopic(
+        name=topic, num_partitions=partitions, replication_factor=replicas, configs=own
+    )
+    return _create_topics.CreateTopicsRequest(topics=[one], **fields)
+
+
+def set_configs(resource_type, name, values, **fields):
+    """Build an IncrementalAlterConfigs request that sets each key of `values`."""
+    configs = [_alter_configs.AlterableConfig(name=k, value=v) for k, v in values.items()]
+    resource = _alter_configs.AlterConfigsResource(
+        resource_type=resource_type, resource_name=name, configs=configs
+    )
+    return _alter_configs.IncrementalAlterConfigsRequest(resources=[resource], **fields)
+
+
+def reassign(topic, replicas, **fields):
+    """`replicas` maps each partition to its new brokers, or to None to cancel a reassignment."""
+    partitions = [
+        _reassignments.ReassignablePartition(partition_index=index, replicas=brokers)
+        for index, brokers in replicas.items()
+    ]
+    one = _reassignments.ReassignableTopic(name=topic, partitions=partitions)
+    return _reassignments.AlterPartitionReassignmentsRequest(topics=[one], **fields)
+
+
+def produce(topic, records, *, partition=0, topic_id=NO_ID, acks=-1, timeout_ms=10_000, **fields):
+    data = _produce.PartitionProduceData(index=partition, records=records)
+    one = _produce.TopicProduceData(name=topic, topic_id=topic_id, partition_data=[data])
+    return _produce.ProduceRequest(acks=acks, timeout_ms=timeout_ms, topic_data=[one], **fields)
+
+
+def fetch(
+    topic,
+    offset,
+    *,
+    partition=0,
+    topic_id=NO_ID,
+    partition_max_bytes=1 << 20,
+    leader_epoch=-1,
+    **fields,
+):
+    wanted = _fetch.FetchPartition(
+        partition=partition,
+        fetch_offset=offset,
+        partition_max_bytes=partition_max_bytes,
+        current_leader_epoch=leader_epoch,
+    )
+    one = _fetch.FetchTopic(topic=topic, topic_id=topic_id, partitions=[wanted])
+    return _fetch.FetchRequest(topics=[one], **fields)
+
+
+def list_offset(topic, timestamp, *, partition=0, leader_epoch=-1, replica_id=-1, **fields):
+    wanted = _list_offsets.ListOffsetsPartition(
+        partition_index=partition, timestamp=timestamp, current_leader_epoch=leader_epoch
+    )
+    one = _list_offsets.ListOffsetsTopic(name=topic, partitions=[wanted])
+    return _list_offsets.ListOffsetsRequest(replica_id=replica_id, topics=[one], **fields)
+
+
+def delete_records(topic, offset, *, partition=0, timeout_ms=10_000):
+    before = _delete_records.DeleteRecordsPartition(partition_index=partition, offset=offset)
+    one = _delete_records.DeleteRecordsTopic(name=topic, partitions=[before])
+    return _delete_records.DeleteRecordsRequest(topics=[one], timeout_ms=timeout_ms)
+
+
+def join(group, protocols, *, protocol_type="consumer", **fields):
+    """`protocols` maps the name of each protocol to its metadata."""
+    offered = [
+        _join_group.JoinGroupRequestProtocol(name=n, metadata=m) for n, m in protocols.items()
+    ]
+    return _join_group.JoinGroupRequest(
+        group_id=group, protocol_type=protocol_type, protocols=offered, **fields
+    )
+
+
+def sync(group, member_id, generation, assignments, **fields):
+    """`assignments` maps member ids to their assignments."""
+    given = [
+        _sync_group.SyncGroupRequestAssignment(member_id=member, assignment=assignment)
+        for member, assignment in assignments.items()
+    ]
+    return _sync_group.SyncGroupRequest(
+        group_id=group, member_id=member_id, generation_id=generation, assignments=given, **fields
+    )
+
+
+def commit(
+    group, topic, offsets, *, topic_id=NO_ID, generation=-1, metadata="", leader_epoch=-1, **fields
+):
+    """`offsets` maps partitions to offsets. `generation` may also be a member epoch."""
+    partitions = [
+        _offset_commit.OffsetCommitRequestPartition(
+            partition_index=index,
+            committed_offset=offset,
+            committed_leader_epoch=leader_epoch,
+            committed_metadata=metadata,
+        )
+        for index, offset in offsets.items()
+    ]
+    one = _offset_commit.OffsetCommitRequestTopic(
+        name=topic, topic_id=topic_id, partitions=partitions
+    )
+    return _offset_commit.OffsetCommitRequest(
+        group_id=group, generation_id_or_member_epoch=generation, topics=[one], **fields
+    )
+
+
+def committed_offsets(group, **fields):
+    """Build an OffsetFetch request, of version 8 or later, for all topics."""
+    one = _offset_fetch.OffsetFetchRequestGroup(group_id=group, topics=None)
+    return _offset_fetch.OffsetFetchRequest(groups=[one], **fields)
+
+
+def delete_offsets(group, partitions):
+    """`partitions` maps topics to lists of partitions."""
+    topics = [
+        _offset_delete.OffsetDeleteRequestTopic(
+            name=name,
+            partitions=[
+                _offset_delete.OffsetDeleteRequestPartition(partition_index=i) for i in indexes
+            ],
+        )
+        for name, indexes in partitions.items()
+    ]
+    return _offset_delete.OffsetDeleteRequest(group_id=group, topics=topics)
