@@ -382,6 +382,7 @@ def test_help_fails_cleanly_if_stdout_is_unwritable(leaf: str, table: Table) -> 
         assert table.ended(leaf, HELP, streams) == expected(fine, streams), streams
 
 
+@pytest.mark.slow
 def test_produce_handles_closed_endless_and_empty_standard_input(table: Table) -> None:
     sent = "Before that, 0 records were sent.\n"
     wanted = {
@@ -394,6 +395,7 @@ def test_produce_handles_closed_endless_and_empty_standard_input(table: Table) -
         assert table.ended("produce", None, streams) == wanted[str(streams.stdin)]
 
 
+@pytest.mark.slow
 def test_users_set_fails_without_a_password_on_standard_input(table: Table) -> None:
     for streams in UNREADABLE:
         status, out, err = table.ended("users set", None, streams)
@@ -401,6 +403,7 @@ def test_users_set_fails_without_a_password_on_standard_input(table: Table) -> N
         assert "password" in err
 
 
+@pytest.mark.slow
 def test_kbroker_run_keeps_its_commands_status_with_unusable_standard_streams(table: Table) -> None:
     for streams in (FINE, *UNWRITABLE, *OTHERS):
         assert table.ended("run", None, streams) == Ended(7, "", ""), streams
