@@ -87,9 +87,7 @@ def test_the_registry_client_checks_compatibility_and_deletes_subjects(served):
     narrow, wide = (Schema(avro_record("R", a=kind), "AVRO") for kind in ("int", "long"))
     with client(served) as registry:
         first = registry.register_schema("s", wide)
-        assert not registry.test_only_incompatible_protobuf_changes_are_reported_with_their_reasons(
-            "s", narrow
-        )
+        assert not registry.test_compatibility("s", narrow)
         with pytest.raises(SchemaRegistryError) as refused:
             registry.register_schema("s", narrow)
         assert (refused.value.http_status_code, refused.value.error_code) == (409, 409)
