@@ -1,4 +1,4 @@
-"""What a CI job uses: --detach, `stop`, `wait ready`, and `run` on a fixed port."""
+"""Commands for CI jobs: --detach, `stop`, `wait ready`, and `run` on a fixed port."""
 
 import json
 import os
@@ -77,7 +77,7 @@ def test_a_detached_broker_serves_at_once_and_until_it_is_stopped(shell, data):
 
 
 @pytest.mark.slow
-def test_a_detached_start_that_fails_says_why_and_leaves_nothing(tmp_path):
+def test_a_failed_detached_start_prints_the_reason_and_leaves_no_files(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         done = run(
@@ -89,7 +89,7 @@ def test_a_detached_start_that_fails_says_why_and_leaves_nothing(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_detached_start_writes_nothing_into_a_foreign_directory(tmp_path):
+def test_a_detached_start_refuses_a_directory_with_unrelated_files(tmp_path):
     (tmp_path / "thesis").touch()
     done = run("serve", "--detach", "--listen=127.0.0.1:0", f"--data={tmp_path}")
     assert "cannot be a log directory" in done.stderr
@@ -97,7 +97,7 @@ def test_a_detached_start_writes_nothing_into_a_foreign_directory(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_detached_cluster_is_stopped_node_by_node_or_whole(shell, data):
+def test_stop_ends_one_node_or_all_nodes_of_a_detached_cluster(shell, data):
     bootstrap = bootstrap_of(run("cluster", "start", "--detach", "--port=0", f"--data={data}"))
     shell.run("wait", "ready", "--brokers=3", bootstrap)
     assert shell.run("stop", f"--data={data}/node3/data") == "Stopped.\n"
@@ -107,13 +107,13 @@ def test_a_detached_cluster_is_stopped_node_by_node_or_whole(shell, data):
 
 
 @pytest.mark.slow
-def test_without_a_data_directory_the_start_says_how_to_stop(shell, data, tmp_path):
+def test_a_detached_start_without_a_data_directory_prints_the_stop_command(shell, data, tmp_path):
     done = run("serve", "--detach", "--listen=127.0.0.1:0", env=os.environ | {"TMPDIR": tmp_path})
     assert shell.run(*done.stderr.removeprefix("To stop it: kbroker").split()) == "Stopped.\n"
     assert list(tmp_path.glob("*/meta.properties")) == []
 
 
-def test_stop_never_signals_a_process_that_only_has_the_pid(shell, tmp_path):
+def test_stop_does_not_signal_an_unrelated_process_named_in_a_stale_pid_file(shell, tmp_path):
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as bystander:
         (tmp_path / "kbroker.pid").write_text(f"{bystander.pid}\n")
         assert shell.run("stop", f"--data={tmp_path}").startswith("Neither a broker nor")
@@ -144,7 +144,7 @@ def test_wait_and_stop_work_for_a_node_that_the_shell_put_in_the_background(shel
 
 
 @pytest.mark.slow
-def test_wait_ready_says_what_is_missing(terminal, port):
+def test_wait_ready_reports_the_unmet_condition_when_it_times_out(terminal, port):
     words = ("wait", "ready", "--timeout=0.1")
     assert f"127.0.0.1:{port}" in terminal.run(*words, f"--bootstrap=127.0.0.1:{port}", status=1)
     assert "Not ready after 0.1 s." in terminal.run(*words, "--brokers=2", status=1)
@@ -158,7 +158,9 @@ def test_wait_ready_says_what_is_missing(terminal, port):
     [("--port={}", "127.0.0.1:{}"), ("--nodes=1 --listen=localhost:0", "localhost:")],
 )
 @pytest.mark.slow
-def test_run_takes_an_address_and_a_file(shell, tmp_path, port, options, address):
+def test_kbroker_run_accepts_a_listen_address_and_a_config_file(
+    shell, tmp_path, port, options, address
+):
     config = tmp_path / "server.properties"
     config.write_text("num.partitions=4\nlisteners=PLAINTEXT://127.0.0.1:0\n")
     words = ["run", *options.format(port).split(), f"--config={config}", "--topic=t", "--"]
@@ -191,7 +193,7 @@ def first_port():
 
 
 @pytest.mark.slow
-def test_run_starts_its_nodes_from_a_port_on(first_port):
+def test_kbroker_run_assigns_node_ports_from_the_port_option(first_port):
     script = 'echo $KAFKA_BOOTSTRAP_SERVERS; "$@" cluster status --json'
     done = run("run", "--nodes=2", f"--port={first_port}", "--", "sh", "-c", script, "sh", *KBROKER)
     assert done.returncode == 0, done.stderr
@@ -200,7 +202,7 @@ def test_run_starts_its_nodes_from_a_port_on(first_port):
     assert [each["port"] for each in json.loads(status)["brokers"]] == [first_port, first_port + 10]
 
 
-def test_a_port_moves_only_the_first_listener_for_clients():
+def test_the_port_option_changes_only_the_first_client_listener():
     keys = {
         "controller.listener.names": "C",
         "listeners": "C://:1, a://:2,B://:3",
@@ -213,7 +215,7 @@ def test_a_port_moves_only_the_first_listener_for_clients():
 
 
 @pytest.mark.parametrize("name", ["José", "a b\\c", "two\nlines=1", "{path}😀"])
-def test_a_cluster_can_have_any_text_in_its_path(tmp_path, name):
+def test_a_cluster_directory_path_may_contain_special_characters(tmp_path, name):
     node, _ = write_nodes(str(tmp_path / name), PORTS, {}, [])
     keys = load_properties(node.config)
     assert keys["log.dirs"] == f"{tmp_path}/{name}/node1/data"
@@ -221,13 +223,13 @@ def test_a_cluster_can_have_any_text_in_its_path(tmp_path, name):
 
 
 @pytest.mark.parametrize("name", ["a,b", "Jos\udce9"])
-def test_a_path_that_log_dirs_cannot_hold_is_refused(tmp_path, name):
+def test_a_cluster_path_with_a_comma_or_invalid_unicode_is_refused(tmp_path, name):
     with pytest.raises(UserError, match="The path of a cluster"):
         write_nodes(str(tmp_path / name), PORTS, {}, [])
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_configuration_that_cannot_be_replaced_stays_whole(tmp_path, monkeypatch):
+def test_a_failed_rewrite_of_a_node_config_keeps_the_old_file(tmp_path, monkeypatch):
     def fail(descriptor):
         raise OSError("the disk is full")
 

@@ -1,4 +1,4 @@
-"""A backlog spread over more partitions: nothing is lost or written twice, whatever happens."""
+"""Spreading a backlog over more partitions loses and duplicates no record."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ async def fill(
     codec: Codec = Codec.NONE,
     batch_bytes: int = 1000,
 ) -> None:
-    """Number n has key n % 50 and a header; every tenth has no key."""
+    """Produce record n with key n % 50 and a header. Every tenth record has no key."""
     producer = Producer(cluster, topic, random.Random(1), codec=codec, batch_bytes=batch_bytes)
     await producer.start()
     for number in numbers:
@@ -77,7 +77,7 @@ async def read_all(
 
 
 def contents(read: list[ConsumedRecord]) -> Counter[tuple[object, ...]]:
-    """All but where they lie."""
+    """Count the records by content, ignoring partition and offset."""
     return Counter((r.timestamp_ms, r.key, r.value, r.headers) for r in read)
 
 
@@ -97,7 +97,9 @@ async def run(
 @pytest.mark.slow
 @pytest.mark.parametrize("by_key", [False, True])
 @pytest.mark.parametrize("codec", [Codec.NONE, Codec.LZ4])
-async def test_every_record_is_there_once_and_as_it_was(by_key: bool, codec: Codec) -> None:
+async def test_spread_copies_every_record_exactly_once_and_unchanged(
+    by_key: bool, codec: Codec
+) -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(3000), codec=codec)
         found = await run(cluster, Plan("orders", "wide", by_key=by_key))
@@ -108,8 +110,10 @@ async def test_every_record_is_there_once_and_as_it_was(by_key: bool, codec: Cod
 
 @pytest.mark.slow
 @pytest.mark.parametrize("batch_bytes", [200, 60_000])
-async def test_all_partitions_get_as_much(batch_bytes: int) -> None:
-    """Whether the source has small batches, which are copied, or large ones, which are divided."""
+async def test_spread_distributes_records_evenly_over_the_target_partitions(
+    batch_bytes: int,
+) -> None:
+    """Small source batches are copied whole, and large ones are split."""
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(6000), batch_bytes=batch_bytes)
         await run(cluster, Plan("orders", "wide"))
@@ -118,7 +122,7 @@ async def test_all_partitions_get_as_much(batch_bytes: int) -> None:
         assert max(counts.values()) - min(counts.values()) <= 200 // spread.UNEVENNESS
 
 
-async def test_by_key_keeps_the_order_of_each_key_in_the_partition_that_clients_choose() -> None:
+async def test_spread_by_key_uses_the_default_partitioner_and_keeps_each_keys_order() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(3000))
         await run(cluster, Plan("orders", "wide", by_key=True))
@@ -132,7 +136,7 @@ async def test_by_key_keeps_the_order_of_each_key_in_the_partition_that_clients_
         assert len(last) == 45
 
 
-async def test_a_second_run_takes_what_has_come_since() -> None:
+async def test_a_second_spread_copies_only_the_new_records() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(1000))
         await run(cluster, Plan("orders", "wide"))
@@ -143,7 +147,7 @@ async def test_a_second_run_takes_what_has_come_since() -> None:
         assert contents(read) == contents(await read_all(cluster, "orders"))
 
 
-async def test_only_what_a_group_has_not_processed_and_its_offsets_go_along() -> None:
+async def test_spread_for_a_group_copies_only_unconsumed_records_and_moves_its_offsets() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(1000))
         partitions = [("orders", index) for index in range(3)]
@@ -163,7 +167,7 @@ async def test_only_what_a_group_has_not_processed_and_its_offsets_go_along() ->
         )
 
 
-async def test_a_group_with_consumers_is_left_alone() -> None:
+async def test_spread_refuses_to_move_a_group_that_has_members() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(100))
         plan = Plan("orders", "wide", "billing", moves_group=True)
@@ -174,7 +178,7 @@ async def test_a_group_with_consumers_is_left_alone() -> None:
         assert (await run(cluster, plan)).records == 100
 
 
-async def test_a_target_that_is_read_is_not_deleted() -> None:
+async def test_the_target_topic_is_not_deleted_while_consumers_read_it() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         plan = Plan("orders", "wide", "billing", moves_group=True)
         await run(cluster, plan)
@@ -188,7 +192,7 @@ async def test_a_target_that_is_read_is_not_deleted() -> None:
         assert not await cluster.has_topic("wide")
 
 
-async def test_batches_of_divided_ones_fit_into_the_target() -> None:
+async def test_spread_splits_batches_to_fit_the_targets_max_message_bytes() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(2000), batch_bytes=20_000)
         await create_target(cluster, "orders", "wide", 2)
@@ -198,7 +202,7 @@ async def test_batches_of_divided_ones_fit_into_the_target() -> None:
         assert (await run(cluster, Plan("orders", "wide", by_key=True))).records == 2000
 
 
-async def test_what_was_aborted_in_the_source_stays_behind() -> None:
+async def test_spread_does_not_copy_aborted_records() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         producer = TransactionalProducer(cluster, "orders", "t", random.Random(1), codec=Codec.NONE)
         await producer.start()
@@ -215,7 +219,9 @@ async def test_what_was_aborted_in_the_source_stays_behind() -> None:
         assert {record.value for record in read} == {b"one", b"three"}
 
 
-async def test_what_compaction_left_of_a_batch(autojump_clock: object) -> None:
+async def test_spread_copies_batches_that_compaction_has_thinned_out(
+    autojump_clock: object,
+) -> None:
     machine = Machine()
     keys = {**SETTINGS, **COMPACTED, "listeners": f"PLAINTEXT://{ADDRESS[0]}:{ADDRESS[1]}"}
     async with machine.broker(TopicSpec("orders", 1), settings=keys, clock=TrioClock()) as client:
@@ -233,7 +239,7 @@ async def test_what_compaction_left_of_a_batch(autojump_clock: object) -> None:
             assert contents(await read_all(cluster, "wide")) == contents(written)
 
 
-async def test_a_target_that_somebody_else_writes_to() -> None:
+async def test_spread_refuses_a_target_topic_that_has_other_records() -> None:
     async with cluster_of(SOURCE, TopicSpec("payments", 3, KEEP)) as (cluster, _):
         await fill(cluster, range(10))
         await fill(cluster, range(10), topic="payments")
@@ -244,7 +250,7 @@ async def test_a_target_that_somebody_else_writes_to() -> None:
         assert len(await read_all(cluster, "payments")) == 10
 
 
-async def test_a_target_that_was_made_anew_gets_all_again() -> None:
+async def test_spread_starts_over_after_the_target_topic_is_recreated() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(100))
         await run(cluster, Plan("orders", "wide"))
@@ -252,7 +258,7 @@ async def test_a_target_that_was_made_anew_gets_all_again() -> None:
         assert (await run(cluster, Plan("orders", "wide"))).records == 100
 
 
-async def test_a_record_that_the_target_does_not_take() -> None:
+async def test_spread_fails_on_a_record_too_large_for_the_target_and_can_be_rerun() -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(100))
         producer = Producer(cluster, "orders", random.Random(1))
@@ -274,7 +280,7 @@ async def test_a_record_that_the_target_does_not_take() -> None:
 
 @pytest.mark.parametrize("exists", [False, True])
 @pytest.mark.parametrize("by_key", [False, True])
-async def test_records_arrive_unchanged_under_any_settings(by_key, exists):
+async def test_spread_copies_records_unchanged_despite_strict_broker_defaults(by_key, exists):
     async with cluster_of(SOURCE, settings={"transaction.max.timeout.ms": "20000"}) as (cluster, _):
         await fill(cluster, range(20))
         for codec in (Codec.GZIP, Codec.NONE):
@@ -311,7 +317,7 @@ async def write_one(cluster, codec, size_bytes):
 
 
 @pytest.mark.parametrize("size", [2_000_000, pytest.param(120_000_000, marks=pytest.mark.full)])
-async def test_a_large_record_stays_compressed_before_an_uncompressed_one(size):
+async def test_spread_keeps_a_large_record_compressed_when_an_uncompressed_one_follows(size):
     limited = TopicSpec("wide", 2, {"max.message.bytes": "1000000"})
     async with cluster_of(SOURCE, limited) as (cluster, _):
         await write_one(cluster, Codec.GZIP, size)
@@ -319,7 +325,7 @@ async def test_a_large_record_stays_compressed_before_an_uncompressed_one(size):
         assert (await run(cluster, Plan("orders", "wide", by_key=True), warn=print)).records == 2
 
 
-async def test_a_resumed_run_keeps_the_progress_of_consumers_in_the_target():
+async def test_a_resumed_spread_keeps_the_groups_offsets_in_the_target():
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(20))
         await run(cluster, Plan("orders", "wide", "billing"), partitions=2)
@@ -328,7 +334,7 @@ async def test_a_resumed_run_keeps_the_progress_of_consumers_in_the_target():
         assert await committed_offsets(cluster, "billing") == {("wide", 0): 3, ("wide", 1): 0}
 
 
-async def test_an_active_group_that_is_not_moved_is_warned_about():
+async def test_spread_warns_about_an_active_group_that_it_does_not_move():
     async with cluster_of(SOURCE) as (cluster, _):
         warnings = []
         async with joined(cluster, "billing", "orders", BEGINNING) as member:
@@ -339,7 +345,7 @@ async def test_an_active_group_that_is_not_moved_is_warned_about():
         assert "auto.offset.reset=earliest" in warnings[0]
 
 
-async def test_positions_without_stored_options_are_resumed():
+async def test_spread_resumes_from_positions_that_were_stored_without_options():
     """Version 0.1 stored none."""
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(20))
@@ -351,11 +357,11 @@ async def test_positions_without_stored_options_are_resumed():
         assert (await run(cluster, plan)).records == 5
 
 
-# --- a process that is killed
+# A process that is killed.
 
 
 class Killed(BaseException):
-    """The process has ended: nothing in it runs any more."""
+    """Raised to simulate the death of the process."""
 
 
 class Mortal:
@@ -370,7 +376,7 @@ class Mortal:
 
 
 class MortalStream:
-    """Cuts off with its process."""
+    """A stream that is closed when its process is killed."""
 
     def __init__(self, process: Mortal, stream: MemoryStream) -> None:
         self._process = process
@@ -379,7 +385,7 @@ class MortalStream:
     async def send_all(self, data: bytes) -> None:
         self._process.messages_left -= 1
         if self._process.messages_left == 0:
-            await self._stream.send_all(data)  # it arrives, and nobody reads the answer
+            await self._stream.send_all(data)  # the request arrives, but the response is never read
         if self._process.messages_left <= 0:
             self._stream.hang_up()
             raise Killed
@@ -400,7 +406,7 @@ async def process(machine: Machine, messages: int = 1 << 60) -> AsyncIterator[Cl
 
 @pytest.mark.slow
 @pytest.mark.parametrize("by_key", [False, True])
-async def test_killed_at_any_message_it_goes_on(
+async def test_spread_resumes_without_loss_or_duplicates_after_being_killed_at_any_request(
     by_key: bool, monkeypatch: pytest.MonkeyPatch, autojump_clock: object
 ) -> None:
     monkeypatch.setattr(spread, "TRANSACTION_S", 0.0)  # one for each fetch
@@ -427,15 +433,17 @@ async def test_killed_at_any_message_it_goes_on(
             assert contents(await read_all(cluster, "wide")) == contents(written)
             end = Counter(("orders", record.partition) for record in written)
             assert await committed_offsets(cluster, "billing") == dict(end) | start_of("wide", 12)
-            # Some transactions were taken back: else the kills were not where they matter.
+            # Some transactions must have been aborted, or the kills missed the critical points.
             everything = await read_all(cluster, "wide", Isolation.READ_UNCOMMITTED)
             assert len(everything) > 3000
 
 
-# --- the way back
+# Going back to the source topic.
 
 
-async def test_the_group_returns_when_it_has_processed_the_target(autojump_clock: object) -> None:
+async def test_going_back_waits_until_the_group_has_consumed_the_target(
+    autojump_clock: object,
+) -> None:
     async with cluster_of(SOURCE) as (cluster, _):
         await fill(cluster, range(300))
         plan = Plan("orders", "wide", group_id="billing")
@@ -445,7 +453,7 @@ async def test_the_group_returns_when_it_has_processed_the_target(autojump_clock
         last_offsets = Counter(("wide", r.partition) for r in await read_all(cluster, "wide"))
 
         async def process_the_target() -> None:
-            """Consumers that commit the offset behind each record, so never that of a marker."""
+            """Commit the offset after each last record, as consumers do, which excludes markers."""
             for where, offset in last_offsets.items():
                 await commit_offsets(cluster, "billing", {where: offset})
 
@@ -464,7 +472,7 @@ async def test_the_group_returns_when_it_has_processed_the_target(autojump_clock
         assert "wide" not in cluster.topics
 
 
-async def test_there_is_no_way_back_from_where_nothing_was_spread() -> None:
+async def test_going_back_fails_if_nothing_was_spread() -> None:
     async with cluster_of(SOURCE, TopicSpec("payments", 1)) as (cluster, _):
         with pytest.raises(ClientError, match=r"^Nothing was spread from 'orders' over 'payments'"):
             await go_back(

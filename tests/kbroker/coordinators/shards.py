@@ -65,7 +65,7 @@ WALL_MS = NOW_MS
 
 
 def subscription(*topics: str, version: int = 0) -> bytes:
-    """A consumer's metadata."""
+    """Encode a consumer's subscription."""
     out = struct.pack(">hi", version, len(topics))
     for topic in topics:
         out += struct.pack(">h", len(topic)) + topic.encode()
@@ -73,7 +73,7 @@ def subscription(*topics: str, version: int = 0) -> bytes:
 
 
 def config(**settings: object) -> BrokerConfig:
-    """Broker configuration by attribute name."""
+    """Build a broker config from keys with underscores for dots."""
     named = {name.replace("_", "."): str(value) for name, value in settings.items()}
     return BrokerConfig(named)
 
@@ -168,8 +168,9 @@ class Stored:
 
 
 class ShardRig:
-    """One shard, driven by hand: time passes with `advance`, records are committed at once unless
-    `hold`.
+    """One shard that is driven by hand.
+
+    Time passes with `advance`. Records are committed at once unless `hold` is set.
     """
 
     def __init__(self, **settings: object) -> None:
@@ -181,8 +182,8 @@ class ShardRig:
         self.log: list[Stored] = []
         self.hold = False
         self.held: list[OnCommit] = []
-        self.append_error = ErrorCode.NONE  # of whatever is written from now on
-        self.is_behind = False  # the log has not got the group's latest record
+        self.append_error = ErrorCode.NONE  # the result of all further appends
+        self.is_behind = False  # the log lacks the group's latest record
         self.uuids = 0
         self.answers: list[JoinGroupResponse | SyncGroupResponse] = []
         self.apply(self.shard.on_loaded(self.now))
@@ -225,13 +226,13 @@ class ShardRig:
             self.shard.replay(record, len(self.log) - 1, producer_id)
 
     def commit(self) -> None:
-        """The high watermark reaches the end of the log."""
+        """Advance the high watermark to the end of the log."""
         held, self.held = self.held, []
         for on_commit in held:
             self.apply(self.shard.committed(on_commit, self.now))
 
     def time_out(self, error: ErrorCode) -> None:
-        """What is held does not get committed in time."""
+        """Fail the held writes as if they had timed out."""
         held, self.held = self.held, []
         for on_commit in held:
             self.apply(self.shard.failed(on_commit, error, self.now, is_appended=True))
@@ -247,7 +248,7 @@ class ShardRig:
         self.time_ms = end_ms
 
     def is_awaited(self, event: GroupEvent) -> bool:
-        """Whether what a deadline was set for is still to come."""
+        """Return True if the event of a deadline is still expected."""
         if isinstance(event, CleanupDue):
             return True
         group = self.shard.groups.get(event.group_id)
@@ -262,7 +263,7 @@ class ShardRig:
                 return generation_id == group.generation_id and bool(group.pending_syncs)
 
     def reload(self, other: ShardRig | None = None) -> GroupShard:
-        """Another shard made of the log alone, with the configuration and deadlines of `other`."""
+        """Replay the log into a new shard, with the config and deadlines of `other`."""
         source = self if other is None else other
         deadlines: Deadlines[GroupEvent] = Deadlines() if other is None else other.deadlines
         shard = GroupShard(0, source.config, deadlines, self.image)
@@ -275,7 +276,7 @@ class ShardRig:
     def join(
         self, request: JoinGroupRequest, api_version: int = 9, client_id: str = "app"
     ) -> Parked[JoinGroupResponse]:
-        """What was answered at once stands in it too."""
+        """Send a JoinGroup. The result also holds a response that is returned at once."""
         parked: Parked[JoinGroupResponse] = Parked()
         self.uuids += 1
         client = Client(client_id, "/127.0.0.1", api_version)
@@ -286,7 +287,7 @@ class ShardRig:
         return parked
 
     def join_dynamic(self, request: JoinGroupRequest | None = None) -> Parked[JoinGroupResponse]:
-        """Both steps of a new dynamic member (KIP-394)."""
+        """Do both steps of a new dynamic member's join (KIP-394)."""
         request = request or join_request()
         first = self.join(request).response
         assert first is not None
@@ -321,7 +322,7 @@ class ShardRig:
         return result.response
 
     def commit_offsets(self, request: OffsetCommitRequest, api_version: int = 9) -> ErrorCode:
-        """The group's error, or that of the only partition."""
+        """Commit offsets, and return the error of the group or of the only partition."""
         result = self.shard.decide_commit(request, api_version, self.now)
         if isinstance(result, ErrorCode):
             return result
@@ -336,8 +337,9 @@ class ShardRig:
         return None if value is None else value.offset
 
     def stable(self, count: int = 1) -> list[str]:
-        """A stable group of that many dynamic members, the leader first; each is assigned its own
-        id.
+        """Create a stable group of dynamic members, and return their ids with the leader first.
+
+        Each member's assignment is its own id.
         """
         first = self.join_dynamic()
         self.advance(0)
@@ -359,8 +361,9 @@ class ShardRig:
 
 
 class MemoryPartition:
-    """A log in a file of a disk in memory. `auto_commit` off: the high watermark moves with
-    `commit`.
+    """A log on a simulated disk.
+
+    Without `auto_commit`, only `commit` advances the high watermark.
     """
 
     def __init__(self) -> None:
@@ -413,7 +416,7 @@ class MemoryPartition:
         self.complaints.append(error)
 
     def check_min_isr(self) -> None:
-        """It has no other replicas."""
+        """Do nothing, because there are no other replicas."""
 
     @property
     def high_watermark(self) -> int:
@@ -431,7 +434,7 @@ class MemoryPartition:
 
 @dataclass
 class CoordinatorRig:
-    """A coordinator whose partitions are in memory, and the cluster it believes in."""
+    """A coordinator with in-memory partitions and its own metadata image."""
 
     config: BrokerConfig
     image: MetadataImage = field(default_factory=MetadataImage)
@@ -484,7 +487,7 @@ class CoordinatorRig:
         return self.partitions[self.coordinator.partition_for(group_id)]
 
     async def restart(self, nursery: trio.Nursery) -> GroupCoordinator:
-        """Another coordinator over the same logs."""
+        """Start a new coordinator on the same logs."""
         self.__post_init__()
         await nursery.start(self.run)
         for index, partition in self.partitions.items():

@@ -1,4 +1,4 @@
-"""Handlers that ask the controller, before a real controller on a simulated disk."""
+"""A real controller on a simulated disk, for the handlers that forward to it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Fetch requests, and what their answers hold."""
+"""Builders for Fetch requests, and accessors for their responses."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ def content(answer: PartitionData) -> bytes:
 
 
 def offsets(answer: PartitionData) -> list[tuple[int, int]]:
-    """First and last offset of each whole batch in the answer."""
+    """Return the first and last offset of each whole batch in the response."""
     view = memoryview(content(answer))
     return [(h.base_offset, h.last_offset) for h, _ in batches(view, partial_tail=True)]
 

@@ -1,6 +1,4 @@
-"""Handlers of groups over a coordinator in memory; requests and responses go through the wire's
-bytes.
-"""
+"""Group handlers over an in-memory coordinator. Messages are encoded and decoded."""
 
 from __future__ import annotations
 
@@ -30,7 +28,7 @@ R = TypeVar("R", bound="Message")
 
 
 class GroupRig(ClusterRig):
-    """`ask` handlers at a version. The topic "t" has 3 partitions."""
+    """Calls group handlers at a given version. The topic "t" has 3 partitions."""
 
     def __init__(self, **settings: object) -> None:
         defaults = {"group_initial_rebalance_delay_ms": 0, "offsets_topic_num_partitions": 4}
@@ -68,7 +66,7 @@ class GroupRig(ClusterRig):
         return codec.decode(response, version, codec.encode(answer, version))
 
     async def join(self, request: JoinGroupRequest, version: int = 9) -> JoinGroupResponse:
-        """To the end: with the id that a new member is told to come back with."""
+        """Join, and repeat the request with the new id after MEMBER_ID_REQUIRED."""
         response = await self.ask(request, JoinGroupResponse, version)
         if response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
             request.member_id = response.member_id
@@ -76,7 +74,7 @@ class GroupRig(ClusterRig):
         return response
 
     async def alone(self, group_id: str = GROUP) -> str:
-        """The id of the only member of a stable group."""
+        """Create a stable group with one member, and return its id."""
         joined = await self.join(join_request(group_id=group_id))
         request = sync_request(
             joined.member_id,
@@ -91,7 +89,7 @@ class GroupRig(ClusterRig):
         return joined.member_id
 
     async def commit(self, request: OffsetCommitRequest, version: int = 9) -> list[int]:
-        """The error of each partition."""
+        """Commit offsets and return the error code of each partition."""
         response = await self.ask(request, OffsetCommitResponse, version)
         return [p.error_code for topic in response.topics for p in topic.partitions]
 

@@ -1,4 +1,4 @@
-"""What handlers need that read the metadata image."""
+"""Services for the handlers that read the metadata image."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class ClusterRig(ClusterImage):
         self.add_broker(NODE_ID)
 
     async def send(self, request: Request[Any]) -> Any:
-        """The controller's side of the channel."""
+        """Record the request and pass it to `controller`."""
         self.sent.append(request)
         assert self.controller is not None
         return self.controller(request)

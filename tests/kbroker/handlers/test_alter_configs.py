@@ -1,4 +1,4 @@
-"""AlterConfigs: what the broker judges itself, and what it asks the controller."""
+"""AlterConfigs: validation on the broker, and forwarding to the controller."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ async def alter(
     return [(each.error_code, each.error_message) for each in response.responses]
 
 
-async def test_answers_come_in_the_order_of_the_request() -> None:
+async def test_results_are_in_the_order_of_the_requests_resources() -> None:
     async with admin() as broker:
         answers = await alter(
             broker,
@@ -57,7 +57,7 @@ async def test_answers_come_in_the_order_of_the_request() -> None:
         assert broker.image.configs[BROKER, "1"] == {"log.cleaner.threads": "2"}
 
 
-async def test_a_resource_that_is_named_twice() -> None:
+async def test_a_resource_that_is_listed_twice_is_rejected() -> None:
     async with admin() as broker:
         answers = await alter(
             broker,
@@ -77,7 +77,7 @@ async def test_a_resource_that_is_named_twice() -> None:
     ],
 )
 @pytest.mark.parametrize("node", ["1", "7", "x", ""])
-async def test_keys_are_looked_at_before_whose_they_are(
+async def test_duplicate_keys_and_null_values_are_reported_before_a_wrong_broker_id(
     node: str, values: list[str | None], message: str
 ) -> None:
     asked = AlterConfigsResource(
@@ -90,7 +90,9 @@ async def test_keys_are_looked_at_before_whose_they_are(
 
 
 @pytest.mark.parametrize("validate_only", [False, True])
-async def test_values_replace_what_was_there(validate_only: bool) -> None:
+async def test_alter_configs_replaces_all_previous_values_unless_it_only_validates(
+    validate_only: bool,
+) -> None:
     async with admin() as broker:
         await alter(broker, resource(BROKER, "1", "log.cleaner.threads", "2"))
         asked = resource(BROKER, "1", "background.threads", "9")
@@ -100,6 +102,6 @@ async def test_values_replace_what_was_there(validate_only: bool) -> None:
         )
 
 
-async def test_no_resources() -> None:
+async def test_a_request_without_resources_gets_an_empty_response() -> None:
     async with admin() as broker:
         assert await alter(broker) == []

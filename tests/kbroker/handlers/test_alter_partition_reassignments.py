@@ -1,4 +1,4 @@
-"""Reassignments, asked of a real controller; tests/controller/state has the decisions."""
+"""Reassignments with a real controller. tests/controller/state covers its decisions."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.kit import request_for
 from .admin import admin
 
 
-async def test_what_is_not_there_does_not_move() -> None:
+async def test_reassigning_an_unknown_partition_is_rejected() -> None:
     async with admin() as broker:
         altered = await alter_partition_reassignments.handle(
             request_for.reassign("t", {0: None}),

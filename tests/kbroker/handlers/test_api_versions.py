@@ -1,4 +1,4 @@
-"""ApiVersions: which clients are told what, and which are sent away."""
+"""ApiVersions: validation of the client's software name, cluster id and node id."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def asked_of(cluster_id: str | None, node_id: int) -> ApiVersionsRequest:
         ("", NODE_ID, ErrorCode.REBOOTSTRAP_REQUIRED),
     ],
 )
-def test_a_client_that_meant_another_broker_bootstraps_again(
+def test_a_wrong_cluster_or_node_id_gets_rebootstrap_required(
     cluster_id: str | None, node_id: int, code: ErrorCode
 ) -> None:
     response = ask(asked_of(cluster_id, node_id))
@@ -54,7 +54,7 @@ def test_a_client_that_meant_another_broker_bootstraps_again(
         assert response.finalized_features_epoch == -1
 
 
-def test_names_of_software_come_first() -> None:
+def test_an_invalid_software_name_is_reported_before_a_wrong_cluster_id() -> None:
     request = asked_of("another", 9)
     request.client_software_name = "-"
     assert ask(request).error_code == ErrorCode.INVALID_REQUEST

@@ -49,7 +49,7 @@ async def describe(client):
     return (await client.call(request, ConsumerGroupDescribeResponse, 1)).groups[0]
 
 
-async def test_the_feature_level_turns_the_protocol_off(autojump_clock):
+async def test_group_version_0_disables_the_consumer_protocol(autojump_clock):
     async with broker() as client:
         joined = await join(client)
         assert [each.member_id for each in (await describe(client)).members] == [joined.member_id]
@@ -61,12 +61,12 @@ async def test_the_feature_level_turns_the_protocol_off(autojump_clock):
         assert (await describe(client)).error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
-async def test_the_brokers_list_of_protocols_turns_it_off(autojump_clock):
+async def test_the_rebalance_protocols_config_can_disable_the_consumer_protocol(autojump_clock):
     async with broker({"group.coordinator.rebalance.protocols": "classic"}) as client:
         assert (await join(client)).error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
-async def test_the_assignment_interval_changes_at_run_time(autojump_clock):
+async def test_the_consumer_assignment_interval_can_be_changed_at_run_time(autojump_clock):
     async with broker({"group.consumer.assignment.interval.ms": "15000"}) as client:
         assert [(await join(client)).member_epoch for _ in range(2)] == [2, 2]
         await client.call(
@@ -88,7 +88,7 @@ async def test_the_assignment_interval_changes_at_run_time(autojump_clock):
         ({"group.consumer.min.assignment.interval.ms": "500"}, (100, 1000)),
     ],
 )
-def test_the_short_intervals_for_tests_yield_to_a_users_bounds(settings, intervals):
+def test_the_short_test_default_intervals_give_way_to_a_users_settings(settings, intervals):
     config = BrokerConfig(with_test_defaults(settings))
     assert intervals == (
         config.group_consumer_heartbeat_interval_ms,

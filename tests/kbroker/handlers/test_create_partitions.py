@@ -14,7 +14,7 @@ from tests.kit import request_for
 from .admin import admin
 
 
-async def test_partitions_are_in_the_image_when_the_answer_comes() -> None:
+async def test_new_partitions_are_in_the_metadata_when_the_response_is_sent() -> None:
     async with admin() as broker:
         await create_topics.handle(
             request_for.create_topic("t"),

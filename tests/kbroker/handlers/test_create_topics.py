@@ -1,4 +1,4 @@
-"""CreateTopics over the controller: what is answered is there."""
+"""CreateTopics with a real controller."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.kit import request_for
 from .admin import admin
 
 
-async def test_topics_are_in_the_image_when_the_answer_comes() -> None:
+async def test_created_topics_are_in_the_metadata_when_the_response_is_sent() -> None:
     async with admin(num_partitions=3) as broker:
         topics = [
             CreatableTopic(name=name, num_partitions=-1, replication_factor=-1)
@@ -30,7 +30,7 @@ async def test_topics_are_in_the_image_when_the_answer_comes() -> None:
         assert len(broker.image.topics["good"].partitions) == 3
 
 
-async def test_the_answer_can_be_said_in_every_version() -> None:
+async def test_the_create_topics_response_encodes_in_every_version() -> None:
     async with admin() as broker:
         request = request_for.create_topic("t", 2)
         response = await create_topics.handle(request, broker.ctx(ApiKey.CREATE_TOPICS, 7))

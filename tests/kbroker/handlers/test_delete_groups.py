@@ -35,7 +35,7 @@ async def test_empty_groups_are_deleted_at_every_version(
     nursery.cancel_scope.cancel()
 
 
-async def test_a_deletion_waits_for_the_high_watermark(
+async def test_a_group_deletion_waits_for_the_high_watermark(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     rig = GroupRig()

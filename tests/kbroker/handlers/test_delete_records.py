@@ -1,4 +1,4 @@
-"""Records deleted up to an offset, and what is refused."""
+"""DeleteRecords: the new log start offset, errors, and waiting for followers."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def path(tmp_path: Path) -> DataPath:
 def request(
     *wanted: tuple[str, list[tuple[int, int]]], timeout_ms: int = 1000
 ) -> DeleteRecordsRequest:
-    """For each topic (partition, offset)."""
+    """Build a request from topics with lists of (partition, offset)."""
     return DeleteRecordsRequest(
         topics=[
             DeleteRecordsTopic(
@@ -64,7 +64,7 @@ def request(
 
 
 def ask(path: DataPath, *wanted: tuple[str, list[tuple[int, int]]]) -> Answers:
-    """(topic, partition) -> (low watermark, error code)."""
+    """Send a request, and map each (topic, partition) to (low watermark, error code)."""
     response = delete_records.handle(request(*wanted), path.context(21, 2))
     assert isinstance(response, DeleteRecordsResponse)
     return answers_of(response)
@@ -97,14 +97,14 @@ def earliest(path: DataPath) -> int:
         ((1 << 63) - 1, -1, ErrorCode.OFFSET_OUT_OF_RANGE, 0),
     ],
 )
-def test_the_log_starts_at_the_offset(
+def test_delete_records_moves_the_log_start_to_an_offset_within_the_log(
     path: DataPath, offset: int, low_watermark: int, code: ErrorCode, start: int
 ) -> None:
     assert ask(path, ("t", [(0, offset)])) == {("t", 0): (low_watermark, code)}
     assert earliest(path) == start
 
 
-def test_what_lies_below_cannot_be_read(path: DataPath) -> None:
+def test_reading_below_the_new_log_start_offset_is_out_of_range(path: DataPath) -> None:
     ask(path, ("t", [(0, 6)]))
     partition = path.table.leader("t", 0)
     with pytest.raises(OffsetOutOfRange):
@@ -112,18 +112,18 @@ def test_what_lies_below_cannot_be_read(path: DataPath) -> None:
     assert partition.read(6, 1000, 0, min_one=True).records
 
 
-def test_a_start_never_moves_back(path: DataPath) -> None:
+def test_the_log_start_offset_never_moves_back(path: DataPath) -> None:
     ask(path, ("t", [(0, 7)]))
     assert ask(path, ("t", [(0, 3)])) == {("t", 0): (7, ErrorCode.NONE)}
 
 
-def test_nothing_above_the_high_watermark_goes(path: DataPath) -> None:
+def test_records_above_the_high_watermark_cannot_be_deleted(path: DataPath) -> None:
     path.table.leader("t", 0).high_watermark = 9
     assert ask(path, ("t", [(0, 10)])) == {("t", 0): (-1, ErrorCode.OFFSET_OUT_OF_RANGE)}
     assert ask(path, ("t", [(0, -1)])) == {("t", 0): (9, ErrorCode.NONE)}
 
 
-def test_the_last_mention_of_a_partition_counts(path: DataPath) -> None:
+def test_the_last_entry_for_a_repeated_partition_is_used(path: DataPath) -> None:
     path.add("t", 1)
     assert ask(path, ("t", [(0, 99), (0, 2)]), ("t", [(0, 4), (1, 0)])) == {
         ("t", 0): (4, ErrorCode.NONE),
@@ -131,7 +131,7 @@ def test_the_last_mention_of_a_partition_counts(path: DataPath) -> None:
     }
 
 
-def test_what_is_not_there(path: DataPath) -> None:
+def test_unknown_topics_and_partitions_get_unknown_topic_or_partition(path: DataPath) -> None:
     assert ask(path, ("nope", [(0, 0)]), ("t", [(9, 0), (-1, 0)]), ("a b", [(0, 0)])) == {
         ("nope", 0): MISSING,
         ("t", 9): MISSING,
@@ -148,13 +148,15 @@ def test_what_is_not_there(path: DataPath) -> None:
         (set[str](), ErrorCode.NONE),
     ],
 )
-def test_the_policy_must_allow_it(path: DataPath, policy: set[str], code: ErrorCode) -> None:
+def test_deleting_records_of_a_compact_only_topic_is_a_policy_violation(
+    path: DataPath, policy: set[str], code: ErrorCode
+) -> None:
     path.add("p", config=LogConfig(cleanup_policy=frozenset(policy)))
     low_watermark = 0 if code == ErrorCode.NONE else -1
     assert ask(path, ("p", [(0, 0)])) == {("p", 0): (low_watermark, code)}
 
 
-def test_internal_topics_keep_their_records(path: DataPath) -> None:
+def test_records_of_internal_topics_cannot_be_deleted(path: DataPath) -> None:
     path.add("__consumer_offsets")
     assert ask(path, ("__consumer_offsets", [(0, 0), (1, 0)])) == {
         ("__consumer_offsets", 0): (-1, ErrorCode.INVALID_TOPIC_EXCEPTION),
@@ -162,12 +164,12 @@ def test_internal_topics_keep_their_records(path: DataPath) -> None:
     }
 
 
-def test_another_broker_leads(path: DataPath) -> None:
+def test_delete_records_on_a_non_leader_gets_not_leader_or_follower(path: DataPath) -> None:
     path.add("other", leader=2)
     assert ask(path, ("other", [(0, 0)])) == {("other", 0): (-1, ErrorCode.NOT_LEADER_OR_FOLLOWER)}
 
 
-def test_a_failed_disk(path: DataPath) -> None:
+def test_delete_records_on_an_offline_partition_gets_a_storage_error(path: DataPath) -> None:
     path.table.leader("t", 0).go_offline()
     assert ask(path, ("t", [(0, 0)])) == {("t", 0): (-1, ErrorCode.KAFKA_STORAGE_ERROR)}
 
@@ -176,7 +178,7 @@ def test_a_failed_disk(path: DataPath) -> None:
 
 
 def replicated(path: DataPath) -> Partition:
-    """A partition with four records that two followers have."""
+    """Return a partition with four records that two followers have replicated."""
     path.isrs.epochs = {2: 1, 3: 1}
     partition = path.add("r", replicas=(1, 2, 3))
     partition.append(batch(b"a", b"b", b"c", b"d"), NOW_MS, Origin.CLIENT)
@@ -191,7 +193,7 @@ def follow(partition: Partition, follower: int, start_offset: int) -> None:
 
 
 class Asked:
-    """A request whose answer waits."""
+    """A request whose response is delayed."""
 
     def __init__(self, path: DataPath, *offsets: tuple[int, int]) -> None:
         response = delete_records.handle(request(("r", list(offsets))), path.context(21, 2))
@@ -203,7 +205,7 @@ class Asked:
         self.answers = answers_of(await self._response)
 
 
-async def test_the_answer_waits_until_all_replicas_start_there(
+async def test_the_response_waits_until_all_followers_reach_the_new_log_start_offset(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:
     partition = replicated(path)
@@ -218,11 +220,11 @@ async def test_the_answer_waits_until_all_replicas_start_there(
         follow(partition, 3, 2)
     assert asked.answers == {("r", 0): (2, ErrorCode.NONE)}
     assert trio.current_time() == 0
-    # Where they start there already, nobody waits.
+    # There is no wait if the followers already start there.
     assert ask(path, ("r", [(0, 1)])) == {("r", 0): (2, ErrorCode.NONE)}
 
 
-async def test_a_replica_that_does_not_follow_in_time_is_told_of(
+async def test_delete_records_times_out_if_a_follower_does_not_advance_its_log_start(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:
     partition = replicated(path)
@@ -233,7 +235,7 @@ async def test_a_replica_that_does_not_follow_in_time_is_told_of(
     assert trio.current_time() == pytest.approx(1.0)
 
 
-async def test_a_dead_replica_is_not_waited_for(
+async def test_delete_records_does_not_wait_for_a_dead_replica(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:
     partition = replicated(path)
@@ -246,7 +248,7 @@ async def test_a_dead_replica_is_not_waited_for(
     assert asked.answers == {("r", 0): (2, ErrorCode.NONE)}
 
 
-async def test_a_leader_that_leads_no_more_says_so(
+async def test_a_waiting_delete_records_fails_when_leadership_is_lost(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:
     partition = replicated(path)
@@ -258,7 +260,7 @@ async def test_a_leader_that_leads_no_more_says_so(
     assert asked.answers == {("r", 0): (-1, ErrorCode.NOT_LEADER_OR_FOLLOWER)}
 
 
-async def test_a_follower_that_waits_for_records_hears_of_it_at_once(path: DataPath) -> None:
+async def test_delete_records_wakes_a_followers_waiting_fetch(path: DataPath) -> None:
     partition = replicated(path)
     heard = []
 

@@ -25,7 +25,7 @@ async def create(broker: Admin, *names: str) -> None:
     await create_topics.handle(request, broker.ctx(ApiKey.CREATE_TOPICS, 7))
 
 
-async def test_deleted_topics_are_gone_when_the_answer_comes() -> None:
+async def test_deleted_topics_are_gone_from_the_metadata_when_the_response_is_sent() -> None:
     async with admin() as broker:
         await create(broker, "a", "b", "c")
         request = DeleteTopicsRequest(
@@ -41,7 +41,7 @@ async def test_deleted_topics_are_gone_when_the_answer_comes() -> None:
 
 
 @pytest.mark.parametrize("version", range(1, 6))
-async def test_lists_of_names_have_answers_by_name(version: int) -> None:
+async def test_before_v6_topics_are_deleted_by_name_with_a_result_for_each(version: int) -> None:
     async with admin() as broker:
         await create(broker, "a")
         response = await delete_topics.handle(
@@ -62,7 +62,9 @@ async def test_lists_of_names_have_answers_by_name(version: int) -> None:
         (5, ErrorCode.TOPIC_DELETION_DISABLED),
     ],
 )
-async def test_disabled_deletion_has_a_name_since_version_3(version: int, code: ErrorCode) -> None:
+async def test_disabled_deletion_returns_topic_deletion_disabled_from_v3_on(
+    version: int, code: ErrorCode
+) -> None:
     async with admin(delete_topic_enable=False) as broker:
         await create(broker, "a")
         response = await delete_topics.handle(

@@ -1,4 +1,4 @@
-"""DescribeCluster: brokers, controller, fenced ones where asked."""
+"""DescribeCluster: brokers, the controller, and fenced brokers on request."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def ask(
 
 
 @pytest.mark.parametrize("version", range(LATEST + 1))
-def test_the_live_brokers(version: int) -> None:
+def test_describe_cluster_lists_only_unfenced_brokers_by_default(version: int) -> None:
     rig = ClusterRig()
     rig.add_broker(2, rack="r")
     rig.add_broker(3, fenced=True)
@@ -40,7 +40,7 @@ def test_the_live_brokers(version: int) -> None:
     assert response.cluster_authorized_operations == -(1 << 31)
 
 
-def test_fenced_brokers_where_asked() -> None:
+def test_fenced_brokers_are_listed_on_request() -> None:
     rig = ClusterRig()
     rig.add_broker(3, fenced=True)
     response = ask(rig, DescribeClusterRequest(include_fenced_brokers=True))
@@ -48,7 +48,7 @@ def test_fenced_brokers_where_asked() -> None:
     assert response.controller_id == 1
 
 
-def test_authorized_operations_where_asked() -> None:
+def test_cluster_authorized_operations_are_returned_on_request() -> None:
     response = ask(ClusterRig(), DescribeClusterRequest(include_cluster_authorized_operations=True))
     assert response.cluster_authorized_operations == 8096
 
@@ -57,7 +57,9 @@ def test_authorized_operations_where_asked() -> None:
     ("endpoint_type", "code"),
     [(2, ErrorCode.MISMATCHED_ENDPOINT_TYPE), (7, ErrorCode.UNSUPPORTED_ENDPOINT_TYPE)],
 )
-def test_only_brokers_are_here(endpoint_type: int, code: ErrorCode) -> None:
+def test_an_endpoint_type_other_than_brokers_is_rejected(
+    endpoint_type: int, code: ErrorCode
+) -> None:
     response = ask(ClusterRig(), DescribeClusterRequest(endpoint_type=endpoint_type))
     assert (response.error_code, response.brokers) == (code, [])
     assert response.error_message

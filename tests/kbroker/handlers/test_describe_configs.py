@@ -1,4 +1,4 @@
-"""DescribeConfigs: resources, errors, what is asked for and what is kept back."""
+"""DescribeConfigs: resources, errors, optional fields, and hidden values."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def by_name(result: DescribeConfigsResult) -> dict[str, DescribeConfigsResourceR
 
 
 @pytest.mark.parametrize("version", [1, 2, 3, 4])
-def test_a_topics_values_and_sources(version: int) -> None:
+def test_topic_configs_are_described_with_their_values_sources_and_types(version: int) -> None:
     rig = ClusterRig()
     rig.add_topic("t")
     rig.set_config(TOPIC, "t", "retention.ms", "5")
@@ -68,7 +68,7 @@ def test_a_topics_values_and_sources(version: int) -> None:
         assert (retention.config_type, policy.config_type) == (5, 7)
 
 
-def test_synonyms_only_where_asked() -> None:
+def test_synonyms_are_returned_only_on_request() -> None:
     rig = ClusterRig()
     rig.add_topic("t")
     rig.set_config(TOPIC, "t", "max.message.bytes", "5")
@@ -81,7 +81,7 @@ def test_synonyms_only_where_asked() -> None:
     ]
 
 
-def test_documentation_only_where_asked() -> None:
+def test_documentation_is_returned_only_on_request() -> None:
     rig = ClusterRig()
     assert by_name(ask(rig, BROKER, "1"))["num.partitions"].documentation is None
     configs = by_name(ask(rig, BROKER, "1", documentation=True))
@@ -89,7 +89,7 @@ def test_documentation_only_where_asked() -> None:
     assert configs["num.io.threads"].documentation == describe_configs.NO_EFFECT
 
 
-def test_only_the_keys_that_are_asked_for() -> None:
+def test_only_the_requested_keys_are_returned() -> None:
     rig = ClusterRig()
     rig.add_topic("t")
     assert set(by_name(ask(rig, TOPIC, "t", keys=["retention.ms", "nope"]))) == {"retention.ms"}
@@ -138,7 +138,7 @@ def test_only_the_keys_that_are_asked_for() -> None:
         (GROUP, "", ErrorCode.INVALID_REQUEST, "Group name must not be empty"),
     ],
 )
-def test_a_resource_that_cannot_be_described(
+def test_an_unknown_or_invalid_resource_gets_kafkas_error_and_message(
     resource_type: int, name: str, code: ErrorCode, message: str
 ) -> None:
     result = ask(ClusterRig(), resource_type, name)
@@ -151,7 +151,7 @@ def test_an_unknown_resource_type_refuses_the_whole_request() -> None:
     assert raised.value.code == ErrorCode.INVALID_REQUEST
 
 
-def test_this_broker() -> None:
+def test_broker_configs_are_described_with_their_sources_and_without_passwords() -> None:
     rig = ClusterRig({"num.partitions": "3", "ssl.key.password": "secret"})
     rig.set_config(BROKER, "", "message.max.bytes", "77")
     configs = by_name(ask(rig, BROKER, "1"))
@@ -165,7 +165,7 @@ def test_this_broker() -> None:
     assert set(by_name(ask(rig, BROKER, ""))) == {"message.max.bytes"}
 
 
-def test_loggers_have_kafkas_levels() -> None:
+def test_logger_levels_are_described_with_kafkas_level_names() -> None:
     logging.getLogger("kbroker.some.part").setLevel(logging.WARNING)
     configs = by_name(ask(ClusterRig(), LOGGER, "1"))
     assert "root" in configs
@@ -174,14 +174,14 @@ def test_loggers_have_kafkas_levels() -> None:
 
 
 @pytest.mark.parametrize("documentation", [False, True])
-def test_loggers_have_empty_documentation_asked_for_or_not(documentation: bool) -> None:
+def test_loggers_have_empty_documentation_even_if_it_is_not_requested(documentation: bool) -> None:
     (root,) = ask(ClusterRig(), LOGGER, "1", keys=["root"], documentation=documentation).configs
     (key,) = ask(ClusterRig(), BROKER, "1", keys=["node.id"], documentation=documentation).configs
     assert root.documentation == ""
     assert (key.documentation is not None) == documentation
 
 
-def test_groups_and_client_metrics() -> None:
+def test_group_and_client_metrics_configs_are_described_with_their_sources() -> None:
     rig = ClusterRig()
     rig.set_config(GROUP, "g", "consumer.session.timeout.ms", "50000")
     rig.set_config(METRICS, "m", "interval.ms", "1000")

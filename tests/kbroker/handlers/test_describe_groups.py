@@ -33,7 +33,9 @@ async def test_a_group_is_described_at_every_version(nursery: trio.Nursery, vers
 
 
 @pytest.mark.parametrize("version", [0, 5, 6])
-async def test_an_unknown_group(nursery: trio.Nursery, version: int) -> None:
+async def test_an_unknown_group_is_dead_and_gets_group_id_not_found_from_v6_on(
+    nursery: trio.Nursery, version: int
+) -> None:
     rig = GroupRig()
     await rig.start(nursery)
     request = DescribeGroupsRequest(groups=["nobody"], include_authorized_operations=version >= 3)
@@ -49,7 +51,7 @@ async def test_an_unknown_group(nursery: trio.Nursery, version: int) -> None:
     nursery.cancel_scope.cancel()
 
 
-async def test_before_the_offsets_topic_exists_nobody_coordinates() -> None:
+async def test_describe_groups_gets_not_coordinator_before_the_offsets_topic_exists() -> None:
     request = DescribeGroupsRequest(groups=[GROUP])
     response = await GroupRig().ask(request, DescribeGroupsResponse, 6)
     assert response.groups[0].error_code == ErrorCode.NOT_COORDINATOR

@@ -1,4 +1,4 @@
-"""What lies in a log directory, and how much room there is."""
+"""DescribeLogDirs: the partitions of a log directory, and its disk space."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ ALL = {("a", 0), ("a", 1), ("b", 0)}
         ([("nope", [0]), ("a", [7, -1]), ("b", [0])], {("b", 0)}),
     ],
 )
-async def test_which_partitions_are_told_of(
+async def test_only_the_requested_partitions_that_exist_are_described(
     rig: OneLogDir, asked: list[tuple[str, list[int]]] | None, there: set[tuple[str, int]]
 ) -> None:
     result = await rig.ask(asked)
@@ -97,13 +97,13 @@ async def test_which_partitions_are_told_of(
     assert sum(len(topic.partitions) for topic in result.topics) == len(there)
 
 
-async def test_the_metadata_log_is_nobodys_business(rig: OneLogDir) -> None:
+async def test_the_metadata_log_is_not_listed(rig: OneLogDir) -> None:
     rig.add("__cluster_metadata")
     assert found(await rig.ask()) == ALL
     assert found(await rig.ask([("__cluster_metadata", [0])])) == set()
 
 
-async def test_sizes(rig: OneLogDir) -> None:
+async def test_a_partition_is_described_with_its_size_and_offset_lag(rig: OneLogDir) -> None:
     partition = rig.table.leader("a", 0)
     records = batch(b"x" * 100, b"y")
     partition.append(records, NOW_MS, Origin.CLIENT)
@@ -113,7 +113,7 @@ async def test_sizes(rig: OneLogDir) -> None:
     assert not answer.is_future_key
 
 
-async def test_room(rig: OneLogDir) -> None:
+async def test_a_log_directory_is_described_with_its_total_and_usable_bytes(rig: OneLogDir) -> None:
     result = await rig.ask([])
     total, usable = rig.disk.space("/data")
     assert (result.total_bytes, result.usable_bytes) == (total, usable)
@@ -124,14 +124,14 @@ async def test_room(rig: OneLogDir) -> None:
     ("cordoned", "expected"),
     [(None, False), ([], False), ([bytes(16)], False), ([directory_id(NODE_ID)], True)],
 )
-async def test_a_cordoned_directory(
+async def test_a_cordoned_log_directory_is_reported_as_cordoned(
     rig: OneLogDir, cordoned: list[bytes] | None, expected: bool
 ) -> None:
     rig.cluster.add_broker(NODE_ID, cordoned=cordoned)
     assert (await rig.ask([])).is_cordoned is expected
 
 
-async def test_a_directory_that_fails_meanwhile_is_told_once(
+async def test_a_log_directory_that_fails_during_the_request_is_reported_once(
     rig: OneLogDir, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail(path: str) -> tuple[int, int]:
@@ -142,7 +142,7 @@ async def test_a_directory_that_fails_meanwhile_is_told_once(
     assert (await rig.ask()).error_code == ErrorCode.KAFKA_STORAGE_ERROR
 
 
-async def test_a_failed_log_is_left_out(rig: OneLogDir) -> None:
+async def test_a_partition_whose_log_has_failed_is_not_listed(rig: OneLogDir) -> None:
     rig.disk.fail_next("append")
     partition = rig.table.leader("a", 1)
     with pytest.raises(DiskError):
@@ -150,7 +150,7 @@ async def test_a_failed_log_is_left_out(rig: OneLogDir) -> None:
     assert found(await rig.ask()) == ALL - {("a", 1)}
 
 
-async def test_a_failed_disk(rig: OneLogDir) -> None:
+async def test_a_failed_disk_is_described_with_a_storage_error(rig: OneLogDir) -> None:
     rig.disk.fail_next("space")
     result = await rig.ask()
     assert (result.error_code, result.log_dir) == (ErrorCode.KAFKA_STORAGE_ERROR, "/data")

@@ -1,4 +1,4 @@
-"""The producers that a partition remembers."""
+"""DescribeProducers: the producer state of a partition."""
 
 from __future__ import annotations
 
@@ -39,12 +39,12 @@ def ask(path: DataPath, *wanted: tuple[str, list[int]]) -> list[TopicResponse]:
 
 
 def append(path: DataPath, *values: bytes, producer: tuple[int, int, int], later_ms: int) -> None:
-    """`producer`: id, epoch, first sequence."""
+    """Append a batch. `producer` is (id, epoch, first sequence)."""
     view = batch(*values, timestamp=NOW_MS + later_ms, producer=producer)
     path.table.leader("t", 0).append(view, NOW_MS, Origin.CLIENT)
 
 
-def test_nobody_wrote(path: DataPath) -> None:
+def test_an_empty_partition_has_no_active_producers(path: DataPath) -> None:
     (topic,) = ask(path, ("t", [0, 1]))
     assert [(p.partition_index, p.error_code, p.active_producers) for p in topic.partitions] == [
         (0, 0, []),
@@ -52,7 +52,7 @@ def test_nobody_wrote(path: DataPath) -> None:
     ]
 
 
-def test_the_last_of_each_producer(path: DataPath) -> None:
+def test_each_producer_is_described_with_its_last_sequence_and_timestamp(path: DataPath) -> None:
     append(path, b"a", b"b", producer=(7, 0, 0), later_ms=0)
     append(path, b"c", b"d", producer=(7, 0, 2), later_ms=10)
     append(path, b"e", producer=(8, 3, 5), later_ms=20)
@@ -77,7 +77,7 @@ def test_the_last_of_each_producer(path: DataPath) -> None:
     ]
 
 
-def test_a_follower_remembers_too(path: DataPath) -> None:
+def test_a_follower_also_describes_its_producers(path: DataPath) -> None:
     append(path, b"a", producer=(7, 0, 0), later_ms=0)
     path.table.replica("t", 0).apply(partition_state(2, (1, 2), leader_epoch=6))
     (topic,) = ask(path, ("t", [0]))
@@ -86,7 +86,7 @@ def test_a_follower_remembers_too(path: DataPath) -> None:
     assert [each.producer_id for each in answer.active_producers] == [7]
 
 
-def test_each_mention_has_its_answer(path: DataPath) -> None:
+def test_a_repeated_partition_gets_a_result_for_each_entry(path: DataPath) -> None:
     append(path, b"a", producer=(7, 0, 0), later_ms=0)
     found = ask(path, ("t", [0, 0]), ("t", [0]), ("t", []))
     assert [len(topic.partitions) for topic in found] == [2, 1, 0]
@@ -104,7 +104,7 @@ def test_each_mention_has_its_answer(path: DataPath) -> None:
         ("..", 0, ErrorCode.INVALID_TOPIC_EXCEPTION, "Topic name is invalid: '..' is not allowed"),
     ],
 )
-def test_what_is_not_there(
+def test_an_unknown_partition_or_invalid_topic_name_gets_kafkas_error(
     path: DataPath, name: str, index: int, code: ErrorCode, message: str | None
 ) -> None:
     (topic,) = ask(path, (name, [index]))
@@ -115,7 +115,7 @@ def test_what_is_not_there(
     assert answer.active_producers == []
 
 
-def test_a_failed_disk(path: DataPath) -> None:
+def test_describe_producers_on_an_offline_partition_gets_a_storage_error(path: DataPath) -> None:
     path.table.leader("t", 0).go_offline()
     (topic,) = ask(path, ("t", [0]))
     assert topic.partitions[0].error_code == ErrorCode.KAFKA_STORAGE_ERROR

@@ -1,4 +1,4 @@
-"""The metadata quorum of one, as it describes itself."""
+"""DescribeQuorum with a single voter."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ async def ask(
 
 
 @pytest.mark.parametrize("version", [0, 1, 2])
-async def test_a_quorum_of_one(version: int) -> None:
+async def test_a_single_voter_quorum_is_described_with_its_leader_and_offsets(version: int) -> None:
     endpoints = {"CONTROLLER": EndpointImage("h", 9093, 0)}
     async with admin(endpoints=endpoints) as broker:
         response = await ask(broker, (METADATA, [0]), version=version)
@@ -75,7 +75,9 @@ async def test_a_quorum_of_one(version: int) -> None:
         [],
     ],
 )
-async def test_anything_but_the_one_partition(asked: list[tuple[str, list[int]]]) -> None:
+async def test_a_request_for_anything_but_the_metadata_partition_is_rejected(
+    asked: list[tuple[str, list[int]]],
+) -> None:
     async with admin() as broker:
         response = await ask(broker, *asked)
         assert (response.error_code, response.nodes) == (ErrorCode.NONE, [])

@@ -51,13 +51,13 @@ def rig() -> ClusterRig:
     return made
 
 
-def test_all_topics_in_order() -> None:
+def test_a_request_without_topics_returns_all_topics_sorted_by_name() -> None:
     response = ask(rig())
     assert page(response) == [("a", [0, 1, 2]), ("b", [0, 1]), ("c", [0])]
     assert next_cursor(response) is None
 
 
-def test_a_partition() -> None:
+def test_a_partition_is_described_with_its_leader_replicas_isr_and_elr() -> None:
     response = ask(rig(), "c")
     (topic,) = response.topics
     assert (topic.error_code, topic.topic_id) == (0, topic_id("c"))
@@ -69,8 +69,7 @@ def test_a_partition() -> None:
 
 
 @pytest.mark.parametrize("limit", [1, 2, 3, 4, 5])
-def test_the_pages_together_are_everything(limit: int) -> None:
-    """Whatever the limit, every partition comes once and in order."""
+def test_paging_returns_every_partition_once_and_in_order(limit: int) -> None:
     seen: list[tuple[str | None, int]] = []
     cursor = None
     for _ in range(10):
@@ -84,24 +83,24 @@ def test_the_pages_together_are_everything(limit: int) -> None:
     assert seen == [("a", 0), ("a", 1), ("a", 2), ("b", 0), ("b", 1), ("c", 0)]
 
 
-def test_a_page_that_ends_with_its_topic_names_the_next_topic() -> None:
+def test_a_page_that_ends_at_a_topic_boundary_has_a_cursor_to_the_next_topic() -> None:
     response = ask(rig(), limit=3)
     assert page(response) == [("a", [0, 1, 2])]
     assert next_cursor(response) == ("b", 0)
 
 
-def test_the_brokers_own_limit_holds_too() -> None:
+def test_the_brokers_partition_limit_caps_the_page_size() -> None:
     made = ClusterRig({"max.request.partition.size.limit": "2"})
     made.add_topic("a", 3)
     response = ask(made)
     assert (page(response), next_cursor(response)) == ([("a", [0, 1])], ("a", 2))
 
 
-def test_a_limit_below_one_counts_as_one() -> None:
+def test_a_partition_limit_below_one_is_treated_as_one() -> None:
     assert page(ask(rig(), limit=0)) == [("a", [0])]
 
 
-def test_unknown_and_invalid_topics() -> None:
+def test_unknown_and_invalid_topics_get_their_own_error_codes() -> None:
     response = ask(rig(), "a", "nope", "a b")
     assert {(t.name, t.error_code) for t in response.topics} == {
         ("a", 0),
@@ -117,7 +116,7 @@ def test_unknown_and_invalid_topics() -> None:
         (("a",), ("a", -1), "cursor partition must be valid: a--1"),
     ],
 )
-def test_a_cursor_that_cannot_be(
+def test_an_invalid_cursor_is_rejected(
     names: tuple[str, ...], cursor: tuple[str, int], message: str
 ) -> None:
     with pytest.raises(RequestError, match=message) as raised:
@@ -125,10 +124,10 @@ def test_a_cursor_that_cannot_be(
     assert raised.value.code == ErrorCode.INVALID_REQUEST
 
 
-def test_a_cursor_into_a_topic_that_is_gone_goes_on_with_the_next() -> None:
+def test_a_cursor_into_a_deleted_topic_continues_with_the_next_topic() -> None:
     assert page(ask(rig(), cursor=("aa", 5))) == [("b", [0, 1]), ("c", [0])]
 
 
-def test_a_cursor_behind_the_last_partition() -> None:
+def test_a_cursor_past_a_topics_last_partition_continues_with_the_next_topic() -> None:
     response = ask(rig(), cursor=("a", 9))
     assert page(response) == [("a", []), ("b", [0, 1]), ("c", [0])]

@@ -1,4 +1,4 @@
-"""ElectLeaders, asked of a real controller; tests/controller/state has the decisions."""
+"""ElectLeaders with a real controller. tests/controller/state covers its decisions."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from .admin import admin
 TIMED_OUT = ErrorCode.REQUEST_TIMED_OUT
 
 
-async def test_elections() -> None:
+async def test_electing_a_leader_for_an_unknown_partition_is_rejected() -> None:
     async with admin() as broker:
         request = ElectLeadersRequest(topic_partitions=[TopicPartitions(topic="t", partitions=[0])])
         response = await elect_leaders.handle(request, broker.ctx(ApiKey.ELECT_LEADERS, 2))
@@ -24,7 +24,9 @@ async def test_elections() -> None:
 
 
 @pytest.mark.parametrize(("version", "code"), [(0, ErrorCode.NONE), (1, TIMED_OUT), (2, TIMED_OUT)])
-async def test_version_0_has_no_error_but_the_partitions(version: int, code: ErrorCode) -> None:
+async def test_elect_leaders_v0_reports_a_timeout_only_per_partition(
+    version: int, code: ErrorCode
+) -> None:
     async with admin() as broker:
         topics = [TopicPartitions(topic="t", partitions=[0])]
         request = ElectLeadersRequest(topic_partitions=topics, timeout_ms=0)

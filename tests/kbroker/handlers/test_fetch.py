@@ -1,4 +1,4 @@
-"""What a consumer is promised: whole batches, limits, sessions, and errors at once."""
+"""Fetch: whole batches, size limits, sessions, and errors."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def path(tmp_path: Path) -> DataPath:
 
 
 @pytest.mark.parametrize("version", range(4, LATEST + 1))
-def test_every_version_reads(path: DataPath, version: int) -> None:
+def test_every_fetch_version_returns_the_records(path: DataPath, version: int) -> None:
     fill(path.add("t"), 2, 3)
     answer = only(send(path, request(wanted()), version))
     assert offsets(answer) == [(0, 1), (2, 4)]
@@ -48,7 +48,7 @@ def test_every_version_reads(path: DataPath, version: int) -> None:
 def test_read_committed_ends_at_the_high_watermark_before_a_later_transaction(
     path: DataPath,
 ) -> None:
-    """What flush.messages holds back is not stable yet, be it in a transaction or before one."""
+    """Records that flush.messages holds back are not stable, in a transaction or before one."""
     partition = path.add("t", config=LogConfig(flush_messages=2))
     fill(partition, 1, 1)
     transaction(partition, 1, None)
@@ -59,7 +59,7 @@ def test_read_committed_ends_at_the_high_watermark_before_a_later_transaction(
 
 
 def transaction(partition: Partition, producer_id: int, end: ControlType | None) -> None:
-    """Two records of a transaction, and its marker if it has ended."""
+    """Append two transactional records, and a marker if `end` is given."""
     records = [NewRecord(NOW_MS, None, b"x"), NewRecord(NOW_MS, None, b"y")]
     data = build_batch(
         records, producer_id=producer_id, producer_epoch=0, base_sequence=0, is_transactional=True
@@ -77,7 +77,9 @@ def transaction(partition: Partition, producer_id: int, end: ControlType | None)
 
 
 @pytest.mark.parametrize("crashed", [False, True])
-def test_transactions_in_a_log_are_told_of(path: DataPath, crashed: bool) -> None:
+def test_read_committed_returns_aborted_transactions_and_stops_at_the_last_stable_offset(
+    path: DataPath, crashed: bool
+) -> None:
     partition = path.add("t")
     transaction(partition, 1, ControlType.COMMIT)
     transaction(partition, 2, ControlType.ABORT)
@@ -105,13 +107,15 @@ def test_an_offset_inside_a_batch_gets_the_whole_batch(
     assert offsets(only(send(path, request(wanted(offset)))))[0][0] == first
 
 
-def test_the_first_batch_comes_whole_though_it_is_over_every_limit(path: DataPath) -> None:
+def test_the_first_batch_is_returned_whole_even_if_it_exceeds_the_size_limits(
+    path: DataPath,
+) -> None:
     fill(path.add("t"), 10, 10)
     answer = only(send(path, request(wanted(bytes_max=1), max_bytes=1)))
     assert offsets(answer) == [(0, 9)]
 
 
-def test_limits_hold_for_all_partitions_but_the_first_with_data(path: DataPath) -> None:
+def test_only_the_first_partition_with_data_may_exceed_the_size_limit(path: DataPath) -> None:
     fill(path.add("t", 0), 10)
     fill(path.add("t", 1), 10)
     response = send(path, request(wanted(index=0), wanted(index=1), max_bytes=100))
@@ -124,7 +128,9 @@ def test_limits_hold_for_all_partitions_but_the_first_with_data(path: DataPath) 
     ("offset", "code"),
     [(-1, ErrorCode.OFFSET_OUT_OF_RANGE), (6, ErrorCode.OFFSET_OUT_OF_RANGE), (5, ErrorCode.NONE)],
 )
-def test_offsets_outside_the_log_are_an_error(path: DataPath, offset: int, code: ErrorCode) -> None:
+def test_a_fetch_offset_outside_the_log_gets_offset_out_of_range(
+    path: DataPath, offset: int, code: ErrorCode
+) -> None:
     fill(path.add("t"), 5)
     answer = only(send(path, request(wanted(offset), wait_ms=0)))
     assert answer.error_code == code
@@ -141,7 +147,9 @@ def test_offsets_outside_the_log_are_an_error(path: DataPath, offset: int, code:
         (6, ErrorCode.UNKNOWN_LEADER_EPOCH),
     ],
 )
-def test_the_leader_epoch_fences(path: DataPath, known_epoch: int, code: ErrorCode) -> None:
+def test_a_fetch_with_an_older_or_newer_leader_epoch_is_rejected(
+    path: DataPath, known_epoch: int, code: ErrorCode
+) -> None:
     fill(path.add("t", leader_epoch=5), 1)
     assert only(send(path, request(wanted(leader_epoch=known_epoch)))).error_code == code
 
@@ -164,10 +172,10 @@ def test_an_unknown_partition_completes_the_fetch_at_once(
 
 @pytest.mark.parametrize("version", [12, LATEST])
 @pytest.mark.parametrize("session", [(0, -1), (0, 0)])
-def test_what_is_unknown_comes_behind_what_was_read(
+def test_unknown_partitions_come_last_in_the_fetch_response(
     path: DataPath, version: int, session: tuple[int, int]
 ) -> None:
-    """Ids that nobody knows before partitions that are not there."""
+    """Unknown topic ids come before unknown partitions."""
     for name in "tu":
         fill(path.add(name), 1)
     asked = request(session=session)
@@ -199,7 +207,7 @@ def name_of(known: bytes) -> str:
     return known.strip(b"\1").decode()
 
 
-def test_a_topic_made_again_under_its_name_is_told_by_its_id(path: DataPath) -> None:
+def test_a_fetch_session_on_a_recreated_topic_gets_inconsistent_topic_id(path: DataPath) -> None:
     partition = path.add("t")
     session = send(path, request(wanted(), session=(0, 0))).session_id
     partition.topic_id = b"n" * 16
@@ -209,26 +217,28 @@ def test_a_topic_made_again_under_its_name_is_told_by_its_id(path: DataPath) -> 
 
 
 @pytest.mark.parametrize("replica_id", [0, 7])
-def test_a_follower_that_is_no_replica_is_refused(path: DataPath, replica_id: int) -> None:
+def test_a_replica_fetch_from_a_broker_that_is_not_a_replica_is_rejected(
+    path: DataPath, replica_id: int
+) -> None:
     path.add("t")
     answer = only(send(path, request(wanted(), replica_id=replica_id)))
     assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
-def test_the_leader_does_not_follow_itself(path: DataPath) -> None:
+def test_a_replica_fetch_with_the_leaders_own_id_is_rejected(path: DataPath) -> None:
     partition = path.add("t")
     answer = only(send(path, request(wanted(), replica_id=partition.node_id)))
     assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
 @pytest.mark.parametrize("replica_id", [0, 7])
-def test_a_follower_knows_where_the_leaders_are(path: DataPath, replica_id: int) -> None:
+def test_a_rejected_replica_fetch_has_no_node_endpoints(path: DataPath, replica_id: int) -> None:
     path.add("t")
     assert send(path, request(wanted(), replica_id=replica_id)).node_endpoints == []
 
 
 @pytest.mark.parametrize(("replica_id", "has_session"), [(-1, False), (0, True)])
-def test_a_followers_session_takes_a_consumers_place(
+def test_only_a_follower_can_evict_a_consumer_from_a_full_fetch_session_cache(
     path: DataPath, replica_id: int, has_session: bool
 ) -> None:
     path.cluster.add_broker(0)
@@ -242,14 +252,16 @@ def test_a_followers_session_takes_a_consumers_place(
 
 
 @pytest.mark.parametrize("isolation_level", [-1, 2])
-def test_an_isolation_level_that_is_none_is_refused(path: DataPath, isolation_level: int) -> None:
+def test_an_invalid_isolation_level_is_rejected(path: DataPath, isolation_level: int) -> None:
     path.add("t")
     with pytest.raises(RequestError) as refused:
         send(path, request(wanted(), isolation_level=isolation_level))
     assert refused.value.code == ErrorCode.INVALID_REQUEST
 
 
-def test_what_is_not_there_has_no_aborted_transactions(path: DataPath) -> None:
+def test_aborted_transactions_is_empty_for_an_unknown_partition_and_null_when_fenced(
+    path: DataPath,
+) -> None:
     path.add("t", leader=2)
     missing = only(send(path, request(wanted(index=5))))
     elsewhere = only(send(path, request(wanted(leader_epoch=1))))
@@ -257,7 +269,9 @@ def test_what_is_not_there_has_no_aborted_transactions(path: DataPath) -> None:
 
 
 @pytest.mark.parametrize(("leader", "hosts"), [(2, ["host2"]), (0, ["host0"]), (-1, [])])
-def test_another_leader_is_named(path: DataPath, leader: int, hosts: list[str]) -> None:
+def test_a_fetch_with_a_stale_leader_epoch_gets_the_current_leader_and_its_endpoint(
+    path: DataPath, leader: int, hosts: list[str]
+) -> None:
     path.cluster.add_broker(0)
     path.add("t", leader=leader, leader_epoch=8)
     response = send(path, request(wanted(leader_epoch=7)))
@@ -267,7 +281,7 @@ def test_another_leader_is_named(path: DataPath, leader: int, hosts: list[str]) 
     assert [n.host for n in response.node_endpoints] == hosts
 
 
-def test_the_leader_is_named_where_there_is_no_replica(path: DataPath) -> None:
+def test_a_fetch_from_a_broker_without_a_replica_gets_the_current_leader(path: DataPath) -> None:
     path.cluster.add_topic("t", leader=2, replicas=(2,), leader_epoch=8)
     response = send(path, request(wanted()))
     answer = only(response)
@@ -276,7 +290,7 @@ def test_the_leader_is_named_where_there_is_no_replica(path: DataPath) -> None:
     assert [n.host for n in response.node_endpoints] == ["host2"]
 
 
-def test_a_log_that_diverged_is_told_where(path: DataPath) -> None:
+def test_a_fetch_from_a_diverged_log_gets_the_diverging_epoch(path: DataPath) -> None:
     partition = path.add("t", leader_epoch=3)
     fill(partition, 4)
     partition.apply(partition_state(1, leader_epoch=6))
@@ -290,7 +304,7 @@ def test_a_log_that_diverged_is_told_where(path: DataPath) -> None:
 # --- sessions
 
 
-def test_a_session_answers_only_what_changed(path: DataPath) -> None:
+def test_an_incremental_fetch_returns_only_the_partitions_that_changed(path: DataPath) -> None:
     partitions = [path.add("t", i) for i in range(3)]
     first = send(path, request(*(wanted(index=i) for i in range(3)), session=(0, 0)))
     assert first.session_id > 0
@@ -305,7 +319,7 @@ def test_a_session_answers_only_what_changed(path: DataPath) -> None:
     assert third.responses == []
 
 
-def test_a_partition_with_data_goes_to_the_end_of_the_line(path: DataPath) -> None:
+def test_a_fetch_session_rotates_its_partitions_so_that_none_starves(path: DataPath) -> None:
     for i in range(2):
         fill(path.add("t", i), 10)
     first = send(path, request(wanted(index=0), wanted(index=1), session=(0, 0), max_bytes=1))
@@ -320,7 +334,7 @@ def test_a_partition_with_data_goes_to_the_end_of_the_line(path: DataPath) -> No
 
 
 def due(path: DataPath, session_id: int, epoch: int) -> list[int]:
-    """The partitions that a request of the session has to look at. It takes up the epoch."""
+    """Return the partitions that the session's next request must read. This uses up the epoch."""
     context = path.services.fetch_sessions.context(
         session_id, epoch, {}, (), uses_topic_ids=True, now_ms=NOW_MS
     )
@@ -328,7 +342,7 @@ def due(path: DataPath, session_id: int, epoch: int) -> list[int]:
     return [each.index for each in context.due()]
 
 
-def test_a_request_of_a_session_looks_only_at_partitions_with_news(path: DataPath) -> None:
+def test_an_incremental_fetch_reads_only_the_partitions_that_changed(path: DataPath) -> None:
     partitions = [path.add("t", i) for i in range(50)]
     fill(partitions[7], 1)
     everything = [wanted(index=i) for i in range(50)]
@@ -341,7 +355,7 @@ def test_a_request_of_a_session_looks_only_at_partitions_with_news(path: DataPat
     assert due(path, session, 4) == [3, 40]
 
 
-def test_a_session_hears_of_a_log_that_starts_later(path: DataPath) -> None:
+def test_an_incremental_fetch_reports_a_new_log_start_offset(path: DataPath) -> None:
     partition = path.add("t")
     fill(partition, 5)
     session = send(path, request(wanted(5), session=(0, 0))).session_id
@@ -352,7 +366,9 @@ def test_a_session_hears_of_a_log_that_starts_later(path: DataPath) -> None:
     assert send(path, request(session=(session, 3))).responses == []
 
 
-def test_a_partition_that_goes_is_an_error_until_another_takes_its_name(path: DataPath) -> None:
+def test_a_fetch_session_reports_an_error_for_a_removed_partition_until_it_is_back(
+    path: DataPath,
+) -> None:
     partition = path.add("t")
     session = send(path, request(wanted(), session=(0, 0)), 12).session_id
     assert send(path, request(session=(session, 1)), 12).responses == []
@@ -371,7 +387,9 @@ def test_a_partition_that_goes_is_an_error_until_another_takes_its_name(path: Da
 
 @pytest.mark.slow
 @pytest.mark.parametrize("how", ["forgotten", "final", "started anew"])
-def test_a_session_that_ends_leaves_nothing_behind(path: DataPath, how: str) -> None:
+def test_closing_a_fetch_session_or_forgetting_a_partition_frees_its_state(
+    path: DataPath, how: str
+) -> None:
     path.add("t")
     before = live_wants()
     session = send(path, request(wanted(), session=(0, 0))).session_id
@@ -392,7 +410,7 @@ def live_wants() -> int:
     return sum(isinstance(each, Wanted) for each in gc.get_objects())
 
 
-def test_an_error_is_told_in_every_answer_of_a_session(path: DataPath) -> None:
+def test_a_partition_error_is_repeated_in_every_incremental_fetch(path: DataPath) -> None:
     fill(path.add("t"), 1)
     session = send(path, request(wanted(99), session=(0, 0))).session_id
     for epoch in (1, 2):
@@ -400,7 +418,7 @@ def test_an_error_is_told_in_every_answer_of_a_session(path: DataPath) -> None:
         assert answer.error_code == ErrorCode.OFFSET_OUT_OF_RANGE
 
 
-def test_a_forgotten_partition_is_read_no_more(path: DataPath) -> None:
+def test_a_forgotten_partition_is_dropped_from_the_fetch_session(path: DataPath) -> None:
     for i in range(2):
         fill(path.add("t", i), 1)
     session = send(path, request(wanted(index=0), wanted(index=1), session=(0, 0))).session_id
@@ -412,7 +430,7 @@ def test_a_forgotten_partition_is_read_no_more(path: DataPath) -> None:
     assert [p.partition_index for p in answers] == [1]
 
 
-def test_a_session_that_is_not_there_is_an_error(path: DataPath) -> None:
+def test_a_wrong_fetch_session_id_epoch_or_topic_id_usage_is_rejected(path: DataPath) -> None:
     path.add("t")
     response = send(path, request(session=(77, 1)))
     assert response.error_code == ErrorCode.FETCH_SESSION_ID_NOT_FOUND
@@ -423,7 +441,9 @@ def test_a_session_that_is_not_there_is_an_error(path: DataPath) -> None:
     assert response.error_code == ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR
 
 
-def test_read_committed_says_that_nothing_was_aborted(path: DataPath) -> None:
+def test_aborted_transactions_is_empty_for_read_committed_and_null_otherwise(
+    path: DataPath,
+) -> None:
     fill(path.add("t"), 1)
     answer = only(send(path, request(wanted(), isolation_level=1)))
     assert (answer.aborted_transactions, offsets(answer)) == ([], [(0, 0)])
@@ -434,13 +454,13 @@ def test_read_committed_says_that_nothing_was_aborted(path: DataPath) -> None:
     ("damage", "expected"),
     [("a failing disk", ErrorCode.KAFKA_STORAGE_ERROR), ("a length", ErrorCode.CORRUPT_MESSAGE)],
 )
-def test_a_log_that_cannot_be_read_fails_for_itself_alone(
+def test_an_unreadable_log_fails_only_its_own_partition_of_a_fetch(
     damage: str, expected: ErrorCode, tmp_path: Path
 ) -> None:
     disk = SimDisk(random.Random(1))
     path = DataPath(tmp_path, disk)
     for index in range(2):
-        fill(path.add("t", index), 1, 1, 1)  # the last is found without a look at the others
+        fill(path.add("t", index), 1, 1, 1)  # the last batch is found without reading the others
     if damage == "a failing disk":
         disk.fail_next("read_at", path_part="t-0")
     else:
@@ -460,10 +480,10 @@ def test_a_log_that_cannot_be_read_fails_for_itself_alone(
 
 
 @pytest.mark.parametrize("version", range(4, LATEST + 1))
-def test_old_consumers_look_for_another_leader_when_a_disk_fails(
+def test_before_fetch_v6_a_storage_error_is_returned_as_not_leader_or_follower(
     path: DataPath, version: int
 ) -> None:
-    """They know nothing of disks: kafka-python 2.0 raises the error to its user."""
+    """Old consumers do not know the error: kafka-python 2.0 raises it to its user."""
     path.add("t").go_offline()
     expected = ErrorCode.NOT_LEADER_OR_FOLLOWER if version <= 5 else ErrorCode.KAFKA_STORAGE_ERROR
     assert only(send(path, request(wanted()), version)).error_code == expected

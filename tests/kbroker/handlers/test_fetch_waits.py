@@ -42,7 +42,7 @@ def path(tmp_path: Path) -> DataPath:
     ],
     ids=["exactly", "a byte too little", "all that may be sent", "a moment", "no time"],
 )
-async def test_a_fetch_waits_only_for_what_is_missing(
+async def test_a_fetch_waits_only_while_it_has_less_than_min_bytes(
     path: DataPath,
     autojump_clock: trio.testing.MockClock,
     wait_ms: int,
@@ -59,10 +59,10 @@ async def test_a_fetch_waits_only_for_what_is_missing(
     assert offsets(only(response)) == [(0, 0)]
 
 
-async def test_a_follower_that_left_the_isr_as_its_session_began_says_where_it_is(
+async def test_a_follower_removed_from_the_isr_has_its_offset_updated_by_its_next_fetch(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:
-    """Its first request may have been sent before it lost its log; the next one was not."""
+    """Its first request may predate the loss of its log, but the next one cannot."""
     replicas = (NODE_ID, 2)
     partition = path.add("t", replicas=replicas)
     sessions = []
@@ -83,7 +83,7 @@ async def test_a_follower_that_left_the_isr_as_its_session_began_says_where_it_i
     assert follower.end_offset == 0
 
 
-async def test_a_follower_gets_together_what_clients_send_together(
+async def test_a_follower_fetch_waits_briefly_to_gather_as_many_batches_as_the_last_one(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:
     """Producers that wait for acknowledgements send as many batches again as before."""
@@ -121,12 +121,12 @@ async def test_a_follower_gets_together_what_clients_send_together(
     ]
 
 
-def test_a_fetch_of_nothing_does_not_wait(path: DataPath) -> None:
+def test_a_fetch_without_partitions_does_not_wait(path: DataPath) -> None:
     assert send(path, request(wait_ms=60_000)).responses == []
 
 
 @pytest.mark.parametrize(("batches_min", "seconds"), [(3, 2), (4, 3), (5, 60)])
-async def test_a_long_poll_counts_all_that_a_flush_makes_readable(
+async def test_a_long_poll_counts_all_bytes_that_a_flush_makes_readable(
     path: DataPath, autojump_clock: trio.testing.MockClock, batches_min: int, seconds: int
 ) -> None:
     """Under flush.messages several appends come below the high watermark at once."""
@@ -154,7 +154,7 @@ async def test_a_long_poll_counts_all_that_a_flush_makes_readable(
 
 
 @pytest.mark.parametrize(("batches_min", "seconds"), [(3, 1), (4, 60)])
-async def test_a_long_poll_counts_all_that_followers_make_readable(
+async def test_a_long_poll_counts_all_bytes_that_replication_makes_readable(
     path: DataPath, autojump_clock: trio.testing.MockClock, batches_min: int, seconds: int
 ) -> None:
     partition = path.add("t", replicas=(1, 2))
@@ -173,7 +173,7 @@ async def test_a_long_poll_counts_all_that_followers_make_readable(
     assert len(offsets(only(response))) == 3
 
 
-async def test_a_long_poll_counts_what_was_there(
+async def test_a_long_poll_counts_existing_records_toward_min_bytes(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:
     partition = path.add("t")
@@ -229,7 +229,7 @@ async def test_a_long_poll_waits_for_min_bytes_over_all_partitions(
     assert sum(len(content(p)) for p in response.responses[0].partitions) == 5 * one
 
 
-async def test_a_long_poll_ends_with_what_there_is(
+async def test_a_long_poll_that_times_out_returns_the_available_records(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:
     partition = path.add("t")
@@ -241,10 +241,10 @@ async def test_a_long_poll_ends_with_what_there_is(
 
 
 @pytest.mark.parametrize("version", [4, 12, LATEST])
-async def test_a_long_poll_ends_when_its_partition_goes(
+async def test_a_long_poll_ends_when_its_topic_is_deleted(
     path: DataPath, autojump_clock: trio.testing.MockClock, version: int
 ) -> None:
-    """It was found, so it is answered where it was asked for, and not as one that never was."""
+    """The partition existed at first, so it keeps its place in the response."""
     partition = path.add("t")
     path.add("u")
     asked = request(wanted(), wait_ms=60_000)
@@ -267,7 +267,7 @@ async def test_a_long_poll_ends_when_its_partition_goes(
     assert stays.error_code == 0
 
 
-async def test_a_long_poll_that_is_woken_answers_with_what_there_is(
+async def test_a_long_poll_that_is_woken_early_returns_the_available_records(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:
     partition = path.add("t")
@@ -285,16 +285,16 @@ async def test_a_long_poll_that_is_woken_answers_with_what_there_is(
     assert offsets(only(response)) == [(0, 0)]
 
 
-async def test_a_stopping_broker_does_not_let_wait(path: DataPath) -> None:
+async def test_a_fetch_does_not_wait_while_the_broker_shuts_down(path: DataPath) -> None:
     path.add("t")
     path.services.stopping.set()
     assert send(path, request(wanted(), wait_ms=60_000)).error_code == 0
 
 
-async def test_what_is_appended_before_the_answer_begins_to_wait_ends_the_wait(
+async def test_an_append_just_before_a_long_poll_starts_waiting_completes_it(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:
-    """Its task begins after the turn in which the request was handled."""
+    """The waiting task starts after the event loop turn that handled the request."""
     partition = path.add("t")
     answer = waiting(path, request(wanted(), wait_ms=60_000))
     fill(partition, 1)

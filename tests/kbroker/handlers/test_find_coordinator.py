@@ -14,7 +14,9 @@ GROUP, TRANSACTION, SHARE = 0, 1, 2
 
 
 @pytest.mark.parametrize("version", range(4))
-async def test_one_group_is_looked_up(nursery: trio.Nursery, version: int) -> None:
+async def test_before_v4_find_coordinator_returns_the_coordinator_of_one_group(
+    nursery: trio.Nursery, version: int
+) -> None:
     rig = GroupRig()
     await nursery.start(rig.groups.run)
     response = await rig.ask(FindCoordinatorRequest(key="g"), FindCoordinatorResponse, version)
@@ -25,7 +27,9 @@ async def test_one_group_is_looked_up(nursery: trio.Nursery, version: int) -> No
 
 
 @pytest.mark.parametrize("version", [4, 5, 6])
-async def test_several_groups_are_looked_up(nursery: trio.Nursery, version: int) -> None:
+async def test_from_v4_on_find_coordinator_returns_a_coordinator_for_each_group(
+    nursery: trio.Nursery, version: int
+) -> None:
     rig = GroupRig()
     await nursery.start(rig.groups.run)
     request = FindCoordinatorRequest(coordinator_keys=["g", "", "h"])
@@ -39,7 +43,7 @@ async def test_several_groups_are_looked_up(nursery: trio.Nursery, version: int)
 
 
 @pytest.mark.parametrize(("key_type", "version"), [(SHARE, 1), (SHARE, 3), (7, 3)])
-async def test_what_has_no_coordinator_is_refused(key_type: int, version: int) -> None:
+async def test_an_unsupported_coordinator_key_type_is_rejected(key_type: int, version: int) -> None:
     request = FindCoordinatorRequest(key="g", key_type=key_type)
     response = await GroupRig().ask(request, FindCoordinatorResponse, version)
     assert response.error_code == ErrorCode.INVALID_REQUEST
@@ -49,7 +53,9 @@ async def test_what_has_no_coordinator_is_refused(key_type: int, version: int) -
 
 
 @pytest.mark.parametrize(("key_type", "version"), [(SHARE, 5), (SHARE, 6), (7, 6)])
-async def test_what_has_no_coordinator_is_refused_key_by_key(key_type: int, version: int) -> None:
+async def test_an_invalid_coordinator_key_or_key_type_is_rejected_for_each_key(
+    key_type: int, version: int
+) -> None:
     request = FindCoordinatorRequest(coordinator_keys=["a", "b"], key_type=key_type)
     response = await GroupRig().ask(request, FindCoordinatorResponse, version)
     assert [(c.key, c.error_code, c.node_id) for c in response.coordinators] == [
@@ -58,7 +64,7 @@ async def test_what_has_no_coordinator_is_refused_key_by_key(key_type: int, vers
     ]
 
 
-async def test_a_coordinator_on_another_broker_is_found_by_its_listener() -> None:
+async def test_a_coordinator_on_another_broker_is_returned_with_its_listener_address() -> None:
     rig = GroupRig()
     rig.add_broker(2)
     rig.add_topic("__consumer_offsets", 4, replicas=[2])
@@ -67,7 +73,7 @@ async def test_a_coordinator_on_another_broker_is_found_by_its_listener() -> Non
     assert (response.node_id, response.host, response.port) == (2, "host2", 9002)
 
 
-async def test_a_coordinator_that_has_no_such_listener_is_not_available() -> None:
+async def test_a_coordinator_without_the_clients_listener_is_not_available() -> None:
     rig = GroupRig()
     rig.add_broker(2, listener="OTHER")
     rig.add_topic("__consumer_offsets", 4, replicas=[2])
@@ -84,10 +90,10 @@ async def test_without_a_leader_the_coordinator_is_not_available() -> None:
     assert ErrorCode.COORDINATOR_NOT_AVAILABLE.retriable
 
 
-async def test_a_partition_that_is_not_served_holds_up_a_search_once(
+async def test_an_unloaded_offsets_partition_delays_a_batched_lookup_only_once(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
-    """Its log cannot be opened, say. Clients wait for 30 s for all their groups."""
+    """For example, its log cannot be opened. Clients wait 30 s for the whole request."""
     rig = GroupRig()
     await rig.start(nursery)
     groups = rig.groups.coordinator

@@ -15,7 +15,9 @@ if TYPE_CHECKING:
 
 
 @pytest.mark.parametrize("version", range(5))
-async def test_members_are_heard_at_every_version(nursery: trio.Nursery, version: int) -> None:
+async def test_heartbeats_are_validated_at_every_version(
+    nursery: trio.Nursery, version: int
+) -> None:
     rig = GroupRig()
     await rig.start(nursery)
     member_id = await rig.alone()

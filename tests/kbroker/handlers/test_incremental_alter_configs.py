@@ -1,4 +1,4 @@
-"""IncrementalAlterConfigs: what the broker judges itself, and what it asks the controller."""
+"""IncrementalAlterConfigs: validation on the broker, and forwarding to the controller."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def logger() -> Iterator[logging.Logger]:
     made.setLevel(logging.NOTSET)
 
 
-async def test_answers_come_in_the_order_of_the_request(logger: logging.Logger) -> None:
+async def test_results_are_in_the_order_of_the_requests_resources(logger: logging.Logger) -> None:
     async with admin() as broker:
         answers = await alter(
             broker,
@@ -117,7 +117,7 @@ async def test_answers_come_in_the_order_of_the_request(logger: logging.Logger) 
     ],
     ids=lambda value: str(value)[:30],
 )
-async def test_loggers_are_this_brokers_own(
+async def test_an_invalid_logger_change_is_rejected_with_kafkas_message(
     logger: logging.Logger, asked: AlterConfigsResource, code: ErrorCode, message: str
 ) -> None:
     async with admin() as broker:
@@ -135,7 +135,7 @@ async def test_loggers_are_this_brokers_own(
 )
 @pytest.mark.parametrize("node", ["1", "7", "x", ""])
 @pytest.mark.parametrize("kind", [LOGGER, BROKER])
-async def test_keys_are_looked_at_before_whose_they_are(
+async def test_duplicate_keys_and_null_values_are_reported_before_a_wrong_broker_id(
     logger: logging.Logger, kind: int, node: str, values: list[str | None], message: str
 ) -> None:
     asked = AlterConfigsResource(
@@ -150,7 +150,9 @@ async def test_keys_are_looked_at_before_whose_they_are(
     assert logger.level == logging.NOTSET
 
 
-async def test_a_level_is_taken_back_and_validation_sets_none(logger: logging.Logger) -> None:
+async def test_a_log_level_is_set_and_deleted_and_validate_only_changes_nothing(
+    logger: logging.Logger,
+) -> None:
     async with admin() as broker:
         asked = resource(LOGGER, "1", LOGGER_NAME, SET, "ERROR")
         assert await alter(broker, asked, validate_only=True) == [(0, None)]
@@ -161,7 +163,7 @@ async def test_a_level_is_taken_back_and_validation_sets_none(logger: logging.Lo
         assert logger.level == logging.NOTSET
 
 
-async def test_a_resource_that_comes_twice_is_refused_wherever_it_belongs() -> None:
+async def test_a_logger_resource_that_is_listed_twice_is_rejected() -> None:
     async with admin() as broker:
         twice = [resource(LOGGER, "1", "root", SET, "INFO")] * 2
         refusal = (ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")

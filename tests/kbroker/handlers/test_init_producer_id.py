@@ -1,4 +1,4 @@
-"""Which requests for a producer id are refused."""
+"""InitProducerId: validation of the producer id and epoch."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.sim.broker import Machine
         (5, -5, ErrorCode.NONE),
     ],
 )
-async def test_an_id_and_an_epoch_come_together(
+async def test_a_producer_id_without_an_epoch_or_an_epoch_without_an_id_is_rejected(
     producer_id: int, epoch: int, code: ErrorCode
 ) -> None:
     request = InitProducerIdRequest(

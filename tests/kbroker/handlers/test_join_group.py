@@ -29,7 +29,9 @@ async def test_a_member_joins_at_every_version(nursery: trio.Nursery, version: i
 
 
 @pytest.mark.parametrize("version", range(10))
-async def test_refusals_fit_every_version(nursery: trio.Nursery, version: int) -> None:
+async def test_invalid_joins_get_their_error_codes_at_every_version(
+    nursery: trio.Nursery, version: int
+) -> None:
     rig = GroupRig()
     await rig.start(nursery)
     for request, error in (
@@ -45,7 +47,9 @@ async def test_refusals_fit_every_version(nursery: trio.Nursery, version: int) -
     nursery.cancel_scope.cancel()
 
 
-async def test_a_member_is_known_by_its_client_and_address(nursery: trio.Nursery) -> None:
+async def test_a_member_with_a_null_client_id_and_an_ipv6_address_is_described_as_in_kafka(
+    nursery: trio.Nursery,
+) -> None:
     rig = GroupRig()
     await rig.start(nursery)
     request = join_request()

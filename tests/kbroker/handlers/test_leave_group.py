@@ -53,7 +53,9 @@ async def test_from_v3_on_several_members_leave(nursery: trio.Nursery, version: 
 
 
 @pytest.mark.parametrize("version", [0, 5])
-async def test_errors_of_the_group_stand_alone(nursery: trio.Nursery, version: int) -> None:
+async def test_an_invalid_group_id_is_a_top_level_error_without_member_results(
+    nursery: trio.Nursery, version: int
+) -> None:
     rig = GroupRig()
     await rig.start(nursery)
     request = LeaveGroupRequest(group_id="", members=[MemberIdentity(member_id="m")])

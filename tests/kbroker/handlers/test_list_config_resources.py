@@ -1,4 +1,4 @@
-"""What there is that can have a configuration."""
+"""ListConfigResources: the resources of each type."""
 
 from __future__ import annotations
 
@@ -56,20 +56,24 @@ def ask(rig: ClusterRig, types: list[int], version: int = 1) -> ListConfigResour
         ([TOPIC, GROUP], GROUPS + TOPICS),
     ],
 )
-def test_resources_by_type(rig: ClusterRig, types: list[int], found: list[tuple[int, str]]) -> None:
+def test_config_resources_are_listed_for_the_requested_types(
+    rig: ClusterRig, types: list[int], found: list[tuple[int, str]]
+) -> None:
     response = ask(rig, types)
     assert response.error_code == ErrorCode.NONE
     assert [(r.resource_type, r.resource_name) for r in response.config_resources] == found
 
 
-def test_the_first_version_lists_client_metrics(rig: ClusterRig) -> None:
+def test_v0_lists_only_client_metrics_subscriptions(rig: ClusterRig) -> None:
     response = ask(rig, [], version=0)
     assert [r.resource_name for r in response.config_resources] == ["m1", "m2"]
     assert {r.resource_type for r in response.config_resources} == {METRICS}
 
 
 @pytest.mark.parametrize("types", [[0], [1], [3], [64], [-1], [127], [TOPIC, 99]])
-def test_types_that_are_not_listed(rig: ClusterRig, types: list[int]) -> None:
+def test_an_unsupported_resource_type_gets_unsupported_version(
+    rig: ClusterRig, types: list[int]
+) -> None:
     response = ask(rig, types)
     assert response.error_code == ErrorCode.UNSUPPORTED_VERSION
     assert response.config_resources == []

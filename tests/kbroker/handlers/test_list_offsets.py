@@ -1,4 +1,4 @@
-"""Offsets by timestamp and at the ends of the log, and where an epoch ends."""
+"""ListOffsets and OffsetForLeaderEpoch."""
 
 from __future__ import annotations
 
@@ -72,14 +72,14 @@ def ask(
     ("stamp", "offset", "found"),
     [(0, 0, 10), (10, 0, 10), (11, 1, 30), (30, 1, 30), (31, 3, 40), (41, 5, 60), (60, 5, 60)],
 )
-def test_the_first_record_at_or_after_a_timestamp(
+def test_a_timestamp_lookup_returns_the_first_record_at_or_after_it(
     path: DataPath, stamp: int, offset: int, found: int
 ) -> None:
     (answer,) = ask(path, NOW_MS + stamp)
     assert (answer.offset, answer.timestamp, answer.leader_epoch) == (offset, NOW_MS + found, 5)
 
 
-def test_no_record_after_the_last_timestamp(path: DataPath) -> None:
+def test_a_timestamp_after_the_last_record_returns_no_offset(path: DataPath) -> None:
     (answer,) = ask(path, NOW_MS + 61)
     assert (answer.error_code, answer.offset, answer.timestamp, answer.leader_epoch) == (
         0,
@@ -100,7 +100,7 @@ def test_no_record_after_the_last_timestamp(path: DataPath) -> None:
         (-6, 11, -1, -1, -1),
     ],
 )
-def test_special_timestamps_from_the_version_that_has_them(
+def test_each_special_timestamp_works_from_the_version_that_introduced_it(
     path: DataPath, special: int, since: int, offset: int, timestamp: int, epoch: int
 ) -> None:
     for version in range(1, LATEST + 1):
@@ -115,7 +115,7 @@ def test_special_timestamps_from_the_version_that_has_them(
 @pytest.mark.parametrize(
     ("replica_id", "latest", "largest"), [(-1, 1, -1), (0, 3, 2), (1, 3, 2), (-2, 3, 2)]
 )
-def test_only_replicas_are_told_of_what_consumers_may_not_read_yet(
+def test_only_replicas_get_offsets_beyond_the_high_watermark(
     path: DataPath, replica_id: int, latest: int, largest: int
 ) -> None:
     partition = path.add("u", config=LogConfig(flush_messages=2))
@@ -136,7 +136,7 @@ def test_only_replicas_are_told_of_what_consumers_may_not_read_yet(
     ("version", "code"),
     [(4, ErrorCode.LEADER_NOT_AVAILABLE), (5, ErrorCode.OFFSET_NOT_AVAILABLE)],
 )
-def test_a_new_leader_tells_consumers_no_end_before_it_knows_what_is_committed(
+def test_a_new_leader_returns_offset_not_available_until_its_high_watermark_catches_up(
     path: DataPath, version: int, code: ErrorCode
 ) -> None:
     replicas = (NODE_ID, 2)
@@ -173,7 +173,7 @@ def test_a_new_leader_tells_consumers_no_end_before_it_knows_what_is_committed(
         (-2, ErrorCode.NONE),
     ],
 )
-def test_who_looks_at_replicas_is_answered_by_a_follower_too(
+def test_a_follower_serves_list_offsets_only_to_the_debugging_replica_id(
     path: DataPath, replica_id: int, code: ErrorCode
 ) -> None:
     path.add("u", leader=2, replicas=(2, 1))
@@ -188,11 +188,11 @@ def test_who_looks_at_replicas_is_answered_by_a_follower_too(
     assert topic.partitions[0].error_code == ErrorCode.FENCED_LEADER_EPOCH
 
 
-def test_a_timestamp_that_is_not_special_is_refused(path: DataPath) -> None:
+def test_an_unknown_negative_timestamp_gets_unsupported_version(path: DataPath) -> None:
     assert ask(path, -7)[0].error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
-def test_a_partition_asked_for_twice_is_answered_once_with_an_error(path: DataPath) -> None:
+def test_a_partition_listed_twice_gets_one_invalid_request_result(path: DataPath) -> None:
     assert [a.error_code for a in ask(path, -1, -2)] == [ErrorCode.INVALID_REQUEST]
 
 
@@ -206,7 +206,7 @@ def test_a_partition_asked_for_twice_is_answered_once_with_an_error(path: DataPa
         ([("no", 0), ("t", 1), ("no", 0)], {"no": [(0, TWICE)], "t": [(1, 0)]}),
     ],
 )
-def test_a_topic_asked_for_twice_is_answered_once(
+def test_a_topic_listed_twice_is_merged_in_the_response(
     path: DataPath, asked: list[tuple[str, int]], answered: dict[str, list[tuple[int, int]]]
 ) -> None:
     path.add("t", 1)
@@ -238,17 +238,19 @@ def test_a_topic_asked_for_twice_is_answered_once(
         (-1, 3, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
     ],
 )
-def test_who_may_answer(path: DataPath, epoch: int, index: int, code: ErrorCode) -> None:
+def test_a_wrong_leader_epoch_or_an_unknown_partition_is_rejected(
+    path: DataPath, epoch: int, index: int, code: ErrorCode
+) -> None:
     assert ask(path, -1, epoch=epoch, index=index)[0].error_code == code
 
 
-def test_a_topic_without_partitions_is_not_answered(path: DataPath) -> None:
+def test_a_topic_without_partitions_is_omitted_from_the_response(path: DataPath) -> None:
     request = ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name="t")])
     assert list_offsets.handle(request, path.context(2, LATEST)).topics == []
 
 
 @pytest.mark.parametrize("isolation_level", [-1, 2])
-def test_an_isolation_level_that_is_none_is_refused(path: DataPath, isolation_level: int) -> None:
+def test_an_invalid_isolation_level_is_rejected(path: DataPath, isolation_level: int) -> None:
     request = ListOffsetsRequest(replica_id=-1, isolation_level=isolation_level)
     with pytest.raises(RequestError) as refused:
         list_offsets.handle(request, path.context(2, LATEST))
@@ -260,7 +262,9 @@ def test_an_isolation_level_that_is_none_is_refused(path: DataPath, isolation_le
     [(4, 4, 0), (5, 5, 6), (6, 5, 6), (7, 7, 6), (8, -1, -1), (100, -1, -1)],
     ids=["before the first", "past", "between", "current", "next", "future"],
 )
-def test_where_an_epoch_ends(path: DataPath, epoch: int, found: int, end_offset: int) -> None:
+def test_offset_for_leader_epoch_returns_the_end_offset_of_the_requested_epoch(
+    path: DataPath, epoch: int, found: int, end_offset: int
+) -> None:
     partition = path.table.get("t", 0)
     assert partition is not None
     partition.apply(partition_state(1, leader_epoch=7))
@@ -277,7 +281,9 @@ def test_where_an_epoch_ends(path: DataPath, epoch: int, found: int, end_offset:
     assert (answer.error_code, answer.leader_epoch, answer.end_offset) == (0, found, end_offset)
 
 
-def test_what_comes_behind_what_is_not_answered_is_answered(path: DataPath) -> None:
+def test_an_empty_topic_or_a_repeated_partition_does_not_hide_later_partitions(
+    path: DataPath,
+) -> None:
     path.add("t", 1)
     asked = [ListOffsetsPartition(partition_index=index, timestamp=-1) for index in (0, 0, 1)]
     topics = [ListOffsetsTopic(name="none"), ListOffsetsTopic(name="t", partitions=asked)]

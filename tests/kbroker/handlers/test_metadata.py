@@ -1,4 +1,4 @@
-"""Metadata, as KafkaApis and KRaftMetadataCache answer it."""
+"""Metadata, with the same responses as KafkaApis and KRaftMetadataCache."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ LATEST = 13
 
 
 async def ask(rig: ClusterRig, request: MetadataRequest, version: int = LATEST) -> MetadataResponse:
-    """The handler's answer as a client of that version reads it."""
+    """Return the handler's response as a client of that version decodes it."""
     result = metadata.handle(request, rig.context(version))
     response = await result if inspect.iscoroutine(result) else result
     assert isinstance(response, MetadataResponse)
@@ -50,7 +50,7 @@ def only(response: MetadataResponse) -> MetadataResponseTopic:
     return topic
 
 
-async def test_brokers_cluster_and_controller() -> None:
+async def test_metadata_lists_only_unfenced_brokers_that_have_the_clients_listener() -> None:
     rig = ClusterRig()
     rig.add_broker(2, rack="r2")
     rig.add_broker(3, fenced=True)
@@ -66,7 +66,9 @@ async def test_brokers_cluster_and_controller() -> None:
 
 
 @pytest.mark.parametrize(("version", "topics"), [(0, []), (1, None), (13, None)])
-async def test_all_topics(version: int, topics: list[MetadataRequestTopic] | None) -> None:
+async def test_a_null_topic_list_or_an_empty_one_in_v0_returns_all_topics(
+    version: int, topics: list[MetadataRequestTopic] | None
+) -> None:
     rig = ClusterRig()
     rig.add_topic("a", 2)
     rig.add_topic("__consumer_offsets")
@@ -79,13 +81,13 @@ async def test_all_topics(version: int, topics: list[MetadataRequestTopic] | Non
         assert {t.name for t in response.topics if t.is_internal} == {"__consumer_offsets"}
 
 
-async def test_no_topics_from_version_1_on() -> None:
+async def test_from_v1_on_an_empty_topic_list_returns_no_topics() -> None:
     rig = ClusterRig()
     rig.add_topic("a")
     assert (await ask(rig, MetadataRequest(topics=[]), 1)).topics == []
 
 
-async def test_a_topic_by_name() -> None:
+async def test_a_topic_requested_by_name_is_returned_with_its_leader_and_replicas() -> None:
     rig = ClusterRig()
     rig.add_topic("a")
     topic = only(await ask(rig, named("a")))
@@ -96,13 +98,13 @@ async def test_a_topic_by_name() -> None:
     assert partition.offline_replicas == []
 
 
-async def test_a_name_given_twice_is_answered_once() -> None:
+async def test_a_topic_requested_twice_is_returned_once() -> None:
     rig = ClusterRig()
     rig.add_topic("a")
     assert len((await ask(rig, named("a", "a"))).topics) == 1
 
 
-async def test_topics_by_id() -> None:
+async def test_topics_are_found_by_id_and_an_unknown_id_gets_unknown_topic_id() -> None:
     rig = ClusterRig()
     rig.add_topic("a")
     unknown = b"u" * 16
@@ -118,7 +120,7 @@ async def test_topics_by_id() -> None:
     assert (missing.name, missing.topic_id, missing.partitions) == (None, unknown, [])
 
 
-async def test_ids_that_nobody_knows_come_first_and_names_last() -> None:
+async def test_unknown_topic_ids_come_first_in_the_response_and_unknown_names_last() -> None:
     rig = ClusterRig()
     rig.add_topic("a")
     rig.add_topic("b")
@@ -142,7 +144,7 @@ async def test_ids_that_nobody_knows_come_first_and_names_last() -> None:
         ),
     ],
 )
-async def test_before_version_12_topics_go_by_name(
+async def test_before_v12_a_topic_id_or_a_null_name_is_rejected(
     topic: MetadataRequestTopic, message: str
 ) -> None:
     with pytest.raises(RequestError) as raised:
@@ -161,12 +163,14 @@ async def test_before_version_12_topics_go_by_name(
         ("x" * 250, ErrorCode.INVALID_TOPIC_EXCEPTION),
     ],
 )
-async def test_what_does_not_exist(name: str, code: ErrorCode) -> None:
+async def test_unknown_and_invalid_topic_names_get_their_own_error_codes(
+    name: str, code: ErrorCode
+) -> None:
     topic = only(await ask(ClusterRig(), named(name)))
     assert (topic.error_code, topic.name, topic.partitions) == (code, name, [])
 
 
-async def test_authorized_operations_where_asked() -> None:
+async def test_authorized_operations_are_returned_only_on_request() -> None:
     rig = ClusterRig()
     rig.add_topic("a")
     request = named("a")
@@ -188,7 +192,7 @@ async def test_authorized_operations_where_asked() -> None:
         (6, 4, ErrorCode.LISTENER_NOT_FOUND),
     ],
 )
-async def test_a_partition_whose_leader_cannot_be_reached(
+async def test_a_partition_without_a_reachable_leader_has_an_error_and_no_leader(
     version: int, leader: int, code: ErrorCode
 ) -> None:
     rig = ClusterRig()
@@ -198,8 +202,8 @@ async def test_a_partition_whose_leader_cannot_be_reached(
     assert (partition.error_code, partition.leader_id) == (code, -1)
 
 
-async def test_offline_replicas() -> None:
-    """Unknown, fenced, without the listener, or with a lost directory."""
+async def test_replicas_on_unavailable_brokers_or_lost_directories_are_listed_as_offline() -> None:
+    """A broker is unavailable if it is unknown, fenced, or lacks the listener."""
     rig = ClusterRig()
     rig.add_broker(2, fenced=True)
     rig.add_broker(3, listener="OTHER")
@@ -222,7 +226,7 @@ async def test_version_0_leaves_out_replicas_that_cannot_be_reached() -> None:
 
 
 class Creator:
-    """A controller that creates what it is asked to, except some names."""
+    """A fake controller that creates the requested topics, except those in `refused`."""
 
     def __init__(self, rig: ClusterRig, refused: dict[str, ErrorCode] | None = None) -> None:
         self._rig = rig
@@ -239,7 +243,7 @@ class Creator:
         return CreateTopicsResponse(topics=results)
 
 
-async def test_an_unknown_topic_is_created_and_answered_at_once() -> None:
+async def test_an_auto_created_topic_is_returned_in_the_same_response() -> None:
     rig = ClusterRig({"num.partitions": "3"})
     rig.controller = Creator(rig)
     rig.add_topic("old")
@@ -264,7 +268,7 @@ async def test_consumer_offsets_is_created_with_its_own_settings() -> None:
 
 
 @pytest.mark.parametrize(("request_allows", "broker_allows"), [(False, "true"), (True, "false")])
-async def test_nothing_is_created_unless_request_and_broker_allow(
+async def test_a_topic_is_auto_created_only_if_both_the_request_and_the_broker_allow_it(
     request_allows: bool, broker_allows: str
 ) -> None:
     rig = ClusterRig({"auto.create.topics.enable": broker_allows})
@@ -273,7 +277,7 @@ async def test_nothing_is_created_unless_request_and_broker_allow(
     assert rig.sent == []
 
 
-async def test_neither_invalid_names_nor_all_topics_create_any() -> None:
+async def test_an_invalid_name_or_a_request_for_all_topics_auto_creates_nothing() -> None:
     rig = ClusterRig()
     topic = only(await ask(rig, named("a b", auto_create=True)))
     assert topic.error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
@@ -288,14 +292,16 @@ async def test_neither_invalid_names_nor_all_topics_create_any() -> None:
         (ErrorCode.POLICY_VIOLATION, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
     ],
 )
-async def test_what_the_controller_refuses(refusal: ErrorCode, code: ErrorCode) -> None:
+async def test_an_auto_creation_that_the_controller_rejects_returns_a_topic_error(
+    refusal: ErrorCode, code: ErrorCode
+) -> None:
     rig = ClusterRig()
     rig.controller = Creator(rig, {"new": refusal})
     topic = only(await ask(rig, named("new", auto_create=True)))
     assert (topic.error_code, topic.partitions) == (code, [])
 
 
-async def test_a_topic_that_another_request_created_meanwhile_is_answered() -> None:
+async def test_a_topic_that_another_request_created_concurrently_is_returned() -> None:
     rig = ClusterRig()
 
     def lost_race(request: Message) -> Message:
@@ -310,7 +316,7 @@ async def test_a_topic_that_another_request_created_meanwhile_is_answered() -> N
 
 
 @pytest.mark.parametrize("version", range(LATEST + 1))
-async def test_every_version_can_say_it(version: int) -> None:
+async def test_the_metadata_response_encodes_in_every_version(version: int) -> None:
     rig = ClusterRig()
     rig.add_topic("a", replicas=(1, 9))
     topic = only(await ask(rig, named("a"), version))

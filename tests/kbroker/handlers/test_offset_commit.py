@@ -53,7 +53,7 @@ async def test_offsets_are_committed_at_every_version(nursery: trio.Nursery, ver
 
 
 @pytest.mark.parametrize("version", [2, 9, 10])
-async def test_what_does_not_exist_is_named_and_the_rest_is_committed(
+async def test_unknown_partitions_get_errors_and_the_others_are_committed(
     nursery: trio.Nursery, version: int
 ) -> None:
     rig = GroupRig()
@@ -72,8 +72,8 @@ async def test_what_does_not_exist_is_named_and_the_rest_is_committed(
 
 
 @pytest.mark.parametrize("version", [2, 9, 10])
-async def test_what_does_not_exist_is_answered_in_one_topic(version: int) -> None:
-    """And so often as it was asked for (OffsetCommitResponse.Builder)."""
+async def test_errors_for_a_repeated_topic_are_merged_into_one_topic_entry(version: int) -> None:
+    """A partition appears as often as it was requested (OffsetCommitResponse.Builder)."""
     request = commit_request({77: 5}, topic_id=T_ID)
     request.topics[:0] = [with_unknown(version), with_unknown(version, "nor")]
     request.topics[1].topic_id = b"!" * 16 if version >= 10 else bytes(16)
@@ -86,25 +86,25 @@ async def test_what_does_not_exist_is_answered_in_one_topic(version: int) -> Non
     ]
 
 
-async def test_if_nothing_exists_the_group_is_not_asked() -> None:
+async def test_a_commit_with_only_unknown_topics_skips_group_validation() -> None:
     request = commit_request({0: 5}, topic="nosuch", member_id="who", generation_id=9)
     assert await GroupRig().commit(request) == [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
 
 
 @pytest.mark.parametrize("version", [9, 10])
-async def test_a_topic_without_partitions_is_not_answered(version: int) -> None:
+async def test_a_topic_without_partitions_is_omitted_from_the_response(version: int) -> None:
     request = commit_request({}, topic_id=T_ID)
     assert (await GroupRig().ask(request, OffsetCommitResponse, version)).topics == []
 
 
-async def test_a_commit_of_nothing_is_answered_with_nothing() -> None:
+async def test_a_commit_without_topics_gets_an_empty_response() -> None:
     request = commit_request({}, member_id="who", generation_id=9)
     request.topics = []
     assert await GroupRig().commit(request) == []
 
 
 @pytest.mark.parametrize("version", [8, 9, 10])
-async def test_an_error_of_the_group_is_every_partitions(
+async def test_a_group_error_is_returned_for_every_partition(
     nursery: trio.Nursery, version: int
 ) -> None:
     rig = GroupRig()
@@ -115,7 +115,9 @@ async def test_an_error_of_the_group_is_every_partitions(
     nursery.cancel_scope.cancel()
 
 
-async def test_metadata_round_trips_and_has_a_limit(nursery: trio.Nursery) -> None:
+async def test_the_offset_metadata_limit_counts_characters_and_not_bytes(
+    nursery: trio.Nursery,
+) -> None:
     rig = GroupRig(offset_metadata_max_bytes=5)
     await rig.start(nursery)
     assert await rig.commit(commit_request({0: 5}, metadata="grüße"), 9) == [ErrorCode.NONE]
@@ -126,7 +128,7 @@ async def test_metadata_round_trips_and_has_a_limit(nursery: trio.Nursery) -> No
 
 
 @pytest.mark.parametrize("version", [2, 3, 4])
-async def test_old_versions_have_a_retention_of_their_own(
+async def test_the_retention_time_of_v2_to_v4_is_stored_as_an_expiry_time(
     nursery: trio.Nursery, version: int, autojump_clock: object
 ) -> None:
     rig = GroupRig()

@@ -22,7 +22,9 @@ def delete(group_id: str, **topics: list[int]) -> OffsetDeleteRequest:
     return request_for.delete_offsets(group_id, topics)
 
 
-async def test_offsets_are_deleted_and_what_does_not_exist_is_named(nursery: trio.Nursery) -> None:
+async def test_offset_delete_succeeds_for_known_partitions_and_reports_unknown_ones(
+    nursery: trio.Nursery,
+) -> None:
     rig = GroupRig()
     await rig.start(nursery)
     await rig.commit(commit_request({0: 5, 1: 6}))
@@ -42,7 +44,9 @@ async def test_offsets_are_deleted_and_what_does_not_exist_is_named(nursery: tri
     nursery.cancel_scope.cancel()
 
 
-async def test_topics_that_members_read_are_refused(nursery: trio.Nursery) -> None:
+async def test_offsets_of_a_topic_that_members_subscribe_to_cannot_be_deleted(
+    nursery: trio.Nursery,
+) -> None:
     rig = GroupRig()
     await rig.start(nursery)
     await rig.alone()
@@ -55,7 +59,7 @@ async def test_topics_that_members_read_are_refused(nursery: trio.Nursery) -> No
     ("group_id", "error"),
     [("nobody", ErrorCode.GROUP_ID_NOT_FOUND), ("", ErrorCode.INVALID_GROUP_ID)],
 )
-async def test_an_error_of_the_group_stands_alone(
+async def test_a_group_error_is_a_top_level_error_without_topic_results(
     nursery: trio.Nursery, group_id: str, error: ErrorCode
 ) -> None:
     rig = GroupRig()

@@ -23,7 +23,7 @@ Found = tuple[str, int, int, int, str | None, int]
 
 
 def one(version: int, *, every: bool = False) -> OffsetFetchRequest:
-    """Partitions 0 and 1 of t, and a topic that does not exist; or all topics."""
+    """Build a request for t-0, t-1 and an unknown topic, or with `every`, for all topics."""
     if version < 8:
         topics = [
             OffsetFetchRequestTopic(name="t", partition_indexes=[0, 1]),
@@ -96,7 +96,9 @@ async def test_all_offsets_are_fetched_from_v2_on(nursery: trio.Nursery, version
 
 
 @pytest.mark.parametrize("version", [1, 2, 7, 8, 10])
-async def test_an_error_of_the_group(version: int) -> None:
+async def test_a_group_error_is_returned_per_partition_in_v1_and_once_in_later_versions(
+    version: int,
+) -> None:
     response = await GroupRig().ask(one(version), OffsetFetchResponse, version)
     if version == 1:
         assert {entry[-1] for entry in found(response, version)} == {ErrorCode.NOT_COORDINATOR}
@@ -107,7 +109,7 @@ async def test_an_error_of_the_group(version: int) -> None:
         assert (group.error_code, group.topics) == (ErrorCode.NOT_COORDINATOR, [])
 
 
-async def test_several_groups_at_once(nursery: trio.Nursery) -> None:
+async def test_offsets_of_several_groups_are_fetched_in_one_request(nursery: trio.Nursery) -> None:
     rig = GroupRig()
     await rig.start(nursery)
     for number in range(6):
@@ -123,7 +125,9 @@ async def test_several_groups_at_once(nursery: trio.Nursery) -> None:
     nursery.cancel_scope.cancel()
 
 
-async def test_topics_that_are_no_more_have_no_id_to_be_told_by(nursery: trio.Nursery) -> None:
+async def test_offsets_of_a_deleted_topic_are_returned_by_name_but_not_by_topic_id(
+    nursery: trio.Nursery,
+) -> None:
     rig = GroupRig()
     await rig.start(nursery)
     await rig.commit(commit_request({0: 5}))
@@ -135,7 +139,7 @@ async def test_topics_that_are_no_more_have_no_id_to_be_told_by(nursery: trio.Nu
     nursery.cancel_scope.cancel()
 
 
-async def test_who_wants_stable_offsets_waits_for_the_high_watermark(
+async def test_an_offset_fetch_with_require_stable_waits_for_the_high_watermark(
     nursery: trio.Nursery,
 ) -> None:
     rig = GroupRig()

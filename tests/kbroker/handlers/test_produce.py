@@ -1,4 +1,4 @@
-"""What a producer is promised, and told when it cannot be had."""
+"""Produce: offsets, validation, acks, and errors."""
 
 from __future__ import annotations
 
@@ -67,14 +67,14 @@ def send(
     return result.responses[0].partition_responses[0]
 
 
-def test_offsets_are_dense_and_start_at_0(path: DataPath) -> None:
+def test_produced_offsets_are_consecutive_and_start_at_0(path: DataPath) -> None:
     path.add("t")
     offsets = [send(path, request(batch(b"a", b"b", b"c"))).base_offset for _ in range(3)]
     assert offsets == [0, 3, 6]
 
 
 @pytest.mark.parametrize("version", range(3, LATEST + 1))
-def test_every_version_appends(path: DataPath, version: int) -> None:
+def test_every_produce_version_appends_the_batch(path: DataPath, version: int) -> None:
     partition = path.add("t")
     answer = send(path, request(batch(b"a")), version)
     assert (answer.error_code, answer.base_offset, answer.log_start_offset) == (0, 0, 0)
@@ -90,7 +90,7 @@ def test_every_version_appends(path: DataPath, version: int) -> None:
         (13, "t", 9, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
     ],
 )
-def test_an_unknown_partition_is_told_by_name_or_by_id(
+def test_an_unknown_topic_name_topic_id_or_partition_gets_its_error_code(
     path: DataPath, version: int, topic: str, index: int, code: ErrorCode
 ) -> None:
     path.add("t")
@@ -155,7 +155,7 @@ def test_a_bad_batch_is_refused_and_nothing_is_written(
     ],
     ids=["zeroes", "magic 3", "truncated", "base offset 5"],
 )
-def test_only_bytes_that_cannot_be_walked_are_refused_with_a_reason(
+def test_only_a_batch_with_invalid_framing_is_rejected_with_an_error_message(
     path: DataPath, records: memoryview, message: str | None, log_start_offset: int
 ) -> None:
     path.add("t")
@@ -163,7 +163,7 @@ def test_only_bytes_that_cannot_be_walked_are_refused_with_a_reason(
     assert (answer.error_message, answer.log_start_offset) == (message, log_start_offset)
 
 
-def test_of_a_partition_that_is_there_twice_the_last_counts(path: DataPath) -> None:
+def test_only_the_last_entry_for_a_repeated_partition_is_appended(path: DataPath) -> None:
     partition = path.add("t")
     wanted = request(batch(b"first"))
     wanted.topic_data[0].partition_data.append(PartitionProduceData(index=0, records=batch(b"b")))
@@ -192,7 +192,7 @@ def test_of_a_partition_that_is_there_twice_the_last_counts(path: DataPath) -> N
     ],
     ids=["a partition", "two partitions", "around another topic", "a missing partition"],
 )
-def test_a_topic_that_is_there_twice_is_one(
+def test_a_topic_listed_twice_is_merged_in_the_response(
     path: DataPath,
     version: int,
     asked: list[tuple[str, int, bytes]],
@@ -215,7 +215,7 @@ def test_a_topic_that_is_there_twice_is_one(
         assert (key, partition.log.size) == (key, size)
 
 
-def test_a_topic_without_partitions_is_not_answered(path: DataPath) -> None:
+def test_a_topic_without_partitions_is_omitted_from_the_response(path: DataPath) -> None:
     path.add("t")
     wanted = request(None)
     wanted.topic_data[0].partition_data.clear()
@@ -225,7 +225,7 @@ def test_a_topic_without_partitions_is_not_answered(path: DataPath) -> None:
 
 
 @pytest.mark.parametrize("rest", [b"", b"\0" * 5, bytes(batch(b"next"))[:-1]])
-def test_less_than_a_batch_after_the_batch_is_left_out(path: DataPath, rest: bytes) -> None:
+def test_a_partial_batch_after_a_complete_one_is_dropped(path: DataPath, rest: bytes) -> None:
     partition = path.add("t")
     one = bytes(batch(b"a"))
     assert send(path, request(memoryview(bytearray(one + rest)))).error_code == 0
@@ -238,7 +238,9 @@ def test_a_batch_over_max_message_bytes_is_refused(path: DataPath) -> None:
     assert send(path, request(batch(b"x" * 50))).error_code == 0
 
 
-def test_a_record_without_key_on_a_compacted_topic_is_named(path: DataPath) -> None:
+def test_records_without_a_key_on_a_compacted_topic_are_listed_as_record_errors(
+    path: DataPath,
+) -> None:
     path.add("t", config=LogConfig(cleanup_policy=frozenset(("compact",))))
     answer = send(path, request(batch(b"a", b"b")))
     assert answer.error_code == ErrorCode.INVALID_RECORD
@@ -246,7 +248,7 @@ def test_a_record_without_key_on_a_compacted_topic_is_named(path: DataPath) -> N
     assert answer.error_message
 
 
-def test_log_append_time_is_answered(path: DataPath) -> None:
+def test_log_append_time_is_returned_only_for_a_log_append_time_topic(path: DataPath) -> None:
     path.add("t", config=LogConfig(message_timestamp_type="LogAppendTime"))
     assert send(path, request(batch(b"a", timestamp=5))).log_append_time_ms == NOW_MS
     path.add("u")
@@ -254,14 +256,14 @@ def test_log_append_time_is_answered(path: DataPath) -> None:
 
 
 @pytest.mark.parametrize("acks", [2, -2, 100])
-def test_acks_that_do_not_exist_are_refused(path: DataPath, acks: int) -> None:
+def test_an_invalid_acks_value_is_rejected(path: DataPath, acks: int) -> None:
     partition = path.add("t")
     answer = send(path, request(batch(b"a"), acks=acks))
     assert answer.error_code == ErrorCode.INVALID_REQUIRED_ACKS
     assert partition.log.size == 0
 
 
-def test_internal_topics_take_no_records_from_clients(path: DataPath) -> None:
+def test_only_the_admin_client_id_can_produce_to_an_internal_topic(path: DataPath) -> None:
     path.add("__consumer_offsets")
     wanted = request(batch(b"a"), topic="__consumer_offsets")
     assert send(path, wanted).error_code == ErrorCode.INVALID_TOPIC_EXCEPTION
@@ -275,13 +277,13 @@ def test_transactional_batches_need_a_transactional_id_and_its_coordinator(path:
     answer = send(path, request(view))
     assert answer.error_code == ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
     answer = send(path, request(view, transactional_id="tx"))
-    # Producers know this one to pass.
+    # Producers treat this error as retriable.
     assert answer.error_code == ErrorCode.NOT_ENOUGH_REPLICAS
     assert "COORDINATOR_NOT_AVAILABLE" in (answer.error_message or "")
     assert partition.log.size == 0
 
 
-def test_five_batches_are_remembered_and_a_duplicate_gets_its_first_offset(path: DataPath) -> None:
+def test_a_duplicate_of_the_last_five_batches_gets_its_original_offset(path: DataPath) -> None:
     path.add("t")
     batches = [bytes(batch(b"x", b"y", producer=(7, 0, 2 * i))) for i in range(6)]
     for i, each in enumerate(batches):
@@ -303,7 +305,7 @@ def test_a_gap_in_sequences_and_an_old_epoch_are_refused(path: DataPath) -> None
     assert send(path, request(batch(b"b", producer=(7, 4, 0)))).error_code == 0
 
 
-def test_another_leader_is_named(path: DataPath) -> None:
+def test_a_produce_to_a_follower_gets_the_current_leader_and_its_endpoint(path: DataPath) -> None:
     path.add("t", leader=2, replicas=(1, 2), leader_epoch=8)
     result = produce.handle(request(batch(b"a")), path.context(0, LATEST))
     assert isinstance(result, ProduceResponse)
@@ -313,7 +315,7 @@ def test_another_leader_is_named(path: DataPath) -> None:
     assert [(n.node_id, n.host) for n in result.node_endpoints] == [(2, "host2")]
 
 
-async def test_another_leader_is_named_though_it_comes_late(path: DataPath) -> None:
+async def test_a_waiting_produce_gets_the_new_leader_when_leadership_moves(path: DataPath) -> None:
     partition = path.add("t", replicas=(1, 2))
     pending = waiting(path, request(batch(b"a"), acks=-1))
     answers: list[ProduceResponse] = []
@@ -333,7 +335,9 @@ async def test_another_leader_is_named_though_it_comes_late(path: DataPath) -> N
 
 
 @pytest.mark.parametrize("version", [LATEST, 12])
-def test_the_leader_is_named_where_there_is_no_replica(path: DataPath, version: int) -> None:
+def test_a_produce_to_a_broker_without_a_replica_gets_the_current_leader(
+    path: DataPath, version: int
+) -> None:
     path.cluster.add_topic("t", leader=2, replicas=(2,), leader_epoch=8)
     result = produce.handle(request(batch(b"a")), path.context(0, version))
     assert isinstance(result, ProduceResponse)
@@ -343,7 +347,7 @@ def test_the_leader_is_named_where_there_is_no_replica(path: DataPath, version: 
     assert [(n.node_id, n.host) for n in result.node_endpoints] == [(2, "host2")]
 
 
-def test_acks_0_is_silent_and_closes_the_connection_when_it_fails(path: DataPath) -> None:
+def test_acks_0_gets_no_response_and_closes_the_connection_on_an_error(path: DataPath) -> None:
     partition = path.add("t")
     assert produce.handle(request(batch(b"a"), acks=0), path.context(0, 9)) is None
     assert partition.log_end_offset == 1
@@ -370,7 +374,7 @@ def waiting(path: DataPath, wanted: ProduceRequest) -> Later[ProduceResponse]:
 
 
 @pytest.mark.parametrize("acks", [1, -1])
-async def test_with_flush_messages_1_the_answer_waits_for_the_flush(
+async def test_with_flush_messages_1_the_response_waits_for_the_flush(
     path: DataPath, acks: int
 ) -> None:
     partition = path.add("t", config=LogConfig(flush_messages=1))
@@ -396,7 +400,7 @@ async def test_with_flush_messages_1_the_answer_waits_for_the_flush(
 
 
 @pytest.mark.parametrize("isr", [(1,), (1, 2)], ids=["too few in sync", "a slow follower"])
-async def test_with_acks_1_the_answer_waits_for_the_disk_and_for_no_replica(
+async def test_with_acks_1_and_flush_messages_1_the_response_does_not_wait_for_followers(
     path: DataPath, autojump_clock: trio.testing.MockClock, isr: tuple[int, ...]
 ) -> None:
     config = LogConfig(flush_messages=1, min_insync_replicas=2)
@@ -415,7 +419,7 @@ async def test_with_acks_1_the_answer_waits_for_the_disk_and_for_no_replica(
     assert partition.high_watermark == 0
 
 
-async def test_what_does_not_commit_in_time_is_told(
+async def test_a_produce_that_does_not_commit_in_time_gets_request_timed_out(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:
     path.add("t", config=LogConfig(flush_messages=1))
@@ -426,7 +430,7 @@ async def test_what_does_not_commit_in_time_is_told(
     assert trio.current_time() - started == pytest.approx(1.0)
 
 
-async def test_a_partition_that_goes_away_ends_the_wait(path: DataPath) -> None:
+async def test_a_waiting_produce_fails_when_its_partition_is_removed(path: DataPath) -> None:
     partition = path.add("t", config=LogConfig(flush_messages=1))
     pending = waiting(path, request(batch(b"a"), acks=-1))
     partition.remove()
@@ -435,10 +439,10 @@ async def test_a_partition_that_goes_away_ends_the_wait(path: DataPath) -> None:
     assert answer.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
 
 
-async def test_who_waits_no_longer_is_forgotten(
+async def test_cancelled_produce_requests_do_not_leak_waiters(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:
-    """The disk is stuck: clients run out of time or go away, and come again without end."""
+    """With a stuck disk, clients time out or disconnect, and retry endlessly."""
     partition = path.add("t", config=LogConfig(flush_messages=1))
     answers: list[int] = []
 
@@ -451,7 +455,7 @@ async def test_who_waits_no_longer_is_forgotten(
         await trio.testing.wait_all_tasks_blocked()
         before = live_events()
         for _ in range(100):
-            with trio.move_on_after(0.001):  # its connection is cut
+            with trio.move_on_after(0.001):  # as if its connection were closed
                 await waiting(path, request(batch(b"a"), acks=-1))
         assert live_events() <= before + 2
         plan = begin_flush(partition.log)
@@ -462,12 +466,14 @@ async def test_who_waits_no_longer_is_forgotten(
 
 
 def live_events() -> int:
-    """What tasks could be waiting for."""
+    """Count the trio.Event objects that are alive."""
     gc.collect()
     return sum(isinstance(each, trio.Event) for each in gc.get_objects())
 
 
-def test_min_isr_is_asked_of_acks_all_only_and_capped_at_the_replicas(path: DataPath) -> None:
+def test_min_isr_applies_only_to_acks_all_and_is_capped_at_the_replica_count(
+    path: DataPath,
+) -> None:
     config = LogConfig(min_insync_replicas=2)
     partition = path.add("t", config=config, replicas=(1, 2))
     state = partition_state(1, (1, 2))
@@ -480,7 +486,7 @@ def test_min_isr_is_asked_of_acks_all_only_and_capped_at_the_replicas(path: Data
     assert send(path, request(batch(b"a"), topic="alone", acks=-1)).error_code == 0
 
 
-async def test_what_commits_in_time_is_told_beside_what_does_not(
+async def test_a_produce_timeout_fails_only_the_partitions_that_did_not_commit(
     path: DataPath, autojump_clock: trio.testing.MockClock
 ) -> None:
     partition = path.add("a", config=LogConfig(flush_messages=1))

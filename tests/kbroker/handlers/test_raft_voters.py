@@ -1,4 +1,4 @@
-"""AddRaftVoter and RemoveRaftVoter of a node alone, before and after its voters have names."""
+"""AddRaftVoter and RemoveRaftVoter on a single node, at kraft.version 0 and 1."""
 
 from __future__ import annotations
 
@@ -82,7 +82,9 @@ async def name_voters(client: Client) -> None:
 
 
 @pytest.mark.parametrize("kraft_version", [0, 1])
-async def test_what_is_wrong_with_a_request_comes_first(kraft_version: int) -> None:
+async def test_a_malformed_voter_change_is_rejected_at_any_kraft_version(
+    kraft_version: int,
+) -> None:
     async with Machine().broker() as client:
         if kraft_version:
             await name_voters(client)
@@ -101,7 +103,7 @@ async def test_what_is_wrong_with_a_request_comes_first(kraft_version: int) -> N
                 ErrorCode.INVALID_REQUEST,
                 "Remove voter request didn't include a valid voter",
             )
-        for request in (add(0), remove(0)):  # as good a number as any
+        for request in (add(0), remove(0)):  # 0 is a valid id
             code, _ = await ask(client, request)
             assert code != ErrorCode.INVALID_REQUEST
         for name in ("X", "A"):
@@ -114,7 +116,7 @@ async def test_what_is_wrong_with_a_request_comes_first(kraft_version: int) -> N
             )
 
 
-async def test_static_voters_do_not_change() -> None:
+async def test_voters_cannot_be_added_or_removed_at_kraft_version_0() -> None:
     async with Machine().broker() as client:
         assert await ask(client, add()) == (
             ErrorCode.UNSUPPORTED_VERSION,
@@ -126,11 +128,11 @@ async def test_static_voters_do_not_change() -> None:
         )
 
 
-async def test_the_only_voter_stays_the_only_one() -> None:
+async def test_the_only_voter_cannot_be_removed_or_added_again() -> None:
     machine = Machine()
     async with machine.broker() as client:
         await name_voters(client)
-    # Once more, now that the log says who votes.
+    # Restart, now that the log has the voter set.
     async with machine.broker() as client:
         meta = read_meta_properties(machine.disk, DATA)
         assert meta is not None
@@ -153,7 +155,9 @@ async def test_the_only_voter_stays_the_only_one() -> None:
         )
 
 
-async def test_voters_have_their_directories_as_soon_as_the_log_says_so() -> None:
+async def test_voters_are_described_with_directory_ids_after_the_upgrade_to_kraft_version_1() -> (
+    None
+):
     machine = Machine()
     async with machine.broker() as client:
         await name_voters(client)

@@ -54,7 +54,7 @@ async def test_a_member_learns_why_a_topic_cannot_be_created(autojump_clock):
         assert "; Creation failed: log (Unable to replicate" in response.status[-1].status_detail
 
 
-async def test_the_feature_level_turns_the_protocol_off(autojump_clock):
+async def test_streams_version_0_disables_the_streams_protocol(autojump_clock):
     async with broker() as client:
         update = FeatureUpdateKey(feature="streams.version", upgrade_type=SAFE_DOWNGRADE)
         await ask(client, UpdateFeaturesRequest(feature_updates=[update]))
@@ -63,6 +63,6 @@ async def test_the_feature_level_turns_the_protocol_off(autojump_clock):
         assert described.groups[0].error_code == ErrorCode.UNSUPPORTED_VERSION
 
 
-async def test_the_brokers_list_of_protocols_turns_it_off(autojump_clock):
+async def test_the_rebalance_protocols_config_can_disable_the_streams_protocol(autojump_clock):
     async with broker({"group.coordinator.rebalance.protocols": "classic,consumer"}) as client:
         assert (await join(client)).error_code == ErrorCode.UNSUPPORTED_VERSION

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 @pytest.mark.parametrize("version", range(6))
-async def test_the_assignment_is_given_at_every_version(
+async def test_sync_group_returns_the_assignment_at_every_version(
     nursery: trio.Nursery, version: int
 ) -> None:
     rig = GroupRig()
@@ -38,7 +38,7 @@ async def test_the_assignment_is_given_at_every_version(
 @pytest.mark.parametrize(
     ("protocol_type", "protocol_name"), [(None, "range"), ("consumer", None), (None, None)]
 )
-async def test_from_v5_on_the_protocol_must_be_named(
+async def test_from_v5_on_a_sync_without_protocol_type_and_name_is_rejected(
     protocol_type: str | None, protocol_name: str | None
 ) -> None:
     request = sync_request("m", 1, protocol_type=protocol_type, protocol_name=protocol_name)
@@ -55,7 +55,7 @@ async def test_from_v5_on_the_protocol_must_be_named(
         (GROUP, ErrorCode.UNKNOWN_MEMBER_ID),
     ],
 )
-async def test_who_is_no_member_cannot_sync(
+async def test_a_sync_from_a_non_member_is_rejected(
     nursery: trio.Nursery, group_id: str, error: ErrorCode
 ) -> None:
     rig = GroupRig()

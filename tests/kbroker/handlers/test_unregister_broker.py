@@ -1,4 +1,4 @@
-"""A broker that is forgotten, and what becomes of its partitions."""
+"""UnregisterBroker, and its effect on the broker's partitions."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from .admin import admin
 
 
 @pytest.mark.parametrize("broker_id", [77, -1])
-async def test_an_unknown_broker(broker_id: int) -> None:
+async def test_unregistering_an_unknown_broker_is_rejected(broker_id: int) -> None:
     async with admin() as broker:
         with pytest.raises(
             RequestError, match=f"^Broker ID {broker_id} is not currently registered$"
@@ -29,7 +29,7 @@ async def test_an_unknown_broker(broker_id: int) -> None:
         assert caught.value.code == ErrorCode.BROKER_ID_NOT_REGISTERED
 
 
-async def test_its_heartbeats_are_refused_until_it_registers_again() -> None:
+async def test_an_unregistered_brokers_heartbeats_are_rejected_and_it_can_register_again() -> None:
     async with admin() as broker:
         ctx = broker.ctx(ApiKey.UNREGISTER_BROKER, 0)
         epoch = broker.image.brokers[1].epoch
@@ -44,7 +44,7 @@ async def test_its_heartbeats_are_refused_until_it_registers_again() -> None:
         assert broker.image.brokers[1].epoch > epoch
 
 
-def test_others_lead_what_it_led() -> None:
+def test_unregistering_a_broker_moves_its_leaderships_to_other_replicas() -> None:
     cluster = Cluster(brokers=2)
     cluster.create(topic("shared", -1, -1, assignments=[(0, [1, 2])]))
     cluster.create(topic("alone", -1, -1, assignments=[(0, [1])]))
@@ -54,7 +54,7 @@ def test_others_lead_what_it_led() -> None:
     shared, alone = (cluster.image.topics[name].partitions[0] for name in ("shared", "alone"))
     assert (shared.leader, shared.isr, shared.replicas) == (2, [2], [1, 2])
     assert (alone.leader, alone.isr, alone.elr) == (NO_LEADER, [], [1])
-    # What it knew last is still its to lead.
+    # As the last eligible replica, it leads again when it returns.
     cluster.register(1, incarnation=2)
     cluster.heartbeat(1)
     assert cluster.image.topics["alone"].partitions[0].leader == 1

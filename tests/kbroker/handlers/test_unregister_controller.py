@@ -14,7 +14,7 @@ from kbroker.wire.messages.unregister_controller import UnregisterControllerRequ
 from .admin import admin
 
 
-async def test_the_active_controller_stays() -> None:
+async def test_the_active_controller_cannot_be_unregistered() -> None:
     async with admin() as broker:
         with pytest.raises(RequestError) as refusal:
             await unregister_controller.handle(
@@ -26,6 +26,6 @@ async def test_the_active_controller_stays() -> None:
 
 
 @pytest.mark.parametrize(("release", "is_served"), [("4.3", False), ("4.4", True)])
-def test_the_releases_that_have_it(release: str, is_served: bool) -> None:
+def test_unregister_controller_is_served_from_release_4_4_on(release: str, is_served: bool) -> None:
     served = {api.key for api in apis_of(RELEASES[release])}
     assert (ApiKey.UNREGISTER_CONTROLLER in served) == is_served

@@ -1,4 +1,4 @@
-"""A broker whose cluster's levels change while it serves."""
+"""UpdateFeatures on a running broker."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def formatted(levels: dict[str, int]) -> Machine:
 
 
 async def features(client: Client) -> dict[str, int]:
-    """The finalized ones."""
+    """Return the finalized feature levels."""
     response = await client.call(
         ApiVersionsRequest(client_software_name="test", client_software_version="1"),
         ApiVersionsResponse,
@@ -81,7 +81,7 @@ async def create(client: Client, name: str) -> None:
 
 
 @pytest.mark.parametrize("version", [0, 1, 2])
-async def test_results_by_feature_are_in_the_answer_as_long_as_there_were_any(version: int) -> None:
+async def test_per_feature_results_are_returned_only_on_success_and_before_v2(version: int) -> None:
     async with Machine().broker() as client:
         response = await update(client, "group.version", 1, version)
         assert (response.error_code, response.error_message) == (ErrorCode.NONE, None)
@@ -95,7 +95,7 @@ async def test_results_by_feature_are_in_the_answer_as_long_as_there_were_any(ve
         assert response.results == []
 
 
-async def test_a_broker_rises_from_the_lowest_level_to_the_highest() -> None:
+async def test_a_running_broker_upgrades_from_the_lowest_metadata_version_to_the_highest() -> None:
     machine = formatted({MV: 7})
     async with machine.broker() as client:
         assert await features(client) == {MV: 7}
@@ -113,7 +113,7 @@ async def test_a_broker_rises_from_the_lowest_level_to_the_highest() -> None:
             assert (await client.produce(topic, BATCH))[0] == ErrorCode.NONE
 
 
-async def test_a_broker_registers_its_directory_once_records_can_say_it() -> None:
+async def test_a_broker_registers_its_log_directory_after_the_upgrade_that_supports_it() -> None:
     machine = formatted({MV: 16})
     meta = read_meta_properties(machine.disk, DATA)
     assert meta is not None
@@ -143,7 +143,7 @@ async def test_a_broker_registers_its_directory_once_records_can_say_it() -> Non
     directory.abandon()
 
 
-async def test_a_cluster_of_a_later_kafka_does_not_start() -> None:
+async def test_a_broker_does_not_start_with_a_metadata_version_from_a_later_kafka() -> None:
     machine = formatted({MV: 34})
     with pytest.raises(StartupError) as refusal:
         async with machine.broker():

@@ -21,10 +21,10 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-async def test_the_answer_comes_while_the_coordinator_still_waits_for_it(
+async def test_write_txn_markers_responds_with_partial_results_before_the_request_timeout(
     tmp_path: Path, autojump_clock: object
 ) -> None:
-    """It would send all markers again, also those that are committed."""
+    """Otherwise the coordinator would resend all markers, including the committed ones."""
     path = DataPath(tmp_path)
     path.add("slow", replicas=(1, 2))
     path.add("quick")

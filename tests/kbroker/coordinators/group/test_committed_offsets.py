@@ -42,7 +42,7 @@ OTHER_ID = b"u" * 16
 # --- OffsetCommit
 
 
-def test_a_consumer_without_a_group_can_commit() -> None:
+def test_a_consumer_that_is_not_a_group_member_can_commit_offsets() -> None:
     rig = ShardRig()
     request = commit_request({0: 5}, metadata="m", leader_epoch=3)
     assert rig.commit_offsets(request) == ErrorCode.NONE
@@ -57,7 +57,9 @@ def test_a_consumer_without_a_group_can_commit() -> None:
     ("api_version", "error"),
     [(8, ErrorCode.ILLEGAL_GENERATION), (9, ErrorCode.GROUP_ID_NOT_FOUND)],
 )
-def test_a_generation_of_an_unknown_group(api_version: int, error: ErrorCode) -> None:
+def test_a_commit_with_a_generation_for_an_unknown_group_is_rejected(
+    api_version: int, error: ErrorCode
+) -> None:
     request = commit_request({0: 5}, member_id="m", generation_id=1)
     assert ShardRig().commit_offsets(request, api_version) == error
 
@@ -74,7 +76,7 @@ def test_a_generation_of_an_unknown_group(api_version: int, error: ErrorCode) ->
         ("", -1, "one", ErrorCode.UNKNOWN_MEMBER_ID),
     ],
 )
-def test_a_group_with_members_takes_commits_of_its_generation(
+def test_a_group_with_members_accepts_commits_only_from_its_current_generation(
     member: str, generation_id: int, instance_id: str | None, error: ErrorCode
 ) -> None:
     rig = ShardRig()
@@ -92,7 +94,7 @@ def test_a_group_with_members_takes_commits_of_its_generation(
 @pytest.mark.parametrize(
     ("generation_id", "error"), [(-1, ErrorCode.NONE), (2, ErrorCode.UNKNOWN_MEMBER_ID)]
 )
-def test_an_empty_group_takes_commits_without_a_generation(
+def test_an_empty_group_accepts_only_commits_without_a_generation(
     generation_id: int, error: ErrorCode
 ) -> None:
     rig = ShardRig()
@@ -102,7 +104,7 @@ def test_an_empty_group_takes_commits_without_a_generation(
     assert rig.commit_offsets(request) == error
 
 
-def test_members_commit_before_they_rejoin_but_not_before_they_sync() -> None:
+def test_commits_succeed_in_preparing_rebalance_but_not_in_completing_rebalance() -> None:
     rig = ShardRig()
     leader, follower = rig.stable(2)
     rig.join(join_request(leader))
@@ -133,7 +135,9 @@ def test_a_commit_keeps_the_session_alive() -> None:
         ("\U0001f600" * 6, ErrorCode.OFFSET_METADATA_TOO_LARGE),
     ],
 )
-def test_metadata_has_a_limit(metadata: str | None, error: ErrorCode) -> None:
+def test_offset_metadata_over_the_size_limit_is_rejected(
+    metadata: str | None, error: ErrorCode
+) -> None:
     rig = ShardRig(offset_metadata_max_bytes=10)
     assert rig.commit_offsets(commit_request({0: 5}, metadata=metadata)) == error
     assert rig.committed(0) == (5 if error is ErrorCode.NONE else None)
@@ -160,7 +164,7 @@ def test_an_unknown_group_has_no_offsets() -> None:
     assert response.topics[0].partitions[0].committed_offset == -1
 
 
-def test_all_offsets_of_a_group() -> None:
+def test_a_fetch_without_topics_returns_all_offsets_of_the_group() -> None:
     rig = ShardRig()
     rig.commit_offsets(commit_request({0: 5, 2: 7}))
     rig.commit_offsets(commit_request({1: 9}, topic="u", topic_id=OTHER_ID))
@@ -183,7 +187,7 @@ def test_all_offsets_of_a_group() -> None:
         (bytes(16), OTHER_ID, True),  # committed before ids were kept
     ],
 )
-def test_offsets_of_a_topic_that_was_made_anew_do_not_count(
+def test_offsets_committed_for_a_topic_are_ignored_after_it_is_recreated(
     committed_id: bytes, topic_id: bytes, counts: bool
 ) -> None:
     rig = ShardRig()
@@ -209,7 +213,7 @@ def fetched(rig: ShardRig, *, require_stable: bool) -> tuple[int, int]:
     return partition.committed_offset, partition.error_code
 
 
-def test_offsets_of_an_open_transaction_wait_for_its_marker() -> None:
+def test_transactional_offsets_are_unstable_until_the_commit_marker() -> None:
     rig = ShardRig()
     rig.commit_offsets(commit_request({0: 5}))
     transactional(rig, 9)
@@ -220,7 +224,7 @@ def test_offsets_of_an_open_transaction_wait_for_its_marker() -> None:
 
 
 @pytest.mark.parametrize("topics", [fetch_request(0).topics, None], ids=["named", "all"])
-def test_an_open_transaction_holds_up_no_topic_that_was_made_anew(
+def test_pending_offsets_of_a_deleted_topic_do_not_make_the_recreated_topic_unstable(
     topics: list[OffsetFetchRequestTopics] | None,
 ) -> None:
     rig = ShardRig()
@@ -234,7 +238,7 @@ def test_an_open_transaction_holds_up_no_topic_that_was_made_anew(
     assert (partition.committed_offset, partition.error_code) == (5, ErrorCode.NONE)
 
 
-def test_offsets_of_an_aborted_transaction_never_count() -> None:
+def test_offsets_of_an_aborted_transaction_are_discarded() -> None:
     rig = ShardRig()
     rig.commit_offsets(commit_request({0: 5}))
     transactional(rig, 9)
@@ -242,7 +246,7 @@ def test_offsets_of_an_aborted_transaction_never_count() -> None:
     assert fetched(rig, require_stable=True) == (5, ErrorCode.NONE)
 
 
-def test_a_later_plain_commit_beats_a_transaction_that_ends_after_it() -> None:
+def test_a_later_plain_commit_wins_over_a_transaction_that_commits_after_it() -> None:
     rig = ShardRig()
     transactional(rig, 9)
     rig.commit_offsets(commit_request({0: 5}))
@@ -260,7 +264,7 @@ def test_a_group_with_an_open_transaction_does_not_expire() -> None:
     assert GROUP not in rig.shard.groups
 
 
-def test_deleting_a_group_ends_what_its_transactions_hold() -> None:
+def test_deleting_a_group_discards_its_pending_transactional_offsets() -> None:
     rig = ShardRig()
     transactional(rig, 9)
     rig.apply(rig.shard.decide_delete_groups([GROUP], rig.now))
@@ -308,7 +312,7 @@ def test_offsets_of_a_subscribed_topic_cannot_be_deleted() -> None:
     assert (rig.committed(0), rig.committed(0, "u")) == (5, None)
 
 
-def test_members_of_another_protocol_keep_all_offsets() -> None:
+def test_offsets_of_a_non_empty_group_that_is_not_a_consumer_group_cannot_be_deleted() -> None:
     rig = ShardRig()
     rig.join(join_request(protocol_type="connect", protocols={"eager": b"?"}), api_version=3)
     rig.advance(0)
@@ -334,8 +338,8 @@ def test_an_empty_group_is_deleted_with_its_offsets() -> None:
 
 
 @pytest.mark.parametrize("member_count", [0, 1])
-def test_a_group_that_went_on_as_one_of_another_kind_keeps_its_offsets(member_count: int) -> None:
-    """Apache Kafka removes the classic group then, and leaves the offsets to its successor."""
+def test_a_group_tombstone_from_a_type_change_keeps_the_offsets(member_count: int) -> None:
+    """Apache Kafka removes the classic group in a conversion, and keeps its offsets."""
     rig = ShardRig()
     if member_count:
         (member_id,) = rig.stable()
@@ -366,7 +370,7 @@ def test_a_group_with_members_is_not_deleted() -> None:
 # --- expiry
 
 
-def test_offsets_without_members_expire_after_their_last_commit() -> None:
+def test_offsets_of_a_group_without_members_expire_from_their_own_commit_time() -> None:
     rig = ShardRig()
     rig.commit_offsets(commit_request({0: 5, 1: 5}))
     rig.advance(WEEK_MS - 20 * MINUTE_MS)
@@ -378,7 +382,7 @@ def test_offsets_without_members_expire_after_their_last_commit() -> None:
     assert rig.reload().groups == {}
 
 
-def test_offsets_of_an_emptied_group_expire_after_the_last_member() -> None:
+def test_offset_retention_counts_from_when_the_group_became_empty() -> None:
     rig = ShardRig()
     (member_id,) = rig.stable()
     rig.commit_offsets(commit_request({0: 5}, member_id=member_id, generation_id=1))
@@ -404,7 +408,7 @@ def test_offsets_of_subscribed_topics_stay_as_long_as_there_are_members() -> Non
     assert (rig.committed(0), rig.committed(0, "u")) == (5, None)
 
 
-def test_offsets_stay_while_nobody_knows_what_members_subscribe_to() -> None:
+def test_offsets_do_not_expire_while_a_members_subscription_is_unparseable() -> None:
     rig = ShardRig(offsets_retention_minutes=1, offsets_retention_check_interval_ms=60_000)
     rig.commit_offsets(commit_request({0: 5}))
     joining = rig.join(join_request(protocols={"range": b"garbage"}), api_version=3)
@@ -418,7 +422,7 @@ def test_offsets_stay_while_nobody_knows_what_members_subscribe_to() -> None:
 
 
 @pytest.mark.parametrize("is_kept", [True, False])
-def test_a_retention_of_its_own_beats_the_brokers(is_kept: bool) -> None:
+def test_the_retention_time_in_a_commit_overrides_the_brokers(is_kept: bool) -> None:
     rig = ShardRig()
     retention_ms = 3 * WEEK_MS if is_kept else 5 * MINUTE_MS
     rig.commit_offsets(commit_request({0: 5}, retention_ms=retention_ms), api_version=4)
@@ -426,7 +430,7 @@ def test_a_retention_of_its_own_beats_the_brokers(is_kept: bool) -> None:
     assert rig.committed(0) == (5 if is_kept else None)
 
 
-def test_a_retention_beyond_the_end_of_time_ends_there() -> None:
+def test_the_maximum_retention_time_in_a_commit_does_not_overflow() -> None:
     rig = ShardRig()
     request = commit_request({0: 5}, retention_ms=(1 << 63) - 1)
     assert rig.commit_offsets(request, api_version=4) == ErrorCode.NONE
@@ -434,7 +438,7 @@ def test_a_retention_beyond_the_end_of_time_ends_there() -> None:
     assert rig.committed(0) == 5
 
 
-def test_an_empty_group_without_offsets_goes_at_the_next_check() -> None:
+def test_an_empty_group_without_offsets_is_deleted_at_the_next_expiry_check() -> None:
     rig = ShardRig()
     rig.stable()
     rig.advance(10_000)
@@ -443,20 +447,20 @@ def test_an_empty_group_without_offsets_goes_at_the_next_check() -> None:
     assert rig.state == "Dead"
 
 
-def test_offsets_of_a_deleted_topic_go_with_it() -> None:
+def test_deleting_a_topic_deletes_its_committed_offsets() -> None:
     rig = ShardRig()
     rig.commit_offsets(commit_request({0: 5}))
-    rig.commit_offsets(commit_request({1: 6}, topic_id=OTHER_ID))  # a younger topic's
+    rig.commit_offsets(commit_request({1: 6}, topic_id=OTHER_ID))  # for a newer topic of that name
     rig.commit_offsets(commit_request({2: 7}, topic_id=bytes(16)))
     rig.apply(rig.shard.decide_topics_deleted({"t": TOPIC_ID}, rig.now))
     assert [rig.committed(index) for index in range(3)] == [None, 6, None]
 
 
 @pytest.mark.parametrize(("first", "second"), [(7, -1), (-1, 7), (7, 8)])
-def test_a_deleted_topic_takes_nothing_of_the_next_one_with_it(first: int, second: int) -> None:
-    """Of which the broker may hear at the same time. One of the two commits, by a transaction, may
-    not count yet.
-    """
+def test_deleting_a_topic_keeps_the_offsets_of_its_recreated_successor(
+    first: int, second: int
+) -> None:
+    """The broker may learn of both at once, and either commit may be in an open transaction."""
     rig = ShardRig()
     old = CommittedOffset(9, -1, "", WALL_MS, topic_id=TOPIC_ID)
     rig.store(OffsetStored(GROUP, "t", 0, old), first)
@@ -476,7 +480,7 @@ def test_topics_are_read_from_any_version_of_a_subscription() -> None:
     assert rig.shard.groups[GROUP].subscribed_topics == {"t", "u"}
 
 
-def test_a_failure_within_one_partition_leaves_the_others_alone() -> None:
+def test_an_exception_for_one_partition_of_a_commit_does_not_affect_the_others() -> None:
     rig = ShardRig()
     request = commit_request({0: 5, 1: 6, 2: 7})
     request.topics[0].partitions[1].committed_metadata = 1  # type: ignore[assignment]
@@ -508,7 +512,7 @@ changes: st.SearchStrategy[Record] = st.one_of(
 
 
 def told(shard: GroupShard, committed_end: int) -> dict[tuple[str, str, int], int]:
-    """All offsets that clients are told."""
+    """Return all offsets that OffsetFetch reports."""
     found = {}
     for group_id in "ab":
         request = OffsetFetchRequestGroup(group_id=group_id, topics=None)
@@ -522,8 +526,10 @@ def told(shard: GroupShard, committed_end: int) -> dict[tuple[str, str, int], in
 
 @pytest.mark.slow
 @given(st.lists(st.tuples(st.lists(changes, min_size=1, max_size=3), st.integers(0, 4))))
-def test_clients_are_told_what_is_committed(steps: list[tuple[list[Record], int]]) -> None:
-    """After each decision, and after the high watermark has moved on by so much."""
+def test_offset_fetch_returns_only_offsets_below_the_high_watermark(
+    steps: list[tuple[list[Record], int]],
+) -> None:
+    """Check after each write, and again after the high watermark has advanced."""
     shard = ShardRig().shard
     log: list[Record] = []
     high_watermark = 0
@@ -539,6 +545,6 @@ def test_clients_are_told_what_is_committed(steps: list[tuple[list[Record], int]
         high_watermark = ends[1]
 
 
-def test_lengths_count_utf16_units() -> None:
+def test_string_lengths_are_counted_in_utf16_units_as_in_java() -> None:
     assert utf16_length("abc") == 3
     assert utf16_length("\U0001f600") == 2

@@ -48,7 +48,7 @@ async def answer(given: T | Coroutine[Any, Any, T], of: type[T]) -> T:
 
 @pytest.fixture
 async def rig(nursery: trio.Nursery, autojump_clock: object) -> AsyncIterator[CoordinatorRig]:
-    """Tests name the clock themselves: pytest-trio looks for it among their own arguments."""
+    """Run a coordinator. Tests must also request the clock, or pytest-trio does not use it."""
     rig = CoordinatorRig(config(group_initial_rebalance_delay_ms=0, offsets_topic_num_partitions=4))
     await nursery.start(rig.run)
     error, node_id = await rig.coordinator.find(GROUP)
@@ -60,7 +60,7 @@ async def rig(nursery: trio.Nursery, autojump_clock: object) -> AsyncIterator[Co
 async def join(
     coordinator: GroupCoordinator, request: JoinGroupRequest, api_version: int = 9
 ) -> JoinGroupResponse:
-    """To the end: with the id that a new member is told to come back with."""
+    """Join, and repeat the request with the new id after MEMBER_ID_REQUIRED."""
     client = Client("app", "/127.0.0.1", api_version)
     response = await answer(coordinator.join_group(request, client), JoinGroupResponse)
     if response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
@@ -77,7 +77,7 @@ async def sync(
 
 
 async def commit(coordinator: GroupCoordinator, offset: int) -> int:
-    """As a consumer without a group; the error of its only partition."""
+    """Commit one offset without membership, and return the partition's error code."""
     given = coordinator.commit_offsets(commit_request({0: offset}, metadata="m"), 9)
     response = await answer(given, OffsetCommitResponse)
     return response.topics[0].partitions[0].error_code
@@ -91,7 +91,7 @@ async def committed(coordinator: GroupCoordinator, *, require_stable: bool = Fal
 
 
 async def alone(coordinator: GroupCoordinator) -> str:
-    """The id of the only member of a stable group."""
+    """Create a stable group with one member, and return its id."""
     joined = await join(coordinator, join_request())
     request = sync_request(joined.member_id, 1, {joined.member_id: b"all"})
     response = await answer(coordinator.sync_group(request), SyncGroupResponse)
@@ -107,10 +107,10 @@ def heartbeat(coordinator: GroupCoordinator, member_id: str, generation_id: int)
     return given.error_code
 
 
-# --- finding it
+# --- FindCoordinator
 
 
-async def test_the_offsets_topic_is_made_once_on_first_use(autojump_clock: object) -> None:
+async def test_the_offsets_topic_is_created_once_on_first_use(autojump_clock: object) -> None:
     rig = CoordinatorRig(config(offsets_topic_num_partitions=3))
     results = []
 
@@ -125,14 +125,14 @@ async def test_the_offsets_topic_is_made_once_on_first_use(autojump_clock: objec
     assert len(rig.partitions) == 3
 
 
-async def test_a_coordinator_is_found_once_it_serves(
+async def test_find_coordinator_waits_until_the_partition_is_loaded(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     rig = CoordinatorRig(config(offsets_topic_num_partitions=1))
     await rig.ensure_topic("__consumer_offsets")
     await commit(rig.coordinator, 5)
     rig.coordinator.shutdown()
-    rig.coordinator.on_elected(0, rig.partitions[0], 1)  # it has a log to load, and nobody does
+    rig.coordinator.on_elected(0, rig.partitions[0], 1)  # the log needs loading, but no loader runs
     with trio.move_on_after(5) as waiting:
         await rig.coordinator.find(GROUP)
     assert waiting.cancelled_caught
@@ -142,7 +142,7 @@ async def test_a_coordinator_is_found_once_it_serves(
     nursery.cancel_scope.cancel()
 
 
-async def test_a_search_goes_on_with_the_election_it_waits_for(
+async def test_a_waiting_find_coordinator_returns_when_its_own_partition_is_elected(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     rig = CoordinatorRig(config(offsets_topic_num_partitions=2))
@@ -165,7 +165,7 @@ async def test_a_search_goes_on_with_the_election_it_waits_for(
     assert found == [(started + 4, (ErrorCode.NONE, 1))] * 2
 
 
-async def test_a_search_does_not_wait_for_an_election_that_another_has_won(
+async def test_find_coordinator_stops_waiting_when_another_broker_becomes_the_leader(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     rig = CoordinatorRig(config(offsets_topic_num_partitions=1))
@@ -185,19 +185,22 @@ async def test_a_search_does_not_wait_for_an_election_that_another_has_won(
     assert found == [(ErrorCode.NONE, 2)]
 
 
-async def test_a_search_ends_with_a_retriable_error(autojump_clock: object) -> None:
+async def test_find_coordinator_times_out_with_coordinator_not_available(
+    autojump_clock: object,
+) -> None:
     rig = CoordinatorRig(config(offsets_topic_num_partitions=1))
-    rig.add_topic("__consumer_offsets", b"offsets".ljust(16), 1)  # nobody is told of its election
+    # the coordinator is never notified of the election
+    rig.add_topic("__consumer_offsets", b"offsets".ljust(16), 1)
     assert await rig.coordinator.find(GROUP) == (ErrorCode.COORDINATOR_NOT_AVAILABLE, -1)
 
 
-async def test_a_topic_that_cannot_be_made_is_a_retriable_error() -> None:
+async def test_a_failure_to_create_the_offsets_topic_returns_coordinator_not_available() -> None:
     rig = CoordinatorRig(config())
     rig.creation_error = RequestError(ErrorCode.INVALID_REPLICATION_FACTOR)
     assert await rig.coordinator.find(GROUP) == (ErrorCode.COORDINATOR_NOT_AVAILABLE, -1)
 
 
-async def test_groups_stay_where_they_are_when_partitions_are_added(
+async def test_groups_keep_their_partition_when_the_offsets_topic_gets_more_partitions(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
     names = [f"group{number}" for number in range(50)]
@@ -212,7 +215,7 @@ async def test_groups_stay_where_they_are_when_partitions_are_added(
 # --- requests to a broker that does not coordinate
 
 
-async def test_without_the_partition_it_is_not_the_coordinator(
+async def test_group_requests_get_not_coordinator_after_the_partitions_are_unloaded(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
     coordinator = rig.coordinator
@@ -232,7 +235,9 @@ async def test_without_the_partition_it_is_not_the_coordinator(
     assert (await coordinator.list_groups([], [])).error_code == ErrorCode.NONE
 
 
-async def test_while_it_loads_members_stay_alive(autojump_clock: object) -> None:
+async def test_during_a_load_heartbeats_succeed_and_other_requests_get_load_in_progress(
+    autojump_clock: object,
+) -> None:
     rig = CoordinatorRig(config(offsets_topic_num_partitions=1))
     await rig.ensure_topic("__consumer_offsets")
     await commit(rig.coordinator, 5)
@@ -246,7 +251,7 @@ async def test_while_it_loads_members_stay_alive(autojump_clock: object) -> None
 
 
 @pytest.mark.parametrize("session_timeout_ms", [5_999, 1_800_001])
-async def test_session_timeouts_have_bounds(
+async def test_a_session_timeout_outside_the_brokers_bounds_is_rejected(
     autojump_clock: object, rig: CoordinatorRig, session_timeout_ms: int
 ) -> None:
     request = join_request("m", session_timeout_ms=session_timeout_ms)
@@ -254,7 +259,7 @@ async def test_session_timeouts_have_bounds(
     assert (response.error_code, response.member_id) == (ErrorCode.INVALID_SESSION_TIMEOUT, "m")
 
 
-async def test_the_group_without_a_name_holds_offsets_but_no_members(
+async def test_the_empty_group_id_can_commit_offsets_but_cannot_be_joined(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
     coordinator = rig.coordinator
@@ -276,7 +281,7 @@ async def test_the_group_without_a_name_holds_offsets_but_no_members(
 # --- a group's life
 
 
-async def test_two_consumers_share_the_work_and_one_leaves(
+async def test_a_group_rebalances_when_a_second_consumer_joins_and_when_it_leaves(
     autojump_clock: object, rig: CoordinatorRig, nursery: trio.Nursery
 ) -> None:
     coordinator = rig.coordinator
@@ -313,7 +318,7 @@ async def test_two_consumers_share_the_work_and_one_leaves(
 async def test_concurrent_joins_of_several_groups_all_end_in_one_generation(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
-    """No unknown members, and nobody without a place (Tansu's gaps; field.md D 22)."""
+    """No member may get an error or be left out of the last generation."""
     rig.coordinator._config.update_dynamic({}, {})
     results: dict[str, list[JoinGroupResponse]] = {}
 
@@ -347,7 +352,9 @@ async def test_concurrent_joins_of_several_groups_all_end_in_one_generation(
         assert sorted(len(r.members) for r in final) == [0, 0, 0, 0, 5]
 
 
-async def test_a_silent_member_loses_its_place(autojump_clock: object, rig: CoordinatorRig) -> None:
+async def test_a_member_without_heartbeats_is_removed_after_its_session_timeout(
+    autojump_clock: object, rig: CoordinatorRig
+) -> None:
     member_id = await alone(rig.coordinator)
     await trio.sleep(9.9)
     assert heartbeat(rig.coordinator, member_id, 1) == ErrorCode.NONE
@@ -359,7 +366,7 @@ async def test_a_silent_member_loses_its_place(autojump_clock: object, rig: Coor
     assert described.group_state == "Empty"
 
 
-async def test_the_initial_delay_is_the_configured_one(
+async def test_the_first_join_waits_for_the_initial_rebalance_delay(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     rig = CoordinatorRig(config(offsets_topic_num_partitions=1))
@@ -402,7 +409,7 @@ async def test_several_groups_are_deleted_at_once(
     assert len((await rig.coordinator.list_groups([], [])).groups) == 7
 
 
-async def test_offsets_of_deleted_topics_are_forgotten(
+async def test_offsets_of_a_deleted_topic_are_no_longer_fetched(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
     await commit(rig.coordinator, 5)
@@ -412,12 +419,10 @@ async def test_offsets_of_deleted_topics_are_forgotten(
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("groups", "offsets"), [(20, 1_000), (1, 20_000)])
-async def test_many_offsets_of_a_partition_may_go_at_the_same_time(
+async def test_deleting_or_expiring_many_offsets_does_not_block_the_event_loop(
     groups: int, offsets: int, autojump_clock: object, nursery: trio.Nursery
 ) -> None:
-    """With their topic, or because they expire. Nobody is served while a turn of the event loop
-    lasts: `tests/turns.py` finds a long one.
-    """
+    """`tests/turns.py` fails a test with a long turn of the event loop."""
     rig = CoordinatorRig(config(offsets_retention_minutes=1, offsets_topic_num_partitions=1))
     await nursery.start(rig.run)
     await rig.coordinator.find(GROUP)
@@ -448,10 +453,10 @@ async def test_many_offsets_of_a_partition_may_go_at_the_same_time(
 
 
 @pytest.mark.slow
-async def test_offsets_of_all_partitions_may_expire_at_the_same_time(
+async def test_expiring_the_offsets_of_many_groups_does_not_block_the_event_loop(
     autojump_clock: object, nursery: trio.Nursery
 ) -> None:
-    """Nobody is served while a turn of the event loop lasts: `tests/turns.py` finds a long one."""
+    """`tests/turns.py` fails a test with a long turn of the event loop."""
     rig = CoordinatorRig(config(offsets_retention_minutes=1))
     await nursery.start(rig.run)
     await rig.coordinator.find(GROUP)
@@ -467,14 +472,16 @@ async def test_offsets_of_all_partitions_may_expire_at_the_same_time(
 # --- the log
 
 
-async def test_a_commit_is_one_batch(autojump_clock: object, rig: CoordinatorRig) -> None:
+async def test_an_offset_commit_for_many_partitions_is_written_as_one_batch(
+    autojump_clock: object, rig: CoordinatorRig
+) -> None:
     request = commit_request(dict.fromkeys(range(50), 7))
     rig.coordinator.commit_offsets(request, 9)
     assert len(rig.partition_of().stored) == 1
     assert len(rig.partition_of().records()) == 50
 
 
-async def test_everything_survives_a_restart(
+async def test_members_and_offsets_survive_a_coordinator_restart(
     autojump_clock: object, rig: CoordinatorRig, nursery: trio.Nursery
 ) -> None:
     member_id = await alone(rig.coordinator)
@@ -491,14 +498,14 @@ async def test_everything_survives_a_restart(
     assert (partition.committed_offset, partition.metadata) == (5, "m")
     assert partition.committed_leader_epoch == 2
     assert heartbeat(coordinator, member_id, 1) == ErrorCode.NONE
-    await trio.sleep(10.1)  # its session began anew
+    await trio.sleep(10.1)  # its session restarted
     assert heartbeat(coordinator, member_id, 1) == ErrorCode.UNKNOWN_MEMBER_ID
 
 
-async def test_nobody_is_told_what_may_yet_be_lost(
+async def test_an_offset_commit_is_not_visible_until_it_is_replicated(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
-    """Who asks for stable offsets waits, and all others are told what was there before."""
+    """A fetch with require_stable waits, and any other fetch gets the previous offset."""
     partition = rig.partition_of()
     await commit(rig.coordinator, 5)
     partition.auto_commit = False
@@ -521,10 +528,10 @@ async def test_nobody_is_told_what_may_yet_be_lost(
     assert await committed(rig.coordinator) == 6
 
 
-async def test_groups_are_told_as_it_is_committed_that_they_are_there(
+async def test_list_and_describe_show_the_committed_groups_without_waiting(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
-    """What came or went since holds up nobody: too few replicas may be in sync for hours."""
+    """They must not wait for uncommitted changes, because the ISR may be too small for hours."""
     coordinator, partition = rig.coordinator, rig.partition_of()
     index = coordinator.partition_for(GROUP)
     old, new = [n for n in map(str, range(99)) if coordinator.partition_for(n) == index][:2]
@@ -534,7 +541,7 @@ async def test_groups_are_told_as_it_is_committed_that_they_are_there(
         await answer(coordinator.commit_offsets(request, 9), OffsetCommitResponse)
 
     async def told() -> tuple[set[str], list[str]]:
-        """Who is listed, and how all are described."""
+        """Return the ids of the listed groups, and the described state of each group."""
         began = trio.current_time()
         listed = await coordinator.list_groups([], [])
         described = await coordinator.describe_groups([GROUP, old, new], 5)
@@ -554,10 +561,10 @@ async def test_groups_are_told_as_it_is_committed_that_they_are_there(
         assert await told() == ({GROUP, new}, ["Empty", "Dead", "Empty"])
 
 
-async def test_a_deletion_that_another_coordinator_undid_is_not_promised(
+async def test_a_group_deletion_gets_not_coordinator_if_leadership_changes_while_it_waits(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
-    """It waits behind that of another partition, and this broker leads both again meanwhile."""
+    """It waits behind another partition's deletion, while this broker resigns and is reelected."""
     coordinator = rig.coordinator
     names = {coordinator.partition_for(name): name for name in map(str, range(99))}
     for name in names.values():
@@ -579,7 +586,7 @@ async def test_a_deletion_that_another_coordinator_undid_is_not_promised(
             coordinator.on_resigned(index)
             partition.commit()
             coordinator.on_elected(index, partition, 2)
-    # The first of them was committed before anybody asked again.
+    # The first deletion was committed before the leadership changed.
     assert [result.error_code for result in results[1:]] == [ErrorCode.NOT_COORDINATOR] * 3
 
 
@@ -603,7 +610,7 @@ async def test_an_assignment_waits_for_the_high_watermark(
     assert answers[0].assignment == b"all"
 
 
-async def test_a_commit_that_takes_too_long_is_a_retriable_error(
+async def test_an_offset_commit_that_times_out_gets_coordinator_not_available(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
     rig.partition_of().auto_commit = False
@@ -612,10 +619,10 @@ async def test_a_commit_that_takes_too_long_is_a_retriable_error(
     assert trio.current_time() - started == pytest.approx(5.0, abs=0.01)
 
 
-async def test_offsets_that_take_too_long_send_consumers_to_look_for_the_coordinator(
+async def test_a_stable_offset_fetch_that_times_out_gets_not_coordinator(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
-    """The only error of that kind that those before Kafka 3.9 survive."""
+    """It is the only such error that consumers before Kafka 3.9 recover from."""
     rig.partition_of().auto_commit = False
     assert await commit(rig.coordinator, 5) == ErrorCode.COORDINATOR_NOT_AVAILABLE
     given = rig.coordinator.fetch_offsets(fetch_request(0), 9, require_stable=True)
@@ -624,10 +631,10 @@ async def test_offsets_that_take_too_long_send_consumers_to_look_for_the_coordin
 
 
 @pytest.mark.parametrize("what", ["delete", "describe", "fetch"])
-async def test_several_partitions_that_take_too_long_are_waited_for_together(
+async def test_a_request_over_several_stalled_partitions_times_out_only_once(
     autojump_clock: object, nursery: trio.Nursery, rig: CoordinatorRig, what: str
 ) -> None:
-    """As long as for one: clients would give up the whole request."""
+    """With one timeout per partition, clients would give up on the whole request."""
     names = list({rig.coordinator.partition_for(n): n for n in map(str, range(99))}.values())
     for name in names:
         given = rig.coordinator.commit_offsets(commit_request({0: 1}, group_id=name), 9)
@@ -655,7 +662,7 @@ async def test_several_partitions_that_take_too_long_are_waited_for_together(
     assert trio.current_time() - began == pytest.approx(5.0, abs=0.01)
 
 
-async def test_a_group_whose_first_record_takes_too_long_is_there(
+async def test_a_new_group_is_kept_if_its_first_record_times_out(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
     partition = rig.partition_of()
@@ -671,7 +678,7 @@ async def test_a_group_whose_first_record_takes_too_long_is_there(
     assert (response.error_code, response.generation_id) == (ErrorCode.NONE, 1)
 
 
-async def test_a_group_whose_first_record_is_not_written_is_not_there(
+async def test_a_new_group_is_not_listed_if_its_first_append_fails(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
     rig.partition_of().append_error = RequestError(ErrorCode.NOT_ENOUGH_REPLICAS)
@@ -679,7 +686,7 @@ async def test_a_group_whose_first_record_is_not_written_is_not_there(
     assert (await rig.coordinator.list_groups([], [])).groups == []
 
 
-async def test_an_assignment_that_takes_too_long_starts_over(
+async def test_a_sync_whose_assignment_times_out_gets_coordinator_not_available(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
     joined = await join(rig.coordinator, join_request())
@@ -700,7 +707,7 @@ async def test_an_assignment_that_takes_too_long_starts_over(
         (RecordTooLarge("too large"), ErrorCode.UNKNOWN_SERVER_ERROR),
     ],
 )
-async def test_a_failed_append_changes_nothing(
+async def test_a_failed_append_returns_a_coordinator_error_and_keeps_the_previous_offset(
     autojump_clock: object, rig: CoordinatorRig, raised: Exception, error: ErrorCode
 ) -> None:
     await commit(rig.coordinator, 5)
@@ -710,7 +717,7 @@ async def test_a_failed_append_changes_nothing(
     assert await committed(rig.coordinator) == 5
 
 
-async def test_who_waits_when_the_coordinator_moves_is_told(
+async def test_a_waiting_join_gets_not_coordinator_when_the_coordinator_moves(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
     coordinator = rig.coordinator
@@ -729,7 +736,7 @@ async def test_who_waits_when_the_coordinator_moves_is_told(
     assert heartbeat(coordinator, first, 1) == ErrorCode.NOT_COORDINATOR
 
 
-async def test_a_group_survives_that_its_coordinator_moves_away_and_back(
+async def test_a_group_survives_its_coordinator_moving_away_and_back(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
     member_id = await alone(rig.coordinator)
@@ -743,14 +750,16 @@ async def test_a_group_survives_that_its_coordinator_moves_away_and_back(
         assert heartbeat(rig.coordinator, member_id, 1) == ErrorCode.NONE
 
 
-async def test_an_older_election_is_not_heeded(autojump_clock: object, rig: CoordinatorRig) -> None:
+async def test_an_election_with_a_stale_leader_epoch_is_ignored(
+    autojump_clock: object, rig: CoordinatorRig
+) -> None:
     member_id = await alone(rig.coordinator)
     index = rig.coordinator.partition_for(GROUP)
     rig.coordinator.on_elected(index, MemoryPartition(), 0)
     assert heartbeat(rig.coordinator, member_id, 1) == ErrorCode.NONE
 
 
-async def test_a_lost_partition_ends_the_wait_for_a_commit(
+async def test_a_waiting_offset_commit_gets_not_coordinator_when_leadership_is_lost(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
     partition = rig.partition_of()
@@ -767,7 +776,7 @@ async def test_a_lost_partition_ends_the_wait_for_a_commit(
     assert errors == [ErrorCode.NOT_COORDINATOR]
 
 
-async def test_records_of_other_groups_do_not_disturb_loading(
+async def test_unknown_and_malformed_records_are_skipped_in_a_load_with_one_warning(
     autojump_clock: object,
     rig: CoordinatorRig,
     nursery: trio.Nursery,
@@ -776,7 +785,7 @@ async def test_records_of_other_groups_do_not_disturb_loading(
     await commit(rig.coordinator, 5)
     partition = rig.partition_of()
     foreign = [
-        NewRecord(0, b"\x00\x63\x00\x01g", b"\x00\x00\x00\x00\x00\x01"),  # of a future Kafka
+        NewRecord(0, b"\x00\x63\x00\x01g", b"\x00\x00\x00\x00\x00\x01"),  # from a future Kafka
         NewRecord(0, b"\x00\x63\x00\x01h", b"\x00\x00\x00\x00\x00\x01"),
         NewRecord(0, b"\x00\x62\x00\x01g", None),
         NewRecord(0, b"\x00", b""),
@@ -794,14 +803,14 @@ async def test_records_of_other_groups_do_not_disturb_loading(
     assert "record type 99 (3)" in warning
     assert "record type 98 (1)" in warning
     for index, one in rig.partitions.items():
-        coordinator.on_elected(index, one, 2)  # as happens at each start after another broker's
+        coordinator.on_elected(index, one, 2)  # as when it takes over from another broker
     await coordinator.wait_loaded()
     assert [r.getMessage() for r in caplog.records if r.levelno == logging.WARNING] == [warning]
     listed = await coordinator.list_groups([], [])
     assert [g.group_id for g in listed.groups] == [GROUP]
 
 
-async def test_a_load_names_some_of_the_reasons_to_skip_records(
+async def test_the_warning_about_skipped_records_lists_a_bounded_number_of_reasons(
     autojump_clock: object,
     rig: CoordinatorRig,
     nursery: trio.Nursery,
@@ -818,7 +827,7 @@ async def test_a_load_names_some_of_the_reasons_to_skip_records(
 
 
 @pytest.mark.slow
-async def test_expired_offsets_leave_tombstones_in_batches_that_fit(
+async def test_tombstones_for_expired_offsets_are_written_in_bounded_batches(
     autojump_clock: object, rig: CoordinatorRig, nursery: trio.Nursery
 ) -> None:
     rig.coordinator.commit_offsets(commit_request(dict.fromkeys(range(2_500), 7)), 9)
@@ -830,7 +839,9 @@ async def test_expired_offsets_leave_tombstones_in_batches_that_fit(
     assert (await coordinator.list_groups([], [])).groups == []
 
 
-async def test_shutdown_answers_who_waits(autojump_clock: object, rig: CoordinatorRig) -> None:
+async def test_a_waiting_join_gets_not_coordinator_at_shutdown(
+    autojump_clock: object, rig: CoordinatorRig
+) -> None:
     await alone(rig.coordinator)
     answers: list[int] = []
 
@@ -844,7 +855,7 @@ async def test_shutdown_answers_who_waits(autojump_clock: object, rig: Coordinat
     assert answers == [ErrorCode.NOT_COORDINATOR]
 
 
-async def test_a_member_whose_client_hangs_up_does_not_disturb_the_others(
+async def test_a_member_that_disconnects_while_joining_does_not_block_the_rebalance(
     autojump_clock: object, rig: CoordinatorRig
 ) -> None:
     first = await alone(rig.coordinator)
@@ -854,12 +865,12 @@ async def test_a_member_whose_client_hangs_up_does_not_disturb_the_others(
     assert (rejoined.error_code, len(rejoined.members)) == (ErrorCode.NONE, 2)
 
 
-def test_member_ids_end_in_a_uuid() -> None:
+def test_the_random_part_of_a_member_id_is_formatted_as_a_version_4_uuid() -> None:
     from kbroker.coordinators.group.coordinator import _uuid_text
 
     assert _uuid_text(0) == "00000000-0000-4000-8000-000000000000"
     assert _uuid_text((1 << 128) - 1) == "ffffffff-ffff-4fff-bfff-ffffffffffff"
 
 
-def test_subscriptions_for_these_tests_are_kafkas() -> None:
+def test_the_subscription_test_helper_produces_kafkas_encoding() -> None:
     assert subscription("t") == b"\x00\x00\x00\x00\x00\x01\x00\x01t\xff\xff\xff\xff"

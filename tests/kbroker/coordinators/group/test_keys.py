@@ -48,7 +48,7 @@ ELSEWHERE = {
 }
 
 
-def test_every_key_with_an_effect_is_tested():
+def test_every_consumer_and_streams_group_config_with_an_effect_has_a_test():
     documented = {
         name
         for name, key in BROKER_KEYS.items()
@@ -58,7 +58,9 @@ def test_every_key_with_an_effect_is_tested():
 
 
 @pytest.mark.parametrize("prefix", ["group.consumer.", "group.streams."])
-async def test_the_bounds_limit_the_values_of_a_group(autojump_clock, prefix):
+async def test_broker_minimums_and_maximums_bound_consumer_and_streams_group_configs(
+    autojump_clock, prefix
+):
     async def accepts(name, value):
         request = request_for.set_configs(
             ResourceType.GROUP, "g", {name: str(value)}, validate_only=True

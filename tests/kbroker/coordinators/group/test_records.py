@@ -1,6 +1,4 @@
-"""What is written must be what Kafka 4.3 writes, byte for byte, and what it ever wrote must be
-read.
-"""
+"""Group records are written byte for byte as in Kafka 4.3, and all older versions are read."""
 
 from __future__ import annotations
 
@@ -53,7 +51,7 @@ RECORDS: list[Record] = [
 
 
 @pytest.mark.parametrize("record", RECORDS)
-def test_records_come_back_as_they_were(record: Record) -> None:
+def test_offset_and_group_records_round_trip(record: Record) -> None:
     assert decode(*encode(record)) == record
 
 
@@ -71,7 +69,7 @@ def test_an_offset_is_written_with_its_topic_id_as_version_4() -> None:
     )
 
 
-def test_an_offset_with_an_expiry_of_its_own_is_written_as_version_1() -> None:
+def test_an_offset_with_an_explicit_expiry_time_is_written_as_version_1() -> None:
     _, value = encode(RECORDS[1])
     assert value is not None
     assert value[:2] == b"\x00\x01"
@@ -92,23 +90,23 @@ def test_offsets_of_every_version_are_read(version: int) -> None:
     assert record == OffsetStored("g", "t", 2, CommittedOffset(7, -1, "m", 9))
 
 
-def test_the_oldest_keys_are_read() -> None:
+def test_version_0_offset_commit_keys_are_read() -> None:
     key, value = encode(RECORDS[0])
     assert decode(b"\x00\x00" + key[2:], value) == RECORDS[0]
 
 
 @pytest.mark.parametrize("record_type", [9, 99])
-def test_records_of_other_groups_are_named(record_type: int) -> None:
+def test_an_unknown_record_type_raises_an_error_with_its_number(record_type: int) -> None:
     with pytest.raises(UnknownRecord, match=f"record type {record_type}"):
         decode(record_type.to_bytes(2, "big") + b"\x00\x01g", None)
 
 
-def test_a_version_from_the_future_is_named() -> None:
+def test_an_unknown_value_version_raises_an_error_with_its_number() -> None:
     with pytest.raises(UnknownRecord, match="unknown version 5 of OffsetCommitValue"):
         decode(encode(RECORDS[0])[0], b"\x00\x05")
 
 
 @pytest.mark.parametrize(("key", "value"), [(b"", None), (b"\x00\x01\x00", None), (b"\x00", b"")])
-def test_garbage_is_a_protocol_error(key: bytes, value: bytes | None) -> None:
+def test_a_truncated_record_key_raises_a_protocol_error(key: bytes, value: bytes | None) -> None:
     with pytest.raises(ProtocolError):
         decode(key, value)

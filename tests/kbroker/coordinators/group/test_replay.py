@@ -1,4 +1,4 @@
-"""A log whose last values are kept says what it says when each record is replayed at its place."""
+"""Loading only the last value of each key gives the same state as replaying every record."""
 
 from __future__ import annotations
 
@@ -154,7 +154,7 @@ def new_shard() -> GroupShard:
 
 
 def whole(batches: Sequence[Batch]) -> tuple[GroupShard, int]:
-    """Each record replayed at its place; and how many could not be."""
+    """Replay every record in order. Return the shard and the number of skipped records."""
     shard, offset, skipped = new_shard(), 0, 0
     for batch in batches:
         for key, value in batch.records:
@@ -177,7 +177,7 @@ def whole(batches: Sequence[Batch]) -> tuple[GroupShard, int]:
 def sliced(
     batches: Sequence[Batch], flush_after: frozenset[int], *, keeps_latest: bool = True
 ) -> tuple[GroupShard, int]:
-    """As a load does it, with what is kept taken in between too."""
+    """Replay the batches as a load does, with extra flushes after the given ones."""
     shard, offset = new_shard(), 0
     replay = GroupReplay(shard, keeps_latest=keeps_latest)
     for number, batch in enumerate(batches):
@@ -200,7 +200,7 @@ def sliced(
 
 
 def seen(shard: GroupShard) -> object:
-    """All that a client can see of it, and what is removed with a group or after a while."""
+    """Return the state that clients can see, and the offsets that deletion or expiry removes."""
     fetched = {}
     for group in GROUPS:
         for is_stable in (False, True):
@@ -229,7 +229,7 @@ def seen(shard: GroupShard) -> object:
 @pytest.mark.slow
 @settings(max_examples=400)
 @given(st.lists(logs(readable), max_size=30), st.frozensets(st.integers(0, 29), max_size=3))
-def test_the_state_is_that_of_a_whole_replay(
+def test_loading_only_the_last_values_gives_the_same_state_as_a_full_replay(
     batches: list[Batch], flush_after: frozenset[int]
 ) -> None:
     expected, skipped = whole(batches)
@@ -244,7 +244,7 @@ def test_the_state_is_that_of_a_whole_replay(
 
 
 @given(st.lists(logs(readable | unreadable), max_size=20), st.frozensets(st.integers(0, 19)))
-def test_where_the_last_value_cannot_be_read_an_earlier_one_is_in_force(
+def test_if_the_last_value_of_a_key_is_unreadable_the_previous_one_applies(
     batches: list[Batch], flush_after: frozenset[int]
 ) -> None:
     expected, skipped = whole(batches)
@@ -261,7 +261,7 @@ def commit(offset: int) -> Batch:
     return Batch([encode(OffsetStored("a", "t", 0, value))], -1)
 
 
-def test_an_unreadable_last_value_is_reported_not_passed_over() -> None:
+def test_an_unreadable_last_value_raises_an_error_so_that_a_full_replay_can_follow() -> None:
     log = [commit(5), Batch([(commit(6).records[0][0], b"\x00\x63?")], -1)]
     with pytest.raises(UnreadableValue):
         sliced(log, frozenset())
@@ -273,7 +273,7 @@ def test_an_unreadable_last_value_is_reported_not_passed_over() -> None:
 
 
 @pytest.mark.parametrize("is_old", [False, True])
-def test_the_oldest_logs_keys_are_the_same_keys(is_old: bool) -> None:
+def test_version_0_and_version_1_offset_keys_overwrite_each_other(is_old: bool) -> None:
     """A downgrade long ago may have left both types."""
     old, new = [
         Batch([(prefix + commit(5).records[0][0][2:], commit(offset).records[0][1])], -1)  # type: ignore[index]
@@ -297,7 +297,7 @@ def test_only_the_last_value_of_a_key_is_decoded() -> None:
     assert (value.offset, skipped) == (6, 0)
 
 
-def test_two_members_of_one_instance_id_are_no_group() -> None:
+def test_a_stored_group_with_a_duplicate_instance_id_is_skipped() -> None:
     value = group_value(1, ["m0", "m1"])
     for member in value.members:
         member.group_instance_id = "i"

@@ -6,7 +6,7 @@ from kbroker.coordinators.runtime.deadlines import NEVER, Deadline, Deadlines
 
 
 class Owner:
-    """Whose deadlines they are."""
+    """The owner of the deadlines."""
 
     index = 0
 
@@ -14,7 +14,7 @@ class Owner:
 OWNER = Owner()
 
 
-def test_putting_a_deadline_off_does_not_touch_the_heap() -> None:
+def test_postponing_a_deadline_does_not_grow_the_heap() -> None:
     deadlines: Deadlines[str] = Deadlines()
     deadline = Deadline(OWNER, "due")
     for due_ms in range(100, 10_000):
@@ -27,7 +27,7 @@ def test_putting_a_deadline_off_does_not_touch_the_heap() -> None:
     assert deadlines.next_ms() == NEVER
 
 
-def test_an_earlier_deadline_takes_the_place_of_a_later_one() -> None:
+def test_moving_a_deadline_earlier_makes_it_fire_only_at_the_earlier_time() -> None:
     deadlines: Deadlines[str] = Deadlines()
     deadline = Deadline(OWNER, "due")
     deadlines.set(deadline, 300_000)
@@ -36,17 +36,17 @@ def test_an_earlier_deadline_takes_the_place_of_a_later_one() -> None:
     assert list(deadlines.expired(300_000)) == []
 
 
-def test_a_cancelled_deadline_never_comes() -> None:
+def test_a_deadline_that_is_cancelled_and_set_again_fires_once() -> None:
     deadlines: Deadlines[str] = Deadlines()
     deadline = Deadline(OWNER, "due")
     deadlines.set(deadline, 10)
     deadlines.cancel(deadline)
-    deadlines.set(deadline, 10)  # the same time again: it comes once
+    deadlines.set(deadline, 10)  # the same time again
     assert list(deadlines.expired(20)) == [deadline]
     assert list(deadlines.expired(20)) == []
 
 
-def test_a_deadline_set_to_a_time_already_past_waits_for_the_next_call() -> None:
+def test_a_deadline_set_to_a_past_time_while_firing_waits_for_the_next_poll() -> None:
     deadlines: Deadlines[str] = Deadlines()
     deadline = Deadline(OWNER, "due")
     deadlines.set(deadline, 10)
@@ -71,8 +71,8 @@ def test_cancelled_deadlines_do_not_pile_up() -> None:
     assert set(deadlines.expired(2_000_000)) == set(kept)
 
 
-def test_deadlines_come_as_a_plain_list_of_times_would_say() -> None:
-    """Over random sets, delays and cancellations, each deadline comes at its latest set time."""
+def test_deadlines_fire_as_in_a_simple_model_under_random_operations() -> None:
+    """Each deadline fires at the time that it was last set to."""
     rng = random.Random(7)
     deadlines: Deadlines[str] = Deadlines()
     fifty = [Deadline(OWNER, "due") for _ in range(50)]
@@ -95,7 +95,7 @@ def test_deadlines_come_as_a_plain_list_of_times_would_say() -> None:
                     del due[each]
 
 
-def test_deadlines_that_come_ever_nearer_do_not_pile_up() -> None:
+def test_moving_a_deadline_earlier_repeatedly_does_not_grow_the_heap() -> None:
     deadlines: Deadlines[str] = Deadlines()
     deadline, other = (Deadline(OWNER, "due") for _ in range(2))
     for step in range(2_000):

@@ -1,5 +1,6 @@
-"""The runtime drives any coordinator: here one that counts what is added to names, and takes back
-one every second from a name that it was told of.
+"""The coordinator runtime, tested with a toy coordinator that keeps a counter per name.
+
+A counter can be made to decay by one every second.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ EVERY_MS = 1_000
 
 
 class Added(NamedTuple):
-    """A record: a name's count has grown by so much."""
+    """A record that adds `by` to a name's counter."""
 
     name: str
     by: int
@@ -42,7 +43,7 @@ Counted: TypeAlias = Result[Added, str, int]
 
 
 class Counts:
-    """A shard."""
+    """A shard of counters."""
 
     def __init__(self, index: int, deadlines: Deadlines[str]) -> None:
         self.index = index
@@ -97,7 +98,7 @@ class Counts:
 
 
 class CountsReplay:
-    """Takes each record at its place."""
+    """Replays every record in order."""
 
     def __init__(self, shard: Counts, *, keeps_latest: bool) -> None:
         self._shard = shard
@@ -139,7 +140,7 @@ def new_runtime(
 
 
 def add(runtime: CoordinatorRuntime[Counts], name: str, by: int, index: int = 0) -> Any:
-    """The new count, or why it was not added."""
+    """Add to a counter and return its new value, or the error code."""
     partition = runtime.partition(index)
     if isinstance(partition, ErrorCode):
         return partition
@@ -153,7 +154,7 @@ def shard_of(runtime: CoordinatorRuntime[Counts]) -> Counts:
     return partition.shard
 
 
-async def test_what_is_decided_is_written_and_loaded_by_the_next_coordinator(
+async def test_records_written_by_one_coordinator_are_loaded_by_the_next(
     nursery: trio.Nursery, autojump_clock: object, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO)
@@ -182,7 +183,7 @@ async def test_what_is_decided_is_written_and_loaded_by_the_next_coordinator(
     nursery.cancel_scope.cancel()
 
 
-async def test_a_write_that_fails_is_told_to_the_shard(autojump_clock: object) -> None:
+async def test_the_state_machine_is_notified_of_a_failed_append(autojump_clock: object) -> None:
     replica = MemoryPartition()
     runtime = new_runtime()
     runtime.on_elected(0, replica, 1)
@@ -193,7 +194,7 @@ async def test_a_write_that_fails_is_told_to_the_shard(autojump_clock: object) -
     assert not shard_of(runtime).of
 
 
-async def test_a_write_that_is_not_committed_in_time_is_told_to_the_shard(
+async def test_the_state_machine_is_notified_of_a_write_that_times_out(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     replica = MemoryPartition()
@@ -211,7 +212,7 @@ async def test_a_write_that_is_not_committed_in_time_is_told_to_the_shard(
     nursery.cancel_scope.cancel()
 
 
-async def test_deadlines_are_those_of_the_shard_that_set_them(
+async def test_the_timers_of_an_unloaded_state_machine_do_not_fire_in_its_successor(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     replica = MemoryPartition()
@@ -229,7 +230,9 @@ async def test_deadlines_are_those_of_the_shard_that_set_them(
     nursery.cancel_scope.cancel()
 
 
-async def test_whoever_waits_is_answered_when_the_broker_resigns(autojump_clock: object) -> None:
+async def test_parked_requests_are_completed_when_the_coordinator_resigns(
+    autojump_clock: object,
+) -> None:
     runtime = new_runtime()
     runtime.on_elected(0, MemoryPartition(), 1)
     (partition,) = runtime.loaded_partitions()
@@ -240,7 +243,7 @@ async def test_whoever_waits_is_answered_when_the_broker_resigns(autojump_clock:
     assert parked.response == -1
 
 
-async def test_a_coordinator_that_leads_on_in_the_next_epoch_forgets_nothing(
+async def test_a_coordinator_reelected_in_the_next_leader_epoch_keeps_its_state(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     replica = MemoryPartition()
@@ -253,14 +256,14 @@ async def test_a_coordinator_that_leads_on_in_the_next_epoch_forgets_nothing(
     runtime.on_elected(0, replica, 2)
     assert runtime.loaded_partitions() == [partition]
     assert parked.response is None
-    # Another one may have led in epoch 3.
+    # Another broker may have led in epoch 3.
     runtime.on_elected(0, replica, 4)
     assert parked.response == -1
     assert runtime.partitions() != [partition]
     nursery.cancel_scope.cancel()
 
 
-async def test_nobody_is_served_by_a_load_that_ends_as_the_broker_resigns(
+async def test_a_load_that_finishes_as_the_broker_resigns_does_not_activate_the_partition(
     nursery: trio.Nursery, autojump_clock: object, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO)
@@ -272,7 +275,7 @@ async def test_nobody_is_served_by_a_load_that_ends_as_the_broker_resigns(
     served: list[int] = []
 
     class Resigning(CountsReplay):
-        """The last thing that a load does is to flush it."""
+        """Resigns during the flush, which is the last step of a load."""
 
         def flush(self) -> Iterator[None]:
             runtime.on_resigned(0)
@@ -293,10 +296,10 @@ async def test_nobody_is_served_by_a_load_that_ends_as_the_broker_resigns(
     nursery.cancel_scope.cancel()
 
 
-async def test_what_another_broker_wrote_is_not_taken_for_a_record_of_ours(
+async def test_a_commit_wait_fails_if_leadership_was_lost_and_regained_since_the_write(
     autojump_clock: object,
 ) -> None:
-    """This one led before and leads again, with a log that has as many records."""
+    """The log has the same length, but another broker may have replaced the record."""
     replica = MemoryPartition()
     replica.auto_commit = False
     runtime = new_runtime()
@@ -312,7 +315,7 @@ async def test_what_another_broker_wrote_is_not_taken_for_a_record_of_ours(
     assert await runtime.wait_committed(partition, last_written) is ErrorCode.NOT_COORDINATOR
 
 
-async def test_a_decision_for_all_waits_for_those_that_load(
+async def test_an_operation_on_all_partitions_is_deferred_for_those_still_loading(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     full = MemoryPartition()

@@ -1,6 +1,4 @@
-"""Loading beside serving: what groups are answered meanwhile, how long a turn of the loop is, and
-what ends a load.
-"""
+"""Background loads of offsets partitions: responses meanwhile, fairness, and cancellation."""
 
 from __future__ import annotations
 
@@ -87,7 +85,7 @@ def write(
     codec: Codec = Codec.NONE,
     producer_id: int = -1,
 ) -> None:
-    """One batch."""
+    """Append the records as one batch."""
     batch = build_batch(records, codec=codec, producer_id=producer_id, producer_epoch=0)
     partition.append_local(bytearray(batch), WALL_MS)
 
@@ -98,14 +96,14 @@ def write_each(partition: MemoryPartition, records: Iterable[NewRecord]) -> None
 
 
 def large_log(partition: MemoryPartition, last: int) -> None:
-    """More than is loaded before clients are served; the last commit is `last`."""
+    """Write more than is loaded before clients are served, ending with the offset `last`."""
     write(partition, *(stored(number, metadata="x" * 30_000) for number in range(150)))
     write(partition, stored(last))
     assert partition.log_size > SMALL_LOAD_BYTES
 
 
 def new_topic_logs(partition_count: int = 1, **settings: object) -> CoordinatorRig:
-    """Whose topic exists, with logs that nobody has been elected for yet."""
+    """Return a coordinator whose offsets topic exists but has had no election yet."""
     rig = CoordinatorRig(config(offsets_topic_num_partitions=partition_count, **settings))
     rig.add_topic("__consumer_offsets", b"offsets".ljust(16), partition_count)
     rig.partitions = {index: MemoryPartition() for index in range(partition_count)}
@@ -118,7 +116,7 @@ def elect(rig: CoordinatorRig, leader_epoch: int = 1) -> None:
 
 
 def served(rig: CoordinatorRig) -> list[int]:
-    """Whose partitions' groups are served."""
+    """Return the indexes of the loaded partitions."""
     return [partition.index for partition in runtime_of(rig).loaded_partitions()]
 
 
@@ -127,7 +125,7 @@ def runtime_of(rig: CoordinatorRig) -> CoordinatorRuntime[GroupShard]:
 
 
 def committed(coordinator: GroupCoordinator, group_id: str = GROUP) -> int | ErrorCode:
-    """The offset, or why it is not told."""
+    """Return the committed offset, or the error code."""
     request = fetch_request(0, group_id=group_id)
     response = coordinator.fetch_offsets(request, 9, require_stable=False)
     assert isinstance(response, OffsetFetchResponseGroup)
@@ -140,7 +138,7 @@ async def settled(given: Any) -> Any:
     return await given if hasattr(given, "close") else given
 
 
-# --- what is answered meanwhile: as Apache Kafka 4.3 and 4.4 answer
+# --- responses during a load, as in Apache Kafka 4.3 and 4.4
 
 client = Client("app", "/127.0.0.1", 9)
 commit_answer = OffsetCommitResponse(
@@ -178,7 +176,7 @@ ANSWERS: dict[str, tuple[Callable[[GroupCoordinator], Any], object]] = {
         lambda c: c.sync_group(sync_request("m", 1)),
         SyncGroupResponse(error_code=LOADING),
     ),
-    # Nobody knows better: the member may go on.
+    # The coordinator cannot tell yet, so the member may continue.
     "Heartbeat": (
         lambda c: c.heartbeat(HeartbeatRequest(group_id=GROUP, member_id="m", generation_id=1)),
         HeartbeatResponse(error_code=ErrorCode.NONE),
@@ -213,10 +211,12 @@ ANSWERS: dict[str, tuple[Callable[[GroupCoordinator], Any], object]] = {
 
 
 @pytest.mark.parametrize("api", ANSWERS)
-async def test_while_a_large_log_loads(autojump_clock: object, api: str) -> None:
+async def test_each_group_api_responds_as_kafka_does_while_a_large_partition_loads(
+    autojump_clock: object, api: str
+) -> None:
     rig = new_topic_logs()
     large_log(rig.partitions[0], 7)
-    elect(rig)  # and nobody loads it yet
+    elect(rig)  # no loader runs yet
     ask, expected = ANSWERS[api]
     assert await settled(ask(rig.coordinator)) == expected
 
@@ -234,15 +234,17 @@ async def test_groups_of_loaded_partitions_are_served_while_others_load(
     assert (await rig.coordinator.list_groups([], [])).error_code == LOADING
 
 
-# --- little to load
+# --- small partitions
 
 
-async def test_little_to_load_is_waited_for(nursery: trio.Nursery, autojump_clock: object) -> None:
+async def test_find_coordinator_waits_for_a_small_partition_to_load(
+    nursery: trio.Nursery, autojump_clock: object
+) -> None:
     rig = new_topic_logs()
     write(rig.partitions[0], stored(5))
     elect(rig)
     with trio.move_on_after(5) as waiting:
-        await rig.coordinator.find(GROUP)  # nobody loads it yet
+        await rig.coordinator.find(GROUP)  # no loader runs yet
     assert waiting.cancelled_caught
     await nursery.start(rig.run)
     assert await rig.coordinator.find(GROUP) == FOUND
@@ -250,7 +252,9 @@ async def test_little_to_load_is_waited_for(nursery: trio.Nursery, autojump_cloc
     nursery.cancel_scope.cancel()
 
 
-async def test_a_start_waits_for_the_smallest_up_to_so_many_bytes(autojump_clock: object) -> None:
+async def test_startup_waits_for_the_smallest_partitions_up_to_a_byte_limit(
+    autojump_clock: object,
+) -> None:
     rig = new_topic_logs(3)
     for index, count in ((0, 3), (1, 1), (2, 2)):
         write_each(rig.partitions[index], (stored(n) for n in range(count)))
@@ -270,7 +274,9 @@ async def test_a_start_waits_for_the_smallest_up_to_so_many_bytes(autojump_clock
     assert not await is_over(sizes[0])
 
 
-async def test_no_small_partition_waits_for_a_large_one(nursery: trio.Nursery) -> None:
+async def test_a_small_partition_loads_without_waiting_for_a_large_one(
+    nursery: trio.Nursery,
+) -> None:
     rig = new_topic_logs(2)
     large_log(rig.partitions[0], 7)
     write(rig.partitions[1], stored(5, "small"))
@@ -288,7 +294,9 @@ async def test_no_small_partition_waits_for_a_large_one(nursery: trio.Nursery) -
     nursery.cancel_scope.cancel()
 
 
-async def test_a_large_one_that_is_asked_for_goes_first(nursery: trio.Nursery) -> None:
+async def test_a_large_partition_that_a_client_asks_for_is_loaded_first(
+    nursery: trio.Nursery,
+) -> None:
     rig = new_topic_logs(4)
     for partition in rig.partitions.values():
         large_log(partition, 7)
@@ -314,7 +322,7 @@ async def test_a_large_one_that_is_asked_for_goes_first(nursery: trio.Nursery) -
 
 
 class Turns(trio.abc.Instrument):
-    """How long each turn of a task was, by the clock's looks."""
+    """Measures the longest task step by the number of clock reads in it."""
 
     def __init__(self, clock: TickingClock) -> None:
         self._clock = clock
@@ -356,7 +364,7 @@ LOGS: dict[str, Callable[[MemoryPartition], None]] = {
 
 
 @pytest.mark.parametrize("log", LOGS)
-async def test_turns_are_short_and_others_have_theirs(
+async def test_a_load_yields_to_other_tasks_at_short_intervals(
     nursery: trio.Nursery, ticking: TickingClock, log: str
 ) -> None:
     rig = new_topic_logs()
@@ -372,7 +380,7 @@ async def test_turns_are_short_and_others_have_theirs(
         others += 1
         await trio.lowlevel.checkpoint()
     trio.lowlevel.remove_instrument(turns)
-    steps = 3_000 // STEP_RECORDS  # each of them takes a look, and so a tenth of a turn
+    steps = 3_000 // STEP_RECORDS  # each step reads the clock, which takes a tenth of a turn
     assert others >= steps // 12
     assert turns.count >= steps // 12
     assert turns.longest_s <= TURN_S * 1.5
@@ -380,7 +388,9 @@ async def test_turns_are_short_and_others_have_theirs(
     nursery.cancel_scope.cancel()
 
 
-async def test_many_small_loads_share_turns(nursery: trio.Nursery, ticking: TickingClock) -> None:
+async def test_many_small_loads_together_do_not_block_the_event_loop(
+    nursery: trio.Nursery, ticking: TickingClock
+) -> None:
     rig = new_topic_logs(50)
     for partition in rig.partitions.values():
         write(partition, stored(5))
@@ -398,10 +408,10 @@ async def test_many_small_loads_share_turns(nursery: trio.Nursery, ticking: Tick
     nursery.cancel_scope.cancel()
 
 
-# --- what ends a load
+# --- interrupted and failed loads
 
 
-async def test_leadership_lost_while_it_loads(
+async def test_losing_leadership_cancels_a_running_load(
     nursery: trio.Nursery, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO, "kbroker.groups")
@@ -423,11 +433,11 @@ async def test_leadership_lost_while_it_loads(
     elect(rig, 2)
     await rig.coordinator.wait_loaded()
     assert committed(rig.coordinator) == 7
-    assert len(caplog.records) == 1  # nobody went on with the first
+    assert len(caplog.records) == 1  # the first load did not finish
     nursery.cancel_scope.cancel()
 
 
-async def test_what_is_lost_before_its_load_begins_is_not_loaded(
+async def test_a_partition_resigned_before_its_load_starts_is_not_loaded(
     nursery: trio.Nursery, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO, "kbroker.groups")
@@ -449,24 +459,24 @@ async def test_what_is_lost_before_its_load_begins_is_not_loaded(
     nursery.cancel_scope.cancel()
 
 
-async def test_a_newer_election_begins_the_load_anew(nursery: trio.Nursery) -> None:
+async def test_a_newer_election_restarts_a_running_load(nursery: trio.Nursery) -> None:
     rig = new_topic_logs()
     write(rig.partitions[0], stored(5))
     gate = rig.partitions[0].disk.hold_reads(LOG_PATH)
     await nursery.start(rig.run)
     elect(rig)
     await wait_all_tasks_blocked()
-    write(rig.partitions[0], stored(6))  # by whoever led in between
+    write(rig.partitions[0], stored(6))  # by the leader in between
     elect(rig, 3)
-    elect(rig, 2)  # late, and not heeded
+    elect(rig, 2)  # stale, and ignored
     gate.set()
     await rig.coordinator.wait_loaded()
     assert committed(rig.coordinator) == 6
     nursery.cancel_scope.cancel()
 
 
-async def test_a_stop_does_not_wait_for_a_load(nursery: trio.Nursery) -> None:
-    """Nor for a disk that hangs."""
+async def test_a_shutdown_does_not_wait_for_a_load(nursery: trio.Nursery) -> None:
+    """Even if the disk hangs."""
     rig = new_topic_logs()
     large_log(rig.partitions[0], 7)
     gate = rig.partitions[0].disk.hold_reads(LOG_PATH)
@@ -511,7 +521,7 @@ async def test_a_stop_does_not_wait_for_a_batch_that_is_being_decompressed(
     await trio.to_thread.run_sync(done.wait, 30)
 
 
-async def test_records_that_come_while_it_loads_are_loaded_too(nursery: trio.Nursery) -> None:
+async def test_records_appended_during_a_load_are_loaded_too(nursery: trio.Nursery) -> None:
     rig = new_topic_logs()
     write(rig.partitions[0], stored(5))
     gate = rig.partitions[0].disk.hold_reads(LOG_PATH)
@@ -525,7 +535,7 @@ async def test_records_that_come_while_it_loads_are_loaded_too(nursery: trio.Nur
     nursery.cancel_scope.cancel()
 
 
-async def test_records_that_come_at_the_very_end_of_a_load_are_loaded_too(
+async def test_records_appended_after_the_last_read_of_a_load_are_loaded_too(
     nursery: trio.Nursery, ticking: TickingClock
 ) -> None:
     rig = new_topic_logs()
@@ -543,7 +553,7 @@ async def test_records_that_come_at_the_very_end_of_a_load_are_loaded_too(
     nursery.cancel_scope.cancel()
 
 
-async def test_what_is_loaded_is_told_once_it_is_committed(
+async def test_loaded_offsets_are_not_returned_until_they_are_below_the_high_watermark(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     rig = new_topic_logs()
@@ -576,7 +586,7 @@ async def test_a_large_batch_is_decompressed_in_a_thread(nursery: trio.Nursery) 
     total = threads.total_tokens
     threads.total_tokens = 1
     try:
-        async with threads:  # there is none to be had
+        async with threads:  # no thread is available
             await nursery.start(rig.run)
             elect(rig)
             await wait_all_tasks_blocked()
@@ -591,7 +601,7 @@ async def test_a_large_batch_is_decompressed_in_a_thread(nursery: trio.Nursery) 
 async def test_a_log_that_cannot_be_read_has_no_coordinator_until_the_next_election(
     nursery: trio.Nursery, autojump_clock: object, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Apache Kafka's answers: the node, NOT_COORDINATOR, and a list of the other partitions."""
+    """As in Kafka, FindCoordinator names the node, requests fail, and ListGroups omits the log."""
     rig = new_topic_logs()
     partition = rig.partitions[0]
     write(partition, stored(5))
@@ -616,7 +626,7 @@ async def test_a_log_that_cannot_be_read_has_no_coordinator_until_the_next_elect
     nursery.cancel_scope.cancel()
 
 
-async def test_a_log_that_cannot_be_cut_into_batches_has_no_coordinator(
+async def test_a_log_with_broken_batch_framing_fails_to_load(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     rig = new_topic_logs()
@@ -635,7 +645,7 @@ async def test_a_log_that_cannot_be_cut_into_batches_has_no_coordinator(
     nursery.cancel_scope.cancel()
 
 
-async def test_a_corrupt_batch_is_left_out_alone(
+async def test_a_load_skips_a_corrupt_batch_and_keeps_the_others(
     nursery: trio.Nursery, autojump_clock: object, caplog: pytest.LogCaptureFixture
 ) -> None:
     rig = new_topic_logs()
@@ -673,7 +683,7 @@ async def test_an_unreadable_value_leaves_the_one_before_in_force(
     nursery.cancel_scope.cancel()
 
 
-async def test_a_load_that_begins_anew_keeps_nothing_of_the_first_attempt(
+async def test_a_restarted_load_discards_the_state_of_its_first_attempt(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     """An open transaction is not committed by the marker of the one before."""
@@ -705,7 +715,7 @@ async def test_a_load_that_begins_anew_keeps_nothing_of_the_first_attempt(
     nursery.cancel_scope.cancel()
 
 
-async def test_a_load_without_a_descriptor_goes_on_when_there_is_one(
+async def test_a_load_is_retried_after_running_out_of_file_descriptors(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     rig = new_topic_logs()
@@ -724,10 +734,12 @@ async def test_a_load_without_a_descriptor_goes_on_when_there_is_one(
     nursery.cancel_scope.cancel()
 
 
-# --- what waits for the end of a load
+# --- work that waits for the end of a load
 
 
-async def test_a_topic_deleted_while_it_loads_does_not_come_back(nursery: trio.Nursery) -> None:
+async def test_offsets_of_a_topic_deleted_during_a_load_are_removed_after_it(
+    nursery: trio.Nursery,
+) -> None:
     rig = new_topic_logs()
     write(rig.partitions[0], stored(5))
     gate = rig.partitions[0].disk.hold_reads(LOG_PATH)
@@ -735,7 +747,7 @@ async def test_a_topic_deleted_while_it_loads_does_not_come_back(nursery: trio.N
     elect(rig)
     await wait_all_tasks_blocked()
     rig.coordinator.on_topics_deleted([("t", TOPIC_ID)])
-    assert len(rig.partitions[0].stored) == 1  # what is not known yet is not removed
+    assert len(rig.partitions[0].stored) == 1  # no tombstone is written before the load ends
     gate.set()
     await rig.coordinator.wait_loaded()
     assert committed(rig.coordinator) == -1
@@ -743,7 +755,7 @@ async def test_a_topic_deleted_while_it_loads_does_not_come_back(nursery: trio.N
     nursery.cancel_scope.cancel()
 
 
-async def test_sessions_begin_and_offsets_expire_only_when_a_load_is_over(
+async def test_session_timers_and_offset_expiry_start_only_after_a_load(
     nursery: trio.Nursery, autojump_clock: object
 ) -> None:
     rig = new_topic_logs(group_initial_rebalance_delay_ms=0, offsets_retention_minutes=1)
@@ -760,7 +772,7 @@ async def test_sessions_begin_and_offsets_expire_only_when_a_load_is_over(
     rig.coordinator.shutdown()
     partition.disk.fail_next("read_at", errno.EMFILE)
     rig.coordinator.on_elected(0, partition, 2)
-    # It hangs for longer than the session, and past the first look for expired offsets.
+    # The load stalls past the session timeout and the first expiry check.
     while trio.current_time() < 700:
         partition.disk.fail_next("read_at", errno.EMFILE)
         await trio.sleep(RETRY_S)
@@ -780,7 +792,7 @@ async def test_sessions_begin_and_offsets_expire_only_when_a_load_is_over(
     nursery.cancel_scope.cancel()
 
 
-async def test_a_load_is_logged(
+async def test_a_load_logs_its_groups_offsets_and_size(
     nursery: trio.Nursery, autojump_clock: object, caplog: pytest.LogCaptureFixture
 ) -> None:
     caplog.set_level(logging.INFO, "kbroker.groups")

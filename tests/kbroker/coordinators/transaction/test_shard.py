@@ -1,6 +1,7 @@
-"""Producers of one transactional id take over from each other, end transactions, come back after
-errors and restarts of the coordinator, until their epochs run out. Whoever has been replaced never
-gets to write again, and a transaction ends as it was decided.
+"""Producers of one transactional id fence each other, end transactions, and recover from errors.
+
+This goes on across coordinator restarts until the epochs are exhausted. A fenced producer can never
+write again, and a transaction ends as it was decided.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ COMMITS = {State.PREPARE_COMMIT: True, State.PREPARE_ABORT: False}
 
 @dataclass
 class Producer:
-    """An instance of the application, and who it believes to be."""
+    """An application instance, with the producer id and epoch that it knows."""
 
     known: ProducerAndEpoch
 
@@ -77,7 +78,7 @@ class Coordinator:
         return self.shard.transactions.get(NAME)
 
     def init(self, expected: ProducerAndEpoch | None) -> ProducerAndEpoch | None:
-        """None: ask again."""
+        """Run InitProducerId. Return None if the producer has to retry."""
         found = self._decide(
             lambda new_id: self.shard.decide_init(NAME, TIMEOUT_MS, expected, new_id, self.now)
         )
@@ -90,7 +91,7 @@ class Coordinator:
         )
 
     def end(self, producer: ProducerAndEpoch, *, is_commit: bool) -> ProducerAndEpoch:
-        """Who the producer is then."""
+        """End the transaction and return the producer's next id and epoch."""
         found = self._decide(
             lambda new_id: self.shard.decide_end(
                 NAME, producer, self.version, new_id, self.now, is_commit=is_commit
@@ -104,7 +105,7 @@ class Coordinator:
         self._decide(lambda new_id: self.shard.decide_fence(NAME, new_id, self.now))
 
     def complete(self) -> Transaction:
-        """The partitions get their markers. What was decided."""
+        """Complete the transaction as if its markers were written, and return it as decided."""
         task = self.tasks.pop()
         assert isinstance(task, MarkersDue)
         result = self.shard.decide_completion(NAME, task.transaction, self.now)
@@ -128,7 +129,7 @@ def _known(transaction: Transaction) -> ProducerAndEpoch:
 
 
 def unless(codes: Collection[ErrorCode], ask: Callable[[], T]) -> T | None:
-    """The answer; None if it is refused with one of these."""
+    """Return the result of `ask`, or None if it fails with one of `codes`."""
     try:
         return ask()
     except RequestError as error:
@@ -142,11 +143,11 @@ EARLY = ErrorCode.CONCURRENT_TRANSACTIONS
 
 
 class Producers(RuleBasedStateMachine):
-    """Of one transactional id."""
+    """The producers of one transactional id."""
 
     @initialize(version=st.sampled_from([0, 1, 2]), left=st.integers(0, 6))
     def start(self, version: int, left: int) -> None:
-        """`left`: how many epochs, of the first producer id."""
+        """Start with a producer id that has `left` epochs remaining."""
         self.coordinator = Coordinator(version)
         self.latest = Producer(ProducerAndEpoch(1, EPOCH_EXHAUSTED - left))
         self.replaced: list[Producer] = []
@@ -184,7 +185,7 @@ class Producers(RuleBasedStateMachine):
         early: list[Callable[[], object]] = [
             lambda: self.coordinator.end(asked, is_commit=is_commit),
             lambda: self.coordinator.end(asked, is_commit=not is_commit),
-            # It has the answer, and goes on with the next transaction.
+            # The producer has the response and starts the next transaction.
             lambda: self.coordinator.join(told),
             lambda: self.coordinator.end(told, is_commit=False),
             lambda: self.coordinator.init(told),
@@ -194,7 +195,7 @@ class Producers(RuleBasedStateMachine):
                 ask()
             assert refused.value.code is EARLY
         assert self.coordinator.complete().is_commit is is_commit
-        # The answer was lost, and is asked for again.
+        # The response was lost, and the request is retried.
         assert self.coordinator.end(asked, is_commit=is_commit) == told
         with pytest.raises(RequestError) as refused:
             self.coordinator.end(asked, is_commit=not is_commit)

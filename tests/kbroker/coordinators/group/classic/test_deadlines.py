@@ -1,6 +1,6 @@
-"""Time in a classic group: who is not heard of in time goes, and nothing is awaited of who is gone.
+"""Timeouts in a classic group: late members are removed, and their deadlines are cancelled.
 
-The rig lets no deadline pass that should have been cancelled.
+The test shard fails if a deadline fires that should have been cancelled.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ from tests.kbroker.coordinators.shards import (
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-SESSION_MS = 10_000  # of the requests that the rig makes
+SESSION_MS = 10_000  # in the requests that these tests send
 REBALANCE_MS = 60_000
 HEARTBEAT_MS = 5_000
-ALL_DEADLINES_MS = 400_000  # the last is that of a new member, after five minutes
+ALL_DEADLINES_MS = 400_000  # the longest is the new member timeout of five minutes
 
 
 def members(rig: ShardRig) -> set[str]:
-    """As an operator is told."""
+    """Return the member ids that DescribeGroups reports."""
     return {member.member_id for member in rig.shard.describe(GROUP, 6).members}
 
 
@@ -38,7 +38,7 @@ def generation(rig: ShardRig) -> int:
 
 
 def new_id(rig: ShardRig) -> str:
-    """Given to a new member, which has to come back with it."""
+    """Start a join and return the member id from its MEMBER_ID_REQUIRED response."""
     response = rig.join(join_request()).response
     assert response is not None
     assert response.error_code == ErrorCode.MEMBER_ID_REQUIRED
@@ -46,7 +46,7 @@ def new_id(rig: ShardRig) -> str:
 
 
 def static(rig: ShardRig) -> str:
-    """The id of the only member, "one", of a stable group."""
+    """Create a stable group with the static member "one", and return its member id."""
     joining = rig.join(join_request(instance_id="one"))
     rig.advance(0)
     assert joining.response is not None
@@ -57,7 +57,7 @@ def static(rig: ShardRig) -> str:
 
 
 def send_heartbeats(rig: ShardRig, ids: list[str], for_ms: int) -> None:
-    """Whatever they are told."""
+    """Send heartbeats for `for_ms`, ignoring their errors."""
     for _ in range(for_ms // HEARTBEAT_MS):
         rig.advance(HEARTBEAT_MS)
         for member_id in ids:
@@ -65,7 +65,7 @@ def send_heartbeats(rig: ShardRig, ids: list[str], for_ms: int) -> None:
 
 
 def live_on(rig: ShardRig, ids: list[str], instance_id: str | None = None) -> None:
-    """They do what members do, and are left in peace, until every deadline would have come."""
+    """Send heartbeats until every deadline has passed, and check that no rebalance starts."""
     before = generation(rig)
     for _ in range(ALL_DEADLINES_MS // HEARTBEAT_MS):
         rig.advance(HEARTBEAT_MS)
@@ -77,7 +77,7 @@ def live_on(rig: ShardRig, ids: list[str], instance_id: str | None = None) -> No
 
 
 def rejoin(rig: ShardRig, ids: list[str]) -> None:
-    """They are all the members there are, and make a stable group again."""
+    """Rejoin and sync all members, so that the group is stable again."""
     for member_id in ids:
         rig.join(join_request(member_id))
     leader = rig.shard.groups[GROUP].leader_id
@@ -91,7 +91,7 @@ def rejoin(rig: ShardRig, ids: list[str]) -> None:
 
 
 @pytest.mark.parametrize("phase", ["Stable", "PreparingRebalance", "CompletingRebalance"])
-def test_a_member_lives_as_long_as_it_is_heard_of(phase: str) -> None:
+def test_heartbeats_keep_a_member_alive_in_every_group_state(phase: str) -> None:
     rig = ShardRig()
     leader, follower = rig.stable(2)
     if phase != "Stable":
@@ -114,7 +114,7 @@ def test_a_member_lives_as_long_as_it_is_heard_of(phase: str) -> None:
     assert leader in members(rig)
 
 
-def test_a_heartbeat_of_another_generation_keeps_nobody_alive() -> None:
+def test_a_heartbeat_with_the_wrong_generation_does_not_extend_the_session() -> None:
     rig = ShardRig()
     (leader,) = rig.stable()
     for _ in range(2):
@@ -125,7 +125,9 @@ def test_a_heartbeat_of_another_generation_keeps_nobody_alive() -> None:
 
 
 @pytest.mark.parametrize("session_timeout_ms", [6_000, 30_000])
-def test_a_session_is_as_long_as_its_member_said(session_timeout_ms: int) -> None:
+def test_a_member_expires_after_the_session_timeout_of_its_join_request(
+    session_timeout_ms: int,
+) -> None:
     rig = ShardRig()
     rig.join_dynamic(join_request(session_timeout_ms=session_timeout_ms))
     rig.advance(0)
@@ -135,7 +137,7 @@ def test_a_session_is_as_long_as_its_member_said(session_timeout_ms: int) -> Non
     assert rig.state == "Empty"
 
 
-def test_a_session_is_as_long_as_its_member_says_now() -> None:
+def test_rejoining_with_a_new_session_timeout_replaces_the_old_one() -> None:
     rig = ShardRig()
     (leader,) = rig.stable()
     rig.join(join_request(leader, session_timeout_ms=20_000))
@@ -145,7 +147,7 @@ def test_a_session_is_as_long_as_its_member_says_now() -> None:
     assert members(rig) == set()
 
 
-def test_a_rebalance_waits_on_for_those_whose_sessions_are_not_over() -> None:
+def test_a_rebalance_keeps_waiting_for_live_members_after_another_expires() -> None:
     rig = ShardRig()
     first, second, third = rig.stable(3)
     rig.join(join_request(first))
@@ -157,10 +159,10 @@ def test_a_rebalance_waits_on_for_those_whose_sessions_are_not_over() -> None:
     assert rig.state == "CompletingRebalance"
 
 
-def test_a_session_begins_when_the_member_is_told_its_generation() -> None:
+def test_a_members_session_restarts_with_its_join_response() -> None:
     rig = ShardRig()
     leader, follower = rig.stable(2)
-    rig.join(join_request(leader))  # whose session passes while it waits
+    rig.join(join_request(leader))  # it waits for longer than its session timeout
     send_heartbeats(rig, [follower], 30_000)
     rig.join(join_request(follower))
     assert rig.state == "CompletingRebalance"
@@ -172,7 +174,7 @@ def test_a_session_begins_when_the_member_is_told_its_generation() -> None:
 
 @pytest.mark.parametrize("waits_ms", [SESSION_MS - HEARTBEAT_MS, SESSION_MS + HEARTBEAT_MS])
 @pytest.mark.parametrize("is_stored", [True, False])
-def test_a_session_begins_anew_when_the_assignment_or_its_failure_is_told(
+def test_a_members_session_restarts_with_its_sync_response_even_on_an_error(
     waits_ms: int, is_stored: bool
 ) -> None:
     rig = ShardRig()
@@ -193,7 +195,7 @@ def test_a_session_begins_anew_when_the_assignment_or_its_failure_is_told(
     assert members(rig) == set()
 
 
-def test_a_new_member_is_waited_for_five_minutes_whatever_its_session_timeout() -> None:
+def test_a_new_members_join_times_out_after_five_minutes_regardless_of_its_session() -> None:
     rig = ShardRig()
     (leader,) = rig.stable()
     joining = rig.join_dynamic(join_request(rebalance_timeout_ms=600_000))
@@ -205,7 +207,7 @@ def test_a_new_member_is_waited_for_five_minutes_whatever_its_session_timeout() 
     assert joining.response.error_code == ErrorCode.UNKNOWN_MEMBER_ID
 
 
-def test_a_restarted_static_member_has_a_session_of_its_own() -> None:
+def test_a_restarted_static_member_starts_a_new_session() -> None:
     rig = ShardRig()
     static(rig)
     rig.advance(SESSION_MS - 1)
@@ -213,13 +215,13 @@ def test_a_restarted_static_member_has_a_session_of_its_own() -> None:
     assert restarted is not None
     rig.advance(SESSION_MS - 1)
     assert members(rig) == {restarted.member_id}
-    rig.advance(1)  # of the session timeout that its former self had
+    rig.advance(1)  # the previous incarnation's session timeout applies
     assert rig.state == "Empty"
 
 
 @pytest.mark.parametrize("is_stored", [True, False])
-def test_a_static_member_that_takes_over_is_left_in_peace(is_stored: bool) -> None:
-    """Or the former one is, when its successor could not be stored."""
+def test_replacing_a_static_member_leaves_no_stale_session_timer(is_stored: bool) -> None:
+    """If the replacement cannot be written, the previous member stays."""
     rig = ShardRig()
     former = static(rig)
     rig.advance(HEARTBEAT_MS)
@@ -236,7 +238,7 @@ def test_a_static_member_that_takes_over_is_left_in_peace(is_stored: bool) -> No
     assert rig.state == "Empty"
 
 
-def test_a_static_member_whose_successor_is_not_stored_has_a_new_session() -> None:
+def test_a_static_member_gets_a_new_session_if_its_replacement_cannot_be_written() -> None:
     rig = ShardRig()
     static(rig)
     rig.advance(HEARTBEAT_MS)
@@ -249,7 +251,7 @@ def test_a_static_member_whose_successor_is_not_stored_has_a_new_session() -> No
     assert rig.state == "Empty"
 
 
-def test_a_rebalance_takes_as_long_as_its_members_say_now() -> None:
+def test_a_rebalance_uses_the_rebalance_timeouts_of_the_latest_join_requests() -> None:
     rig = ShardRig()
     leader, follower = rig.stable(2)
     for member_id in (leader, follower):
@@ -264,7 +266,7 @@ def test_a_rebalance_takes_as_long_as_its_members_say_now() -> None:
     assert [each.member_id for each in waiting.response.members] == [leader]
 
 
-# --- who is gone
+# --- removed members
 
 
 def one_leaves() -> tuple[ShardRig, list[str]]:
@@ -366,7 +368,7 @@ def one_with_an_id_never_comes_back() -> tuple[ShardRig, list[str]]:
         one_with_an_id_never_comes_back,
     ],
 )
-def test_who_is_gone_does_not_disturb_the_others(
+def test_a_removed_member_leaves_no_timer_that_disturbs_the_remaining_members(
     happens: Callable[[], tuple[ShardRig, list[str]]],
 ) -> None:
     rig, left = happens()
@@ -374,7 +376,7 @@ def test_who_is_gone_does_not_disturb_the_others(
     live_on(rig, left)
 
 
-# --- groups that are gone
+# --- deleted and unloaded groups
 
 
 def with_an_id_given(rig: ShardRig) -> None:
@@ -397,7 +399,7 @@ def completing(rig: ShardRig) -> None:
     assert rig.state == "CompletingRebalance"
 
 
-def test_nothing_comes_of_a_deleted_group() -> None:
+def test_deleting_a_group_cancels_its_timers() -> None:
     rig = ShardRig()
     with_an_id_given(rig)
     rig.apply(rig.shard.decide_delete_groups([GROUP], rig.now))
@@ -406,7 +408,7 @@ def test_nothing_comes_of_a_deleted_group() -> None:
 
 
 @pytest.mark.parametrize("prepare", [with_an_id_given, preparing, completing])
-def test_nothing_is_awaited_of_groups_that_another_broker_coordinates(
+def test_unloading_a_coordinator_partition_cancels_all_its_timers(
     prepare: Callable[[ShardRig], None],
 ) -> None:
     rig = ShardRig()
@@ -415,7 +417,7 @@ def test_nothing_is_awaited_of_groups_that_another_broker_coordinates(
     assert list(rig.deadlines.expired(1 << 60)) == []
 
 
-def test_a_group_that_could_not_be_stored_does_not_hurry_its_namesake() -> None:
+def test_a_failed_group_creation_does_not_shorten_the_initial_delay_of_the_retry() -> None:
     rig = ShardRig(group_initial_rebalance_delay_ms=3_000)
     rig.append_error = ErrorCode.NOT_COORDINATOR
     rig.join(join_request(), api_version=3)

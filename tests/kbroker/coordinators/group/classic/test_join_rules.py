@@ -28,7 +28,7 @@ def answered(response: JoinGroupResponse | None) -> JoinGroupResponse:
 # --- new members
 
 
-def test_a_new_dynamic_member_is_given_an_id_to_come_back_with() -> None:
+def test_a_new_dynamic_member_gets_member_id_required_and_joins_with_that_id() -> None:
     rig = ShardRig()
     first = answered(rig.join(join_request()).response)
     assert first.error_code == ErrorCode.MEMBER_ID_REQUIRED
@@ -39,7 +39,7 @@ def test_a_new_dynamic_member_is_given_an_id_to_come_back_with() -> None:
 
 
 @pytest.mark.parametrize("api_version", [0, 1, 2, 3])
-def test_before_v4_a_member_joins_at_once(api_version: int) -> None:
+def test_before_v4_a_new_member_joins_without_member_id_required(api_version: int) -> None:
     rig = ShardRig()
     joining = rig.join(join_request(), api_version)
     rig.advance(0)
@@ -50,7 +50,7 @@ def test_before_v4_a_member_joins_at_once(api_version: int) -> None:
     assert [m.member_id for m in response.members] == ["app-uuid1"]
 
 
-def test_a_static_members_id_is_made_of_its_instance_id() -> None:
+def test_a_static_members_id_starts_with_its_instance_id() -> None:
     rig = ShardRig()
     joining = rig.join(join_request(instance_id="one"))
     rig.advance(0)
@@ -59,21 +59,21 @@ def test_a_static_members_id_is_made_of_its_instance_id() -> None:
     assert response.members[0].group_instance_id == "one"
 
 
-def test_a_member_with_an_id_but_no_group_is_unknown() -> None:
+def test_joining_an_unknown_group_with_a_member_id_gets_unknown_member_id() -> None:
     rig = ShardRig()
     response = answered(rig.join(join_request("who")).response)
     assert (response.error_code, response.member_id) == (ErrorCode.UNKNOWN_MEMBER_ID, "who")
     assert rig.log == []
 
 
-def test_a_new_group_is_in_the_log_at_once() -> None:
+def test_the_first_join_writes_the_new_group_to_the_log() -> None:
     rig = ShardRig()
     rig.join(join_request())
     group = rig.reload().groups[GROUP]
     assert (group.generation_id, group.protocol_type, group.leader_id) == (0, None, None)
 
 
-def test_a_pending_member_that_never_comes_back_is_forgotten() -> None:
+def test_a_pending_member_that_does_not_rejoin_expires() -> None:
     rig = ShardRig()
     rig.join(join_request())
     rig.advance(10_000)
@@ -81,17 +81,17 @@ def test_a_pending_member_that_never_comes_back_is_forgotten() -> None:
     assert response.error_code == ErrorCode.UNKNOWN_MEMBER_ID
 
 
-def test_a_pending_member_delays_a_rebalance_until_it_is_forgotten() -> None:
+def test_a_pending_member_delays_a_rebalance_until_it_expires() -> None:
     rig = ShardRig()
     (leader,) = rig.stable()
-    rig.join(join_request())  # given an id
+    rig.join(join_request())  # gets MEMBER_ID_REQUIRED
     rejoining = rig.join(join_request(leader))
     assert rejoining.response is None
     rig.advance(10_000)
     assert answered(rejoining.response).generation_id == 2
 
 
-def test_ids_that_are_not_used_have_a_bound() -> None:
+def test_the_number_of_pending_members_is_bounded() -> None:
     rig = ShardRig()
     for _ in range(PENDING_JOINS_MAX):
         rig.join(join_request())
@@ -99,19 +99,19 @@ def test_ids_that_are_not_used_have_a_bound() -> None:
     assert response.error_code == ErrorCode.GROUP_MAX_SIZE_REACHED
 
 
-def test_a_pending_member_must_not_turn_static() -> None:
+def test_a_pending_member_cannot_rejoin_with_an_instance_id() -> None:
     rig = ShardRig()
     rig.join(join_request())
     response = answered(rig.join(join_request("app-uuid1", instance_id="one")).response)
     assert response.error_code == ErrorCode.UNKNOWN_SERVER_ERROR
 
 
-def test_a_new_member_whose_rebalance_takes_too_long_is_told_to_ask_again() -> None:
+def test_a_new_member_gets_unknown_member_id_if_the_rebalance_takes_five_minutes() -> None:
     rig = ShardRig()
     (leader,) = rig.stable()
     joining = rig.join_dynamic(join_request(rebalance_timeout_ms=600_000))
     for _ in range(60):
-        rig.advance(5_000)  # the leader heeds no rebalance, but lives
+        rig.advance(5_000)  # the leader sends heartbeats but does not rejoin
         rig.heartbeat(leader, 1)
     response = answered(joining.response)
     assert (response.error_code, response.member_id) == (ErrorCode.UNKNOWN_MEMBER_ID, "")
@@ -126,7 +126,7 @@ def test_the_first_rebalance_waits_for_more_members() -> None:
     rig.advance(2_999)
     second = rig.join_dynamic()
     assert first.response is None
-    rig.advance(1)  # a new one came: as long again
+    rig.advance(1)  # a member has joined, so the delay is repeated
     assert first.response is None
     rig.advance(3_000)
     assert answered(first.response).generation_id == 1
@@ -135,7 +135,7 @@ def test_the_first_rebalance_waits_for_more_members() -> None:
     assert answered(second.response).members == []
 
 
-def test_the_initial_delay_ends_with_the_rebalance_timeout() -> None:
+def test_the_initial_rebalance_delay_is_capped_by_the_rebalance_timeout() -> None:
     rig = ShardRig(group_initial_rebalance_delay_ms=3_000)
     joins = [rig.join_dynamic(join_request(rebalance_timeout_ms=5_000))]
     for _ in range(3):
@@ -145,7 +145,7 @@ def test_the_initial_delay_ends_with_the_rebalance_timeout() -> None:
     assert all(answered(each.response).generation_id == 1 for each in joins)
 
 
-def test_a_group_whose_members_all_leave_during_the_delay_is_empty_after_it() -> None:
+def test_a_group_whose_members_leave_during_the_initial_delay_becomes_empty_after_it() -> None:
     rig = ShardRig(group_initial_rebalance_delay_ms=3_000)
     joining = rig.join_dynamic()
     rig.leave(MemberIdentity(member_id="app-uuid1"))
@@ -156,7 +156,7 @@ def test_a_group_whose_members_all_leave_during_the_delay_is_empty_after_it() ->
     assert rig.reload().groups[GROUP].generation_id == 1
 
 
-def test_v0_takes_its_session_timeout_for_the_rebalance_timeout() -> None:
+def test_join_group_v0_uses_the_session_timeout_as_the_rebalance_timeout() -> None:
     rig = ShardRig()
     request = join_request(session_timeout_ms=7_000, rebalance_timeout_ms=-1)
     rig.join(request, api_version=0)
@@ -170,7 +170,9 @@ def test_v0_takes_its_session_timeout_for_the_rebalance_timeout() -> None:
     ("protocol_type", "protocols"),
     [("", {"range": b""}), ("consumer", {}), ("", {})],
 )
-def test_a_first_member_needs_a_protocol(protocol_type: str, protocols: dict[str, bytes]) -> None:
+def test_a_first_member_without_a_protocol_or_protocol_type_is_rejected(
+    protocol_type: str, protocols: dict[str, bytes]
+) -> None:
     rig = ShardRig()
     request = join_request(protocol_type=protocol_type, protocols=protocols)
     response = answered(rig.join(request).response)
@@ -204,7 +206,9 @@ def test_a_member_must_share_a_protocol_with_all_others(
         ([["a", "range"], ["b", "range"]], "range"),
     ],
 )
-def test_members_vote_for_the_protocol(preferences: list[list[str]], selected: str) -> None:
+def test_the_common_protocol_that_most_members_prefer_is_selected(
+    preferences: list[list[str]], selected: str
+) -> None:
     rig = ShardRig(group_initial_rebalance_delay_ms=100)
     joins = [
         rig.join_dynamic(join_request(protocols=dict.fromkeys(names, subscription("t"))))
@@ -223,7 +227,7 @@ def test_members_vote_for_the_protocol(preferences: list[list[str]], selected: s
         (["range", "range", "sticky", "sticky"], None),
     ],
 )
-def test_nobody_can_agree_on_a_protocol_that_a_member_names_twice(
+def test_a_protocol_that_a_member_lists_twice_is_never_selected(
     names: list[str], selected: str | None
 ) -> None:
     rig = ShardRig()
@@ -237,7 +241,7 @@ def test_nobody_can_agree_on_a_protocol_that_a_member_names_twice(
         assert (response.error_code, response.protocol_name) == (0, selected)
 
 
-def test_a_protocol_that_a_member_names_twice_is_not_shared() -> None:
+def test_joining_a_stable_group_with_its_protocol_listed_twice_is_rejected() -> None:
     rig = ShardRig()
     (leader,) = rig.stable()
     for member_id in ("", leader):
@@ -256,7 +260,7 @@ def naming(*names: str, member_id: str = "") -> JoinGroupRequest:
 
 @pytest.mark.parametrize("metadata", [b"", b"\0", b"garbage", b"\0\0\xff\xff\xff\xff"])
 @pytest.mark.parametrize("api_version", [3, 9])
-def test_a_subscription_that_cannot_be_read_is_no_reason_to_refuse(
+def test_a_member_with_an_unparseable_subscription_can_join(
     metadata: bytes, api_version: int
 ) -> None:
     rig = ShardRig()
@@ -272,10 +276,10 @@ def test_a_subscription_that_cannot_be_read_is_no_reason_to_refuse(
     assert [member.metadata for member in answer.members] == [metadata]
 
 
-# --- members that come back
+# --- members that rejoin
 
 
-def test_a_follower_with_nothing_new_is_told_its_generation() -> None:
+def test_a_follower_that_rejoins_unchanged_gets_the_current_generation() -> None:
     rig = ShardRig()
     leader, follower = rig.stable(2)
     response = answered(rig.join(join_request(follower)).response)
@@ -285,7 +289,7 @@ def test_a_follower_with_nothing_new_is_told_its_generation() -> None:
     assert rig.state == "Stable"
 
 
-def test_a_leader_can_make_a_rebalance() -> None:
+def test_a_leader_that_rejoins_triggers_a_rebalance() -> None:
     rig = ShardRig()
     leader, follower = rig.stable(2)
     rejoining = rig.join(join_request(leader))
@@ -295,7 +299,7 @@ def test_a_leader_can_make_a_rebalance() -> None:
     assert answered(rejoining.response).generation_id == 3
 
 
-def test_new_metadata_makes_a_rebalance() -> None:
+def test_a_follower_that_rejoins_with_new_metadata_triggers_a_rebalance() -> None:
     rig = ShardRig()
     leader, follower = rig.stable(2)
     changed = {"range": subscription("t", "u")}
@@ -307,7 +311,9 @@ def test_new_metadata_makes_a_rebalance() -> None:
 
 
 @pytest.mark.parametrize("is_leader", [True, False])
-def test_a_lost_join_answer_is_given_again(is_leader: bool) -> None:
+def test_a_retried_join_during_completing_rebalance_gets_the_same_generation(
+    is_leader: bool,
+) -> None:
     rig = ShardRig()
     leader, follower = rig.stable(2)
     rig.join(join_request(leader))
@@ -319,7 +325,7 @@ def test_a_lost_join_answer_is_given_again(is_leader: bool) -> None:
     assert rig.state == "CompletingRebalance"
 
 
-def test_new_metadata_while_completing_starts_over() -> None:
+def test_new_metadata_during_completing_rebalance_restarts_the_rebalance() -> None:
     rig = ShardRig()
     leader, follower = rig.stable(2)
     rig.join(join_request(leader))
@@ -347,7 +353,7 @@ def test_members_who_do_not_rejoin_in_time_are_removed() -> None:
     assert rig.heartbeat(leader, 2) == ErrorCode.UNKNOWN_MEMBER_ID
 
 
-def test_a_rejoin_of_nobody_in_an_empty_group_is_unknown() -> None:
+def test_a_former_member_that_rejoins_an_empty_group_gets_unknown_member_id() -> None:
     rig = ShardRig()
     (leader,) = rig.stable()
     rig.leave(MemberIdentity(member_id=leader))
@@ -359,14 +365,14 @@ def test_a_rejoin_of_nobody_in_an_empty_group_is_unknown() -> None:
 # --- group.max.size
 
 
-def test_a_full_group_takes_no_more_members() -> None:
+def test_a_group_at_its_maximum_size_rejects_new_members() -> None:
     rig = ShardRig(group_max_size=2)
     rig.stable(2)
     response = answered(rig.join(join_request()).response)
     assert (response.error_code, response.member_id) == (ErrorCode.GROUP_MAX_SIZE_REACHED, "")
 
 
-def test_while_a_rebalance_is_prepared_the_last_to_come_are_refused() -> None:
+def test_during_a_rebalance_the_members_that_join_last_are_rejected_by_the_size_limit() -> None:
     rig = ShardRig(group_max_size=2)
     leader, follower = rig.stable(2)
     rig.join(join_request(leader))
@@ -381,7 +387,7 @@ def test_while_a_rebalance_is_prepared_the_last_to_come_are_refused() -> None:
 
 
 def static_pair(rig: ShardRig) -> tuple[str, str]:
-    """A stable group of static members "one", who leads, and "two"."""
+    """Create a stable group with the static members "one", the leader, and "two"."""
     first = rig.join(join_request(instance_id="one"))
     rig.advance(0)
     one = answered(first.response).member_id
@@ -394,7 +400,7 @@ def static_pair(rig: ShardRig) -> tuple[str, str]:
     return one, two
 
 
-def test_a_restarted_static_member_gets_its_place_back_without_a_rebalance() -> None:
+def test_a_restarted_static_member_gets_its_assignment_back_without_a_rebalance() -> None:
     rig = ShardRig()
     one, two = static_pair(rig)
     response = answered(rig.join(join_request(instance_id="two")).response)
@@ -412,7 +418,9 @@ def test_a_restarted_static_member_gets_its_place_back_without_a_rebalance() -> 
 
 
 @pytest.mark.parametrize("is_stored", [True, False])
-def test_a_restarted_static_member_may_read_other_topics(is_stored: bool) -> None:
+def test_a_restarted_static_member_updates_the_subscribed_topics_without_a_rebalance(
+    is_stored: bool,
+) -> None:
     rig = ShardRig()
     static_pair(rig)
     group = rig.shard.groups[GROUP]
@@ -435,7 +443,7 @@ def test_a_restarted_static_leader_skips_the_assignment() -> None:
     assert len(response.members) == 2
 
 
-def test_before_v9_a_restarted_static_leader_is_told_that_it_follows() -> None:
+def test_before_v9_a_restarted_static_leader_gets_a_followers_join_response() -> None:
     rig = ShardRig()
     one, _ = static_pair(rig)
     response = answered(rig.join(join_request(instance_id="one"), api_version=8).response)
@@ -444,7 +452,7 @@ def test_before_v9_a_restarted_static_leader_is_told_that_it_follows() -> None:
     assert response.members == []
 
 
-def test_a_static_member_that_changes_the_protocol_makes_a_rebalance() -> None:
+def test_a_static_member_that_changes_the_selected_protocol_triggers_a_rebalance() -> None:
     rig = ShardRig(group_initial_rebalance_delay_ms=100)
     both = {"range": subscription("t"), "sticky": subscription("t")}
     joining = rig.join(join_request(instance_id="one", protocols=both))
@@ -457,7 +465,7 @@ def test_a_static_member_that_changes_the_protocol_makes_a_rebalance() -> None:
     assert (response.generation_id, response.protocol_name) == (2, "sticky")
 
 
-def test_a_static_member_that_restarts_while_completing_makes_a_rebalance() -> None:
+def test_a_static_member_that_restarts_during_completing_rebalance_triggers_a_rebalance() -> None:
     rig = ShardRig()
     one, two = static_pair(rig)
     rig.join(join_request(one, instance_id="one"))
@@ -470,7 +478,7 @@ def test_a_static_member_that_restarts_while_completing_makes_a_rebalance() -> N
     assert rig.state == "PreparingRebalance"
 
 
-def test_a_second_process_fences_the_one_that_waits_to_join() -> None:
+def test_a_duplicate_instance_id_fences_the_static_member_that_is_waiting_to_join() -> None:
     rig = ShardRig()
     one, two = static_pair(rig)
     waiting = rig.join(join_request(two, instance_id="two", protocols={"range": subscription("u")}))
@@ -486,27 +494,29 @@ def test_a_second_process_fences_the_one_that_waits_to_join() -> None:
     ("instance_id", "error"),
     [("two", ErrorCode.FENCED_INSTANCE_ID), ("three", ErrorCode.UNKNOWN_MEMBER_ID)],
 )
-def test_a_static_member_must_be_who_it_says(instance_id: str, error: ErrorCode) -> None:
+def test_a_join_whose_instance_id_does_not_match_its_member_id_is_rejected(
+    instance_id: str, error: ErrorCode
+) -> None:
     rig = ShardRig()
     one, _ = static_pair(rig)
     response = answered(rig.join(join_request(one, instance_id=instance_id)).response)
     assert response.error_code == error
 
 
-def test_static_members_keep_their_place_until_their_session_is_over() -> None:
+def test_a_static_member_that_does_not_rejoin_stays_in_the_group_during_its_session() -> None:
     rig = ShardRig()
     first = rig.join(join_request(instance_id="one", session_timeout_ms=100_000))
     rig.advance(0)
     one = answered(first.response).member_id
     rig.sync(sync_request(one, 1, {one: b"1"}, instance_id="one"))
     joining = rig.join(join_request(instance_id="two"))
-    rig.advance(60_000)  # the rebalance goes on without it, but it stays a member
+    rig.advance(60_000)  # the rebalance completes without it, but it stays a member
     response = answered(joining.response)
     assert {m.group_instance_id for m in response.members} == {"one", "two"}
     assert response.leader == response.member_id
 
 
-def test_static_members_of_whom_none_rejoins_are_waited_for() -> None:
+def test_a_rebalance_keeps_waiting_if_none_of_the_static_members_rejoins() -> None:
     rig = ShardRig()
     one, two = static_pair(rig)
     rig.leave(MemberIdentity(member_id=two, group_instance_id="two"))
@@ -519,7 +529,7 @@ def test_static_members_of_whom_none_rejoins_are_waited_for() -> None:
     assert rig.state == "Empty"
 
 
-def test_a_static_members_new_id_that_is_not_stored_is_taken_back() -> None:
+def test_a_static_members_new_id_is_reverted_if_the_append_fails() -> None:
     rig = ShardRig()
     _, two = static_pair(rig)
     rig.append_error = ErrorCode.NOT_COORDINATOR
@@ -528,7 +538,7 @@ def test_a_static_members_new_id_that_is_not_stored_is_taken_back() -> None:
     assert rig.heartbeat(two, 2, instance_id="two") == ErrorCode.NONE
 
 
-def test_a_static_members_new_id_that_may_be_stored_stays() -> None:
+def test_a_static_members_new_id_is_kept_if_the_write_times_out() -> None:
     rig = ShardRig()
     _, two = static_pair(rig)
     rig.hold = True
@@ -539,7 +549,7 @@ def test_a_static_members_new_id_that_may_be_stored_stays() -> None:
     assert rig.heartbeat(two, 2, instance_id="two") == ErrorCode.FENCED_INSTANCE_ID
 
 
-def test_a_group_that_is_not_stored_does_not_exist() -> None:
+def test_a_new_group_is_discarded_if_its_first_append_fails() -> None:
     rig = ShardRig()
     rig.append_error = ErrorCode.NOT_COORDINATOR
     joining = rig.join(join_request(), api_version=3)

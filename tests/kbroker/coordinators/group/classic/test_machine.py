@@ -1,9 +1,8 @@
-"""Random members, coming, going, late and silent; the log may commit late or not at all.
+"""Random members join, leave, lag and fall silent, while the log commits late or not at all.
 
-Invariants: there is one generation at a time, and it only grows; all members of a generation are
-told the same of it, and exactly its leader is told its members; every assignment is the one that
-the generation's leader gave; who is told an assignment is told once it is stored; the log alone
-says what the live shard says.
+Invariants: the generation only grows; all members of a generation get the same protocol, and only
+its leader gets the member list; every assignment is the one that the leader sent, and is returned
+only after it is stored; replaying the log gives the live state.
 """
 
 from __future__ import annotations
@@ -52,7 +51,7 @@ PROTOCOLS = [
 
 @dataclass
 class Consumer:
-    """A client as it sees itself."""
+    """A client's own view of its membership."""
 
     instance_id: str | None
     member_id: str = ""
@@ -72,7 +71,7 @@ class Consumer:
 
 
 class GroupMachine(RuleBasedStateMachine):
-    seen: ClassVar[Counter[str]] = Counter()  # what the invariants were held to, in all runs
+    seen: ClassVar[Counter[str]] = Counter()  # how often each check applied, over all runs
 
     def __init__(self) -> None:
         super().__init__()
@@ -180,7 +179,7 @@ class GroupMachine(RuleBasedStateMachine):
         )
         assert self.rig.committed(0) == (offset if error is ErrorCode.NONE else before)
 
-    # --- the world
+    # --- time and faults
 
     @rule(by_ms=st.sampled_from([1, 400, 3_000, 9_000, 30_000, 90_000]))
     def time_passes(self, by_ms: int) -> None:
@@ -205,7 +204,7 @@ class GroupMachine(RuleBasedStateMachine):
     def the_disk_breaks(self, is_broken: bool) -> None:
         self.rig.append_error = ErrorCode.NOT_COORDINATOR if is_broken else ErrorCode.NONE
 
-    # --- what clients are told
+    # --- responses
 
     def listen(self) -> None:
         for consumer in self.consumers:
@@ -235,8 +234,8 @@ class GroupMachine(RuleBasedStateMachine):
         else:
             assert consumer.members == []
         if consumer.instance_id is None and not consumer.is_leader:
-            # A static leader may change its id without a new generation, and old hands keep the
-            # old leader's.
+            # A static leader may change its id without a new generation, and existing members keep
+            # the old leader id.
             told = self.told.setdefault(
                 response.generation_id, (response.leader, response.protocol_name)
             )
@@ -258,7 +257,7 @@ class GroupMachine(RuleBasedStateMachine):
         else:
             consumer.generation_id = -1
 
-    # --- what must hold
+    # --- invariants
 
     @invariant()
     def generations_only_grow(self) -> None:
@@ -294,7 +293,7 @@ class GroupMachine(RuleBasedStateMachine):
 
     @invariant()
     def nobody_waits_for_ever(self) -> None:
-        """Whoever is parked is waited for by a deadline."""
+        """Check that a deadline is set for every parked request."""
         group = self.rig.shard.groups.get(GROUP)
         if group is None:
             return
@@ -307,7 +306,7 @@ class GroupMachine(RuleBasedStateMachine):
 
     @invariant()
     def the_log_says_the_same(self) -> None:
-        """replay(all records) is the live state, in what is stored and not held back."""
+        """Check that replaying all records gives the stored part of the live state."""
         live, replayed = self.rig.shard, self.rig.reload()
         assert set(live.groups) == set(replayed.groups)
         offsets = list(live.offsets.of_group(GROUP))
@@ -350,7 +349,7 @@ def stored_view(shard: GroupShard) -> object:
 
 
 @pytest.mark.slow
-def test_whatever_clients_do_a_group_stays_sound() -> None:
+def test_group_invariants_hold_under_random_client_actions_and_log_failures() -> None:
     GroupMachine.seen.clear()
     run_state_machine_as_test(
         GroupMachine,

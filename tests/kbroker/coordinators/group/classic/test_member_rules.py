@@ -14,7 +14,7 @@ from tests.kbroker.coordinators.shards import (
 
 
 def completing(rig: ShardRig, count: int = 2) -> list[str]:
-    """Members of a group that waits for the assignment of its next generation."""
+    """Bring a group into CompletingRebalance and return its member ids."""
     ids = rig.stable(count)
     for member_id in ids:
         rig.join(join_request(member_id))
@@ -48,7 +48,7 @@ def test_a_member_without_an_assignment_gets_an_empty_one() -> None:
     assert (response.error_code, response.assignment) == (ErrorCode.NONE, b"")
 
 
-def test_an_assignment_counts_once_it_is_stored() -> None:
+def test_a_sync_response_waits_until_the_assignment_is_committed() -> None:
     rig = ShardRig()
     leader, follower = completing(rig)
     rig.hold = True
@@ -60,7 +60,7 @@ def test_an_assignment_counts_once_it_is_stored() -> None:
     assert rig.state == "Stable"
 
 
-def test_an_assignment_that_a_rebalance_overtook_is_void() -> None:
+def test_an_uncommitted_assignment_is_discarded_if_a_new_rebalance_starts() -> None:
     rig = ShardRig()
     leader, follower = completing(rig)
     rig.hold = True
@@ -101,7 +101,9 @@ def test_an_assignment_that_is_not_stored_starts_a_rebalance(is_appended: bool) 
         ({"group_id": "other"}, ErrorCode.UNKNOWN_MEMBER_ID),
     ],
 )
-def test_a_sync_must_fit_the_generation(changes: dict[str, object], error: ErrorCode) -> None:
+def test_a_sync_with_the_wrong_member_generation_or_protocol_is_rejected(
+    changes: dict[str, object], error: ErrorCode
+) -> None:
     rig = ShardRig()
     leader, _ = completing(rig)
     request = sync_request(leader, 3, protocol_type="consumer", protocol_name="range")
@@ -112,7 +114,7 @@ def test_a_sync_must_fit_the_generation(changes: dict[str, object], error: Error
     assert response.error_code == error
 
 
-def test_a_sync_while_a_rebalance_is_prepared_is_sent_back_to_join() -> None:
+def test_a_sync_during_preparing_rebalance_gets_rebalance_in_progress() -> None:
     rig = ShardRig()
     leader, follower = rig.stable(2)
     rig.join(join_request(leader))
@@ -135,7 +137,7 @@ def test_members_that_do_not_sync_in_time_are_removed() -> None:
     assert rig.heartbeat(leader, 3) == ErrorCode.REBALANCE_IN_PROGRESS
 
 
-def test_when_all_have_synced_nobody_is_removed() -> None:
+def test_the_sync_timeout_removes_no_member_after_all_have_synced() -> None:
     rig = ShardRig()
     leader, follower = rig.stable(2)
     for _ in range(30):
@@ -144,7 +146,7 @@ def test_when_all_have_synced_nobody_is_removed() -> None:
         assert rig.heartbeat(follower, 2) == ErrorCode.NONE
 
 
-def test_a_follower_whose_leader_never_syncs_joins_anew() -> None:
+def test_a_follower_whose_leader_never_syncs_gets_rebalance_in_progress() -> None:
     rig = ShardRig()
     leader, follower = completing(rig)
     waiting = rig.sync(sync_request(follower, 3))
@@ -156,7 +158,7 @@ def test_a_follower_whose_leader_never_syncs_joins_anew() -> None:
     assert rig.shard.groups[GROUP].leader_id == follower
 
 
-def test_an_assignment_of_a_group_that_was_deleted_is_not_its_namesakes() -> None:
+def test_a_late_assignment_of_a_deleted_group_does_not_apply_to_the_recreated_group() -> None:
     rig = ShardRig()
     joined = rig.join_dynamic()
     rig.advance(0)
@@ -185,7 +187,7 @@ def test_an_assignment_of_a_group_that_was_deleted_is_not_its_namesakes() -> Non
         (0, 2, "one", ErrorCode.UNKNOWN_MEMBER_ID),
     ],
 )
-def test_heartbeats_in_a_stable_group(
+def test_a_heartbeat_with_the_wrong_member_generation_or_instance_id_is_rejected(
     member: int | None, generation_id: int, instance_id: str | None, error: ErrorCode
 ) -> None:
     rig = ShardRig()
@@ -194,17 +196,17 @@ def test_heartbeats_in_a_stable_group(
     assert rig.heartbeat(member_id, generation_id, instance_id=instance_id) == error
 
 
-def test_heartbeats_of_an_unknown_group() -> None:
+def test_a_heartbeat_for_an_unknown_group_gets_unknown_member_id() -> None:
     assert ShardRig().heartbeat("who", 1) == ErrorCode.UNKNOWN_MEMBER_ID
 
 
-def test_heartbeats_while_the_assignment_is_awaited_are_fine() -> None:
+def test_a_heartbeat_during_completing_rebalance_succeeds() -> None:
     rig = ShardRig()
     _leader, follower = completing(rig)
     assert rig.heartbeat(follower, 3) == ErrorCode.NONE
 
 
-def test_a_silent_member_makes_a_rebalance() -> None:
+def test_an_expired_session_removes_the_member_and_triggers_a_rebalance() -> None:
     rig = ShardRig()
     leader, follower = rig.stable(2)
     rig.advance(9_999)
@@ -214,7 +216,7 @@ def test_a_silent_member_makes_a_rebalance() -> None:
     assert rig.heartbeat(leader, 2) == ErrorCode.REBALANCE_IN_PROGRESS
 
 
-def test_a_member_that_waits_for_us_does_not_lose_its_session() -> None:
+def test_a_member_that_is_waiting_for_its_join_response_does_not_expire() -> None:
     rig = ShardRig()
     leader, follower = rig.stable(2)
     rejoining = rig.join(join_request(leader))
@@ -227,7 +229,7 @@ def test_a_member_that_waits_for_us_does_not_lose_its_session() -> None:
     assert rejoining.response.error_code == ErrorCode.NONE
 
 
-def test_the_last_member_leaves_an_empty_group_behind() -> None:
+def test_a_group_is_stored_as_empty_when_its_last_member_expires() -> None:
     rig = ShardRig()
     rig.stable()
     rig.advance(10_000)
@@ -236,7 +238,7 @@ def test_the_last_member_leaves_an_empty_group_behind() -> None:
     assert (group.generation_id, group.protocol_type, group.members) == (2, "consumer", {})
 
 
-def test_heartbeats_do_not_move_deadlines() -> None:
+def test_heartbeats_do_not_grow_the_deadline_heap() -> None:
     rig = ShardRig()
     ids = rig.stable(3)
     before = len(rig.deadlines)
@@ -248,7 +250,7 @@ def test_heartbeats_do_not_move_deadlines() -> None:
 # --- LeaveGroup
 
 
-def test_a_member_that_leaves_makes_a_rebalance() -> None:
+def test_a_member_that_leaves_triggers_a_rebalance() -> None:
     rig = ShardRig()
     leader, follower = rig.stable(2)
     response = rig.leave(MemberIdentity(member_id=follower, reason="done"))
@@ -290,7 +292,7 @@ def test_an_admin_removes_a_static_member_by_its_instance_id() -> None:
     assert rig.state == "Empty"
 
 
-def test_a_fenced_static_member_cannot_leave_for_the_other() -> None:
+def test_a_fenced_static_member_cannot_remove_its_successor_by_leaving() -> None:
     rig = ShardRig()
     first = rig.join(join_request(instance_id="one"))
     rig.advance(0)
@@ -311,7 +313,7 @@ def test_a_pending_member_can_leave() -> None:
     assert rejoining.response.generation_id == 2
 
 
-def test_who_waits_and_is_removed_is_told() -> None:
+def test_a_member_removed_while_waiting_for_its_assignment_gets_unknown_member_id() -> None:
     rig = ShardRig()
     _leader, follower = completing(rig)
     waiting = rig.sync(sync_request(follower, 3))
@@ -320,7 +322,7 @@ def test_who_waits_and_is_removed_is_told() -> None:
     assert waiting.response.error_code == ErrorCode.UNKNOWN_MEMBER_ID
 
 
-def test_leaving_an_unknown_group_is_an_error_of_each_member() -> None:
+def test_leaving_an_unknown_group_returns_unknown_member_id_for_each_member() -> None:
     response = ShardRig().leave(MemberIdentity(member_id="a"), MemberIdentity(member_id="b"))
     assert response.error_code == ErrorCode.NONE
     assert [m.error_code for m in response.members] == [ErrorCode.UNKNOWN_MEMBER_ID] * 2
@@ -353,7 +355,9 @@ def test_a_rebalancing_group_is_described_without_metadata() -> None:
     ("api_version", "error", "message"),
     [(5, ErrorCode.NONE, None), (6, ErrorCode.GROUP_ID_NOT_FOUND, "Group orders not found.")],
 )
-def test_an_unknown_group_is_dead(api_version: int, error: ErrorCode, message: str | None) -> None:
+def test_an_unknown_group_is_described_as_dead(
+    api_version: int, error: ErrorCode, message: str | None
+) -> None:
     described = ShardRig().shard.describe(GROUP, api_version)
     assert (described.group_state, described.error_code) == ("Dead", error)
     assert described.error_message == message
@@ -391,7 +395,7 @@ def test_a_group_larger_than_allowed_rebalances_when_it_is_loaded() -> None:
     assert smaller.state == "PreparingRebalance"
 
 
-def test_sessions_begin_anew_when_a_group_is_loaded() -> None:
+def test_member_sessions_restart_when_a_group_is_loaded() -> None:
     rig = ShardRig()
     rig.stable(2)
     other = ShardRig()
@@ -403,7 +407,7 @@ def test_sessions_begin_anew_when_a_group_is_loaded() -> None:
     assert other.state == "Empty"
 
 
-def test_a_failure_with_one_member_lets_the_others_leave() -> None:
+def test_an_exception_for_one_leaving_member_does_not_affect_the_others() -> None:
     rig = ShardRig()
     first, second = rig.stable(2)
     broken = MemberIdentity(member_id=[])  # type: ignore[arg-type]
@@ -415,7 +419,7 @@ def test_a_failure_with_one_member_lets_the_others_leave() -> None:
     ]
 
 
-def test_who_has_left_is_told_so_though_the_rebalance_fails() -> None:
+def test_a_leave_succeeds_even_if_starting_the_rebalance_fails() -> None:
     rig = ShardRig()
     first, second, third = rig.stable(3)
     for member_id in (second, third):
@@ -425,7 +429,7 @@ def test_who_has_left_is_told_so_though_the_rebalance_fails() -> None:
     assert first not in rig.shard.groups[GROUP].members
 
 
-def test_who_waits_for_an_assignment_is_told_that_the_coordinator_is_elsewhere() -> None:
+def test_a_waiting_sync_gets_not_coordinator_when_the_partition_is_unloaded() -> None:
     rig = ShardRig()
     _, follower = completing(rig)
     waiting = rig.sync(sync_request(follower, 3))
@@ -435,8 +439,8 @@ def test_who_waits_for_an_assignment_is_told_that_the_coordinator_is_elsewhere()
     assert waiting.response.error_code == ErrorCode.NOT_COORDINATOR
 
 
-def test_a_repeated_assignment_does_not_replace_what_members_are_told() -> None:
-    """The next coordinator would give a partition to two of them."""
+def test_a_repeated_leader_sync_does_not_replace_the_assignment_being_written() -> None:
+    """Otherwise the next coordinator could give one partition to two members."""
     rig = ShardRig()
     leader = rig.join_dynamic()
     rig.advance(0)

@@ -12,7 +12,7 @@ quick = settings(max_examples=60, deadline=None, derandomize=True)
 
 @st.composite
 def groups(draw, *, is_homogeneous=False):
-    """Members and partition counts, with a previous assignment that is partly invalid."""
+    """Generate members and partition counts, with a previous assignment that is partly invalid."""
     rng = draw(st.randoms(use_true_random=True))
     counts = {topic: rng.randint(1, 12) for topic in TOPICS}
     members = {
@@ -34,7 +34,7 @@ def load(assignment):
 
 @quick
 @given(groups() | groups(is_homogeneous=True))
-def test_each_subscribed_partition_goes_to_one_subscriber_and_stays_there(group):
+def test_each_subscribed_partition_gets_one_subscriber_and_reassigning_moves_nothing(group):
     members, counts = group
     topics = sorted({topic for member in members.values() for topic in member.topic_ids})
     for assign in (assign_range, assign_uniform):
@@ -48,7 +48,7 @@ def test_each_subscribed_partition_goes_to_one_subscriber_and_stays_there(group)
 
 @quick
 @given(groups() | groups(is_homogeneous=True))
-def test_no_move_makes_a_uniform_assignment_more_even(group):
+def test_no_single_move_makes_a_uniform_assignment_more_balanced(group):
     members, counts = group
     result = assign_uniform(members, counts)
     for share in result.values():
@@ -58,7 +58,7 @@ def test_no_move_makes_a_uniform_assignment_more_even(group):
 
 @quick
 @given(groups(is_homogeneous=True))
-def test_uniform_keeps_as_many_partitions_as_balance_allows(group):
+def test_the_uniform_assignor_moves_as_few_partitions_as_balance_allows(group):
     members, counts = group
     result = assign_uniform(members, counts)
     before = {
@@ -73,7 +73,7 @@ def test_uniform_keeps_as_many_partitions_as_balance_allows(group):
 
 @quick
 @given(groups())
-def test_ranges_are_consecutive_and_even(group):
+def test_the_range_assignor_gives_consecutive_and_even_ranges(group):
     members, counts = group
     result = assign_range(members, counts)
     for topic in {topic for member in members.values() for topic in member.topic_ids}:

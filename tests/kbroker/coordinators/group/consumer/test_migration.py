@@ -94,7 +94,7 @@ def test_a_group_keeps_its_members_and_offsets_through_a_migration(policy, last_
 
 
 @pytest.mark.parametrize("policy", ["disabled", "downgrade"])
-def test_the_policy_can_forbid_an_online_upgrade(policy):
+def test_the_migration_policy_can_forbid_an_online_upgrade(policy):
     rig = ConsumerRig(group_consumer_migration_policy=policy)
     Classic(rig).rejoin()
     assert "online upgrade is disabled" in rig.refusal(lambda: rig.consumer("new")).message
@@ -112,7 +112,7 @@ def test_only_empty_groups_change_their_type_if_migration_is_disabled():
     assert rig.shard.offsets.get(GROUP, "t", 0).offset == 7
 
 
-def test_parked_joins_are_told_to_retry_only_if_the_upgrade_is_written():
+def test_waiting_classic_joins_get_rebalance_in_progress_only_if_the_upgrade_is_written():
     rig = ConsumerRig()
     Classic(rig).rejoin()
     parked = Classic(rig).join()
@@ -128,7 +128,9 @@ def test_parked_joins_are_told_to_retry_only_if_the_upgrade_is_written():
 @pytest.mark.parametrize(
     ("last_step", "timeout_ms"), [(None, 10_000), ("heartbeat", 5000), ("join", 5000)]
 )
-def test_a_classic_member_must_send_its_next_request_in_time(last_step, timeout_ms):
+def test_a_classic_member_of_a_consumer_group_is_removed_if_its_next_request_is_late(
+    last_step, timeout_ms
+):
     rig = ConsumerRig()
     old = Classic(rig).rejoin()
     rig.consumer("new")

@@ -69,7 +69,7 @@ def test_a_refused_heartbeat_changes_nothing(fields, code):
     assert rig.refusal(lambda: one.send(**fields)).code is code
 
 
-def test_a_bare_heartbeat_extends_the_session_and_notices_changes():
+def test_a_heartbeat_without_optional_fields_extends_the_session_and_gets_new_epochs():
     rig, one, _ = pair()
     rig.advance(SESSION_MS - 1)
     assert one.send(**BARE).assignment is None
@@ -118,7 +118,7 @@ def test_a_refused_static_member_does_not_replace_its_predecessor():
 
 
 @pytest.mark.parametrize("how", ["silent", "restarted", "away", "returned"])
-def test_a_session_expires(how):
+def test_a_consumer_group_member_is_removed_when_its_session_expires(how):
     rig, one, two = pair()
     if how == "restarted":
         rig.restart()
@@ -158,7 +158,7 @@ def test_an_expired_member_is_removed_once_the_log_can_be_written():
     assert rig.member_ids() == []
 
 
-def test_the_assignment_follows_the_topic():
+def test_the_assignment_follows_added_partitions_and_a_recreated_topic():
     rig = ConsumerRig()
     one = rig.consumer("one")
     one.beat()
@@ -195,7 +195,7 @@ def test_partitions_are_reassigned_when_a_new_regex_matches_nothing():
     assert (one.indexes, two.indexes) == ([], [0, 1, 2, 3])
 
 
-def test_assignments_are_an_interval_apart():
+def test_a_new_target_assignment_waits_for_the_assignment_interval():
     rig, one, two = pair(group_consumer_assignment_interval_ms=1000)
     rig.advance(999)
     rig.settle(one, two)
@@ -208,7 +208,7 @@ def test_assignments_are_an_interval_apart():
 @pytest.mark.parametrize(
     ("own", "expected"), [(None, 7000), (6000, 6000), (1, 5000), (10**6, 15_000)]
 )
-def test_a_groups_own_setting_wins_within_the_brokers_bounds(own, expected):
+def test_a_group_heartbeat_interval_overrides_the_brokers_within_its_bounds(own, expected):
     rig, one, _ = pair(group_consumer_heartbeat_interval_ms=7000)
     if own:
         rig.image.configs[ResourceType.GROUP, GROUP] = {"consumer.heartbeat.interval.ms": str(own)}
@@ -233,7 +233,9 @@ def test_the_first_configured_assignor_applies_until_members_ask_for_another():
         ("other", 3, 0, ErrorCode.UNKNOWN_MEMBER_ID),
     ],
 )
-def test_an_old_epoch_commits_only_partitions_held_since_then(member_id, epoch, index, code):
+def test_an_old_member_epoch_can_commit_only_for_partitions_held_since_that_epoch(
+    member_id, epoch, index, code
+):
     rig, _, _ = pair()
     rig.restart()
     assert rig.commit_as(member_id, epoch, index) is code
@@ -242,7 +244,7 @@ def test_an_old_epoch_commits_only_partitions_held_since_then(member_id, epoch, 
     assert rig.commit_as(member_id, epoch, index, 5, Writer(1, 0, None)) is old
 
 
-def test_offsets_and_the_group_expire_only_without_subscribers():
+def test_a_consumer_group_and_its_offsets_expire_only_after_its_members_are_gone():
     rig = ConsumerRig(
         offsets_retention_minutes=1,
         offsets_retention_check_interval_ms=10_000,
@@ -257,7 +259,7 @@ def test_offsets_and_the_group_expire_only_without_subscribers():
     assert not any({each.key: each.value for each in rig.log}.values())
 
 
-def test_readers_see_only_committed_records():
+def test_list_and_describe_show_only_committed_group_state():
     rig = ConsumerRig()
     rig.committed_end = 0
     one = rig.consumer("one")
@@ -272,7 +274,7 @@ def test_readers_see_only_committed_records():
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_partitions_never_have_two_owners_and_all_get_one(seed):
+def test_under_random_changes_no_partition_has_two_owners_and_all_end_up_assigned(seed):
     rng = random.Random(seed)
     rig = ConsumerRig(group_consumer_assignment_interval_ms=seed % 2 * 20)
     members = [Consumer(rig, f"m{index}") for index in range(4)]

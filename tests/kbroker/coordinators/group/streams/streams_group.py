@@ -1,4 +1,4 @@
-"""A shard with one streams group, and members that do what their heartbeats are told."""
+"""A shard with one streams group, and members that follow their heartbeat responses."""
 
 from kbroker.coordinators.group.streams.tasks import Tasks, by_subtopology
 from kbroker.coordinators.group.types import STREAMS

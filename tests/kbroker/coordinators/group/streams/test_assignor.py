@@ -11,7 +11,7 @@ from .streams_group import tasks
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_assignments_are_complete_even_and_sticky(seed):
+def test_streams_task_assignments_are_complete_balanced_and_sticky(seed):
     rng = random.Random(seed)
     counts, standbys = {"0": rng.randint(1, 12), "1": rng.randint(1, 12)}, seed % 3
     every = [(name, index) for name in counts for index in range(counts[name])]
@@ -37,7 +37,7 @@ def test_assignments_are_complete_even_and_sticky(seed):
             members[name] = member._replace(tasks=result[name])
 
 
-def test_a_task_goes_to_its_standby_or_else_to_the_most_state():
+def test_a_task_goes_to_its_standby_or_else_to_the_member_with_the_most_state():
     members = {
         "a": Candidate("a", tasks(), {("0", 0): 99, ("0", 1): 1}),
         "b": Candidate("b", tasks(), {("0", 1): 2}),
@@ -46,7 +46,7 @@ def test_a_task_goes_to_its_standby_or_else_to_the_most_state():
     assert assign(members, {"0": 2}, {"0"}, 0) == {"a": tasks(), "b": tasks([1]), "c": tasks([0])}
 
 
-def test_few_tasks_are_spread_over_processes():
+def test_fewer_tasks_than_members_are_spread_over_different_processes():
     members = {name: Candidate(name[0], tasks(), {}) for name in ("a1", "a2", "b1", "b2")}
     result = assign(members, {"0": 2}, (), 0)
     assert [name for name in result if result[name].active] == ["a1", "b1"]
