@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 from kbroker.apis import APIS
 from kbroker.controller.decisions import DECISIONS
 from kbroker.handlers import api_versions, describe_cluster, envelope
-from kbroker.requests.api import OPEN, Api, serve
+from kbroker.requests.api import OPEN, Api, Handler, serve
 from kbroker.requests.forward import forward
 from kbroker.requests.quorum import ask_quorum, fetch_metadata, forward_heartbeat
 from kbroker.wire.api_keys import ApiKey
@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 
     from kbroker.releases.release import Release
     from kbroker.requests.services import ControllerContext
+    from kbroker.wire.errors import ErrorCode
     from kbroker.wire.message import Message
 
     RequestT = TypeVar("RequestT", bound=Message)
@@ -53,6 +54,15 @@ def _serve(
 ) -> Api:
     """Build a table row whose handler receives a ControllerContext."""
     return serve(request, min_version, max_version, cast("Any", handle), rule=rule)
+
+
+def _refuse_fetch(
+    request: FetchRequest, version: int, code: ErrorCode, message: str | None
+) -> Message:
+    """Refuse as a broker does: before v13, each partition is listed with the error."""
+    from kbroker.handlers.fetch import refuse  # a controller needs nothing else of that module
+
+    return refuse(request, version, code, message)
 
 
 _DECIDED = frozenset(request.API_KEY for request in DECISIONS)
@@ -81,7 +91,10 @@ CONTROLLER_APIS: tuple[Api, ...] = (
     _serve(VoteRequest, 0, 2, ask_quorum, rule="cluster:action"),
     _serve(BeginQuorumEpochRequest, 0, 1, ask_quorum, rule="cluster:action"),
     _serve(EndQuorumEpochRequest, 0, 1, ask_quorum, rule="cluster:action"),
-    _serve(FetchRequest, 4, 18, fetch_metadata, rule="cluster:action"),
+    replace(
+        _serve(FetchRequest, 4, 18, fetch_metadata, rule="cluster:action"),
+        load=lambda: Handler(cast("Any", fetch_metadata), _refuse_fetch),
+    ),
     _serve(FetchSnapshotRequest, 0, 1, ask_quorum, rule="cluster:action"),
     _serve(UpdateRaftVoterRequest, 0, 0, ask_quorum, rule="cluster:action"),
 )
