@@ -1,7 +1,8 @@
 """Records the data directories of a release: `python -m tests.kbroker.old_releases.record COMMIT`.
 
 COMMIT.tar.xz gets `killed/`, as a crash leaves it, `stopped/`, after a clean stop, and `seen.json`,
-which is what a stock client saw of that release.
+which is what a stock client saw of that release. From a967a02 on, `more.json` has what
+more_state.py observes.
 """
 
 import json
@@ -15,8 +16,14 @@ import tempfile
 import time
 from pathlib import Path
 
+import trio
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
+
+from kbroker.registry import REGISTRY_URL_VARIABLE
+from tests.kit.ports import free_ports
+
+from . import more_state
 
 TIMEOUT_S = 120
 SETTINGS = {
@@ -32,6 +39,7 @@ SETTINGS = {
 TOPICS = ("orders:2:retention.ms=-1", "latest:1:cleanup.policy=compact")
 PARTITIONS = (("orders", 0), ("orders", 1), ("latest", 0))
 WITHOUT_TRANSACTIONS = ("987d2f2",)
+WITHOUT_MORE_STATE = ("987d2f2", "845df91")
 
 
 def observe(bootstrap):
@@ -88,14 +96,26 @@ def fill(bootstrap, commit):
 def record(commit, source, output):
     archive = subprocess.check_output(["git", "archive", commit])
     subprocess.run(["tar", "-xC", source], input=archive, check=True)
-    words = ["serve", "--listen=127.0.0.1:0", f"--data={output}/stopped"]
-    words += [f"--topic={each}" for each in TOPICS]
-    words += [f"--set={key}={value}" for key, value in SETTINGS.items()]
+    has_more, ports = commit not in WITHOUT_MORE_STATE, free_ports(2)
+    settings, topics, option = SETTINGS, TOPICS, "--listen=127.0.0.1:0"
+    if has_more:
+        settings, topics = settings | more_state.settings(*ports), topics + more_state.TOPICS
+        option = "--registry=127.0.0.1:0"
+    words = ["serve", option, f"--data={output}/stopped"]
+    words += [f"--topic={each}" for each in topics]
+    words += [f"--set={key}={value}" for key, value in settings.items()]
     command = [sys.executable, "-m", "kbroker", *words]
     with subprocess.Popen(command, cwd=source, stdout=subprocess.PIPE, text=True) as broker:
         try:
-            bootstrap = broker.stdout.readline().split()[-1]
+            if has_more:
+                url = broker.stdout.readline().strip().removeprefix(f"{REGISTRY_URL_VARIABLE}=")
+            bootstrap = broker.stdout.readline().split()[-1].split(",")[0]
             fill(bootstrap, commit)
+            if has_more:
+                trio.run(more_state.fill, *ports)
+                more_state.fill_registry(url)
+                more = [trio.run(more_state.observe, *ports), more_state.observe_registry(url)]
+                Path(output, "more.json").write_text(json.dumps(more))
             Path(output, "seen.json").write_text(json.dumps(observe(bootstrap)))
             time.sleep(2)  # for the checkpoints
             broker.send_signal(signal.SIGSTOP)
