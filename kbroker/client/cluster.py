@@ -21,7 +21,7 @@ from kbroker.wire.messages.metadata import (
     MetadataResponse,
 )
 
-from .connection import Connection
+from .connection import CLIENT_ID, Connection
 from .errors import (
     BrokerError,
     ClientError,
@@ -77,7 +77,10 @@ class Cluster:
     Tasks may share it: requests to one broker are serialized.
     """
 
-    def __init__(self, bootstrap: Sequence[tuple[str, int]], connect: Connect) -> None:
+    def __init__(
+        self, bootstrap: Sequence[tuple[str, int]], connect: Connect, client_id: str = CLIENT_ID
+    ) -> None:
+        self._client_id = client_id
         self._bootstrap = bootstrap
         self._connect = connect
         self._addresses: dict[int, tuple[str, int]] = {}
@@ -307,7 +310,9 @@ class Cluster:
         async with self._opening.setdefault(address, trio.Lock()):
             connection = self._connections.get(address)
             if connection is None or not connection.is_open:
-                connection = await Connection.open(*address, self._connect)
+                connection = await Connection.open(
+                    *address, self._connect, client_id=self._client_id
+                )
                 self._connections[address] = connection
             return connection
 
@@ -318,10 +323,10 @@ class Cluster:
 
 @asynccontextmanager
 async def connect(
-    bootstrap: Sequence[tuple[str, int]], opener: Connect = open_stream
+    bootstrap: Sequence[tuple[str, int]], opener: Connect = open_stream, client_id: str = CLIENT_ID
 ) -> AsyncIterator[Cluster]:
     """Connect to a cluster and discover its brokers. Connections are closed on exit."""
-    cluster = Cluster(bootstrap, opener)
+    cluster = Cluster(bootstrap, opener, client_id)
     try:
         await cluster.refresh([])
         yield cluster

@@ -24,7 +24,10 @@ if TYPE_CHECKING:
 
 ResponseT = TypeVar("ResponseT", bound="Message")
 
-CLIENT_ID = "kbroker"
+# Fault rules and the journal tell the senders apart by their client ids.
+CLIENT_ID = "kbroker"  # a command, which is a client like any other
+NODE_CLIENT_ID = "kbroker-node"
+LAUNCHER_CLIENT_ID = "kbroker-launcher"  # the process that starts, watches or controls nodes
 REQUEST_TIMEOUT_S = 30.0
 CONNECT_TIMEOUT_S = 10.0  # Apache Kafka's socket.connection.setup.timeout.ms
 RESPONSE_BYTES_MAX = 256 * 1024 * 1024
@@ -81,8 +84,14 @@ class Connection:
     """A connection created by `open`. The caller must `close` it; any failure also does."""
 
     def __init__(
-        self, stream: Stream, address: str, spoken: Mapping[int, tuple[int, int]], timeout_s: float
+        self,
+        stream: Stream,
+        address: str,
+        spoken: Mapping[int, tuple[int, int]],
+        timeout_s: float,
+        client_id: str = CLIENT_ID,
     ) -> None:
+        self._client_id = client_id
         self.address = address
         self.is_open = True
         self._stream = stream
@@ -102,6 +111,7 @@ class Connection:
         *,
         spoken: Mapping[int, tuple[int, int]] = COMMAND_VERSIONS,
         timeout_s: float = REQUEST_TIMEOUT_S,
+        client_id: str = CLIENT_ID,
     ) -> Connection:
         """`spoken`: the versions of each API that the caller can use, if not all. `timeout_s`: for
         each request, and for the connection itself if it is less than CONNECT_TIMEOUT_S.
@@ -119,7 +129,7 @@ class Connection:
             cause = _first_cause(error)
             kind = Refused if isinstance(cause, ConnectionRefusedError) else Disconnected
             raise kind(f"No broker answers at {address}: {_reason(cause)}.") from error
-        connection = cls(stream, address, spoken, timeout_s)
+        connection = cls(stream, address, spoken, timeout_s, client_id)
         try:
             await connection._negotiate()
             if isinstance(stream, LoginStream):
@@ -269,7 +279,7 @@ class Connection:
 
     async def _send(self, api_key: int, version: int, payload: bytes) -> None:
         self._correlation_id += 1
-        header = frame.request_header(api_key, version, self._correlation_id, CLIENT_ID)
+        header = frame.request_header(api_key, version, self._correlation_id, self._client_id)
         try:
             await self._stream.send_all(_SIZE.pack(len(header) + len(payload)) + header + payload)
         except (trio.BrokenResourceError, trio.ClosedResourceError) as error:

@@ -144,6 +144,10 @@ async def _serve_call(hub: Hub, link: Link, name: str, arguments: Fields) -> Any
             return {"url": await hub.services[arguments["service"]](hub)}
         case "freeze":
             return await _freeze(hub, arguments["node"])
+        case "ended":  # the hub may not have noticed yet that the node's connection is closed
+            if arguments["node"] in hub.nodes:
+                hub.nodes[arguments["node"]].call = None
+            return None
         case "thaw":
             if arguments["node"] in hub.nodes:
                 hub.nodes[arguments["node"]].is_frozen = False

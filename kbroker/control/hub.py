@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 import trio
 
 from kbroker.client.cluster import connect
+from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.client.errors import Disconnected
 
 from .errors import ControlError, InvalidArgument, WaitTimeout
@@ -175,7 +176,7 @@ class Hub:
                 raise ConnectionRefusedError("the node is stopped, paused or isolated")
             return await self.connect_other(host, port)
 
-        async with connect(list(nodes), open_tunnel) as cluster:
+        async with connect(list(nodes), open_tunnel, LAUNCHER_CLIENT_ID) as cluster:
             yield cluster
 
     async def spread_metadata(self) -> None:

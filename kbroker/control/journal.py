@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict, deque
 from functools import cache, partial
-from itertools import chain
+from itertools import chain, starmap
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.config.broker import BROKER_KEYS
@@ -48,7 +48,7 @@ class Journal:
             for entry in chain.from_iterable(self._by_api.values())
             if wanted.accepts(entry["api"], entry["node"], entry["client_id"])
             and failed in (None, _has_failed(entry))
-            and wanted.among(map(Target._make, entry["targets"]))
+            and wanted.among(starmap(Target, entry["targets"]))
         ]
 
     def clear(self) -> None:

@@ -1,4 +1,4 @@
-"""The groups, topics and partitions that a request is about, and filters on them.
+"""The groups, topics, partitions and transactional ids of a request, and filters on them.
 
 Kafka's messages name these things in a few regular ways, so one walk serves all APIs.
 """
@@ -9,6 +9,7 @@ from copy import copy
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
+from kbroker.client.cluster import TRANSACTION_COORDINATOR
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.message import Struct
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
@@ -27,12 +28,16 @@ _LISTS: Final = {
     for kind, names in {
         "topic": ("topics", "topic_data", "topic_names", "topic_partitions", "v3_and_below_topics"),
         "partition": ("partitions", "partition_data", "partition_indexes"),
-        "group": ("groups", "groups_names", "group_ids", "coordinator_keys"),
+        "group": ("groups", "groups_names", "group_ids"),
+        "transactional_id": ("transactional_ids", "transactions"),
+        "key": ("coordinator_keys",),
         "resource": ("resources",),
-        "": ("transactions", "markers", "dirs"),
+        "": ("markers", "dirs"),
     }.items()
     for name in names
 }
+# The kinds of entry that can be one of several things.
+_NAMED_BY: Final = {"resource": {"topic", "group"}, "key": {"group", "transactional_id"}}
 
 
 class Target(NamedTuple):
@@ -41,6 +46,7 @@ class Target(NamedTuple):
     group: str | None = None
     topic: str | None = None
     partition: int | None = None
+    transactional_id: str | None = None
 
 
 class Filter(NamedTuple):
@@ -52,6 +58,7 @@ class Filter(NamedTuple):
     partition: int | None = None
     group: str | None = None
     client_id: str | None = None
+    transactional_id: str | None = None
 
     def accepts(self, api: str, node: int, client_id: str | None) -> bool:
         return (
@@ -68,6 +75,7 @@ class Filter(NamedTuple):
             if self.group in (None, each.group)
             and self.topic in (None, each.topic)
             and self.partition in (None, each.partition)
+            and self.transactional_id in (None, each.transactional_id)
         ]
 
 
@@ -86,12 +94,14 @@ def select(request: StructT, wanted: Container[Target], topic_name: TopicName) -
 
 
 def named_kinds(request: type[Struct]) -> set[str]:
-    """Return which of "group", "topic" and "partition" requests of this class can name."""
+    """Return the fields of `Target` that requests of this class can name."""
     kinds = {"group"} if "group_id" in request.__slots__ else set()
+    if "transactional_id" in request.__slots__:
+        kinds.add("transactional_id")
     for name, field_type, *_ in request.FIELDS:
         kind = _LISTS.get(str(name))
         if kind is not None:
-            kinds |= {"topic", "group"} if kind == "resource" else {kind}
+            kinds |= _NAMED_BY.get(kind, {kind})
             if isinstance(field_type, tuple) and isinstance(field_type[0], type):
                 kinds |= named_kinds(field_type[0])
     return kinds
@@ -108,8 +118,12 @@ def topic_of(item: Any, topic_name: TopicName) -> str | None:
 
 def _root(request: Struct) -> Target:
     if isinstance(request, FindCoordinatorRequest):
+        if request.key_type == TRANSACTION_COORDINATOR:
+            return Target(transactional_id=request.key)  # "" if the keys are in a list
         return Target(request.key or None)
-    return Target(getattr(request, "group_id", None) or None)
+    group, name = getattr(request, "group_id", None), getattr(request, "transactional_id", None)
+    name = name or getattr(request, "v3_and_below_transactional_id", None)
+    return Target(group or None, transactional_id=name or None)
 
 
 def _collect(item: Any, target: Target, topic_name: TopicName, found: list[Target]) -> None:
@@ -144,10 +158,16 @@ def _narrow(target: Target, kind: str, item: Any, topic_name: TopicName) -> Targ
     is_plain = not isinstance(item, Struct)
     match kind:
         case "partition":
-            return Target(target.group, target.topic, item if is_plain else _index_of(item))
+            index = item if is_plain else _index_of(item)
+            return Target(target.group, target.topic, index, target.transactional_id)
         case "topic":
-            return Target(target.group, item if is_plain else topic_of(item, topic_name))
-        case "group":
+            name = item if is_plain else topic_of(item, topic_name)
+            return Target(target.group, name, None, target.transactional_id)
+        case "key" if target.transactional_id is not None:
+            return Target(transactional_id=item)
+        case "transactional_id":
+            return Target(transactional_id=item if is_plain else item.transactional_id)
+        case "group" | "key":
             return Target(item if is_plain else item.group_id)
         case "resource" if item.resource_type == ResourceType.TOPIC:
             return Target(topic=item.resource_name)

@@ -40,7 +40,7 @@ class BrokerChannel:
         Raises RequestError (NETWORK_EXCEPTION) if the broker is unknown or does not respond.
         """
         # Imported late: a lone broker never needs these.
-        from kbroker.client.connection import Connection
+        from kbroker.client.connection import NODE_CLIENT_ID, Connection
         from kbroker.client.errors import ClientError
 
         address = self._address_of(broker_id)
@@ -59,6 +59,7 @@ class BrokerChannel:
                             *address,
                             self.connect,
                             spoken={},
+                            client_id=NODE_CLIENT_ID,
                             timeout_s=self._config.request_timeout_ms / 1000,
                         )
             return await connection.ask(request, response)

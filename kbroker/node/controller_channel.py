@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import trio
 
-from kbroker.client.connection import Connection
+from kbroker.client.connection import NODE_CLIENT_ID, Connection
 from kbroker.client.errors import ClientError, Disconnected
 from kbroker.controller.decisions import DECISIONS, Decision
 from kbroker.controller.topic_names import CLUSTER_METADATA
@@ -160,7 +160,12 @@ class QuorumChannel:
 
     async def _connected(self, leader: Endpoint) -> Connection:
         return await Connection.open(
-            leader.host, leader.port, self._connect, spoken={}, timeout_s=self._timeout_s
+            leader.host,
+            leader.port,
+            self._connect,
+            spoken={},
+            timeout_s=self._timeout_s,
+            client_id=NODE_CLIENT_ID,
         )
 
     async def _catch_up(self, connection: Connection) -> None:

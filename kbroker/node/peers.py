@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
-from kbroker.client.connection import Connection, is_served
+from kbroker.client.connection import NODE_CLIENT_ID, Connection, is_served
 from kbroker.client.errors import ClientError, Refused
 from kbroker.complaints import Complaints
 from kbroker.controller.raft.effects import Answered, Asked, Unanswered
@@ -180,7 +180,12 @@ class Peers:
         connection = self._idle.pop(lane, None)
         if connection is None or not connection.is_open:
             connection = await Connection.open(
-                ask.to.host, ask.to.port, self.connect, spoken={}, timeout_s=self._timeout_s
+                ask.to.host,
+                ask.to.port,
+                self.connect,
+                spoken={},
+                timeout_s=self._timeout_s,
+                client_id=NODE_CLIENT_ID,
             )
         rpc = BY_QUESTION[type(ask.message)]
         request = rpc.request_of(ask.message, self._cluster_id)

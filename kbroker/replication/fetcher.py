@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.client.connection import Connection
+from kbroker.client.connection import NODE_CLIENT_ID, Connection
 from kbroker.client.errors import ClientError, check, error_code
 from kbroker.complaints import Complaints
 from kbroker.partitions.following import append_fetched, wait_flushed
@@ -281,7 +281,11 @@ class Fetcher:
             raise ClientError(f"Broker {self.leader_id} has no listener for other brokers.")
         timeout_s = self._around.config.replica_socket_timeout_ms / 1000
         return await Connection.open(
-            *address, self._around.connect, spoken=VERSIONS, timeout_s=timeout_s
+            *address,
+            self._around.connect,
+            spoken=VERSIONS,
+            timeout_s=timeout_s,
+            client_id=NODE_CLIENT_ID,
         )
 
     async def _disconnect(self) -> None:

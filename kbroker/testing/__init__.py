@@ -30,7 +30,7 @@ from .nodes import KafkaCluster, KafkaNode, new_directory
 from .process import BrokerProcess
 from .remote import Remote
 from .report import reporting
-from .results import Group, Member, Record, Request
+from .results import Group, Member, NodeStatus, Record, Request, Status
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -47,9 +47,11 @@ __all__ = [
     "KafkaCluster",
     "KafkaNode",
     "Member",
+    "NodeStatus",
     "Record",
     "Request",
     "Rule",
+    "Status",
     "WaitTimeout",
     "broker",
     "cluster",

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Literal, Self
 from .arguments import given, suggesting
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from .arguments import Duration
     from .remote import Remote
 
@@ -56,6 +58,7 @@ class Faults:
         partition: int | None = None,
         group: str | None = None,
         client_id: str | None = None,
+        transactional_id: str | None = None,
         error: str | None = None,
         delay: Duration | None = None,
         no_response: bool = False,
@@ -65,7 +68,7 @@ class Faults:
         seed: int = 0,
         internal: bool = False,
     ) -> Rule:
-        """Make the requests fail that match all of the first six arguments.
+        """Make the requests fail that match all of the first seven arguments.
 
         Give one of `error`, `no_response` and `disconnect` (before or after the work), or a
         `delay`, or both. The rule ends after `count` hits, and hits a request with `probability`.
@@ -87,6 +90,13 @@ class Faults:
     def isolate(self, node: int) -> Fault:
         """Cut a node off from the other nodes, while clients still reach it."""
         return self._condition("faults.isolate", node)
+
+    def list(self) -> Sequence[Fault]:
+        """Return the faults in force. Those that hit requests are of the class `Rule`."""
+        return [
+            (Rule if each["kind"] == "request" else Fault)(self._remote, each["id"])
+            for each in self._remote.call("faults.list", {})["rules"]
+        ]
 
     def clear(self) -> None:
         """Remove all faults that were added here."""

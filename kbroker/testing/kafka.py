@@ -43,25 +43,6 @@ class Kafka(Operations):
     def __repr__(self) -> str:
         return f"Kafka({self.bootstrap!r})"
 
-    def stop(self) -> None:
-        """Shut the broker down cleanly. Its data and its address stay."""
-        self._remote.call("stop", {})
-
-    def kill(self) -> None:
-        """Crash the broker: connections break, and the next start has to recover the logs."""
-        self._remote.call("kill", {})
-
-    def start(self) -> None:
-        """Start the broker again, and wait until it serves clients."""
-        self._remote.call("start", {})
-
-    def pause(self) -> None:
-        """Make the broker hang: it keeps its connections, and does not respond."""
-        self._remote.call("pause", {})
-
-    def resume(self) -> None:
-        self._remote.call("resume", {})
-
 
 class Started(NamedTuple):
     """Where clients find a broker that has started, and where a test finds its hub."""

@@ -5,9 +5,11 @@ The ports stay the cluster's while a node is away, and so does the data.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
+from kbroker.control.errors import InvalidArgument
 from kbroker.local.cluster.layout import (
     HOST,
     FreePorts,
@@ -18,6 +20,7 @@ from kbroker.local.cluster.layout import (
 )
 from kbroker.local.secure import ADMIN, SECURE_DIR
 
+from .arguments import suggesting
 from .clients import client_settings
 from .kafka import BrokerFailed, Kafka, NodePlace, cannot_start, starting
 from .operations import Operations
@@ -95,11 +98,12 @@ class KafkaNode(Kafka):
         """Whether the test has started it and not ended it; it may be paused."""
         return self._running is not None
 
-    def start(self, *, wait: bool = True) -> None:
+    def start(self, node: int | None = None, *, wait: bool = True) -> None:
         """Start the node on its existing data, and wait until it serves clients.
 
         That needs a majority of the nodes. Without one, pass `wait=False` and call `wait()` later.
         """
+        self._check_own(node)
         assert self._running is None, f"node {self.id} runs already"
         running = self._launch()
         running.begin()
@@ -122,24 +126,30 @@ class KafkaNode(Kafka):
             self._running = None
             raise
 
-    def stop(self) -> None:
+    def stop(self, node: int | None = None) -> None:
         """Stop the node cleanly, like SIGTERM, after moving its leaderships away."""
+        self._check_own(node)
         running, self._running = self._there, None
         self._tell_hub("freeze")
         running.stop()
+        self._tell_hub("ended")
 
-    def kill(self) -> None:
+    def kill(self, node: int | None = None) -> None:
         """Kill the node, like SIGKILL."""
+        self._check_own(node)
         running, self._running = self._there, None
         self._tell_hub("freeze")
         running.kill()
+        self._tell_hub("ended")
 
-    def pause(self) -> None:
+    def pause(self, node: int | None = None) -> None:
         """Freeze the node, like SIGSTOP. It keeps its connections but does not respond."""
+        self._check_own(node)
         self._tell_hub("freeze")
         self._there.pause()
 
-    def resume(self) -> None:
+    def resume(self, node: int | None = None) -> None:
+        self._check_own(node)
         self._there.resume()
         self._tell_hub("thaw")
 
@@ -147,6 +157,10 @@ class KafkaNode(Kafka):
         """Create the topics that do not exist. Raises BrokerFailed."""
         with starting():
             super().create_topics(topics)
+
+    def _check_own(self, node: int | None) -> None:
+        if node not in (None, self.id):
+            raise InvalidArgument(f"This is node {self.id}. Ask the cluster for node {node!r}.")
 
     def _tell_hub(self, what: str) -> None:
         self._remote.call(what, {"node": self.id})
@@ -210,15 +224,64 @@ class KafkaCluster(Operations):
     def __repr__(self) -> str:
         return f"KafkaCluster({self.bootstrap!r})"
 
-    def start(self, topics: Sequence[str] = ()) -> None:
-        """Start all stopped nodes in parallel. Raises BrokerFailed if one cannot start."""
-        stopped = [node for node in self.nodes if not node.is_running]
-        for node in stopped:
-            node.start(wait=False)
-        for node in stopped:
-            node.wait()
+    @suggesting
+    def start(self, node: int | Sequence[str] | None = None, topics: Sequence[str] = ()) -> None:
+        """Start a stopped node, or all in parallel, and then create `topics`.
+
+        Waits until the nodes serve clients, unless they cannot reach a majority. Raises
+        BrokerFailed if one cannot start.
+        """
+        if isinstance(node, Collection) and not isinstance(node, str):
+            node, topics = None, node  # the topics may come first, without a node
+        stopped = [each for each in self._select(node) if not each.is_running]
+        cut_off = [each.id for each in self.status().nodes if each.state in ("paused", "isolated")]
+        for each in stopped:
+            each.start(wait=False)
+        reachable = [each for each in self.nodes if each.is_running and each.id not in cut_off]
+        if 2 * len(reachable) > len(self.nodes):
+            for each in reachable:
+                each.wait()
         if topics:
             self.nodes[0].create_topics(topics)
+
+    @suggesting
+    def stop(self, node: int | None = None) -> None:
+        """Stop the process of a node cleanly, or those of all nodes."""
+        self.resume(node)
+        running = self._running(node)
+        if len(running) == len(self.nodes):
+            super().stop()  # together, because none could hand its partitions to another
+        for each in running:
+            each.stop()
+
+    @suggesting
+    def kill(self, node: int | None = None) -> None:
+        """Kill the process of a node, or those of all nodes."""
+        for each in self._running(node):
+            each.kill()
+
+    @suggesting
+    def pause(self, node: int | None = None) -> None:
+        """Freeze the process of a node, or those of all nodes."""
+        for each in self._running(node):
+            each.pause()
+
+    @suggesting
+    def resume(self, node: int | None = None) -> None:
+        """Let a paused node continue, or all."""
+        for each in self._running(node):
+            each.resume()
+
+    def _select(self, node: object) -> list[KafkaNode]:
+        if node is None:
+            return self.nodes
+        if type(node) is not int or not 1 <= node <= len(self.nodes):
+            known = ", ".join(str(each.id) for each in self.nodes)
+            raise InvalidArgument(f"There is no node {node!r}. The nodes are: {known}.")
+        return [self.nodes[node - 1]]
+
+    def _running(self, node: int | None) -> list[KafkaNode]:
+        return [each for each in self._select(node) if each.is_running]
 
     def end(self) -> None:
         """Tear the cluster down. Raises BrokerFailed if a node had failed by itself."""
@@ -236,12 +299,8 @@ class KafkaCluster(Operations):
 
     def _revive(self) -> None:
         self.faults.clear()  # a node cannot start while it is cut off
-        for node in self.nodes:
-            if node.is_running:
-                node.resume()
+        self.resume()
         self.start()
-        for node in self.nodes:
-            node.wait()
 
     def _node(self, node_id: int) -> _Running:
         directory = self._directory

@@ -10,7 +10,7 @@ from kbroker.control.errors import ControlError, InvalidArgument
 
 from .arguments import given, suggesting, topic_texts
 from .faults import Faults
-from .results import Request, group_from, record_from
+from .results import Request, group_from, record_from, status_from
 from .waits import Waits, wait_blocking, wait_in_thread
 
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from .arguments import Duration, Topics
     from .remote import Remote
-    from .results import Group, Record
+    from .results import Group, Record, Status
 
 
 class Clock:
@@ -110,6 +110,7 @@ class Operations:
         partition: int | None = None,
         group: str | None = None,
         client_id: str | None = None,
+        transactional_id: str | None = None,
         failed: bool | None = None,
         last: int | None = None,
     ) -> list[Request]:
@@ -129,6 +130,35 @@ class Operations:
         `member` is a member id, a group.instance.id or a client.id.
         """
         return list(self._remote.call("evict", given(locals()))["members"])
+
+    def status(self) -> Status:
+        """Return the states of the nodes, the snapshots, and how far the clock is advanced."""
+        return status_from(self._remote.call("status", {}))
+
+    @suggesting
+    def stop(self, node: int | None = None) -> None:
+        """Shut a node down cleanly, or all. The data and the addresses stay."""
+        self._remote.call("stop", given(locals()))
+
+    @suggesting
+    def kill(self, node: int | None = None) -> None:
+        """Crash a node, or all: connections break, and the next start has to recover the logs."""
+        self._remote.call("kill", given(locals()))
+
+    @suggesting
+    def start(self, node: int | None = None) -> None:
+        """Start a node again, or all, and wait until clients are served."""
+        self._remote.call("start", given(locals()))
+
+    @suggesting
+    def pause(self, node: int | None = None) -> None:
+        """Make a node hang, or all: it keeps its connections, and does not respond."""
+        self._remote.call("pause", given(locals()))
+
+    @suggesting
+    def resume(self, node: int | None = None) -> None:
+        """Let a paused node continue, or all."""
+        self._remote.call("resume", given(locals()))
 
     @suggesting
     def move_leader(self, topic: str, partition: int = 0, *, to: int | None = None) -> int:
@@ -164,7 +194,7 @@ class Operations:
     @suggesting
     def restore(self, snapshot: str) -> None:
         """Go back to a snapshot, without faults, at the same address."""
-        if snapshot in self._remote.call("status", {})["snapshots"]:
+        if snapshot in self.status().snapshots:
             self._revive()
         self._remote.call("restore", given(locals()))
 

@@ -48,9 +48,15 @@ def sections() -> Iterator[tuple[str, str]]:
 
 def _errors(remote: Remote) -> list[str]:
     found = remote.call("requests", {"failed": True, "last": REQUESTS_MAX}, PATIENCE_S)["requests"]
-    runs = groupby(_describe(Request(**each)) for each in found)
+    requests = [Request(**each) for each in found]
+    runs = groupby(_describe(each) for each in requests if not _is_normal(each))
     lines = [f"  {len(list(run))} x {text}" for text, run in runs]
     return ["Last errors:", *lines[-LINES_MAX:]] if lines else []
+
+
+def _is_normal(request: Request) -> bool:
+    """Return True for the first JoinGroup of a member, which only asks for an id (KIP-394)."""
+    return request.errors == ["MEMBER_ID_REQUIRED"] and not request.faults
 
 
 def _describe(request: Request) -> str:

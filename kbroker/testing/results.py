@@ -61,6 +61,29 @@ class Group:
     lag: int  # in offsets, over the partitions that have a committed offset
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeStatus:
+    """A node's state. It has no address while it is stopped."""
+
+    id: int
+    state: Literal["running", "starting", "stopped", "paused", "isolated"]
+    address: str | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Status:
+    """The nodes, the names of the snapshots, and the seconds by which the clock was advanced."""
+
+    nodes: list[NodeStatus]
+    snapshots: list[str]
+    advanced: float
+
+
+def status_from(fields: dict[str, Any]) -> Status:
+    fields["nodes"] = [NodeStatus(**each) for each in fields["nodes"]]
+    return Status(**fields)
+
+
 def record_from(fields: dict[str, Any]) -> Record:
     fields["headers"] = [tuple(each) for each in fields["headers"]]
     return Record(**fields)

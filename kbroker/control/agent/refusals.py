@@ -122,7 +122,7 @@ class Refusals:
     def _refuse_in_share_session(self) -> None:
         """Let the session advance, but neither acquire nor acknowledge in refused partitions."""
         errors: dict[tuple[str, int], ErrorCode] = {}
-        for (_, name, index), code in self._errors.items():
+        for (_, name, index, _), code in self._errors.items():
             if name is None or index is None or code is ErrorCode.GROUP_AUTHORIZATION_FAILED:
                 raise RequestError(code)
             errors[name, index] = code
@@ -159,10 +159,10 @@ class Refusals:
             answered.partitions = [
                 each
                 for each in answered.partitions
-                if (None, name, each.partition_index) not in self._errors
+                if Target(None, name, each.partition_index) not in self._errors
             ]
         by_name = {topic_of(each, self._topic_name): each for each in response.responses}
-        for (_, name, index), code in self._errors.items():
+        for (_, name, index, _), code in self._errors.items():
             if name is None or index is None:
                 response.error_code = code
                 continue

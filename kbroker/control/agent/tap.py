@@ -11,16 +11,14 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn
 import trio
 
 from kbroker.apis import apis_of
-from kbroker.client.connection import CLIENT_ID
+from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
 from kbroker.control.journal import ITEMS_MAX, Journal, body_of, note_errors
 from kbroker.control.targets import targets_of
 from kbroker.requests.later import Later
 from kbroker.requests.services import CloseConnection
 from kbroker.security.model.principal import CONTROL
-from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import Message
-from kbroker.wire.messages.fetch import FetchRequest
 from kbroker.wire.messages.produce import ProduceRequest
 
 from .members import Members
@@ -40,8 +38,6 @@ if TYPE_CHECKING:
     from .network import ControlledNetwork
 
 GONE_POLL_S: Final = 0.5
-_HANDSHAKE: Final = (ApiKey.API_VERSIONS, ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
-_VERIFY_TRANSACTION_VERSION: Final = 4  # of AddPartitionsToTxn: only brokers send it (KIP-890)
 
 
 class Tap:
@@ -86,11 +82,12 @@ class Tap:
     ) -> Result:
         if ctx.connection.principal is CONTROL:
             return proceed(request, ctx)
-        is_internal = _is_between_nodes(request, ctx)
+        is_from_node = ctx.client_id == NODE_CLIENT_ID
+        is_internal = is_from_node or ctx.client_id == LAUNCHER_CLIENT_ID
         rules = [
             (rule_id, rule)
             for rule_id, rule in self.rules.items()
-            if (rule.internal or not is_internal)
+            if (not is_internal or (is_from_node and rule.internal))
             and rule.filter.accepts(api.name, ctx.services.node_id, ctx.client_id)
         ]
         if is_internal and not rules and self._resumed is None:
@@ -171,19 +168,6 @@ class Tap:
     def _disconnect(self, ctx: RequestContext) -> NoReturn:
         self.members.disturb(ctx.connection)
         raise CloseConnection("a fault rule says so")
-
-
-def _is_between_nodes(request: Message, ctx: RequestContext) -> bool:
-    """Tell other nodes from kbroker's commands, which have the same client id and listener."""
-    if ctx.client_id != CLIENT_ID:
-        return False
-    if isinstance(request, FetchRequest):
-        return max(request.replica_id, request.replica_state.replica_id) >= 0
-    if ctx.api_key == ApiKey.ADD_PARTITIONS_TO_TXN:
-        return ctx.api_version >= _VERIFY_TRANSACTION_VERSION
-    if ctx.api_key == ApiKey.WRITE_TXN_MARKERS or ctx.api_key in _HANDSHAKE:
-        return True
-    return getattr(request, "replica_id", -1) >= 0
 
 
 def _copy_records(request: Message) -> None:

@@ -18,6 +18,7 @@ from .parameters import (
     OnlyNode,
     OnlyPartition,
     OnlyTopic,
+    OnlyTransaction,
     RuleId,
     check_filter,
 )
@@ -31,6 +32,7 @@ async def add(
     partition: OnlyPartition = None,
     group: OnlyGroup = None,
     client_id: OnlyClient = None,
+    transactional_id: OnlyTransaction = None,
     error: Annotated[str | None, About("respond with this error, such as NOT_COORDINATOR")] = None,
     delay: Annotated[float | None, About("wait so many seconds first", 0, WAIT_MAX_S)] = None,
     no_response: Annotated[bool, About("neither carry out the request nor respond")] = False,
@@ -46,7 +48,7 @@ async def add(
 
     Returns the rule, with its `id` and `hits`.
     """
-    wanted = Filter(api, node, topic, partition, group, client_id)
+    wanted = Filter(api, node, topic, partition, group, client_id, transactional_id)
     check_filter(hub, wanted)
     errors = [code.name for code in ErrorCode if code is not ErrorCode.NONE]
     if error is not None and error not in errors:

@@ -5,7 +5,7 @@ from typing import Annotated, Final, TypeAlias
 from kbroker.control.errors import InvalidArgument, unknown
 from kbroker.control.hub import Hub
 from kbroker.control.schema import About
-from kbroker.control.targets import Filter, named_kinds
+from kbroker.control.targets import Filter, Target, named_kinds
 
 WAIT_MAX_S: Final = 3600
 
@@ -20,6 +20,7 @@ OnlyTopic: TypeAlias = Annotated[str | None, About("only this topic")]
 OnlyPartition: TypeAlias = Annotated[int | None, About("only this partition")]
 OnlyGroup: TypeAlias = Annotated[str | None, About("only this group")]
 OnlyClient: TypeAlias = Annotated[str | None, About("only clients with this client.id")]
+OnlyTransaction: TypeAlias = Annotated[str | None, About("only this transactional.id")]
 
 
 def check_filter(hub: Hub, wanted: Filter) -> None:
@@ -37,6 +38,6 @@ def check_filter(hub: Hub, wanted: Filter) -> None:
     named = named_kinds(apis[wanted.api].request)
     if wanted.api == "Metadata":
         named.add("partition")  # its response has them
-    for kind in ("group", "topic", "partition"):
+    for kind in Target._fields:
         if getattr(wanted, kind) is not None and kind not in named:
             raise InvalidArgument(f"{wanted.api} requests name no {kind}, so none would match.")

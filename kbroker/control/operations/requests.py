@@ -17,6 +17,7 @@ from .parameters import (
     OnlyNode,
     OnlyPartition,
     OnlyTopic,
+    OnlyTransaction,
     check_filter,
 )
 
@@ -29,11 +30,12 @@ async def find(
     partition: OnlyPartition = None,
     group: OnlyGroup = None,
     client_id: OnlyClient = None,
+    transactional_id: OnlyTransaction = None,
     failed: Annotated[bool | None, About("only requests that failed, or only the others")] = None,
     last: Annotated[int | None, About("only so many of the newest", minimum=1)] = None,
 ) -> Fields:
     """List the recent requests of clients as `requests`, oldest first."""
-    wanted = Filter(api, node, topic, partition, group, client_id)
+    wanted = Filter(api, node, topic, partition, group, client_id, transactional_id)
     check_filter(hub, wanted)
     entries = hub.journal.find(wanted, failed)
     for each in hub.select(node):
@@ -47,6 +49,6 @@ def _shown(entry: Fields) -> Fields:
     shown = dict(entry)
     targets = shown.pop("targets")
     return shown | {
-        "groups": sorted({group for group, _, _ in targets if group is not None}),
-        "topics": sorted({topic for _, topic, _ in targets if topic is not None}),
+        "groups": sorted({group for group, *_ in targets if group is not None}),
+        "topics": sorted({topic for _, topic, *_ in targets if topic is not None}),
     }

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.client.cluster import connect
+from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.topics import create_topic
 from kbroker.local.command_config import connect_with
@@ -27,7 +28,7 @@ async def create_topics(
     if not wanted:
         return
     try:
-        async with connect(addresses, connect_with(command_config)) as cluster:
+        async with connect(addresses, connect_with(command_config), LAUNCHER_CLIENT_ID) as cluster:
             await create_missing(cluster, wanted)
     except ClientError as error:
         raise UserError(str(error)) from error

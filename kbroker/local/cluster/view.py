@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
-from kbroker.client.connection import Connection
+from kbroker.client.connection import LAUNCHER_CLIENT_ID, Connection
 from kbroker.client.errors import ClientError
 from kbroker.local.command_config import connect_with
 from kbroker.local.inputs import UserError
@@ -19,6 +19,8 @@ from .layout import HOST
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
+
+    from kbroker.client.connection import Connect
 
     from .processes import NodeProcess
 
@@ -46,10 +48,16 @@ async def is_served_by(node: NodeProcess) -> bool:
     address = node.files.ports.client_address
     try:
         connect = connect_with(node.files.command_config)
-        await (await Connection.open(*address, connect, timeout_s=PATIENCE_S)).close()
+        await (await _open(address, connect)).close()
     except (ClientError, UserError):  # the latter if someone has removed the secrets
         return False
     return True
+
+
+async def _open(address: tuple[str, int], connect: Connect) -> Connection:
+    return await Connection.open(
+        *address, connect, timeout_s=PATIENCE_S, client_id=LAUNCHER_CLIENT_ID
+    )
 
 
 async def tell_changes(nodes: Sequence[NodeProcess]) -> None:
@@ -138,7 +146,5 @@ class _View:
     async def _connection(self, address: tuple[str, int]) -> Connection:
         connection = self._connections.get(address)
         if connection is None or not connection.is_open:
-            connection = self._connections[address] = await Connection.open(
-                *address, self._connect, timeout_s=PATIENCE_S
-            )
+            connection = self._connections[address] = await _open(address, self._connect)
         return connection

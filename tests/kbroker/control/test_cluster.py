@@ -4,8 +4,10 @@ from datetime import timedelta
 
 import pytest
 
-from kbroker.testing import ControlError
+from kbroker.testing import ControlError, InvalidArgument
+from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
+from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tests.kit.waiting import until
 
 from .clients import TIMEOUT_S, ask, send, values
@@ -132,3 +134,43 @@ def test_a_leader_can_move_to_a_node_without_a_replica(kafka):
     leader = kafka.move_leader("t")
     assert partitions(kafka.nodes[0])[0].replica_nodes == [leader]
     assert values(kafka, "t") == [b"a"]
+
+
+def states(kafka):
+    return [each.state for each in kafka.status().nodes]
+
+
+def test_the_cluster_ends_pauses_and_starts_nodes_by_their_ids(kafka):
+    kafka.kill(2)
+    kafka.kill(2)
+    kafka.pause(3)
+    assert states(kafka) == ["running", "stopped", "paused"]
+    assert not kafka.nodes[1].is_running
+    kafka.resume(3)
+    kafka.start(2)
+    assert states(kafka) == ["running"] * 3
+    kafka.stop()
+    kafka.start(1)  # returns, although one node cannot serve
+    assert states(kafka)[1:] == ["stopped"] * 2
+    kafka.start(["u:1"])
+    assert values(kafka, "u") == []
+    with pytest.raises(InvalidArgument, match="The nodes are: 1, 2, 3"):
+        kafka.stop(4)
+
+
+@pytest.mark.kafka(settings={"share.coordinator.state.topic.num.partitions": 3})
+def test_share_state_requests_between_nodes_are_neither_hit_nor_journaled(kafka):
+    api = "InitializeShareGroupState"
+    spared = kafka.faults.add(api=api, delay=0)
+    internal = kafka.faults.add(api=api, delay=0, internal=True)
+    for group in "abcd":  # some have their state on another node than their coordinator
+        find = FindCoordinatorRequest(coordinator_keys=[group])
+        until(lambda find=find: not ask(kafka.nodes[0], find).coordinators[0].error_code)
+        join = ShareGroupHeartbeatRequest(
+            group_id=group, member_id="m", subscribed_topic_names=["t"]
+        )
+        until(lambda join=join: any(not ask(each, join).error_code for each in kafka.nodes))
+    kafka.wait.hits(internal)
+    assert spared.hits == 0
+    clients_apis = {"ApiVersions", "FindCoordinator", "ShareGroupHeartbeat"}
+    assert {each.api for each in kafka.requests()} == clients_apis

@@ -244,3 +244,32 @@ def test_an_invalid_fault_rule_is_rejected_with_an_explanation_and_has_no_effect
             kafka.faults.add(**fields)
     assert send(clients.producer(), "u", b"v") is None
     assert not any(each.faults for each in kafka.requests())
+
+
+@pytest.mark.slow
+@pytest.mark.kafka(settings={"transaction.state.log.num.partitions": 1})
+@pytest.mark.parametrize(
+    ("api", "error"),
+    [
+        ("FindCoordinator", "TRANSACTIONAL_ID_AUTHORIZATION_FAILED"),
+        ("AddPartitionsToTxn", "TOPIC_AUTHORIZATION_FAILED"),
+        ("Produce", "INVALID_RECORD"),
+    ],
+)
+def test_a_rule_for_a_transactional_id_spares_the_other_ids(kafka, clients, api, error):
+    def commit(name):
+        producer = clients.producer(transactional_id=name)
+        producer.init_transactions(TIMEOUT_S)
+        producer.begin_transaction()
+        producer.produce("u", name)
+        producer.commit_transaction(TIMEOUT_S)
+
+    rule = kafka.faults.add(api=api, transactional_id="mine", error=error)
+    commit("other")
+    with pytest.raises(KafkaException):
+        commit("mine")
+    assert [each.id for each in kafka.faults.list()] == [rule.id]
+    assert kafka.requests(api=api, transactional_id="mine")[0].errors == [error]
+    assert kafka.requests(api=api, transactional_id="other", failed=False)
+    with pytest.raises(InvalidArgument, match="Fetch requests name no transactional_id"):
+        kafka.faults.add(api="Fetch", transactional_id="mine", delay=0)

@@ -171,11 +171,15 @@ def test_control_commands_kill_stop_pause_and_restart_the_nodes_of_a_cluster(
         for name, value in found.items():
             monkeypatch.setenv(name, value)
         kbroker("control move-leader t --to 2")
+        rule = kbroker("control faults add --api Metadata --delay 0")
         for away, back in (("kill", "start"), ("stop", "start"), ("pause", "resume")):
             kbroker(f"control {away} --node 2")
             assert states() == ["running", "paused" if away == "pause" else "stopped", "running"]
             kbroker(f"control produce t {away}")
             kbroker(f"control {back} --node 2")
+        # The launcher has polled the nodes all the time, and there was no client.
+        assert kbroker(f"control faults get {rule['id']}")["hits"] == 0
+        assert kbroker("control requests") == {"requests": []}
         kbroker("control stop")
         kbroker("control start")
         assert values() == ["kill", "stop", "pause"]

@@ -4,6 +4,7 @@ import pytest
 
 from kbroker.control.journal import ENTRIES_MAX, ITEMS_MAX, Journal, body_of
 from kbroker.control.targets import Filter
+from kbroker.testing.report import sections
 from kbroker.wire.messages.alter_configs import (
     AlterableConfig,
     AlterConfigsRequest,
@@ -73,3 +74,11 @@ def test_the_report_of_a_failed_test_has_the_last_errors_and_the_groups(tmp_path
         in out
     )
     assert "Group billing: Empty, 0 members, lag 2" in out
+
+
+@pytest.mark.kafka(topics=["t"], settings={"offsets.topic.num.partitions": 1})
+def test_the_report_leaves_out_the_error_with_which_each_member_gets_its_id(kafka, clients):
+    clients.consume("g", "t")
+    kafka.wait.group("g", members=1)
+    assert kafka.requests(api="JoinGroup")[0].errors == ["MEMBER_ID_REQUIRED"]
+    assert "MEMBER_ID_REQUIRED" not in dict(sections())[f"Kafka at {kafka.bootstrap}"]

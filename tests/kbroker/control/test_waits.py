@@ -1,16 +1,13 @@
 """Waits: when they end, what they say at the deadline, and from where they can be called."""
 
 import asyncio
-import inspect
 import socket
-from functools import reduce
 
 import pytest
 import trio
 from aiokafka import AIOKafkaProducer
 from confluent_kafka import Consumer, TopicPartition
 
-from kbroker.control.operations import OPERATIONS
 from kbroker.testing import InvalidArgument, WaitTimeout
 
 from .clients import TIMEOUT_S, send
@@ -92,14 +89,3 @@ def test_the_control_socket_closes_a_connection_with_the_wrong_secret(kafka):
     with socket.create_connection((kafka.host, port), TIMEOUT_S) as connection:
         connection.sendall(b"x" * len(secret))
         assert connection.recv(1) == b""
-
-
-def test_each_python_method_has_the_same_parameters_as_its_control_operation(kafka):
-    of_rules = {"faults.get", "faults.list", "faults.remove"}
-    of_nodes = {"status", "stop", "kill", "start", "pause", "resume"}
-    for name in OPERATIONS.keys() - of_rules - of_nodes:
-        declared = inspect.signature(reduce(getattr, name.split("."), kafka)).parameters
-        _, *defined = inspect.signature(OPERATIONS[name].function).parameters.values()
-        assert [(p.name, p.default) for p in declared.values()] == [
-            (p.name, p.default) for p in defined
-        ]

@@ -76,7 +76,7 @@ export function faultsPage({ signal }) {
   const remove = (rule) => operate("faults.remove", { rule }, `Removed rule ${rule}.`).catch(report);
   const columns = [
     ["Rule", (rule) => rule.id],
-    ["Applies to", (rule) => pairs(rule, "api", "node", "topic", "partition", "group", "client_id") || "all", "mono wrap"],
+    ["Applies to", (rule) => pairs(rule, "api", "node", "topic", "partition", "group", "client_id", "transactional_id") || "all", "mono wrap"],
     ["Effect", (rule) => pairs(rule, "error", "delay", "no_response", "disconnect") || rule.kind, "mono wrap"],
     ["Probability", (rule) => rule.probability, "number"],
     ["Hits", (rule) => [rule.hits, rule.count !== null && ` of ${rule.count}`], "number"],
@@ -98,6 +98,7 @@ function addRule() {
     numberInput("Partition", "partition", all),
     input("Group", "group", all),
     input("Client id", "client_id", all),
+    input("Transactional id", "transactional_id", all),
     input("Error", "error", { placeholder: "such as NOT_ENOUGH_REPLICAS" }),
     numberInput("Delay in seconds", "delay", { step: "any" }),
     select("Then", "ending", Object.keys(ENDINGS)),
