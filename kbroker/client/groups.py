@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from kbroker.wire import codec
 from kbroker.wire.errors import ProtocolError
@@ -106,6 +106,9 @@ class GroupDescription:
     assignor: str
     members: list[GroupMember]
     partitions: list[PartitionLag]
+    topics: list[str] = field(default_factory=list)  # that members subscribe to by name
+    patterns: list[str] = field(default_factory=list)  # of KIP-848, which the broker resolves
+    is_reconciled: bool = True  # False while a member lacks the group's latest assignment
 
 
 async def list_groups(cluster: Cluster) -> list[GroupListing]:
@@ -199,9 +202,12 @@ async def _describe_classic(cluster: Cluster, group_id: str) -> GroupDescription
         )
         for member in group.members
     ]
-    return GroupDescription(
+    described = GroupDescription(
         group_id, group.group_state, "classic", coordinator, group.protocol_data, members, []
     )
+    if group.protocol_type == CONSUMER_PROTOCOL:
+        described.topics = _union(subscribed_topics(each.member_metadata) for each in group.members)
+    return described
 
 
 async def _describe_consumer(cluster: Cluster, group_id: str) -> GroupDescription:
@@ -235,6 +241,9 @@ async def _describe_consumer(cluster: Cluster, group_id: str) -> GroupDescriptio
         group.assignor_name,
         members,
         [],
+        topics=_union(each.subscribed_topic_names for each in group.members),
+        patterns=sorted({each.subscribed_topic_regex or "" for each in group.members} - {""}),
+        is_reconciled=_is_reconciled(group),
     )
 
 
@@ -258,7 +267,15 @@ async def _describe_share(cluster: Cluster, group_id: str) -> GroupDescription:
         if (reported := progress[lag.topic, lag.partition].lag) is not None:
             lag.lag = reported
     return GroupDescription(
-        group_id, group.group_state, SHARE_TYPE, coordinator, group.assignor_name, members, lags
+        group_id,
+        group.group_state,
+        SHARE_TYPE,
+        coordinator,
+        group.assignor_name,
+        members,
+        lags,
+        topics=_union(each.subscribed_topic_names for each in group.members),
+        is_reconciled=_is_reconciled(group),
     )
 
 
@@ -271,7 +288,7 @@ async def _describe_streams(cluster: Cluster, group_id: str) -> GroupDescription
         each.subtopology_id: each.source_topics + [t.name for t in each.repartition_source_topics]
         for each in (group.topology and group.topology.subtopologies) or ()
     }
-    await cluster.refresh(sorted({name for names in inputs.values() for name in names}))
+    await cluster.refresh(_union(inputs.values()))
     members: list[GroupMember] = []
     for each in group.members:
         # A subtopology has as many tasks as its largest input topic has partitions.
@@ -292,8 +309,27 @@ async def _describe_streams(cluster: Cluster, group_id: str) -> GroupDescription
         )
     assignor = group.assignor_name or ""
     return GroupDescription(
-        group_id, group.group_state, STREAMS_TYPE, coordinator, assignor, members, []
+        group_id,
+        group.group_state,
+        STREAMS_TYPE,
+        coordinator,
+        assignor,
+        members,
+        [],
+        topics=_union(inputs.values()),
+        is_reconciled=_is_reconciled(group),
     )
+
+
+def _union(topics: Iterable[Iterable[str]]) -> list[str]:
+    return sorted({name for names in topics for name in names})
+
+
+def _is_reconciled(group: Any) -> bool:
+    """Compare the epochs in the description of a consumer, share or streams group."""
+    # A static member that has left for a while keeps its partitions, with a negative epoch.
+    epochs = [each.member_epoch for each in group.members if each.member_epoch >= 0]
+    return all(each == group.group_epoch for each in epochs)
 
 
 def _task_names(tasks: list[TaskIds]) -> list[str]:

@@ -11,8 +11,7 @@ from kbroker.control.operations import OPERATIONS
 from kbroker.local.records import parse_json
 
 from .shared.arguments import add_action, add_actions
-from .shared.operations import add_operation, call, fields_of
-from .shared.output import print_json
+from .shared.operations import add_operation, call, fields_of, print_result
 
 if TYPE_CHECKING:
     import argparse
@@ -38,7 +37,5 @@ def run(arguments: argparse.Namespace) -> int:
     fields = fields_of(arguments)
     if arguments.operation == "produce" and arguments.json:
         fields["records"] = [parse_json(each, f"The record {each!r}") for each in fields["records"]]
-    result = call(arguments, fields)
-    if result:
-        print_json(result)
+    print_result(call(arguments, fields))
     return 0

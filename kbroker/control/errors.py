@@ -24,6 +24,10 @@ class WaitTimeout(ControlError, TimeoutError):
     """A condition was not met in time. The message says what is missing."""
 
 
+class ControlWarning(UserWarning):
+    """An operation was carried out, but its arguments look like a mistake."""
+
+
 BY_NAME = {each.__name__: each for each in (ControlError, InvalidArgument, WaitTimeout)}
 
 

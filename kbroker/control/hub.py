@@ -162,6 +162,50 @@ class Hub:
             raise Disconnected(f"No broker is running: {', '.join(states)}.")
         return found
 
+    async def lost_majority(self) -> str | None:
+        """Return a sentence if too few nodes run to elect a controller."""
+        away = [
+            f"node {node.id} is {each['state']}"
+            for node, each in (await self.statuses()).items()
+            if each["state"] not in ("running", "starting") or node in self.cut_off()
+        ]
+        needed = len(self.nodes) // 2 + 1
+        if len(self.nodes) == 1 or len(self.nodes) - len(away) >= needed:
+            return None
+        return (
+            f"The cluster has lost its majority, which takes {needed} of the {len(self.nodes)} "
+            f"nodes: {', '.join(away)}."
+        )
+
+    async def check_majority(self) -> None:
+        """Raise ControlError if there can be no controller, and so no change of the metadata."""
+        if sentence := await self.lost_majority():
+            raise ControlError(sentence)
+
+    async def wait_for_leaders(self) -> int:
+        """Wait until other nodes have taken over from those that are away.
+
+        Returns a number that changes when any coordinator does. Raises ControlError at once if
+        there is no majority to elect the leaders.
+        """
+        found: set[int] = set()
+
+        async def missing() -> str | None:
+            running = await self.running()
+            away = [node.id for node in self.nodes.values() if node not in running]
+            back = [node.id for node in running]
+            views = (await ask_all(running, "leadership", away=away, running=back)).values()
+            for reason, _ in views:
+                if reason is not None:
+                    await self.check_majority()
+                    return str(reason)
+            found.clear()
+            found.update(epochs for _, epochs in views)
+            return None if len(found) == 1 else "the nodes disagree about the coordinators"
+
+        await wait_until(missing, SETTLE_S)
+        return found.pop()
+
     @asynccontextmanager
     async def client(self) -> AsyncIterator[Cluster]:
         """Connect a Kafka client through the agents. Raises ClientError."""

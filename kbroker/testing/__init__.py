@@ -16,7 +16,7 @@ import os
 from contextlib import ExitStack, closing, contextmanager
 from typing import TYPE_CHECKING
 
-from kbroker.control.errors import ControlError, InvalidArgument, WaitTimeout
+from kbroker.control.errors import ControlError, ControlWarning, InvalidArgument, WaitTimeout
 from kbroker.local.cluster.layout import HOST
 from kbroker.local.inputs import UserError
 from kbroker.local.secure import SECURE_DIR
@@ -40,6 +40,7 @@ if TYPE_CHECKING:
 __all__ = [
     "BrokerFailed",
     "ControlError",
+    "ControlWarning",
     "Fault",
     "Group",
     "InvalidArgument",

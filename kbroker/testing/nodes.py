@@ -59,7 +59,7 @@ class _Directory(Protocol):
     def remove(self) -> None: ...
 
 
-class _NodeWaits(Waits[None]):
+class _NodeWaits(Waits[None, int]):
     """The usual waits. Calling it waits until the node serves clients, or raises BrokerFailed."""
 
     def __init__(self, remote: Remote, wait_started: Callable[[], None]) -> None:

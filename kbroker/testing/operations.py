@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from kbroker.control.errors import ControlError, InvalidArgument
+from kbroker.control.errors import ControlError, ControlWarning, InvalidArgument
 
 from .arguments import given, suggesting, topic_texts
 from .faults import Faults
@@ -67,17 +68,20 @@ class Operations:
         return Clock(self._remote)
 
     @property
-    def wait(self) -> Waits[None]:
+    def wait(self) -> Waits[None, int]:
         return Waits(partial(wait_blocking, self._remote))
 
     @property
-    def async_wait(self) -> Waits[Coroutine[Any, Any, None]]:
+    def async_wait(self) -> Waits[Coroutine[Any, Any, None], Coroutine[Any, Any, int]]:
         return Waits(partial(wait_in_thread, self._remote))
 
     @suggesting
     def create_topics(self, topics: Topics) -> None:
-        """Create the topics that do not exist, given as for `broker`."""
-        self._remote.call("create_topics", {"topics": topic_texts(topics)})
+        """Create the topics that do not exist, given as for `broker`.
+
+        Warns with ControlWarning of a topic that exists with another number of partitions.
+        """
+        _warn(self._remote.call("create_topics", {"topics": topic_texts(topics)}))
 
     @suggesting
     def produce(
@@ -91,7 +95,8 @@ class Operations:
         if isinstance(records, str | bytes | Mapping):
             raise InvalidArgument(f"records must be a list. Use [{records!r:.100}].")
         records = [dict(each) if isinstance(each, Mapping) else each for each in records]
-        self._remote.call("produce", {"topic": topic, "records": records, "partition": partition})
+        fields = {"topic": topic, "records": records, "partition": partition}
+        _warn(self._remote.call("produce", fields))
 
     @suggesting
     def records(
@@ -205,3 +210,9 @@ class Operations:
 
     def _revive(self) -> None:
         """Bring back the processes that the test has ended or suspended, if it can do that."""
+
+
+def _warn(result: Mapping[str, Any]) -> None:
+    for sentence in result.get("warnings", ()):
+        # Above this frame are the method, the wrapper of `suggesting`, and the test.
+        warnings.warn(sentence, ControlWarning, stacklevel=4)

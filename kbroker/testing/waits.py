@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import threading
 from contextlib import suppress
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from .arguments import given, suggesting
 
@@ -19,18 +19,42 @@ if TYPE_CHECKING:
     from .remote import Remote
 
 ResultT = TypeVar("ResultT")
+NodeT = TypeVar("NodeT")
 
 
-class Waits(Generic[ResultT]):
+class Waits(Generic[ResultT, NodeT]):
     """Each wait raises WaitTimeout after `timeout`, with a message that says what is missing."""
 
-    def __init__(self, wait: Callable[[str, Fields], ResultT]) -> None:
-        self._wait = wait
+    def __init__(self, wait: Callable[[str, Fields], Any]) -> None:
+        self._wait: Callable[[str, Fields], ResultT] = wait
+        self._wait_for_node: Callable[[str, Fields], NodeT] = wait
 
     @suggesting
     def topic(self, topic: str, *, partitions: int = 1, timeout: Duration = 30) -> ResultT:
-        """Wait until a topic has at least so many partitions, each with a leader."""
+        """Wait until a topic has at least so many partitions, each with a leader that runs."""
         return self._wait("wait.topic", given(locals()))
+
+    @suggesting
+    def leader(
+        self, topic: str, partition: int = 0, *, node: int | None = None, timeout: Duration = 30
+    ) -> NodeT:
+        """Wait until a running node, or this `node`, leads a partition, and return its id."""
+        return self._wait_for_node("wait.leader", given(locals()))
+
+    @suggesting
+    def isr(
+        self,
+        topic: str | None = None,
+        partition: int | None = None,
+        *,
+        replicas: int | None = None,
+        timeout: Duration = 30,
+    ) -> ResultT:
+        """Wait until all replicas, or exactly so many, are in sync and running.
+
+        Without `topic`, this applies to all topics, including those of the coordinators.
+        """
+        return self._wait("wait.isr", given(locals()))
 
     @suggesting
     def group(
@@ -43,9 +67,15 @@ class Waits(Generic[ResultT]):
     ) -> ResultT:
         """Wait until a group is stable with exactly `members`, and at most `lag` records behind.
 
-        With only `lag`, the group need not be stable or have members.
+        A group is stable when each partition of its topics has an owner. With only `lag`, the
+        group need not be stable or have members.
         """
         return self._wait("wait.group", given(locals()))
+
+    @suggesting
+    def reading(self, group: str, *, members: int | None = None, timeout: Duration = 30) -> ResultT:
+        """Wait until a group is stable and will read every record that is written from now on."""
+        return self._wait("wait.reading", given(locals()))
 
     @suggesting
     def offset(
@@ -69,32 +99,35 @@ class Waits(Generic[ResultT]):
         return self._wait("wait.hits", given(locals()) | {"rule": rule.id})
 
 
-def wait_blocking(remote: Remote, name: str, arguments: Fields) -> None:
-    remote.call(name, arguments)
+def wait_blocking(remote: Remote, name: str, arguments: Fields) -> int | None:
+    """Wait, and return the node if the result names one."""
+    node: int | None = remote.call(name, arguments).get("node")
+    return node
 
 
-async def wait_in_thread(remote: Remote, name: str, arguments: Fields) -> None:
+async def wait_in_thread(remote: Remote, name: str, arguments: Fields) -> int | None:
     """Wait without blocking the event loop, in which the test's clients may run."""
     if _is_in_trio():
         import trio
 
-        await trio.to_thread.run_sync(remote.call, name, arguments, abandon_on_cancel=True)
-        return
+        return await trio.to_thread.run_sync(
+            wait_blocking, remote, name, arguments, abandon_on_cancel=True
+        )
     import asyncio
     from concurrent.futures import Future
 
     # Not asyncio.to_thread: the loop would not close before a cancelled wait has timed out.
-    future: Future[None] = Future()
+    future: Future[int | None] = Future()
     future.set_running_or_notify_cancel()
 
     def run() -> None:
         try:
-            future.set_result(remote.call(name, arguments))
+            future.set_result(wait_blocking(remote, name, arguments))
         except Exception as error:
             future.set_exception(error)
 
     threading.Thread(target=run, daemon=True).start()
-    await asyncio.wrap_future(future)
+    return await asyncio.wrap_future(future)
 
 
 def _is_in_trio() -> bool:

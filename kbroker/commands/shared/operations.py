@@ -6,6 +6,7 @@ import argparse
 import json
 import os
 import re
+import sys
 from contextlib import closing
 from typing import TYPE_CHECKING, Any, Final
 
@@ -16,6 +17,7 @@ from kbroker.control.schema import http_path
 from kbroker.local.inputs import UserError, parse_address
 
 from .arguments import add_action, seconds
+from .output import print_json
 
 if TYPE_CHECKING:
     from kbroker.control.messages import Fields
@@ -80,6 +82,14 @@ def call(arguments: argparse.Namespace, fields: Fields) -> Fields:
     if response.status != 200:
         raise UserError(result.get("message", f"{url} responded with status {response.status}."))
     return result
+
+
+def print_result(result: Fields) -> None:
+    """Print the warnings of an operation on standard error, and any other result as JSON."""
+    for sentence in result.pop("warnings", ()):
+        print(f"kbroker: warning: {sentence}", file=sys.stderr)
+    if result:
+        print_json(result)
 
 
 def _add_parameter(parser: argparse.ArgumentParser, parameter: Parameter) -> None:

@@ -1,14 +1,20 @@
-"""`kbroker wait topic|group|offset|hits`: the waits of the test operations.
+"""The actions of `kbroker wait` that are waits of the test operations.
 
 They go through --control if its address is known, where no fault rule affects them. Otherwise all
-but `hits` poll any Kafka as an ordinary client.
+but `reading` and `hits` poll any Kafka as an ordinary client.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
-from kbroker.commands.shared.operations import add_operation, call, control_url, fields_of
+from kbroker.commands.shared.operations import (
+    add_operation,
+    call,
+    control_url,
+    fields_of,
+    print_result,
+)
 from kbroker.commands.shared.remote import add_bootstrap, open_cluster, run_client
 from kbroker.control.operations import OPERATIONS
 from kbroker.local.inputs import UserError
@@ -21,17 +27,21 @@ if TYPE_CHECKING:
     from kbroker.commands.shared.arguments import Actions
     from kbroker.control.messages import Fields
 
+_NEED_CONTROL: Final = ("wait.reading", "wait.hits")
+
 
 def add_conditions(actions: Actions) -> None:
-    for name in ("wait.topic", "wait.group", "wait.offset"):
-        add_bootstrap(add_operation(actions, name))
-    add_operation(actions, "wait.hits")
+    for name in OPERATIONS:
+        if name.startswith("wait."):
+            action = add_operation(actions, name)
+            if name not in _NEED_CONTROL:
+                add_bootstrap(action)
 
 
 def run(arguments: argparse.Namespace) -> None:
     fields = fields_of(arguments)
-    if arguments.action == "hits" or (control_url(arguments) and not arguments.bootstrap):
-        call(arguments, fields)
+    if arguments.operation in _NEED_CONTROL or (control_url(arguments) and not arguments.bootstrap):
+        print_result(call(arguments, fields))
     elif arguments.url:
         raise UserError("Give either --url or --bootstrap.")
     else:
@@ -39,7 +49,8 @@ def run(arguments: argparse.Namespace) -> None:
 
 
 async def _poll(arguments: argparse.Namespace, fields: Fields) -> None:
-    await OPERATIONS[arguments.operation].function(_AnyKafka(arguments), **fields)
+    wait = OPERATIONS[arguments.operation].function
+    print_result(await wait(_AnyKafka(arguments), **fields) or {})
 
 
 class _AnyKafka:

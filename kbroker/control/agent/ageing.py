@@ -13,7 +13,7 @@ import trio
 
 from kbroker.control.errors import ControlError
 from kbroker.coordinators.group.deadlines import CleanupDue, SessionDue
-from kbroker.coordinators.transaction.state import PREPARED
+from kbroker.coordinators.transaction.state import PREPARED, State
 from kbroker.storage.errors import StorageError
 from kbroker.storage.record_ages import BY_TIMESTAMPS
 
@@ -71,13 +71,15 @@ async def expire_state(parts: Parts) -> None:
     Raises ControlError if that cannot be written and replicated in time.
     """
     groups, transactions = parts.groups.get().runtime, parts.transactions.get().runtime
+    await parts.groups.wait_loaded()
     await parts.transactions.wait_loaded()
     now = transactions.now()
     overdue = [
         (partition, name)
         for partition in transactions.loaded_partitions()
-        for name in partition.shard.transactions
-        if partition.shard.is_overdue(name, now)
+        for name, found in partition.shard.transactions.items()
+        # A timer, or the load of a new coordinator, may have begun the abort already.
+        if partition.shard.is_overdue(name, now) or found.state is State.PREPARE_ABORT
     ]
 
     def is_done() -> bool:

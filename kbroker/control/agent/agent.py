@@ -23,7 +23,9 @@ from . import ageing
 from .disk import ControlledDisk
 from .exchange import exchange
 from .files import read_files, was_used, write_files
+from .leadership import coordinator_epochs, why_unsettled
 from .network import ControlledNetwork
+from .readers import loaded_share_partitions
 from .tap import Tap
 
 if TYPE_CHECKING:
@@ -291,6 +293,19 @@ class Agent:
     async def do_coordinator_partition(self, key: str, is_group: bool) -> int:
         services = self._serving.services
         return (services.groups if is_group else services.transactions).partition_for(key)
+
+    async def do_leadership(self, away: list[int], running: list[int]) -> tuple[str | None, int]:
+        controller = self._serving.controller
+        return why_unsettled(controller, away, running), coordinator_epochs(controller.image)
+
+    async def do_readers(self, topics: list[str]) -> list[tuple[Any, ...]]:
+        return list(map(tuple, self._tap.readers.find(self._serving.services, topics)))
+
+    async def do_assigned(self) -> dict[tuple[str, str], float | None]:
+        return self._tap.members.assigned(self._serving.services)
+
+    async def do_share_partitions(self, group: str) -> list[tuple[str, int]]:
+        return loaded_share_partitions(self._serving.services, group)
 
     async def do_expire_sessions(self, by_ms: int) -> None:
         await ageing.expire_sessions(self._serving, self._tap.members, by_ms)

@@ -1,10 +1,15 @@
-"""Tells the members of groups that are alive from those that are gone, by their connections."""
+"""Tells the members of groups that are alive from those that are gone, by their connections.
+
+Also notes when each member last took over an assignment.
+"""
 
 from __future__ import annotations
 
+import time
 from typing import TYPE_CHECKING, Final
 
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
+from kbroker.wire.api_keys import ApiKey
 
 if TYPE_CHECKING:
     from kbroker.network.connection_info import ConnectionInfo
@@ -22,6 +27,7 @@ class Members:
     def __init__(self, network: ControlledNetwork) -> None:
         self._network = network
         self._heard: dict[tuple[str, str], tuple[ConnectionInfo, int]] = {}
+        self._assigned: dict[tuple[str, str], tuple[float, object]] = {}  # when, and what
 
     def heard(self, request: Message, ctx: RequestContext) -> None:
         group_id, member_id = getattr(request, "group_id", ""), getattr(request, "member_id", "")
@@ -32,6 +38,24 @@ class Members:
         self._heard[group_id, member_id] = (ctx.connection, _epoch(ctx.services, group_id))
         if len(self._heard) > MEMBERS_MAX:
             del self._heard[next(iter(self._heard))]
+        self._note_assignment((group_id, member_id), request, ctx.api_key)
+
+    def _note_assignment(self, key: tuple[str, str], request: Message, api_key: int) -> None:
+        # A heartbeat lists what the member owns when that has changed, or in every request.
+        owned = getattr(request, "topic_partitions", getattr(request, "active_tasks", None))
+        _, before = self._assigned.get(key, (0.0, None))
+        if api_key == ApiKey.SYNC_GROUP or (owned is not None and owned != before):
+            self._assigned.pop(key, None)
+            self._assigned[key] = (time.monotonic(), owned)
+            if len(self._assigned) > MEMBERS_MAX:
+                del self._assigned[next(iter(self._assigned))]
+
+    def assigned(self, services: Services) -> dict[tuple[str, str], float | None]:
+        """Return when members took over their assignments, and None for those that are gone."""
+        return {
+            key: None if self.is_alive(services, *key) is False else time_s
+            for key, (time_s, _) in self._assigned.items()
+        }
 
     def disturb(self, connection: ConnectionInfo) -> None:
         """Note that a fault hit a connection, whose end then says nothing about its client."""

@@ -19,9 +19,11 @@ from kbroker.requests.services import CloseConnection
 from kbroker.security.model.principal import CONTROL
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import Message
+from kbroker.wire.messages.fetch import FetchRequest
 from kbroker.wire.messages.produce import ProduceRequest
 
 from .members import Members
+from .readers import Readers
 from .refusals import Refusals
 
 if TYPE_CHECKING:
@@ -47,6 +49,7 @@ class Tap:
         """`take(id)` asks the hub whether a rule hits the request that matches it."""
         self.journal = Journal()
         self.members = Members(network)
+        self.readers = Readers(network)
         self.rules: dict[int, Rule] = {}
         self.is_refusing = False
         self._network = network
@@ -62,6 +65,7 @@ class Tap:
             return None if topic is None else topic.name
 
         self.members = Members(self._network)
+        self.readers = Readers(self._network)
         for api in apis_of(parts.services.config.release):
             parts.dispatcher.intercept(api.key, partial(self._intercept, api, topic_name))
 
@@ -96,6 +100,8 @@ class Tap:
         if not is_internal:
             self.journal.add(entry)
             self.members.heard(request, ctx)
+            if isinstance(request, FetchRequest):
+                self.readers.heard(request, ctx, topic_name)
         with _noting_failure(entry):
             if self.is_refusing and not is_internal:
                 self._disconnect(ctx)

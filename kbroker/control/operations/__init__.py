@@ -14,10 +14,22 @@ from kbroker.control.hub import Hub
 from kbroker.control.messages import Fields
 from kbroker.control.schema import Operation
 
-from . import clock, faults, groups, leaders, nodes, records, requests, state, waits
+from . import (
+    clock,
+    faults,
+    group_waits,
+    groups,
+    leaders,
+    nodes,
+    records,
+    requests,
+    state,
+    topics,
+    waits,
+)
 
 OPERATIONS: Final = {
-    "create_topics": Operation(records.create_topics),
+    "create_topics": Operation(topics.create),
     "produce": Operation(records.produce),
     "records": Operation(records.read),
     "requests": Operation(requests.find),
@@ -42,7 +54,10 @@ OPERATIONS: Final = {
     "clock.advance": Operation(clock.advance, is_exclusive=True),
     "compact": Operation(clock.compact, is_exclusive=True),
     "wait.topic": Operation(waits.for_topic),
-    "wait.group": Operation(waits.for_group),
+    "wait.leader": Operation(waits.for_leader),
+    "wait.isr": Operation(waits.for_isr),
+    "wait.group": Operation(group_waits.for_group),
+    "wait.reading": Operation(group_waits.for_reading),
     "wait.offset": Operation(waits.for_offset),
     "wait.hits": Operation(waits.for_hits),
     "reset": Operation(state.reset, is_exclusive=True),

@@ -12,6 +12,7 @@ from .parameters import Topic
 
 STEP_MAX_S: Final = 100 * 365 * 86_400
 STEPS_MAX: Final = 10_000  # each step may add an entry for each partition
+MOVES_MAX: Final = 100
 
 
 async def advance(
@@ -24,6 +25,7 @@ async def advance(
     if hub.clock.steps == STEPS_MAX:
         raise ControlError(f"The clock cannot be advanced more than {STEPS_MAX} times. Reset it.")
     by_ms = round(seconds * 1000)
+    await hub.wait_for_leaders()
     nodes = list(await hub.running())
     # Short timeouts first, as they would pass: the retention of a group's offsets begins when its
     # last session ends, and the marker of an aborted transaction ages with its records.
@@ -31,7 +33,7 @@ async def advance(
     clock = hub.clock
     hub.clock = replace(clock, advanced_ms=clock.advanced_ms + by_ms, steps=clock.steps + 1)
     await hub.publish()
-    await ask_all(nodes, "expire_state")
+    await _expire_state(hub)
     ends: dict[tuple[bytes, int], int] = {}
     for of_node in (await ask_all(nodes, "end_offsets")).values():
         ends |= {key: max(end, ends.get(key, 0)) for key, end in of_node.items()}
@@ -44,10 +46,22 @@ async def advance(
 
 async def compact(hub: Hub, topic: Topic) -> None:
     """Compact a topic now, whatever its dirty ratio, including the active segments."""
+    await hub.wait_for_leaders()
     async with hub.client() as cluster:
         await cluster.topic(topic)
     await hub.spread_metadata()
     await ask_all(await hub.running(), "compact", topic=topic)
+
+
+async def _expire_state(hub: Hub) -> None:
+    """Expire transactions and offsets, and do it again if a coordinator moves meanwhile."""
+    epochs = await hub.wait_for_leaders()
+    for _ in range(MOVES_MAX):
+        await ask_all(await hub.running(), "expire_state")
+        before, epochs = epochs, await hub.wait_for_leaders()
+        if epochs == before:
+            return
+    raise ControlError("The clock is advanced, but the coordinators keep moving.")
 
 
 def _aged(ageing: list[tuple[int, int]], end_offset: int, by_ms: int) -> list[tuple[int, int]]:

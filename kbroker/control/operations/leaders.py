@@ -31,6 +31,8 @@ async def move_leader(
     Returns the `node` that leads now.
     """
     hub.select(to)
+    await hub.check_majority()
+    await hub.wait_for_leaders()
     running = [node.id for node in await hub.running()]
     async with hub.client() as cluster:
         await partitions_of(cluster, topic, partition)
@@ -69,6 +71,7 @@ async def move_coordinator(
     if not key or (group and transactional_id):
         raise InvalidArgument("Give either group or transactional_id.")
     key_type = GROUP_COORDINATOR if group else TRANSACTION_COORDINATOR
+    await hub.check_majority()
     async with hub.client() as cluster:
         await cluster.retry(lambda: cluster.coordinator(key, key_type))  # creates the topic
     await hub.spread_metadata()

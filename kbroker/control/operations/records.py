@@ -1,4 +1,4 @@
-"""Creates topics, and writes and reads records."""
+"""Writes and reads records."""
 
 import random
 from collections.abc import Sequence
@@ -13,27 +13,13 @@ from kbroker.control.hub import Hub
 from kbroker.control.messages import Fields
 from kbroker.control.schema import About
 from kbroker.control.seed import parse_given
-from kbroker.local.cluster.topics import create_missing
-from kbroker.local.inputs import TopicArgument, UserError, parse_topic
 from kbroker.local.records import GivenRecord, record_fields
 
 from .parameters import OnlyPartition, Topic
+from .topics import create_all, similar_name, warning
 
 READ_BYTES_MAX: Final = 256 << 20
 RECORD_BYTES: Final = 256  # what a record counts for besides its key and value
-
-
-async def create_topics(
-    hub: Hub, topics: Annotated[list[str], About("each as NAME[:PARTITIONS[:KEY=VALUE,...]]")]
-) -> None:
-    """Create the topics that do not exist, and wait until all nodes know them."""
-    if not all(isinstance(each, str) for each in topics):
-        raise InvalidArgument('Each of the topics must be a string, such as "orders:3".')
-    try:
-        wanted = [parse_topic(text, "") for text in topics]
-    except UserError as error:
-        raise InvalidArgument(str(error)) from error
-    await _create(hub, wanted)
 
 
 async def produce(
@@ -46,12 +32,23 @@ async def produce(
         ),
     ],
     partition: Annotated[int | None, About("the partition of records that name none")] = None,
-) -> None:
-    """Write records, and wait until all replicas in sync have them."""
+) -> Fields:
+    """Write records, and wait until all replicas in sync have them.
+
+    Returns `warnings` if that creates a topic whose name is close to that of another.
+    """
     given = [parse_given(each, f"Record {number}") for number, each in enumerate(records, 1)]
     given = [r if r.partition is not None else r._replace(partition=partition) for r in given]
     async with hub.client() as cluster:
+        await _check_served(hub, cluster, topic, {r.partition for r in given}, is_write=True)
+        similar = None
+        if not await cluster.has_topic(topic):
+            await cluster.refresh(None)
+            similar = similar_name(topic, cluster.topics)
         await write_records(cluster, topic, given)
+    if similar is None:
+        return {}
+    return warning([f"produce has created the topic {topic!r}. Did you mean {similar!r}?"])
 
 
 async def read(
@@ -66,6 +63,7 @@ async def read(
     size = 0
     async with hub.client() as cluster:
         partitions = await partitions_of(cluster, topic, partition)
+        await _check_served(hub, cluster, topic, {partition}, is_write=False)
         starts = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
         ends = await offsets_for(cluster, dict.fromkeys(partitions, END), isolation)
         for where in partitions:
@@ -87,7 +85,7 @@ async def plant_seed(hub: Hub) -> None:
     """Create the seed's topics, and write its records to those that were never written to."""
     if not hub.seed.topics:
         return
-    await _create(hub, hub.seed.topics)
+    await create_all(hub, hub.seed.topics)
     async with hub.client() as cluster:
         for topic, records in hub.seed.records.items():
             partitions = await partitions_of(cluster, topic, None)
@@ -107,10 +105,23 @@ def _check_partition(topic: str, partition: int | None, count: int) -> None:
         raise InvalidArgument(f"Topic {topic!r} has no partition {partition}: it has {count}.")
 
 
-async def _create(hub: Hub, wanted: Sequence[TopicArgument]) -> None:
-    async with hub.client() as cluster:
-        await create_missing(cluster, wanted)
-    await hub.spread_metadata()
+async def _check_served(
+    hub: Hub, cluster: Cluster, topic: str, wanted: set[int | None], *, is_write: bool
+) -> None:
+    """Raise ControlError if a partition needs an election, and there is no majority to hold one.
+
+    None among the `wanted` partitions stands for all.
+    """
+    sentence = await hub.lost_majority()
+    if sentence is None:
+        return
+    running = [node.id for node in await hub.running()]
+    if not await cluster.has_topic(topic) or any(
+        each.leader not in running or (is_write and not {*each.isr} <= {*running})
+        for each in cluster.topics[topic].partitions
+        if wanted & {None, each.index}
+    ):
+        raise ControlError(sentence)
 
 
 async def write_records(cluster: Cluster, topic: str, records: Sequence[GivenRecord]) -> None:

@@ -10,11 +10,12 @@ from typing import Annotated, Final, TypeAlias
 
 from kbroker.client.cluster_state import ElectionType, elect_leaders
 from kbroker.control.errors import ControlError, unknown
-from kbroker.control.hub import SETTLE_S, Hub, Snapshot, ask_all, wait_until
+from kbroker.control.hub import SETTLE_S, Hub, Snapshot, ask_all
 from kbroker.control.messages import Fields
 from kbroker.control.schema import About
 
 from .records import plant_seed
+from .waits import for_isr
 
 SNAPSHOTS_MAX: Final = 1000
 SNAPSHOT_BYTES_MAX: Final = 1 << 30  # of all together: they are kept in memory
@@ -114,17 +115,7 @@ async def _halted(hub: Hub, how: str = "halt") -> AsyncIterator[None]:
 
 async def _settle(hub: Hub) -> None:
     """Wait until all replicas are in sync again, and give partitions their preferred leaders."""
-    await hub.spread_metadata()
+    await for_isr(hub, timeout=SETTLE_S)
     async with hub.client() as cluster:
-
-        async def missing() -> str | None:
-            await cluster.refresh(None)
-            for topic in cluster.topics.values():
-                for each in topic.partitions:
-                    if each.leader < 0 or len(each.isr) < len(each.replicas):
-                        return f"not all replicas of {topic.name}-{each.index} are in sync"
-            return None
-
-        await wait_until(missing, SETTLE_S)
         await elect_leaders(cluster, ElectionType.PREFERRED)
     await hub.spread_metadata()

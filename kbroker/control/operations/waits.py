@@ -4,20 +4,23 @@ from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from typing import Annotated, Final, Protocol
 
-from kbroker.client.cluster import Cluster
-from kbroker.client.errors import ClientError
+from kbroker.client.cluster import Cluster, Partition
+from kbroker.client.errors import ClientError, Disconnected
 from kbroker.client.groups import (
     SHARE_TYPE,
-    GroupDescription,
     committed_offsets,
     describe_group,
     find_groups,
 )
-from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
+from kbroker.client.records import END, offsets_for
+from kbroker.control.errors import InvalidArgument, WaitTimeout
 from kbroker.control.hub import Hub, wait_until
+from kbroker.control.link import LinkClosed
+from kbroker.control.messages import Fields
 from kbroker.control.schema import About
+from kbroker.text import count_text
 
-from .parameters import Group, RuleId, Seconds, Topic
+from .parameters import OnlyPartition, RuleId, Seconds, Topic
 from .records import partitions_of
 
 TIMEOUT_S: Final = 30.0
@@ -35,53 +38,75 @@ async def for_topic(
     partitions: Annotated[int, About("at least so many partitions", minimum=1)] = 1,
     timeout: Seconds = TIMEOUT_S,
 ) -> None:
-    """Wait until a topic exists and each of its partitions has a leader."""
+    """Wait until a topic exists and each of its partitions has a leader that runs."""
 
     async def missing(cluster: Cluster) -> str | None:
-        if not await cluster.has_topic(topic):
-            return f"there is no topic {topic}"
-        found = cluster.topics[topic].partitions
-        if len(found) < partitions:
-            return f"{topic} has {len(found)} of {partitions} partitions"
-        for each in found:
-            if each.leader < 0:
-                return f"{topic}-{each.index} has no leader"
-        if isinstance(hub, Hub):
-            await hub.spread_metadata()
+        if reason := await _why_absent(hub, cluster, topic, partitions):
+            return reason
+        for each in cluster.topics[topic].partitions:
+            if reason := await _why_unled(cluster, topic, each):
+                return reason
         return None
 
-    await _wait(hub, missing, timeout)
+    await wait_for(hub, missing, timeout)
 
 
-async def for_group(
+async def for_leader(
     hub: Source,
-    group: Group,
-    members: Annotated[int | None, About("stable with exactly so many members")] = None,
-    lag: Annotated[int | None, About("at most so many records behind, by its commits")] = None,
+    topic: Topic,
+    partition: Annotated[int, About("the partition")] = 0,
+    node: Annotated[int | None, About("the id of the node; any if left out")] = None,
     timeout: Seconds = TIMEOUT_S,
-) -> None:
-    """Wait until a group is stable, has a number of members, or has caught up.
+) -> Fields:
+    """Wait until a partition has a leader that runs.
 
-    With only `lag`, the group need not be stable or have members.
+    Returns the `node` that leads it.
     """
+    result = {}
 
     async def missing(cluster: Cluster) -> str | None:
-        listing = (await find_groups(cluster, [group])).get(group)
-        if listing is None:
-            return None if members == 0 and lag is None else f"there is no group {group}"
-        found = await describe_group(cluster, listing)
-        count = len(found.members)
-        if members is not None and count < members:
-            return f"{group} has {count} of {members} members"
-        if members is not None and count > members:
-            return f"{group} has too many members, {count} instead of {members}"
-        if found.state != "Stable" and (members or (members is None and lag is None)):
-            return f"{group} is {found.state}, not Stable"
-        if found.type == SHARE_TYPE and not all(each.partitions for each in found.members):
-            return f"{group} has a member without partitions"
-        return None if lag is None else await _lag_beyond(cluster, found, lag)
+        if reason := await _why_absent(hub, cluster, topic, partition + 1):
+            return reason
+        found = cluster.topics[topic].partitions[partition]
+        result["node"] = found.leader
+        if found.leader >= 0 and node not in (None, found.leader):
+            return f"{topic}-{partition} is led by node {found.leader}, not by node {node}"
+        return await _why_unled(cluster, topic, found)
 
-    await _wait(hub, missing, timeout)
+    if isinstance(hub, Hub) and hub.connect_other is None:
+        hub.select(node)
+    await wait_for(hub, missing, timeout)
+    return result
+
+
+async def for_isr(
+    hub: Source,
+    topic: Annotated[str | None, About("only this topic; all if left out")] = None,
+    partition: OnlyPartition = None,
+    replicas: Annotated[
+        int | None, About("exactly so many replicas in sync; all if left out", minimum=1)
+    ] = None,
+    timeout: Seconds = TIMEOUT_S,
+) -> None:
+    """Wait until all replicas, or a number of them, are in sync and running."""
+    if topic is None and partition is not None:
+        raise InvalidArgument("partition needs a topic.")
+
+    async def missing(cluster: Cluster) -> str | None:
+        if topic is None:
+            await _spread_metadata(hub)
+            await cluster.refresh(None)
+        elif reason := await _why_absent(hub, cluster, topic, (partition or 0) + 1):
+            return reason
+        for found in list(cluster.topics.values()):
+            for each in found.partitions:
+                if partition in (None, each.index) and (
+                    reason := await _why_out_of_sync(cluster, found.name, each, replicas)
+                ):
+                    return reason
+        return None
+
+    await wait_for(hub, missing, timeout)
 
 
 async def for_offset(
@@ -105,7 +130,7 @@ async def for_offset(
         who = where if group is None else f"{group} on {where}"
         return None if reached >= offset else f"{who} is at offset {reached} of {offset}"
 
-    await _wait(hub, missing, timeout)
+    await wait_for(hub, missing, timeout)
 
 
 async def for_hits(
@@ -123,17 +148,27 @@ async def for_hits(
     await wait_until(missing, timeout)
 
 
-async def _wait(
+async def wait_for(
     hub: Source, missing: Callable[[Cluster], Awaitable[str | None]], limit_s: float
 ) -> None:
+    """Poll with a new client each time. Raises WaitTimeout."""
+
     async def look() -> str | None:
         try:
             async with hub.client() as cluster:
-                return await missing(cluster)
-        except ClientError as error:
+                reason = await missing(cluster)
+            if reason is None:
+                await _spread_metadata(hub)
+            return reason
+        except (ClientError, LinkClosed, WaitTimeout) as error:
             return str(error).rstrip(".")
 
-    await wait_until(look, limit_s)
+    try:
+        await wait_until(look, limit_s)
+    except WaitTimeout as error:
+        if isinstance(hub, Hub) and (sentence := await hub.lost_majority()):
+            raise WaitTimeout(f"{error} {sentence}") from None
+        raise
 
 
 async def _positions(cluster: Cluster, group: str) -> dict[tuple[str, int], int]:
@@ -148,38 +183,44 @@ async def _positions(cluster: Cluster, group: str) -> dict[tuple[str, int], int]
     }
 
 
-async def _lag_beyond(cluster: Cluster, group: GroupDescription, lag: int) -> str | None:
-    """Check the lag over all partitions of the topics that the group reads or has offsets for."""
-    topics = dict.fromkeys(each.topic for each in group.partitions)
-    if not topics:
-        return f"{group.group_id} has neither assigned partitions nor committed offsets"
-    partitions = [each for name in topics for each in await partitions_of(cluster, name, None)]
-    positions = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
-    for each in group.partitions:
-        where = (each.topic, each.partition)
-        positions[where] = max(positions[where], each.committed or 0)
-    ends = await offsets_for(cluster, dict.fromkeys(partitions, END), Isolation.READ_COMMITTED)
-    if group.type == SHARE_TYPE:
-        lags = {where: max(ends[where] - at, 0) for where, at in positions.items()}
-        for each in group.partitions:
-            if each.lag is not None and (each.end or 0) > positions[each.topic, each.partition]:
-                lags[each.topic, each.partition] = each.lag
-        total = sum(lags.values())
-        return None if total <= lag else f"{group.group_id} has a lag of {total}, more than {lag}"
-    behind = {where: at for where, at in positions.items() if at < ends[where]}
-    offsets_behind = sum(ends[where] - at for where, at in behind.items())
-    if offsets_behind <= lag or not await _has_more_than(Reader(cluster, behind), lag):
-        return None
-    return f"{group.group_id} has a lag of {offsets_behind}, more than {lag}"
+async def _spread_metadata(hub: Source) -> None:
+    """Make sure that whichever node is asked next knows all that has happened so far."""
+    if isinstance(hub, Hub):
+        await hub.spread_metadata()
 
 
-async def _has_more_than(reader: Reader, count: int) -> bool:
-    """Count the records ahead. Markers and aborted records have offsets that nobody commits."""
-    before = None
-    while before != reader.positions:
-        before = dict(reader.positions)
-        for batch in await reader.read(0):
-            count -= len(batch)
-            if count < 0:
-                return True
-    return False
+async def _why_absent(hub: Source, cluster: Cluster, topic: str, partitions: int) -> str | None:
+    await _spread_metadata(hub)
+    if not await cluster.has_topic(topic):
+        return f"there is no topic {topic}"
+    count = len(cluster.topics[topic].partitions)
+    return None if count >= partitions else f"{topic} has {count} of {partitions} partitions"
+
+
+async def _why_unled(cluster: Cluster, topic: str, partition: Partition) -> str | None:
+    if partition.leader < 0:
+        return f"{topic}-{partition.index} has no leader"
+    if not await _is_reachable(cluster, partition.leader):
+        return f"node {partition.leader}, the leader of {topic}-{partition.index}, is not running"
+    return None
+
+
+async def _why_out_of_sync(
+    cluster: Cluster, topic: str, partition: Partition, replicas: int | None
+) -> str | None:
+    name, wanted = f"{topic}-{partition.index}", replicas or len(partition.replicas)
+    if len(partition.isr) != wanted:
+        return f"{name} has {count_text(len(partition.isr), 'replica')} in sync, not {wanted}"
+    for node_id in partition.isr:
+        if not await _is_reachable(cluster, node_id):
+            return f"node {node_id}, a replica of {name}, is not running"
+    return await _why_unled(cluster, topic, partition)
+
+
+async def _is_reachable(cluster: Cluster, node_id: int) -> bool:
+    """Ask the node itself, because the metadata lists a dead one until it is fenced."""
+    try:
+        await cluster.connection(node_id)
+    except Disconnected:
+        return False
+    return True

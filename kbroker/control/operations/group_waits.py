@@ -1,0 +1,254 @@
+"""Waits for groups: their members, their readiness to read, and their lag."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Annotated
+
+from kbroker.client.cluster import Cluster, TopicPartition
+from kbroker.client.groups import (
+    DESCRIBED_TYPES,
+    SHARE_TYPE,
+    GroupDescription,
+    describe_group,
+    find_groups,
+    list_groups,
+)
+from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
+from kbroker.control.agent.readers import Reading
+from kbroker.control.hub import Hub, ask_all
+from kbroker.control.schema import About
+from kbroker.text import count_text
+
+from .parameters import Group, Seconds
+from .records import partitions_of
+from .waits import TIMEOUT_S, Source, wait_for
+
+
+async def for_group(
+    hub: Source,
+    group: Group,
+    members: Annotated[int | None, About("stable with exactly so many members")] = None,
+    lag: Annotated[int | None, About("at most so many records behind, by its commits")] = None,
+    timeout: Seconds = TIMEOUT_S,
+) -> None:
+    """Wait until a group is stable, has a number of members, or has caught up.
+
+    A group is stable when each partition of its topics has an owner. With only `lag`, the group
+    need not be stable or have members.
+    """
+    needs_stable = members or (members is None and lag is None)
+
+    async def missing(cluster: Cluster) -> str | None:
+        found = await _describe(cluster, group)
+        if found is None:
+            return None if members == 0 and lag is None else f"there is no group {group}"
+        return (
+            _why_other_count(found, members)
+            or (await _why_unstable(cluster, found) if needs_stable else None)
+            or (None if lag is None else await _lag_beyond(hub, cluster, found, lag))
+        )
+
+    await wait_for(hub, missing, timeout)
+
+
+async def for_reading(
+    hub: Hub,
+    group: Group,
+    members: Annotated[int | None, About("with exactly so many members", minimum=1)] = None,
+    timeout: Seconds = TIMEOUT_S,
+) -> None:
+    """Wait until a group is stable and will read every record that is written from now on.
+
+    That is when its members have taken their positions and fetch all of their partitions.
+    """
+
+    async def missing(cluster: Cluster) -> str | None:
+        found = await _describe(cluster, group)
+        if found is None:
+            return f"there is no group {group}"
+        return (
+            _why_other_count(found, members)
+            or await _why_unstable(cluster, found)
+            or await _why_not_reading(hub, cluster, found)
+        )
+
+    await wait_for(hub, missing, timeout)
+
+
+async def _describe(cluster: Cluster, group: str) -> GroupDescription | None:
+    listing = (await find_groups(cluster, [group])).get(group)
+    return None if listing is None else await describe_group(cluster, listing)
+
+
+def _why_other_count(group: GroupDescription, members: int | None) -> str | None:
+    count = len(group.members)
+    if members is None or count == members:
+        return None
+    if count < members:
+        return f"{group.group_id} has {count} of {members} members"
+    return f"{group.group_id} has too many members, {count} instead of {members}"
+
+
+async def _why_unstable(cluster: Cluster, group: GroupDescription) -> str | None:
+    name = group.group_id
+    if group.state != "Stable":
+        return f"{name} is {group.state}, not Stable"
+    if not group.is_reconciled:
+        return f"{name} has a member without its latest assignment"
+    if group.type == SHARE_TYPE and not all(each.partitions for each in group.members):
+        return f"{name} has a member without partitions"
+    # A group is Stable between the two rounds of a cooperative rebalance too, and until it notices
+    # a new topic or partition.
+    owned = _owned(group)
+    for topic in await _subscribed(cluster, group):
+        for each in cluster.topics[topic].partitions:
+            if (topic, each.index) not in owned:
+                return f"no member of {name} owns {topic}-{each.index}"
+    return None
+
+
+def _owned(group: GroupDescription) -> set[TopicPartition]:
+    return {where for member in group.members for where in member.partitions}
+
+
+async def _subscribed(cluster: Cluster, group: GroupDescription) -> list[str]:
+    """Return the existing topics that the group subscribes to, and refresh their metadata."""
+    await cluster.refresh(None if group.patterns else group.topics)
+    names = [each for each in group.topics if each in cluster.topics]
+    for expression in group.patterns:
+        from kbroker.patterns import Pattern  # only now, because it loads RE2
+
+        pattern = Pattern(expression)
+        public = (each.name for each in cluster.topics.values() if not each.is_internal)
+        names += filter(pattern.matches, public)
+    return names
+
+
+async def _why_not_reading(hub: Hub, cluster: Cluster, group: GroupDescription) -> str | None:
+    name, owned = group.group_id, _owned(group)
+    if not owned:
+        return f"{name} has no partitions"
+    if group.type == SHARE_TYPE:
+        loaded = await ask_all(await hub.running(), "share_partitions", group=name)
+        for topic, index in sorted(owned.difference(*loaded.values())):
+            return f"{name} does not fetch {topic}-{index} yet"
+        return None
+    # A Fetch names no group, only a client id, and many consumers keep their library's default. So
+    # every owner of a partition with that id, in any group, must have a connection that fetches it.
+    owners = await _owners(hub, cluster, group)
+    fetched: dict[tuple[str, int, str], list[float]] = {}
+    for each in await _readings(hub, {topic for topic, _ in owned}):
+        fetched.setdefault((each.topic, each.partition, each.client_id), []).append(each.time_s)
+    for member in group.members:
+        for topic, index in member.partitions:
+            key = (topic, index, member.client_id)
+            if _has_fetch_for_each(owners[key], fetched.get(key, [])):
+                continue
+            if len(owners[key]) == 1:
+                return f"{member.client_id} in {name} does not fetch {topic}-{index} yet"
+            return (
+                f"members of {count_text(len(owners[key]), 'group')} own {topic}-{index} with the "
+                f"client id {member.client_id}, and not all of them fetch it yet"
+            )
+    return None
+
+
+async def _owners(
+    hub: Hub, cluster: Cluster, group: GroupDescription
+) -> dict[tuple[str, int, str], list[float]]:
+    """Return when the owners in all groups got each partition, by partition and client id."""
+    groups = [group]
+    for each in await list_groups(cluster):
+        is_other = each.group_id != group.group_id and each.state != "Empty"
+        if is_other and each.type in DESCRIBED_TYPES and each.type != SHARE_TYPE:
+            groups.append(await describe_group(cluster, each))
+    assigned = await ask_all(await hub.running(), "assigned")
+    owners: dict[tuple[str, int, str], list[float]] = {}
+    for found in groups:
+        for member in found.members:
+            key = (found.group_id, member.member_id)
+            time_s = assigned.get(found.coordinator, {}).get(key, 0.0)
+            if time_s is not None or found is group:
+                for where in member.partitions:
+                    owners.setdefault((*where, member.client_id), []).append(time_s or 0.0)
+    return owners
+
+
+def _has_fetch_for_each(assigned_s: Sequence[float], fetched_s: Sequence[float]) -> bool:
+    """Pair owners with fetches. One from before an assignment may be the previous owner's."""
+    pairs = zip(sorted(assigned_s, reverse=True), sorted(fetched_s, reverse=True), strict=False)
+    return sum(assigned <= fetched for assigned, fetched in pairs) == len(assigned_s)
+
+
+async def _readings(hub: Hub, topics: Iterable[str]) -> list[Reading]:
+    found = await ask_all(await hub.running(), "readers", topics=list(topics))
+    return [Reading(*each) for of_node in found.values() for each in of_node]
+
+
+async def _lag_beyond(
+    hub: Source, cluster: Cluster, group: GroupDescription, lag: int
+) -> str | None:
+    """Check the lag over all partitions of the topics that the group reads or has offsets for."""
+    topics = dict.fromkeys(each.topic for each in group.partitions)
+    if not topics:
+        return f"{group.group_id} has neither assigned partitions nor committed offsets"
+    partitions = [each for name in topics for each in await partitions_of(cluster, name, None)]
+    positions = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
+    for each in group.partitions:
+        where = (each.topic, each.partition)
+        positions[where] = max(positions[where], each.committed or 0)
+    ends = await offsets_for(cluster, dict.fromkeys(partitions, END), Isolation.READ_COMMITTED)
+    if group.type == SHARE_TYPE:
+        lags = {where: max(ends[where] - at, 0) for where, at in positions.items()}
+        for each in group.partitions:
+            if each.lag is not None and (each.end or 0) > positions[each.topic, each.partition]:
+                lags[each.topic, each.partition] = each.lag
+        total = sum(lags.values())
+        return None if total <= lag else f"{group.group_id} has a lag of {total}, more than {lag}"
+    behind = {where: at for where, at in positions.items() if at < ends[where]}
+    offsets_behind = sum(ends[where] - at for where, at in behind.items())
+    if offsets_behind <= lag or not await _has_more_than(Reader(cluster, behind), lag):
+        return None
+    cause = await _why_skipped(hub, group, behind)
+    return f"{group.group_id} has a lag of {offsets_behind}, more than {lag}{cause}"
+
+
+async def _why_skipped(
+    hub: Source, group: GroupDescription, behind: Mapping[TopicPartition, int]
+) -> str:
+    """Explain a lag that stays because a consumer took its first position behind the records."""
+    committed = {(p.topic, p.partition) for p in group.partitions if p.committed is not None}
+    owners = {
+        where: member.client_id
+        for member in group.members
+        for where in member.partitions
+        if where in behind and where not in committed
+    }
+    if not owners:
+        return ""
+    if not isinstance(hub, Hub):
+        topic, index = min(owners)
+        return (
+            f". Nothing is committed for {topic}-{index}: with auto.offset.reset=latest, a "
+            "consumer skips the records that were written before it had its position"
+        )
+    for each in await _readings(hub, {topic for topic, _ in owners}):
+        where = (each.topic, each.partition)
+        if owners.get(where) == each.client_id and each.first_offset > behind[where]:
+            return (
+                f". Its consumer began to read {each.topic}-{each.partition} at offset "
+                f"{each.first_offset} and skipped the records before, as auto.offset.reset=latest "
+                "does. Call wait.reading before you produce, or use earliest"
+            )
+    return ""
+
+
+async def _has_more_than(reader: Reader, count: int) -> bool:
+    """Count the records ahead. Markers and aborted records have offsets that nobody commits."""
+    before = None
+    while before != reader.positions:
+        before = dict(reader.positions)
+        for batch in await reader.read(0):
+            count -= len(batch)
+            if count < 0:
+                return True
+    return False

@@ -1,0 +1,104 @@
+"""Creates topics, all or none, and warns of names and sizes that look like mistakes."""
+
+import re
+from collections.abc import Iterable, Sequence
+from typing import Annotated, Final
+
+from kbroker.client.cluster import Cluster
+from kbroker.client.errors import BrokerError, is_retriable
+from kbroker.client.topics import create_topic
+from kbroker.config import TOPIC_KEYS
+from kbroker.control.errors import InvalidArgument, unknown
+from kbroker.control.hub import Hub
+from kbroker.control.messages import Fields
+from kbroker.control.schema import About
+from kbroker.local.cluster.topics import create_missing
+from kbroker.local.inputs import TopicArgument, UserError, parse_topic
+from kbroker.text import count_text
+from kbroker.wire.errors import ErrorCode
+
+LIKENESS_MIN: Final = 0.8  # difflib ratio: one wrong letter in five
+# Names that differ only in numbers or single letters, like orders-1 and orders-b, are a series.
+_SERIAL: Final = re.compile(r"\d+|(?<![a-z])[a-z](?![a-z])")
+
+
+async def create(
+    hub: Hub, topics: Annotated[list[str], About("each as NAME[:PARTITIONS[:KEY=VALUE,...]]")]
+) -> Fields:
+    """Create the topics that do not exist, and wait until all nodes know them.
+
+    If one of them is invalid, none is created. Returns `warnings` if a topic exists with another
+    number of partitions.
+    """
+    if not all(isinstance(each, str) for each in topics):
+        raise InvalidArgument('Each of the topics must be a string, such as "orders:3".')
+    try:
+        wanted = [parse_topic(text, "") for text in topics]
+    except UserError as error:
+        raise InvalidArgument(str(error)) from error
+    await create_all(hub, wanted)
+    async with hub.client() as cluster:
+        await cluster.refresh(each.name for each in wanted)
+    counts = {name: len(topic.partitions) for name, topic in cluster.topics.items()}
+    return warning(
+        f"Topic {name!r} exists with {count_text(counts[name], 'partition')}, not {partitions}."
+        for name, partitions, _ in wanted
+        if name in counts and partitions not in (None, counts[name])
+    )
+
+
+async def create_all(hub: Hub, wanted: Sequence[TopicArgument]) -> None:
+    """Create the missing topics. Raises InvalidArgument, before any change, if one is invalid."""
+    _check_together(wanted)
+    await hub.check_majority()
+    async with hub.client() as cluster:
+        for each in wanted:
+            await _validate(cluster, each)
+        await create_missing(cluster, wanted)
+    await hub.spread_metadata()
+
+
+def warning(sentences: Iterable[str]) -> Fields:
+    """Return the result of an operation that has nothing to say but these warnings, if any."""
+    listed = list(sentences)
+    return {"warnings": listed} if listed else {}
+
+
+def similar_name(name: str, others: Iterable[str]) -> str | None:
+    """Return the topic of which `name` is probably a misspelling."""
+    from difflib import get_close_matches
+
+    stem = _SERIAL.sub("", name.lower())
+    candidates = {
+        other.lower(): other
+        for other in others
+        if abs(len(other) - len(name)) <= 1
+        and (other.lower() == name.lower() or _SERIAL.sub("", other.lower()) != stem)
+    }
+    for close in get_close_matches(name.lower(), candidates, n=1, cutoff=LIKENESS_MIN):
+        return candidates[close]
+    return None
+
+
+def _check_together(wanted: Sequence[TopicArgument]) -> None:
+    """Find the mistakes that the controller misses in topics that exist, or do not exist yet."""
+    names: dict[str, str] = {}
+    for name, _, configs in wanted:
+        for key in configs:
+            if key not in TOPIC_KEYS:
+                raise InvalidArgument(f"Topic {name!r}: {unknown('topic config', key, TOPIC_KEYS)}")
+        other = names.setdefault(name.replace(".", "_"), name)
+        if other != name:
+            raise InvalidArgument(f"Topics {other!r} and {name!r} collide: . and _ count as equal.")
+
+
+async def _validate(cluster: Cluster, topic: TopicArgument) -> None:
+    try:
+        await create_topic(
+            cluster, topic.name, topic.partitions, None, topic.configs, validate_only=True
+        )
+    except BrokerError as error:
+        if is_retriable(error):
+            raise
+        if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
+            raise InvalidArgument(str(error)) from error
