@@ -232,7 +232,7 @@ class KafkaCluster(Operations):
         BrokerFailed if one cannot start.
         """
         if isinstance(node, Collection) and not isinstance(node, str):
-            node, topics = None, node  # the topics may come first, without a node
+            return self.start(None, node)  # the topics may come first, without a node
         stopped = [each for each in self._select(node) if not each.is_running]
         cut_off = [each.id for each in self.status().nodes if each.state in ("paused", "isolated")]
         for each in stopped:
@@ -243,6 +243,7 @@ class KafkaCluster(Operations):
                 each.wait()
         if topics:
             self.nodes[0].create_topics(topics)
+        return None
 
     @suggesting
     def stop(self, node: int | None = None) -> None:
