@@ -7,6 +7,10 @@ from typing import TYPE_CHECKING
 from kbroker.client.errors import check
 from kbroker.security.model.acl import (
     Acl,
+    AclOperation,
+    AclResource,
+    PatternType,
+    Permission,
 )
 from kbroker.wire.messages.create_acls import AclCreation, CreateAclsRequest, CreateAclsResponse
 from kbroker.wire.messages.delete_acls import (
@@ -18,6 +22,7 @@ from kbroker.wire.messages.describe_acls import DescribeAclsRequest, DescribeAcl
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
+    from enum import IntEnum
 
     from kbroker.client.cluster import Cluster
 
@@ -82,3 +87,20 @@ async def delete_acls(cluster: Cluster, filters: list[DeleteAclsFilter]) -> list
             check(each.error_code, "Cannot remove an ACL", each.error_message)
             deleted.append(Acl.of(each))
     return deleted
+
+
+def acl_fields(acl: Acl) -> dict[str, str]:
+    """Return an ACL with names in place of its codes."""
+    return {
+        "resource_type": code_text(AclResource(acl.resource_type)),
+        "resource_name": acl.resource_name,
+        "pattern_type": code_text(PatternType(acl.pattern_type)),
+        "principal": acl.principal,
+        "host": acl.host,
+        "operation": code_text(AclOperation(acl.operation)),
+        "permission": code_text(Permission(acl.permission_type)),
+    }
+
+
+def code_text(code: IntEnum) -> str:
+    return code.name.lower().replace("_", "-")

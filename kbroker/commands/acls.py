@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.client.acls import create_acls, delete_acls, list_acls
+from kbroker.client.acls import acl_fields, code_text, create_acls, delete_acls, list_acls
 from kbroker.commands.shared.arguments import add_action, add_actions
 from kbroker.commands.shared.output import (
     BAD,
@@ -33,7 +33,6 @@ from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
-    from enum import IntEnum
 
     from kbroker.client.cluster import Cluster
 
@@ -128,9 +127,13 @@ def _add_selection(parser: argparse.ArgumentParser, *, is_filter: bool) -> None:
     )
     permission = parser.add_mutually_exclusive_group()
     for each in (Permission.ALLOW, Permission.DENY):
-        text = f"only ACLs that {_text(each)}" if is_filter else f"{_text(each)} the operations"
+        text = (
+            f"only ACLs that {code_text(each)}"
+            if is_filter
+            else f"{code_text(each)} the operations"
+        )
         permission.add_argument(
-            f"--{_text(each)}", dest="permission", action="store_const", const=each, help=text
+            f"--{code_text(each)}", dest="permission", action="store_const", const=each, help=text
         )
     parser.set_defaults(permission=Permission.ANY if is_filter else Permission.ALLOW)
 
@@ -224,18 +227,7 @@ def _operations(arguments: argparse.Namespace, resource: AclResource) -> list[Ac
 
 
 def _show(acls: list[Acl], arguments: argparse.Namespace, verb: str | None) -> None:
-    rows: list[dict[str, Json]] = [
-        {
-            "resource_type": _text(AclResource(acl.resource_type)),
-            "resource_name": acl.resource_name,
-            "pattern_type": _text(PatternType(acl.pattern_type)),
-            "principal": acl.principal,
-            "host": acl.host,
-            "operation": _text(AclOperation(acl.operation)),
-            "permission": _text(Permission(acl.permission_type)),
-        }
-        for acl in sorted(set(acls))
-    ]
+    rows: list[dict[str, Json]] = [{**acl_fields(acl)} for acl in sorted(set(acls))]
     if arguments.json:
         print_json(rows)
         return
@@ -243,10 +235,6 @@ def _show(acls: list[Acl], arguments: argparse.Namespace, verb: str | None) -> N
         print(f"{verb} {count_text(len(rows), 'ACL')}.")
     if rows or verb is None:
         print_table(COLUMNS, rows)
-
-
-def _text(code: IntEnum) -> str:
-    return code.name.lower().replace("_", "-")
 
 
 def _name(text: str) -> str:
@@ -272,4 +260,4 @@ def _operation(text: str) -> AclOperation:
     for each in known:
         if each.name.replace("_", "") == text.upper().replace("_", "").replace("-", ""):
             return each
-    raise argparse.ArgumentTypeError(f"{text!r} is not one of {', '.join(map(_text, known))}")
+    raise argparse.ArgumentTypeError(f"{text!r} is not one of {', '.join(map(code_text, known))}")

@@ -16,7 +16,14 @@ from .shared.operations import add_operation, call, fields_of, print_result
 if TYPE_CHECKING:
     import argparse
 
-_FAMILIES: Final = {"faults": "add, show and remove fault rules", "clock": "advance the clock"}
+_FAMILIES: Final = {
+    "faults": "add, show and remove fault rules",
+    "clock": "advance the clock",
+    "configs": "show and change the configs of topics and groups",
+    "acls": "list, add and remove ACLs",
+    "users": "list, set and remove SCRAM users",
+    "quotas": "list, set and remove quotas",
+}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

@@ -10,7 +10,7 @@ import trio
 
 from kbroker.client.cluster import connect
 from kbroker.client.connection import LAUNCHER_CLIENT_ID
-from kbroker.client.errors import Disconnected
+from kbroker.client.errors import BrokerError, Disconnected
 
 from .errors import ControlError, InvalidArgument, WaitTimeout
 from .journal import Journal
@@ -222,6 +222,22 @@ class Hub:
 
         async with connect(list(nodes), open_tunnel, LAUNCHER_CLIENT_ID) as cluster:
             yield cluster
+
+    @asynccontextmanager
+    async def changing_metadata(self) -> AsyncIterator[Cluster]:
+        """Connect a client, and after the block wait until all nodes know what it has changed.
+
+        Raises ControlError without a majority, and InvalidArgument if a broker refuses a value.
+        """
+        await self.check_majority()
+        try:
+            async with self.client() as cluster:
+                yield cluster
+        except BrokerError as error:
+            if error.code.name.startswith("INVALID_"):
+                raise InvalidArgument(str(error)) from error
+            raise
+        await self.spread_metadata()
 
     async def spread_metadata(self) -> None:
         """Wait until every running node knows the metadata that any of them knows now."""

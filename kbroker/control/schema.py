@@ -1,13 +1,14 @@
 """Derives from the signature of an operation what all ways in need: checks, help and OpenAPI.
 
 Each parameter is `Annotated[TYPE, About(...)]`, where TYPE is str, int, float, bool, a Literal of
-strings or a list, perhaps with `| None`. The operation checks the items of a list.
+strings, a list, or a dict with strings as keys, perhaps with `| None`. The operation itself checks
+items of the type `object`.
 """
 
 from __future__ import annotations
 
 import inspect
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from types import UnionType
 from typing import TYPE_CHECKING, Any, Final, Literal, Union, get_args, get_origin, get_type_hints
@@ -26,6 +27,7 @@ _NAMES: Final = {
     float: "a number",
     bool: "true or false",
     list: "a list",
+    dict: "an object",
 }
 
 
@@ -42,6 +44,7 @@ class About:
 class Parameter:
     name: str
     kind: type
+    item: type  # of the items of a list, or the values of a dict
     choices: tuple[str, ...]
     about: About
     is_required: bool
@@ -61,6 +64,13 @@ class Parameter:
                 raise InvalidArgument(f"{self.name} must be at most {self.about.maximum}.")
             if not value >= self.about.minimum:  # NaN too
                 raise InvalidArgument(f"{self.name} must be at least {self.about.minimum}.")
+        elif isinstance(value, dict):
+            for key, each in value.items():
+                replace(self, name=f"Each key of {self.name}", kind=str).check(key)
+                replace(self, name=key, kind=self.item).check(each)
+        elif isinstance(value, list) and self.item is not object:
+            for each in value:
+                replace(self, name=f"Each of the {self.name}", kind=self.item).check(each)
 
 
 class Operation:
@@ -109,6 +119,7 @@ def _parameter(declared: inspect.Parameter, hint: Any) -> Parameter:
     return Parameter(
         name=declared.name,
         kind=str if choices else get_origin(kind) or kind,
+        item=get_args(kind)[-1] if get_origin(kind) in (list, dict) else object,
         choices=choices,
         about=about,
         is_required=is_required,

@@ -30,7 +30,7 @@ from .nodes import KafkaCluster, KafkaNode, new_directory
 from .process import BrokerProcess
 from .remote import Remote
 from .report import reporting
-from .results import Group, Member, NodeStatus, Record, Request, Status
+from .results import Acl, Group, Member, NodeStatus, Quota, Record, Request, Status
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from .arguments import Settings, Topics
 
 __all__ = [
+    "Acl",
     "BrokerFailed",
     "ControlError",
     "ControlWarning",
@@ -49,6 +50,7 @@ __all__ = [
     "KafkaNode",
     "Member",
     "NodeStatus",
+    "Quota",
     "Record",
     "Request",
     "Rule",

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.control.errors import ControlError, ControlWarning, InvalidArgument
 
+from .admin import Acls, Configs, Quotas, Users
 from .arguments import given, suggesting, topic_texts
 from .faults import Faults
 from .results import Request, group_from, record_from, status_from
@@ -62,6 +63,22 @@ class Operations:
     @property
     def faults(self) -> Faults:
         return Faults(self._remote)
+
+    @property
+    def configs(self) -> Configs:
+        return Configs(self._remote)
+
+    @property
+    def acls(self) -> Acls:
+        return Acls(self._remote)
+
+    @property
+    def users(self) -> Users:
+        return Users(self._remote)
+
+    @property
+    def quotas(self) -> Quotas:
+        return Quotas(self._remote)
 
     @property
     def clock(self) -> Clock:

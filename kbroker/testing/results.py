@@ -79,6 +79,29 @@ class Status:
     advanced: float
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Acl:
+    """An ACL, with names in lower case, such as "topic", "literal", "read" and "allow"."""
+
+    resource_type: str
+    resource_name: str
+    pattern_type: str
+    principal: str
+    host: str
+    operation: str
+    permission: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Quota:
+    """The limits of a user, a client id, a pair of them, or an IP address."""
+
+    user: str | None
+    client_id: str | None
+    ip: str | None
+    limits: dict[str, float]
+
+
 def status_from(fields: dict[str, Any]) -> Status:
     fields["nodes"] = [NodeStatus(**each) for each in fields["nodes"]]
     return Status(**fields)

@@ -12,7 +12,14 @@ if TYPE_CHECKING:
     from kbroker.control.messages import Fields
     from kbroker.control.schema import Operation, Parameter
 
-_TYPES: Final = {str: "string", int: "integer", float: "number", bool: "boolean", list: "array"}
+_TYPES: Final = {
+    str: "string",
+    int: "integer",
+    float: "number",
+    bool: "boolean",
+    list: "array",
+    dict: "object",
+}
 _ERRORS: Final = {
     "400": "The arguments are wrong. Nothing has changed.",
     "401": "The token is missing or wrong.",
@@ -66,8 +73,9 @@ def _schema(parameter: Parameter) -> Fields:
     schema: Fields = {"type": _TYPES[parameter.kind], "description": about.text}
     if parameter.kind in (int, float):
         schema |= {"minimum": about.minimum, "maximum": about.maximum}
-    if parameter.kind is list:
-        schema["items"] = {}
+    if parameter.kind in (list, dict):
+        item = {} if parameter.item is object else {"type": _TYPES[parameter.item]}
+        schema["items" if parameter.kind is list else "additionalProperties"] = item
     if parameter.choices:
         schema["enum"] = parameter.choices
     if parameter.default is not None:

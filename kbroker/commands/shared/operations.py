@@ -16,7 +16,7 @@ from kbroker.control.operations import OPERATIONS
 from kbroker.control.schema import http_path
 from kbroker.local.inputs import UserError, parse_address
 
-from .arguments import add_action, seconds
+from .arguments import add_action, parse_settings, seconds
 from .output import print_json
 
 if TYPE_CHECKING:
@@ -49,7 +49,21 @@ def add_operation(actions: Actions, name: str) -> argparse.ArgumentParser:
 def fields_of(arguments: argparse.Namespace) -> Fields:
     """Return the checked arguments of the operation that was chosen. Raises UserError."""
     operation = OPERATIONS[arguments.operation]
-    return operation.checked({name: getattr(arguments, name) for name in operation.parameters})
+    fields = {name: getattr(arguments, name) for name in operation.parameters}
+    for name, parameter in operation.parameters.items():
+        if parameter.kind is dict:
+            fields[name] = _parse_pairs(fields[name], parameter)
+    return operation.checked(fields)
+
+
+def _parse_pairs(words: list[str], parameter: Parameter) -> Fields:
+    pairs: Fields = {}
+    for key, text in parse_settings(words, f"One of the {parameter.name},").items():
+        try:
+            pairs[key] = parameter.item(text)
+        except ValueError:
+            raise UserError(f"{key} must be a number, not {text!r}.") from None
+    return pairs
 
 
 def control_url(arguments: argparse.Namespace) -> str | None:
@@ -97,6 +111,8 @@ def _add_parameter(parser: argparse.ArgumentParser, parameter: Parameter) -> Non
     if parameter.kind is bool:
         is_either = parameter.default is None
         options["action"] = argparse.BooleanOptionalAction if is_either else "store_true"
+    elif parameter.kind is dict:
+        options |= {"metavar": "KEY=VALUE", "nargs": "+"}
     else:
         options["metavar"] = "|".join(parameter.choices) or parameter.name.upper()
         options |= {"nargs": "+"} if parameter.kind is list else {"type": parameter.kind}
@@ -104,7 +120,9 @@ def _add_parameter(parser: argparse.ArgumentParser, parameter: Parameter) -> Non
             options["type"] = _duration
             options["help"] += "; also with a unit, as in 500ms, 10m, 12h or 2d"
         if parameter.default is not None:
-            options["help"] += f" (default: {parameter.default:g})"
+            options["help"] += (
+                f" (default: {parameter.default:{'s' if parameter.kind is str else 'g'}})"
+            )
     name = parameter.name if parameter.is_required else f"--{parameter.name.replace('_', '-')}"
     parser.add_argument(name, **options)
 

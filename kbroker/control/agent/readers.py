@@ -53,7 +53,7 @@ class Readers:
 
     def heard(self, request: FetchRequest, ctx: RequestContext, topic_name: TopicName) -> None:
         key = id(ctx.connection)
-        reader = self._readers[key] = self._readers.pop(key, None) or _Reader(ctx.connection)
+        reader = self._readers[key] = self._readers.pop(key, _Reader(ctx.connection))
         if len(self._readers) > CONNECTIONS_MAX:
             del self._readers[next(iter(self._readers))]
         reader.session_id = request.session_id if request.session_epoch > 0 else 0

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Annotated
 
-from kbroker.client.cluster import Cluster, TopicPartition
+from kbroker.client.cluster import Cluster, Topic, TopicPartition
 from kbroker.client.groups import (
     DESCRIBED_TYPES,
     SHARE_TYPE,
@@ -16,6 +16,7 @@ from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_fo
 from kbroker.control.agent.readers import Reading
 from kbroker.control.hub import Hub, ask_all
 from kbroker.control.schema import About
+from kbroker.patterns import Pattern
 from kbroker.text import count_text
 
 from .parameters import Group, Seconds
@@ -68,6 +69,7 @@ async def for_reading(
         return (
             _why_other_count(found, members)
             or await _why_unstable(cluster, found)
+            or _why_unowned(found, await _matching(cluster, found.patterns))
             or await _why_not_reading(hub, cluster, found)
         )
 
@@ -98,11 +100,16 @@ async def _why_unstable(cluster: Cluster, group: GroupDescription) -> str | None
         return f"{name} has a member without partitions"
     # A group is Stable between the two rounds of a cooperative rebalance too, and until it notices
     # a new topic or partition.
+    await cluster.refresh(group.topics)
+    return _why_unowned(group, (cluster.topics[t] for t in group.topics if t in cluster.topics))
+
+
+def _why_unowned(group: GroupDescription, topics: Iterable[Topic]) -> str | None:
     owned = _owned(group)
-    for topic in await _subscribed(cluster, group):
-        for each in cluster.topics[topic].partitions:
-            if (topic, each.index) not in owned:
-                return f"no member of {name} owns {topic}-{each.index}"
+    for topic in topics:
+        for each in topic.partitions:
+            if (topic.name, each.index) not in owned:
+                return f"no member of {group.group_id} owns {topic.name}-{each.index}"
     return None
 
 
@@ -110,17 +117,17 @@ def _owned(group: GroupDescription) -> set[TopicPartition]:
     return {where for member in group.members for where in member.partitions}
 
 
-async def _subscribed(cluster: Cluster, group: GroupDescription) -> list[str]:
-    """Return the existing topics that the group subscribes to, and refresh their metadata."""
-    await cluster.refresh(None if group.patterns else group.topics)
-    names = [each for each in group.topics if each in cluster.topics]
-    for expression in group.patterns:
-        from kbroker.patterns import Pattern  # only now, because it loads RE2
-
-        pattern = Pattern(expression)
-        public = (each.name for each in cluster.topics.values() if not each.is_internal)
-        names += filter(pattern.matches, public)
-    return names
+async def _matching(cluster: Cluster, expressions: Sequence[str]) -> list[Topic]:
+    """Return the topics that the regular expressions of a group's subscriptions match."""
+    if not expressions:
+        return []
+    patterns = [Pattern(each) for each in expressions]
+    await cluster.refresh(None)
+    return [
+        topic
+        for topic in cluster.topics.values()
+        if not topic.is_internal and any(each.matches(topic.name) for each in patterns)
+    ]
 
 
 async def _why_not_reading(hub: Hub, cluster: Cluster, group: GroupDescription) -> str | None:
@@ -129,14 +136,14 @@ async def _why_not_reading(hub: Hub, cluster: Cluster, group: GroupDescription) 
         return f"{name} has no partitions"
     if group.type == SHARE_TYPE:
         loaded = await ask_all(await hub.running(), "share_partitions", group=name)
-        for topic, index in sorted(owned.difference(*loaded.values())):
+        for topic, index in sorted(owned - {where for each in loaded.values() for where in each}):
             return f"{name} does not fetch {topic}-{index} yet"
         return None
     # A Fetch names no group, only a client id, and many consumers keep their library's default. So
     # every owner of a partition with that id, in any group, must have a connection that fetches it.
     owners = await _owners(hub, cluster, group)
     fetched: dict[tuple[str, int, str], list[float]] = {}
-    for each in await _readings(hub, {topic for topic, _ in owned}):
+    for each in await _readings(hub, {t for each in group.members for t, _ in each.partitions}):
         fetched.setdefault((each.topic, each.partition, each.client_id), []).append(each.time_s)
     for member in group.members:
         for topic, index in member.partitions:
@@ -180,7 +187,7 @@ def _has_fetch_for_each(assigned_s: Sequence[float], fetched_s: Sequence[float])
 
 
 async def _readings(hub: Hub, topics: Iterable[str]) -> list[Reading]:
-    found = await ask_all(await hub.running(), "readers", topics=list(topics))
+    found = await ask_all(await hub.running(), "readers", topics=sorted(topics))
     return [Reading(*each) for of_node in found.values() for each in of_node]
 
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from typing import Annotated, Final
 
 from kbroker.client.cluster import Cluster
-from kbroker.client.errors import BrokerError, is_retriable
+from kbroker.client.errors import BrokerError
 from kbroker.client.topics import create_topic
 from kbroker.config import TOPIC_KEYS
 from kbroker.control.errors import InvalidArgument, unknown
@@ -30,8 +30,6 @@ async def create(
     If one of them is invalid, none is created. Returns `warnings` if a topic exists with another
     number of partitions.
     """
-    if not all(isinstance(each, str) for each in topics):
-        raise InvalidArgument('Each of the topics must be a string, such as "orders:3".')
     try:
         wanted = [parse_topic(text, "") for text in topics]
     except UserError as error:
@@ -50,12 +48,10 @@ async def create(
 async def create_all(hub: Hub, wanted: Sequence[TopicArgument]) -> None:
     """Create the missing topics. Raises InvalidArgument, before any change, if one is invalid."""
     _check_together(wanted)
-    await hub.check_majority()
-    async with hub.client() as cluster:
+    async with hub.changing_metadata() as cluster:
         for each in wanted:
             await _validate(cluster, each)
         await create_missing(cluster, wanted)
-    await hub.spread_metadata()
 
 
 def warning(sentences: Iterable[str]) -> Fields:
@@ -93,12 +89,9 @@ def _check_together(wanted: Sequence[TopicArgument]) -> None:
 
 
 async def _validate(cluster: Cluster, topic: TopicArgument) -> None:
+    name, partitions, configs = topic
     try:
-        await create_topic(
-            cluster, topic.name, topic.partitions, None, topic.configs, validate_only=True
-        )
+        await create_topic(cluster, name, partitions, None, configs, validate_only=True)
     except BrokerError as error:
-        if is_retriable(error):
-            raise
         if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
-            raise InvalidArgument(str(error)) from error
+            raise

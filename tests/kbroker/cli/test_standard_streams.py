@@ -95,6 +95,8 @@ WORDS = {
     "stop": "--data {log_dir}/orders-0",
     "wait ready": "",
     "wait topic": "orders",
+    "wait leader": "orders",
+    "wait isr": "--topic orders",
     "wait group": "readers --members 0",
     "wait offset": "orders 2",
     "format": "--data {log_dir}-{n}",
@@ -113,6 +115,19 @@ CONTROL_WORDS = {
     "control requests": "",
     "control groups": "",
     "control evict": "nobody",
+    "wait reading": "nobody --timeout 0",
+    "control configs set": "retention.ms=1000000 --topic u",
+    "control configs get": "--topic u",
+    "control configs remove": "retention.ms --topic u",
+    "control acls add": "carol read --topic u",
+    "control acls list": "",
+    "control acls remove": "carol",
+    "control users set": "carol secret",
+    "control users list": "",
+    "control users remove": "carol",
+    "control quotas set": "producer_byte_rate=1000 --user carol",
+    "control quotas list": "",
+    "control quotas remove": "--user carol",
     "control compact": "t",
     "control move-leader": "t --to 1",
     "control move-coordinator": "--group readers --to 1",
@@ -135,7 +150,7 @@ CONTROL_WORDS = {
 }
 READING = ("produce", "users set")  # from standard input
 COMMON = [leaf for leaf in WORDS if leaf != "run"]
-SILENT = {"produce", "wait ready", "wait topic", "wait group", "wait offset"}
+SILENT = {"produce", "wait ready", "wait topic", "wait isr", "wait group", "wait offset"}
 REFUSED = {
     *("cluster unregister", "cluster unregister-controller"),
     *("acls list", "acls add", "acls remove"),  # the broker has no authorizer
@@ -324,6 +339,9 @@ def test_every_control_command_works(monkeypatch, capfd):
             elif leaf == "control faults add":
                 rule = json.loads(out)["id"]
     assert "nobody" in errors.pop("control evict")
+    assert "nobody" in errors.pop("wait reading")
+    for verb in ("add", "list", "remove"):
+        assert "SECURITY_DISABLED" in errors.pop(f"control acls {verb}")
     assert "no other node" in errors.pop("control faults isolate")
     assert errors == {}
     assert [node["state"] for node in json.loads(out)["nodes"]] == ["stopped"]

@@ -3,11 +3,13 @@
 import threading
 from contextlib import ExitStack, contextmanager
 
+import pytest
 import trio
 from confluent_kafka import Consumer, Producer
 
 from kbroker.client.connection import Connection
 from kbroker.network.transport import open_stream
+from kbroker.testing import WaitTimeout
 from kbroker.wire.api_keys import API_TABLE
 
 TIMEOUT_S = 60
@@ -44,10 +46,10 @@ class Clients(ExitStack):
         return self.config(group_id=group, **defaults | options)
 
     @contextmanager
-    def consuming(self, group, topic, **options):
+    def consuming(self, group, topic, on_revoke=lambda *_: None, **options):
         """Poll in a thread during the block, and collect the values in the list that is yielded."""
         consumer = Consumer(self.consumer_config(group, **options))
-        consumer.subscribe([topic])
+        consumer.subscribe([topic], on_revoke=on_revoke)
         values, stop = [], threading.Event()
 
         def poll():
@@ -93,3 +95,10 @@ def ask(kafka, request, version=None):
             await connection.close()
 
     return trio.run(exchange)
+
+
+def missing(wait, *arguments, **options):
+    """Return why a wait is not over yet."""
+    with pytest.raises(WaitTimeout) as raised:
+        wait(*arguments, **options, timeout=0)
+    return str(raised.value).removeprefix("Timed out after 0 s: ")

@@ -10,7 +10,7 @@ from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tests.kit.waiting import until
 
-from .clients import TIMEOUT_S, ask, send, values
+from .clients import TIMEOUT_S, ask, missing, send, values
 
 pytestmark = [
     pytest.mark.slow,
@@ -174,3 +174,44 @@ def test_share_state_requests_between_nodes_are_neither_hit_nor_journaled(kafka)
     assert spared.hits == 0
     clients_apis = {"ApiVersions", "FindCoordinator", "ShareGroupHeartbeat"}
     assert {each.api for each in kafka.requests()} == clients_apis
+
+
+@pytest.mark.kafka(settings={"transaction.state.log.num.partitions": 1})
+def test_the_clock_aborts_a_transaction_whose_coordinator_was_just_killed(kafka, clients):
+    producer = clients.producer(transactional_id="x", transaction_timeout_ms=60_000)
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    assert send(producer, "t", b"open", partition=0) is None
+    kafka.produce("t", [b"behind"], partition=0)
+    kafka.kill(kafka.wait.leader("__transaction_state"))
+    kafka.clock.advance(61)
+    assert values(kafka, "t") == [b"behind"]
+
+
+def test_waits_do_not_believe_metadata_that_still_lists_a_dead_node(kafka):
+    leader = kafka.wait.leader("t")
+    kafka.kill(leader)
+    assert missing(kafka.wait.isr, "t")
+    assert kafka.wait.leader("t") != leader
+    kafka.wait.isr("t", replicas=2)
+    kafka.start(leader)
+    kafka.wait.isr()
+    assert [len(p.isr_nodes) for node in kafka.nodes for p in partitions(node)] == [3] * 9
+
+
+def test_operations_name_a_lost_majority_instead_of_waiting_for_it(kafka):
+    kafka.pause(2)  # a node that was killed would be replaced before the next one goes
+    kafka.kill(3)
+    sentence = "majority, which takes 2 of the 3 nodes: node 2 is paused, node 3 is stopped"
+    for call in (
+        lambda: kafka.create_topics(["u"]),
+        lambda: kafka.produce("t", [b"v"]),
+        lambda: kafka.records("t"),
+        lambda: kafka.configs.set({"retention.ms": 1}, topic="t"),
+        lambda: kafka.move_leader("t"),
+        lambda: kafka.clock.advance(1),
+        lambda: kafka.wait.topic("t", timeout=0),
+    ):
+        with pytest.raises(ControlError, match=sentence):
+            call()
+    assert kafka.status().advanced == 0

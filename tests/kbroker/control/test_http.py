@@ -125,10 +125,15 @@ def test_the_control_and_wait_commands_operate_a_served_broker(served, kbroker, 
     kbroker("control produce t --json", '{"key": "k", "value": "v"}')
     assert [each["key"] for each in kbroker("control records t")["records"]] == ["k"]
     kbroker("control restore saved")
+    kbroker("control configs set retention.ms=5000000 --topic t")
+    assert kbroker("control configs get --topic t")["configs"]["retention.ms"] == "5000000"
+    assert "must be a number" in kbroker("control quotas set request_percentage=x", status=1)
     assert "did you mean --topic?" in kbroker("control faults add --topci t", status=1)
     assert "No other node" in kbroker("control move-leader t", status=1)
     for _ in ("over HTTP", "as a Kafka client"):
         kbroker("wait offset t 1")
+        kbroker("wait isr")
+        assert kbroker("wait leader t") == {"node": 1}
         assert "t is at offset 1 of 2" in kbroker("wait offset t 2 --timeout 0", status=1)
         monkeypatch.delenv(URL_VARIABLE, raising=False)
     assert f"{URL_VARIABLE} is not set" in kbroker("control reset", status=1)
@@ -190,3 +195,10 @@ def test_control_commands_kill_stop_pause_and_restart_the_nodes_of_a_cluster(
         with started("serve", f"--config={tmp_path}/node3/server.properties"):
             kbroker("control reset")
             assert (states(), values()) == (["running"] * 3, [])
+
+
+def test_warnings_are_a_field_over_http_and_go_to_standard_error_in_a_command(served, capfd):
+    sentence = "Topic 't' exists with 1 partition, not 2."
+    assert http("/v1/create_topics", {"topics": ["t:2"]}) == (200, {"warnings": [sentence]})
+    assert main(["control", "create-topics", "t:2"]) == 0
+    assert capfd.readouterr() == ("", f"kbroker: warning: {sentence}\n")

@@ -10,22 +10,19 @@ from confluent_kafka import Consumer, TopicPartition
 
 from kbroker.testing import InvalidArgument, WaitTimeout
 
-from .clients import TIMEOUT_S, send
+from .clients import TIMEOUT_S, missing, send
 
 SMALL = {"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}
 pytestmark = pytest.mark.kafka(topics={"t": 2}, settings=SMALL)
-
-
-def missing(wait, *arguments, **options):
-    with pytest.raises(WaitTimeout) as raised:
-        wait(*arguments, **options, timeout=0)
-    return str(raised.value).removeprefix("Timed out after 0 s: ")
 
 
 def test_a_wait_that_times_out_reports_the_unmet_condition(kafka, clients):
     wait = kafka.wait
     assert missing(wait.topic, "u") == "there is no topic u."
     assert missing(wait.topic, "t", partitions=3) == "t has 2 of 3 partitions."
+    assert missing(wait.leader, "t", 2) == "t has 2 of 3 partitions."
+    assert missing(wait.isr, "t", replicas=2) == "t-0 has 1 replica in sync, not 2."
+    assert wait.leader("t", 1) == trio.run(kafka.async_wait.leader, "t") == 1
     assert missing(wait.group, "billing", lag=0) == "there is no group billing."
     assert (
         missing(wait.hits, kafka.faults.add(api="EndTxn", delay=0), 2) == "rule 1 has 0 of 2 hits."

@@ -50,6 +50,7 @@ def test_advancing_the_clock_expires_record_locks_and_faults_keep_the_share_sess
         produce(served, "a", "b")
         served.wait.group("g", members=1)
         assert await session.fetch(**PATIENT) == [(0, 1, 1)]
+        served.wait.reading("g", timeout=0)
         served.clock.advance(timedelta(seconds=30))
         for api in ("ShareFetch", "ShareAcknowledge"):
             served.faults.add(api=api, topic="t", error="NOT_LEADER_OR_FOLLOWER", count=1)
