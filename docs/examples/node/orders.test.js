@@ -16,7 +16,6 @@ async function control(operation, fields = {}) {
 
 test("the consumer catches up although a fetch fails", async () => {
   await control("reset");
-  await control("produce", { topic: "orders", records: ["a", "b"] });
   const rule = await control("faults/add", { api: "Fetch", error: "NOT_LEADER_OR_FOLLOWER", count: 1 });
 
   const brokers = process.env.KAFKA_BOOTSTRAP_SERVERS.split(",");
@@ -25,9 +24,11 @@ test("the consumer catches up although a fetch fails", async () => {
   const seen = [];
   await consumer.connect();
   try {
-    await consumer.subscribe({ topic: "orders", fromBeginning: true });
+    await consumer.subscribe({ topic: "orders" });
     await consumer.run({ eachMessage: async ({ message }) => seen.push(String(message.value)) });
-    await control("wait/group", { group: "billing", members: 1, lag: 0 });
+    await control("wait/reading", { group: "billing" }); // or it may begin behind the records
+    await control("produce", { topic: "orders", records: ["a", "b"] });
+    await control("wait/group", { group: "billing", lag: 0 });
   } finally {
     await consumer.disconnect();
   }

@@ -46,9 +46,11 @@ def test_billing(kafka):
     rule = kafka.faults.add(api="Produce", topic="invoices", error="NOT_ENOUGH_REPLICAS", count=2)
     kafka.faults.add(api="OffsetCommit", disconnect="after", count=1)  # stored, never acknowledged
     with billing_service(kafka.bootstrap):
-        kafka.wait.group("billing", members=1, lag=0)
+        kafka.wait.reading("billing", members=1)
+        kafka.produce("orders", [b"c"])
+        kafka.wait.group("billing", lag=0)
     assert rule.hits == 2
-    assert len(kafka.records("invoices")) == 2
+    assert len(kafka.records("invoices")) == 3
     assert len(kafka.requests(api="InitProducerId")) == 1
 
     kafka.clock.advance(timedelta(days=2))

@@ -143,7 +143,7 @@ async def _why_not_reading(hub: Hub, cluster: Cluster, group: GroupDescription) 
     # every owner of a partition with that id, in any group, must have a connection that fetches it.
     owners = await _owners(hub, cluster, group)
     fetched: dict[tuple[str, int, str], list[float]] = {}
-    for each in await _readings(hub, {t for each in group.members for t, _ in each.partitions}):
+    for each in await _readings(hub, sorted({topic for topic, _ in owned})):
         fetched.setdefault((each.topic, each.partition, each.client_id), []).append(each.time_s)
     for member in group.members:
         for topic, index in member.partitions:
@@ -186,8 +186,8 @@ def _has_fetch_for_each(assigned_s: Sequence[float], fetched_s: Sequence[float])
     return sum(assigned <= fetched for assigned, fetched in pairs) == len(assigned_s)
 
 
-async def _readings(hub: Hub, topics: Iterable[str]) -> list[Reading]:
-    found = await ask_all(await hub.running(), "readers", topics=sorted(topics))
+async def _readings(hub: Hub, topics: list[str]) -> list[Reading]:
+    found = await ask_all(await hub.running(), "readers", topics=topics)
     return [Reading(*each) for of_node in found.values() for each in of_node]
 
 
@@ -238,7 +238,7 @@ async def _why_skipped(
             f". Nothing is committed for {topic}-{index}: with auto.offset.reset=latest, a "
             "consumer skips the records that were written before it had its position"
         )
-    for each in await _readings(hub, {topic for topic, _ in owners}):
+    for each in await _readings(hub, sorted({topic for topic, _ in owners})):
         where = (each.topic, each.partition)
         if owners.get(where) == each.client_id and each.first_offset > behind[where]:
             return (

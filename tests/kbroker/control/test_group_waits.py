@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
-from tests.kbroker.coordinators.group.streams.rig import join_request, stateful
+from tests.kbroker.coordinators.group.streams.streams_group import join_request, stateful
 from tests.kit.waiting import until
 
 from .clients import TIMEOUT_S, ask, missing
