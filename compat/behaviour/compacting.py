@@ -11,11 +11,9 @@ from kbroker.storage.batch import BatchHeader, records
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
-    CreatableTopic,
-    CreatableTopicConfig,
-    CreateTopicsRequest,
     CreateTopicsResponse,
 )
+from tests.kit import request_for
 
 from .topic_requests import (
     LATEST,
@@ -53,9 +51,9 @@ class Topic:
 
 def compacted_topic(raw: RawClient, name: str, config: dict[str, str]) -> Topic:
     """Create a compacted topic. Skips the test if the broker refuses compaction."""
-    configs = [CreatableTopicConfig(name=key, value=value) for key, value in config.items()]
-    one = CreatableTopic(name=name, num_partitions=1, replication_factor=1, configs=configs)
-    (made,) = raw.ask(CreateTopicsRequest(topics=[one]), 7, CreateTopicsResponse).topics
+    (made,) = raw.ask(
+        request_for.create_topic(name, configs=config), 7, CreateTopicsResponse
+    ).topics
     if made.error_code in REFUSED:
         pytest.skip(f"cleanup.policy=compact is refused: {made.error_message}")
     assert_none(made.error_code)

@@ -13,16 +13,10 @@ from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsRe
 from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.produce import ProduceResponse
+from tests.kit import request_for
 from tests.kit.batches import batch
 
-from .topic_requests import (
-    FETCH_VERSION,
-    PRODUCE_VERSION,
-    assert_none,
-    fetch_request,
-    make_topic,
-    produce_request,
-)
+from .topic_requests import FETCH_VERSION, PRODUCE_VERSION, assert_none, fetch_request, make_topic
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -108,7 +102,7 @@ def test_many_produces_in_flight_are_appended_in_order(
 ) -> None:
     topic = unique("pipelined")
     make_topic(raw, topic)
-    requests = [produce_request(topic, batch(b"%d" % i)) for i in range(100)]
+    requests = [request_for.produce(topic, batch(b"%d" % i)) for i in range(100)]
     sent = [raw.send(request, PRODUCE_VERSION) for request in requests]
     offsets = []
     for correlation_id in sent:

@@ -23,18 +23,11 @@ from kbroker.wire.messages.metadata import (
     MetadataResponseBroker,
 )
 from kbroker.wire.messages.produce import ProduceResponse
+from tests.kit import request_for
 from tests.kit.batches import batch
 from tests.kit.waiting import comes_to
 
-from .topic_requests import (
-    LATEST,
-    assert_error,
-    assert_none,
-    describe,
-    fetch_request,
-    list_offset,
-    produce_request,
-)
+from .topic_requests import LATEST, assert_error, assert_none, describe, fetch_request, list_offset
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -105,7 +98,7 @@ def test_a_produce_to_a_non_leader_returns_the_current_leader_and_its_endpoint(
     leader: tuple[int, int],
     version: int,
 ) -> None:
-    answer = other.ask(produce_request(topic, batch(b"v")), version, ProduceResponse)
+    answer = other.ask(request_for.produce(topic, batch(b"v")), version, ProduceResponse)
     partition = answer.responses[0].partition_responses[0]
     assert_error(partition.error_code, ErrorCode.NOT_LEADER_OR_FOLLOWER)
     hint = partition.current_leader

@@ -47,13 +47,6 @@ def topic(raw: RawClient, unique: Callable[[str], str]) -> str:
     return name
 
 
-@pytest.fixture
-def group(raw: RawClient, unique: Callable[[str], str]) -> str:
-    name = unique("group")
-    coordinate(raw, name)
-    return name
-
-
 def committed(raw: RawClient, group: str, topic: str) -> dict[int, tuple[int, str | None, int]]:
     """Partition -> offset, metadata, leader epoch."""
     found = fetch_offsets(raw, group, {topic: [0, 1, 2]})

@@ -12,6 +12,7 @@ from kbroker.storage.batch import batch_crc
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceResponse
+from tests.kit import request_for
 from tests.kit.batches import batch
 
 from .topic_requests import (
@@ -27,7 +28,6 @@ from .topic_requests import (
     make_topic,
     now_ms,
     produce,
-    produce_request,
 )
 
 if TYPE_CHECKING:
@@ -80,10 +80,10 @@ def test_a_corrupt_batch_does_not_fail_another_partition_in_the_request(
 ) -> None:
     name = unique("two")
     make_topic(raw, name, 2)
-    request = produce_request(name, batch(b"good"))
+    request = request_for.produce(name, batch(b"good"))
     damaged = bytearray(batch(b"bad", b"worse"))
     damaged[-1] ^= 0xFF
-    other = produce_request(name, bytes(damaged), partition=1).topic_data[0].partition_data[0]
+    other = request_for.produce(name, bytes(damaged), partition=1).topic_data[0].partition_data[0]
     request.topic_data[0].partition_data.append(other)
     answer = raw.ask(request, PRODUCE_VERSION, ProduceResponse).responses[0].partition_responses
     assert {one.index: one.error_code for one in answer} == {0: 0, 1: ErrorCode.CORRUPT_MESSAGE}
@@ -116,9 +116,11 @@ def test_a_record_with_an_impossible_length_fails_only_its_own_partition(
     hostile[61:62] = length
     hostile[8:12] = (len(hostile) - 12).to_bytes(4, "big")
     hostile[17:21] = batch_crc(memoryview(hostile)).to_bytes(4, "big")
-    request = produce_request(name, batch(b"before"))
+    request = request_for.produce(name, batch(b"before"))
     for partition, records in ((1, bytes(hostile)), (2, batch(b"behind"))):
-        other = produce_request(name, records, partition=partition).topic_data[0].partition_data[0]
+        other = (
+            request_for.produce(name, records, partition=partition).topic_data[0].partition_data[0]
+        )
         request.topic_data[0].partition_data.append(other)
     answer = raw.ask(request, PRODUCE_VERSION, ProduceResponse).responses[0].partition_responses
     found = {one.index: one.error_code for one in answer}
@@ -179,7 +181,7 @@ def test_acks_must_be_0_1_or_all(raw: RawClient, topic: str, acks: int) -> None:
 
 
 def test_a_produce_with_acks_0_is_appended_without_a_response(raw: RawClient, topic: str) -> None:
-    raw.send(produce_request(topic, batch(b"v"), acks=0), PRODUCE_VERSION)
+    raw.send(request_for.produce(topic, batch(b"v"), acks=0), PRODUCE_VERSION)
     assert produce(raw, topic, batch(b"v"), acks=1).base_offset == 1
 
 
@@ -187,7 +189,7 @@ def test_an_error_with_acks_0_closes_the_connection(broker: Broker, topic: str) 
     with RawClient(broker.host, broker.port) as raw:
         damaged = bytearray(batch(b"value"))
         damaged[-1] ^= 0xFF
-        raw.send(produce_request(topic, bytes(damaged), acks=0), PRODUCE_VERSION)
+        raw.send(request_for.produce(topic, bytes(damaged), acks=0), PRODUCE_VERSION)
         with pytest.raises(ConnectionClosed):
             raw.read_frame()
 
@@ -206,7 +208,7 @@ def test_produce_version_13_addresses_topics_by_id(
 ) -> None:
     name = unique("by-id")
     topic_id = make_topic(raw, name)
-    request = produce_request("", batch(b"v"))
+    request = request_for.produce("", batch(b"v"))
     request.topic_data[0].topic_id = topic_id
     answer = raw.ask(request, 13, ProduceResponse).responses[0]
     assert answer.topic_id == topic_id
@@ -238,7 +240,7 @@ def test_every_produce_version_appends_the_batch(
 ) -> None:
     name = unique("version")
     topic_id = make_topic(raw, name)
-    request = produce_request(name if version < 13 else "", batch(b"a", b"b"))
+    request = request_for.produce(name if version < 13 else "", batch(b"a", b"b"))
     if version >= 13:
         request.topic_data[0].topic_id = topic_id
     response = raw.ask(request, version, ProduceResponse)

@@ -28,7 +28,6 @@ from kbroker.wire.messages.metadata import (
 )
 from kbroker.wire.messages.produce import (
     PartitionProduceResponse,
-    ProduceRequest,
     ProduceResponse,
 )
 from tests.kit import request_for
@@ -87,19 +86,6 @@ def describe(raw: RawClient, name: str) -> MetadataResponseTopic:
     return raw.ask(request, 12, MetadataResponse).topics[0]
 
 
-def produce_request(
-    topic: str,
-    records: bytes,
-    *,
-    partition: int = 0,
-    acks: int = -1,
-    transactional_id: str | None = None,
-) -> ProduceRequest:
-    return request_for.produce(
-        topic, records, partition=partition, acks=acks, transactional_id=transactional_id
-    )
-
-
 def produce(
     raw: RawClient,
     topic: str,
@@ -111,7 +97,7 @@ def produce(
     version: int = PRODUCE_VERSION,
 ) -> PartitionProduceResponse:
     """Produce to one partition; its part of the answer."""
-    request = produce_request(
+    request = request_for.produce(
         topic, records, partition=partition, acks=acks, transactional_id=transactional_id
     )
     response = raw.ask(request, version, ProduceResponse)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, OffsetAndMetadata, TopicPartition
 
-from compat.clients.records import Fetched, Position, Record
+from compat.clients.records import Fetched, Position, Record, fetched_from
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -71,7 +71,7 @@ class Aiokafka:
                 consumer.assign(partitions)
                 await consumer.seek_to_beginning(*partitions)
                 for message in await _take(consumer, sum(counts.values())):
-                    found[message.topic].append(_fetched(message))
+                    found[message.topic].append(fetched_from(message))
             return found
 
         return asyncio.run(run())
@@ -84,7 +84,7 @@ class Aiokafka:
             async with _consumer(bootstrap) as consumer:
                 consumer.assign([where])
                 consumer.seek(where, offset)
-                return [_fetched(message) for message in await _take(consumer, count)]
+                return [fetched_from(message) for message in await _take(consumer, count)]
 
         return asyncio.run(run())
 
@@ -164,14 +164,3 @@ async def _take(consumer: Any, count: int) -> list[Any]:
         message = await asyncio.wait_for(consumer.getone(), _TIMEOUT_S)
         messages.append(message)
     return messages
-
-
-def _fetched(message: Any) -> Fetched:
-    record = Record(
-        partition=message.partition,
-        key=message.key,
-        value=message.value,
-        headers=tuple(message.headers),
-        timestamp_ms=message.timestamp,
-    )
-    return Fetched(message.offset, record)

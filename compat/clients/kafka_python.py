@@ -9,7 +9,7 @@ from typing import Any
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.structs import OffsetAndMetadata
 
-from compat.clients.records import Fetched, Position, Record
+from compat.clients.records import Fetched, Position, Record, fetched_from
 from tests.kit.waiting import attempts
 
 _TIMEOUT_S = 60.0
@@ -65,7 +65,7 @@ class KafkaPython:
         consumer.seek_to_beginning(*partitions)
         found: dict[str, list[Fetched]] = {topic: [] for topic in counts}
         for message in _take(consumer, sum(counts.values())):
-            found[message.topic].append(_fetched(message))
+            found[message.topic].append(fetched_from(message))
         return found
 
     def read_from(
@@ -75,7 +75,7 @@ class KafkaPython:
         where = TopicPartition(topic, partition)
         consumer.assign([where])
         consumer.seek(where, offset)
-        return [_fetched(message) for message in _take(consumer, count)]
+        return [fetched_from(message) for message in _take(consumer, count)]
 
     def offset_for_time(
         self, bootstrap: str, topic: str, partition: int, timestamp_ms: int
@@ -147,14 +147,3 @@ def _take(consumer: KafkaConsumer, count: int) -> list[Any]:
         assert time.monotonic() < deadline, f"{len(messages)} of {count} records, then silence"
     consumer.close()
     return messages
-
-
-def _fetched(message: Any) -> Fetched:
-    record = Record(
-        partition=message.partition,
-        key=message.key,
-        value=message.value,
-        headers=tuple(message.headers),
-        timestamp_ms=message.timestamp,
-    )
-    return Fetched(message.offset, record)

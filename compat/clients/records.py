@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Any, Protocol
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 
@@ -152,3 +152,14 @@ def assert_same(sent: list[Record], fetched: list[Fetched]) -> None:
     for partition, records in wanted.items():
         assert [one.offset for one in got[partition]] == list(range(len(records)))
         assert [one.record for one in got[partition]] == records
+
+
+def fetched_from(message: Any) -> Fetched:
+    record = Record(
+        partition=message.partition,
+        key=message.key,
+        value=message.value,
+        headers=tuple(message.headers),
+        timestamp_ms=message.timestamp,
+    )
+    return Fetched(message.offset, record)

@@ -20,10 +20,11 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from compat.behaviour.topic_requests import PRODUCE_VERSION, fetch_request, produce_request
+from compat.behaviour.topic_requests import PRODUCE_VERSION, fetch_request
 from kbroker.wire import codec, frame
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
+from tests.kit import request_for
 from tests.kit.batches import batch
 
 if TYPE_CHECKING:
@@ -213,7 +214,7 @@ async def at_the_limit(member: Member, stream: trio.SocketStream) -> None:
 
 def produce_frame(member: Member, size: int = 100) -> bytes:
     records = batch(bytes(size))
-    return framed(produce_request(member.crowd.topic, records, acks=1), PRODUCE_VERSION)
+    return framed(request_for.produce(member.crowd.topic, records, acks=1), PRODUCE_VERSION)
 
 
 # Of every 40: 20 that are idle.

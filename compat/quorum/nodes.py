@@ -4,6 +4,7 @@ configuration file.
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 import time
@@ -198,3 +199,9 @@ def _port_pairs(count: int) -> list[tuple[int, int]]:
     """Return a free client port and controller port for each node."""
     ports = free_ports(2 * count)
     return list(zip(ports[::2], ports[1::2], strict=True))
+
+
+def directory_id(node: Node) -> str:
+    found = re.search("directory.id=(.*)", (node.data / "meta.properties").read_text())
+    assert found is not None
+    return found[1]

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from typing import TYPE_CHECKING
 
 import pytest
 
 from compat import apache
 from compat.quorum.node_requests import TURNS_MAX, create, leader, names
-from compat.quorum.nodes import joining_nodes
+from compat.quorum.nodes import directory_id, joining_nodes
 from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
@@ -27,12 +26,6 @@ def voters(node: Node) -> set[int]:
     described = tool(node, "describe", "--replication")
     rows = (line.split() for line in described.splitlines())
     return {int(row[0]) for row in rows if row and row[-1] in ("Leader", "Follower")}
-
-
-def directory_id(node: Node) -> str:
-    found = re.search("directory.id=(.*)", (node.data / "meta.properties").read_text())
-    assert found is not None
-    return found[1]
 
 
 def remove(node: Node, removed: Node) -> None:

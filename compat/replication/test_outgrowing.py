@@ -10,7 +10,7 @@ import pytest
 from confluent_kafka import Producer
 
 from compat import apache
-from compat.quorum.nodes import added_nodes
+from compat.quorum.nodes import added_nodes, directory_id
 from compat.replication import cluster_admin, count
 from compat.replication.load import Load
 from compat.replication.moving import move
@@ -26,12 +26,6 @@ TOPIC = "orders"
 PARTITIONS = 3
 TURNS_MAX = 20
 MAY_PASS = ("NotLeaderOrFollowerException", "Request timed out waiting")
-
-
-def directory_id(node: Node) -> str:
-    found = re.search("directory.id=(.*)", (node.data / "meta.properties").read_text())
-    assert found is not None
-    return found[1]
 
 
 def ask_controller(tools: ToolProcess, node: BrokerProcess, *arguments: str) -> None:

@@ -45,6 +45,7 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesRequest,
     UpdateFeaturesResponse,
 )
+from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 from tests.sim.disk import SimDisk
 
 if TYPE_CHECKING:
@@ -305,3 +306,9 @@ class Machine:
         )
         assert isinstance(heard, BrokerHeartbeatResponse)
         assert not heard.is_fenced
+
+
+def change(cluster: Cluster, index: int, leader: int, isr: list[int]) -> None:
+    topic_id = cluster.image.topics["t"].topic_id
+    record = PartitionChangeRecord(topic_id=topic_id, partition_id=index, leader=leader, isr=isr)
+    cluster.commit([record])

@@ -30,9 +30,6 @@ from kbroker.storage.errors import CorruptFile, StorageError
 from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType, UpgradeType
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from kbroker.wire.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
 from kbroker.wire.messages.update_features import (
@@ -46,6 +43,7 @@ from kbroker.wire.records.end_transaction_record import EndTransactionRecord
 from kbroker.wire.records.feature_level_record import FeatureLevelRecord
 from kbroker.wire.records.user_scram_credential_record import UserScramCredentialRecord
 from kbroker.wire.uuids import parse_uuid
+from tests.kit import request_for
 from tests.sim.disk import PowerLoss
 
 from .parts import CLUSTER, DATA, DIRECTORY, LEVELS, Machine, topic
@@ -143,12 +141,9 @@ async def update(controller: Controller, feature: str, level: int, how: UpgradeT
 
 
 async def set_min_isr(controller: Controller, value: str) -> None:
-    resource = AlterConfigsResource(
-        resource_type=ResourceType.BROKER,
-        resource_name=CLUSTER_DEFAULT,
-        configs=[AlterableConfig(name="min.insync.replicas", value=value)],
+    request = request_for.set_configs(
+        ResourceType.BROKER, CLUSTER_DEFAULT, {"min.insync.replicas": value}
     )
-    request = IncrementalAlterConfigsRequest(resources=[resource])
     response = await controller.channel.send(request)
     assert isinstance(response, IncrementalAlterConfigsResponse)
     assert response.responses[0].error_code == 0

@@ -28,13 +28,9 @@ from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest, Broke
 from kbroker.wire.messages.broker_registration import BrokerRegistrationResponse
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
-from kbroker.wire.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
-)
 from kbroker.wire.messages.unregister_broker import UnregisterBrokerRequest
 from kbroker.wire.records.quorum_state_data import QuorumStateData
+from tests.kit import request_for
 
 from . import parts
 from .parts import DATA, LEVELS, Machine, registration, topic
@@ -44,6 +40,9 @@ if TYPE_CHECKING:
 
     from kbroker.controller.delta import ImageDelta
     from kbroker.releases.release import Release
+    from kbroker.wire.messages.incremental_alter_configs import (
+        IncrementalAlterConfigsRequest,
+    )
 
 METADATA = f"{DATA}/__cluster_metadata-0"
 
@@ -186,9 +185,7 @@ async def test_a_request_sees_a_min_isr_change_that_is_not_committed_yet(
         controller.add_listener(lambda delta, *_: configs.apply(delta.configs_changed))
 
     def set_min_isr(value: str) -> IncrementalAlterConfigsRequest:
-        change = AlterableConfig(name="min.insync.replicas", config_operation=0, value=value)
-        cluster = AlterConfigsResource(resource_type=4, resource_name="", configs=[change])
-        return IncrementalAlterConfigsRequest(resources=[cluster])
+        return request_for.set_configs(4, "", {"min.insync.replicas": value})
 
     async with Machine().running(on_open=follow) as controller, trio.open_nursery() as nursery:
         registered = await controller.handle(registration(2))

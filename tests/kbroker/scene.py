@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 import trio
@@ -11,15 +11,20 @@ import trio
 from kbroker.storage.batch import BatchHeader
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.compression import Codec
-from kbroker.wire.messages.list_offsets import (
-    ListOffsetsPartition,
-    ListOffsetsRequest,
-    ListOffsetsResponse,
-    ListOffsetsTopic,
+from kbroker.wire.messages.describe_producers import (
+    DescribeProducersRequest,
+    DescribeProducersResponse,
+    TopicRequest,
 )
+from kbroker.wire.messages.list_offsets import (
+    ListOffsetsResponse,
+)
+from tests.kit import request_for
 from tests.sim.broker import DATA
 
 if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
     from kbroker.wire.errors import ErrorCode
     from tests.sim.broker import Client, Machine
 
@@ -90,8 +95,7 @@ class Scene:
         )
 
     async def earliest(self) -> int:
-        partition = ListOffsetsPartition(partition_index=0, timestamp=-2)
-        request = ListOffsetsRequest(topics=[ListOffsetsTopic(name=TOPIC, partitions=[partition])])
+        request = request_for.list_offset(TOPIC, -2, replica_id=0)
         answer = await self.client.call(request, ListOffsetsResponse, 7)
         return answer.topics[0].partitions[0].offset
 
@@ -117,3 +121,30 @@ async def pass_time(seconds: int) -> None:
     for _ in range(seconds):
         await trio.sleep(1)
         await trio.testing.wait_all_threads_completed()
+
+
+@dataclass(frozen=True)
+class Case:
+    """A config key, a non-default value, and what `look` observes without and with it."""
+
+    key: str
+    value: str
+    look: Callable[[Scene], Awaitable[object]]
+    without: object
+    with_it: object
+    beneath: dict[str, str] = field(default_factory=dict)  # the broker's own settings
+
+
+async def producers(scene: Scene) -> object:
+    await scene.produce(producer_id=7)
+    await pass_time(30)
+    request = DescribeProducersRequest(topics=[TopicRequest(name=TOPIC, partition_indexes=[0])])
+    answer = await scene.client.call(request, DescribeProducersResponse)
+    return len(answer.topics[0].partitions[0].active_producers)
+
+
+async def first_offset(scene: Scene) -> object:
+    for _ in range(4):
+        await scene.produce(400_000)
+    await pass_time(60)
+    return await scene.earliest()

@@ -35,15 +35,13 @@ from kbroker.wire.messages.describe_configs import (
 from kbroker.wire.messages.describe_producers import DescribeProducersRequest, TopicRequest
 from kbroker.wire.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from kbroker.wire.messages.fetch import (
-    FetchPartition,
-    FetchRequest,
     FetchResponse,
-    FetchTopic,
 )
 from kbroker.wire.messages.list_partition_reassignments import (
     ListPartitionReassignmentsRequest,
     ListPartitionReassignmentsTopics,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from kbroker.releases.release import Release
@@ -159,7 +157,7 @@ def test_a_describe_configs_error_has_the_codes_default_message() -> None:
 
 
 def test_a_fetch_refused_as_a_whole_has_no_aborted_transactions() -> None:
-    request = FetchRequest(topics=[FetchTopic(topic="t", partitions=[FetchPartition()])])
+    request = request_for.fetch("t", 0, partition_max_bytes=0)
     answer = refusal(request, 12, CODE, None)
     assert isinstance(answer, FetchResponse)
     assert answer.responses[0].partitions[0].aborted_transactions == []

@@ -15,6 +15,7 @@ from kbroker.node.settings import TopicSpec
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from tests.kbroker.broker_parts import WallClock
 from tests.kbroker.log_dirs.two_dirs import create
 from tests.sim.broker import DATA, Machine
 
@@ -23,16 +24,6 @@ if TYPE_CHECKING:
 
 PARTITIONS = 12
 NOW_MS = 1_700_000_000_000
-
-
-class Time:
-    """Wall time that the test moves."""
-
-    def __init__(self) -> None:
-        self.now_ms = NOW_MS
-
-    def wall_ms(self) -> int:
-        return self.now_ms
 
 
 def test_a_lasting_problem_is_reported_once_and_again_only_after_a_quiet_period() -> None:
@@ -86,7 +77,7 @@ async def failures(client: Client) -> set[ErrorCode]:
 async def test_a_disk_or_descriptor_shortage_is_logged_once_for_all_partitions(
     error: int, sentences: tuple[str, ...], caplog: pytest.LogCaptureFixture
 ) -> None:
-    machine, time = Machine(), Time()
+    machine, time = Machine(), WallClock()
 
     def said() -> list[str]:
         return [each.getMessage() for each in caplog.records if each.levelno >= logging.WARNING]
@@ -113,7 +104,7 @@ async def test_partitions_that_cannot_be_opened_for_lack_of_descriptors_are_logg
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     machine = Machine()
-    async with machine.broker(clock=Time()) as client:
+    async with machine.broker(clock=WallClock()) as client:
         for index in range(PARTITIONS):
             machine.disk.break_down(f"{DATA}/t-{index}", errno.EMFILE)
         await client.call(*create("t", PARTITIONS))

@@ -6,8 +6,6 @@ Each is observed unset, and set for the topic, the cluster and the broker.
 from __future__ import annotations
 
 import random
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 import pytest
 import trio
@@ -28,17 +26,11 @@ from kbroker.wire.messages.describe_log_dirs import (
     DescribeLogDirsRequest,
     DescribeLogDirsResponse,
 )
-from kbroker.wire.messages.describe_producers import (
-    DescribeProducersRequest,
-    DescribeProducersResponse,
-    TopicRequest,
-)
 from kbroker.wire.messages.incremental_alter_configs import (
-    AlterableConfig,
-    AlterConfigsResource,
-    IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
+from tests.kbroker.scene import Case, first_offset, producers
+from tests.kit import request_for
 from tests.sim.broker import Client, ConnectionEnded, Machine
 
 from .scene import (
@@ -53,9 +45,6 @@ from .scene import (
     records_left,
 )
 from .transactional import Producer
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
 
 
 async def codec(scene: Scene) -> object:
@@ -133,13 +122,6 @@ async def reserved(scene: Scene) -> object:
     return scene.machine.disk.size(scene.files()[-1]) > 500_000
 
 
-async def first_offset(scene: Scene) -> object:
-    for _ in range(4):
-        await scene.produce(400_000)
-    await pass_time(60)
-    return await scene.earliest()
-
-
 async def deleted_files(scene: Scene) -> object:
     for _ in range(4):
         await scene.produce(400_000)
@@ -163,16 +145,6 @@ async def syncs(scene: Scene) -> object:
     await scene.produce()
     await pass_time(30)
     return scene.syncs() > before
-
-
-async def producers(scene: Scene) -> object:
-    await scene.produce(producer_id=7)
-    await pass_time(30)
-    topics = [TopicRequest(name=TOPIC, partition_indexes=[0])]
-    answer = await scene.client.call(
-        DescribeProducersRequest(topics=topics), DescribeProducersResponse
-    )
-    return len(answer.topics[0].partitions[0].active_producers)
 
 
 async def second_connection(scene: Scene) -> object:
@@ -215,18 +187,6 @@ async def connections(scene: Scene) -> object:
             for client in clients:
                 nursery.start_soon(ask, client)
     return len(served)
-
-
-@dataclass(frozen=True)
-class Case:
-    """A config key, a non-default value, and what `look` observes without and with it."""
-
-    key: str
-    value: str
-    look: Callable[[Scene], Awaitable[object]]
-    without: object
-    with_it: object
-    beneath: dict[str, str] = field(default_factory=dict)  # the broker's own settings
 
 
 DAY_MS = 86_400_000
@@ -318,10 +278,9 @@ async def seen(case: Case, resource: ResourceType | None, name: str, key: str) -
         TopicSpec(TOPIC, partitions=1), settings=settings, clock=TrioClock()
     ) as client:
         if resource is not None:
-            change = AlterableConfig(name=key, config_operation=0, value=case.value)
-            one = AlterConfigsResource(resource_type=resource, resource_name=name, configs=[change])
             answer = await client.call(
-                IncrementalAlterConfigsRequest(resources=[one]), IncrementalAlterConfigsResponse
+                request_for.set_configs(resource, name, {key: case.value}),
+                IncrementalAlterConfigsResponse,
             )
             assert answer.responses[0].error_code == 0, answer.responses[0].error_message
         address = client.stream.transport.peer_address

@@ -7,9 +7,6 @@ Those that can change while the broker runs are in test_dynamic_effect.py.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
-
 import pytest
 import trio
 
@@ -26,8 +23,6 @@ from kbroker.storage.checkpoints import read_offsets
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.create_topics import (
-    CreatableTopic,
-    CreateTopicsRequest,
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.delete_topics import (
@@ -41,31 +36,21 @@ from kbroker.wire.messages.describe_configs import (
     DescribeConfigsResponse,
 )
 from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
-from kbroker.wire.messages.describe_producers import (
-    DescribeProducersRequest,
-    DescribeProducersResponse,
-    TopicRequest,
-)
 from kbroker.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsRequest,
     DescribeTopicPartitionsResponse,
 )
 from kbroker.wire.messages.describe_topic_partitions import TopicRequest as ListedTopic
-from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.get_telemetry_subscriptions import (
     GetTelemetrySubscriptionsRequest,
     GetTelemetrySubscriptionsResponse,
 )
 from kbroker.wire.messages.join_group import (
-    JoinGroupRequest,
-    JoinGroupRequestProtocol,
     JoinGroupResponse,
 )
 from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
     OffsetCommitResponse,
 )
 from kbroker.wire.messages.offset_fetch import (
@@ -73,14 +58,13 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopic,
     OffsetFetchResponse,
 )
+from tests.kbroker.scene import Case, first_offset, producers
+from tests.kit import request_for
 from tests.sim.broker import DATA, Client, ConnectionEnded, Machine
 
 from .broker_requests import metadata
 from .scene import COMPACTED, SETTINGS, TOPIC, Scene, TrioClock, pass_time, records_left
 from .transactional import Producer
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
 
 GROUP = "g"
 NEVER = "86400000"
@@ -103,12 +87,8 @@ async def coordinate(scene: Scene) -> None:
 
 async def join(client: Client) -> str:
     answer = await client.call(
-        JoinGroupRequest(
-            group_id=GROUP,
-            session_timeout_ms=10_000,
-            rebalance_timeout_ms=60_000,
-            protocol_type="consumer",
-            protocols=[JoinGroupRequestProtocol(name="range", metadata=b"")],
+        request_for.join(
+            GROUP, {"range": b""}, session_timeout_ms=10_000, rebalance_timeout_ms=60_000
         ),
         JoinGroupResponse,
         3,
@@ -143,12 +123,8 @@ async def two_joining(scene: Scene) -> object:
 
 async def committing(scene: Scene) -> object:
     await coordinate(scene)
-    partition = OffsetCommitRequestPartition(
-        partition_index=0, committed_offset=5, committed_metadata="metadata"
-    )
-    topic = OffsetCommitRequestTopic(name=TOPIC, partitions=[partition])
     answer = await scene.client.call(
-        OffsetCommitRequest(group_id=GROUP, topics=[topic]), OffsetCommitResponse, 8
+        request_for.commit(GROUP, TOPIC, {0: 5}, metadata="metadata"), OffsetCommitResponse, 8
     )
     return ErrorCode(answer.topics[0].partitions[0].error_code).name
 
@@ -236,8 +212,7 @@ async def another(scene: Scene) -> Client:
 
 async def created(scene: Scene) -> object:
     """Create a topic with defaults, and return its partition count or the error name."""
-    wanted = CreatableTopic(name="new", num_partitions=-1, replication_factor=-1)
-    request = CreateTopicsRequest(topics=[wanted], timeout_ms=5000)
+    request = request_for.create_topic("new", -1, -1, timeout_ms=5000)
     (topic,) = (await scene.client.call(request, CreateTopicsResponse)).topics
     return topic.num_partitions if not topic.error_code else ErrorCode(topic.error_code).name
 
@@ -269,29 +244,8 @@ async def fetched_batches(scene: Scene) -> object:
 
 
 async def session(scene: Scene) -> object:
-    partition = FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1000)
-    request = FetchRequest(
-        max_wait_ms=0,
-        max_bytes=1000,
-        session_epoch=0,
-        topics=[FetchTopic(topic=TOPIC, partitions=[partition])],
-    )
+    request = request_for.fetch(TOPIC, 0, partition_max_bytes=1000, session_epoch=0, max_bytes=1000)
     return (await scene.client.call(request, FetchResponse, 12)).session_id > 0
-
-
-async def producers(scene: Scene) -> object:
-    await scene.produce(producer_id=7)
-    await pass_time(30)
-    request = DescribeProducersRequest(topics=[TopicRequest(name=TOPIC, partition_indexes=[0])])
-    answer = await scene.client.call(request, DescribeProducersResponse)
-    return len(answer.topics[0].partitions[0].active_producers)
-
-
-async def retained_from(scene: Scene) -> object:
-    for _ in range(4):
-        await scene.produce(400_000)
-    await pass_time(60)
-    return await scene.earliest()
 
 
 async def large_request(scene: Scene) -> object:
@@ -377,18 +331,6 @@ async def checkpointed(scene: Scene, name: str) -> int:
     return found.get((TOPIC, 0), 0)
 
 
-@dataclass(frozen=True)
-class Case:
-    """A config key, a non-default value, and what `look` observes without and with it."""
-
-    key: str
-    value: str
-    look: Callable[[Scene], Awaitable[object]]
-    without: object
-    with_it: object
-    beneath: dict[str, str] = field(default_factory=dict)
-
-
 RETAINING = {"log.segment.bytes": "1048576", "log.retention.bytes": "0"}
 SHORT_MEMORY = {"offsets.retention.minutes": "1"}
 FREE_PORT = {"listeners": "PLAINTEXT://broker:0"}
@@ -418,8 +360,8 @@ CASES = (
     ),
     Case("log.flush.start.offset.checkpoint.interval.ms", "1000", start_offsets, False, True),
     Case("log.cleaner.enable", "false", records_left, 3, 8, COMPACTED),
-    Case("log.initial.task.delay.ms", NEVER, retained_from, 4, 0, RETAINING),
-    Case("log.retention.check.interval.ms", NEVER, retained_from, 4, 0, RETAINING),
+    Case("log.initial.task.delay.ms", NEVER, first_offset, 4, 0, RETAINING),
+    Case("log.retention.check.interval.ms", NEVER, first_offset, 4, 0, RETAINING),
     Case("max.incremental.fetch.session.cache.slots", "0", session, True, False),
     Case("max.request.partition.size.limit", "1", listed, 2, 1),
     Case(
@@ -625,7 +567,7 @@ async def test_the_broker_reads_no_config_that_is_documented_as_having_no_effect
         read = config.watch()
         client = Client(await machine.network.connect(*broker.addresses[0]))
         scene = Scene(machine, client, broker.addresses[0])
-        for look in (session, joining, committing, created, asked_for, producers, retained_from):
+        for look in (session, joining, committing, created, asked_for, producers, first_offset):
             await look(scene)
     assert {"fetch.max.bytes", "group.max.size", "num.partitions"} <= read
     of_topics = {synonym.name for key in TOPIC_KEYS.values() for synonym in key.synonyms}

@@ -16,7 +16,6 @@ import trio.testing
 from kbroker.node.settings import TopicSpec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
-from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from kbroker.wire.messages.find_coordinator import (
     FindCoordinatorRequest,
     FindCoordinatorResponse,
@@ -25,6 +24,7 @@ from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from kbroker.wire.messages.sync_group import SyncGroupRequest, SyncGroupResponse
+from tests.kit import request_for
 from tests.sim.broker import Client, Machine
 
 from .broker_requests import one
@@ -32,6 +32,8 @@ from .coordinators.shards import GROUP, join_request, sync_request
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Iterator
+
+    from kbroker.wire.messages.fetch import FetchRequest
 
 SESSION_S = 10.0  # of join_request
 VISITORS = 20
@@ -140,12 +142,8 @@ def _tasks(task: trio.lowlevel.Task) -> Iterator[trio.lowlevel.Task]:
 
 
 def long_poll(max_wait_ms: int) -> FetchRequest:
-    partition = FetchPartition(partition=0, fetch_offset=1, partition_max_bytes=1000)
-    return FetchRequest(
-        max_wait_ms=max_wait_ms,
-        min_bytes=1,
-        max_bytes=1000,
-        topics=[FetchTopic(topic="t", partitions=[partition])],
+    return request_for.fetch(
+        "t", 1, partition_max_bytes=1000, max_wait_ms=max_wait_ms, min_bytes=1, max_bytes=1000
     )
 
 

@@ -20,9 +20,6 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
     OffsetCommitResponse,
 )
 from kbroker.wire.messages.offset_fetch import (
@@ -31,6 +28,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
+from tests.kit import request_for
 from tests.sim.broker import Client, Machine
 from tests.sim.clock import TickingClock
 
@@ -53,19 +51,8 @@ def ticking() -> TickingClock:
 async def commit(
     client: Client, group_id: str, offset: int, metadata: str = "", *, partitions: int = 1
 ) -> None:
-    request = OffsetCommitRequest(
-        group_id=group_id,
-        topics=[
-            OffsetCommitRequestTopic(
-                name="t",
-                partitions=[
-                    OffsetCommitRequestPartition(
-                        partition_index=index, committed_offset=offset, committed_metadata=metadata
-                    )
-                    for index in range(partitions)
-                ],
-            )
-        ],
+    request = request_for.commit(
+        group_id, "t", {index: offset for index in range(partitions)}, metadata=metadata
     )
     response = await client.call(request, OffsetCommitResponse, 9)
     assert {p.error_code for p in response.topics[0].partitions} == {ErrorCode.NONE}
@@ -205,15 +192,7 @@ async def test_cli_commands_wait_for_groups_that_are_still_loading(ticking: Tick
 
 
 async def commit_refused(client: Client) -> None:
-    request = OffsetCommitRequest(
-        group_id="large",
-        topics=[
-            OffsetCommitRequestTopic(
-                name="t",
-                partitions=[OffsetCommitRequestPartition(partition_index=0, committed_offset=1)],
-            )
-        ],
-    )
+    request = request_for.commit("large", "t", {0: 1})
     response = await client.call(request, OffsetCommitResponse, 9)
     error = response.topics[0].partitions[0].error_code
     assert error == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS

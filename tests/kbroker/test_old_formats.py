@@ -17,30 +17,20 @@ from kbroker.storage.compression import Codec, compress
 from kbroker.testing import broker
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_records import (
-    DeleteRecordsPartition,
-    DeleteRecordsRequest,
     DeleteRecordsResponse,
-    DeleteRecordsTopic,
 )
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.list_offsets import (
-    ListOffsetsPartition,
-    ListOffsetsRequest,
     ListOffsetsResponse,
-    ListOffsetsTopic,
 )
 from kbroker.wire.messages.offset_commit import (
-    OffsetCommitRequest,
-    OffsetCommitRequestPartition,
-    OffsetCommitRequestTopic,
     OffsetCommitResponse,
 )
 from kbroker.wire.messages.offset_fetch import (
-    OffsetFetchRequest,
-    OffsetFetchRequestGroup,
     OffsetFetchResponse,
 )
 from tests.kbroker.log_dirs.two_dirs import OTHER, TwoDirs
+from tests.kit import request_for
 from tests.sim.broker import DATA, Machine
 from tests.storage.old_batches import OldRecord, old_message, wrapped
 from tests.storage.old_segments import BATCHES, END, RECORDS, SEGMENTS, STAMP
@@ -208,14 +198,7 @@ def test_the_max_timestamp_offset_is_found_in_an_old_format_log(
 async def test_committed_offsets_are_loaded_from_old_format_batches(magic: int) -> None:
     """The __consumer_offsets log is in the format that an old broker wrote."""
     machine = Machine()
-    partition = OffsetCommitRequestPartition(
-        partition_index=0, committed_offset=42, committed_metadata="note"
-    )
-    commit = OffsetCommitRequest(
-        group_id="g",
-        generation_id_or_member_epoch=-1,
-        topics=[OffsetCommitRequestTopic(name="t", partitions=[partition])],
-    )
+    commit = request_for.commit("g", "t", {0: 42}, metadata="note")
     async with machine.broker(TopicSpec("t", 1)) as client:
         ask = FindCoordinatorRequest(key_type=0, coordinator_keys=["g"])
         assert not (await client.call(ask, FindCoordinatorResponse)).coordinators[0].error_code
@@ -235,7 +218,7 @@ async def test_committed_offsets_are_loaded_from_old_format_batches(magic: int) 
     file.truncate(0)
     file.append(old)
     async with machine.broker() as client:
-        request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id="g", topics=None)])
+        request = request_for.committed_offsets("g")
         fetched = await client.call(request, OffsetFetchResponse, 9)
         (topic,) = fetched.groups[0].topics
         assert (topic.name, topic.partitions[0].committed_offset) == ("t", 42)
@@ -262,9 +245,7 @@ async def test_old_format_batches_survive_a_move_to_another_log_directory(start:
     for _ in range(2):
         async with machine.two() as admin:
             if start and await admin.start_offset("t") == 0:
-                partition = DeleteRecordsPartition(partition_index=0, offset=start)
-                topic = DeleteRecordsTopic(name="t", partitions=[partition])
-                request = DeleteRecordsRequest(topics=[topic], timeout_ms=1000)
+                request = request_for.delete_records("t", start, timeout_ms=1000)
                 await admin.client.call(request, DeleteRecordsResponse)
             if machine.holders("t") == [source]:
                 assert await admin.move(target, "t") is ErrorCode.NONE
@@ -319,8 +300,7 @@ async def test_a_gzip_batch_with_trailing_bytes_is_stored_and_readable(
         assert header.record_count == len(sent)
         found = [(record.timestamp, record.value) for record in formats.records(stored)]
         assert found == [(record.timestamp, record.value) for record in sent]
-        wanted = ListOffsetsPartition(partition_index=0, timestamp=now_ms + 5)
-        request = ListOffsetsRequest(topics=[ListOffsetsTopic(name="t", partitions=[wanted])])
+        request = request_for.list_offset("t", now_ms + 5, replica_id=0)
         answer = await client.call(request, ListOffsetsResponse)
         (partition,) = answer.topics[0].partitions
         assert (partition.error_code, partition.offset) == (ErrorCode.NONE, 5)

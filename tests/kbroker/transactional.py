@@ -18,10 +18,7 @@ from kbroker.wire.messages.describe_transactions import (
 )
 from kbroker.wire.messages.end_txn import EndTxnRequest, EndTxnResponse
 from kbroker.wire.messages.fetch import (
-    FetchPartition,
-    FetchRequest,
     FetchResponse,
-    FetchTopic,
     PartitionData,
 )
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -33,6 +30,7 @@ from kbroker.wire.messages.produce import (
     ProduceResponse,
     TopicProduceData,
 )
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from tests.sim.broker import Caller
@@ -45,13 +43,14 @@ async def read_committed(
     caller: Caller, topic: str, *, index: int = 0, min_bytes: int = 1, max_wait_ms: int = 0
 ) -> PartitionData:
     """Fetch a partition from offset 0 with read_committed isolation."""
-    partition = FetchPartition(partition=index, fetch_offset=0, partition_max_bytes=1 << 20)
-    request = FetchRequest(
+    request = request_for.fetch(
+        topic,
+        0,
+        partition=index,
         max_wait_ms=max_wait_ms,
         min_bytes=min_bytes,
         max_bytes=1 << 20,
         isolation_level=1,
-        topics=[FetchTopic(topic=topic, partitions=[partition])],
     )
     response = await caller.call(request, FetchResponse, 12)
     return response.responses[0].partitions[0]

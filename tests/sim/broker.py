@@ -16,13 +16,11 @@ from kbroker.node.settings import BrokerSettings, TopicSpec
 from kbroker.releases.release import DEFAULT
 from kbroker.wire import codec, frame
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.produce import (
-    PartitionProduceData,
-    ProduceRequest,
     ProduceResponse,
-    TopicProduceData,
 )
+from tests.kit import request_for
 
 from .disk import SimDisk
 from .network import MemoryNetwork
@@ -101,35 +99,20 @@ class Caller:
         self, topic: str, batch: bytes, *, index: int = 0, acks: int = -1
     ) -> tuple[ErrorCode, int]:
         """Produce one batch and return (error code, base offset)."""
-        request = ProduceRequest(
-            acks=acks,
-            timeout_ms=10_000,
-            topic_data=[
-                TopicProduceData(
-                    name=topic, partition_data=[PartitionProduceData(index=index, records=batch)]
-                )
-            ],
-        )
+        request = request_for.produce(topic, batch, partition=index, acks=acks)
         response = await self.call(request, ProduceResponse, 12)
         answer = response.responses[0].partition_responses[0]
         return ErrorCode(answer.error_code), answer.base_offset
 
     async def fetch(self, topic: str, offset: int, *, index: int = 0) -> memoryview:
         """Fetch the raw batches from an offset on."""
-        request = FetchRequest(
-            max_wait_ms=0,
+        request = request_for.fetch(
+            topic,
+            offset,
+            partition=index,
+            partition_max_bytes=50 << 20,
             min_bytes=1,
             max_bytes=50 << 20,
-            topics=[
-                FetchTopic(
-                    topic=topic,
-                    partitions=[
-                        FetchPartition(
-                            partition=index, fetch_offset=offset, partition_max_bytes=50 << 20
-                        )
-                    ],
-                )
-            ],
         )
         response = await self.call(request, FetchResponse, 12)
         answer = response.responses[0].partitions[0]

@@ -20,21 +20,17 @@ from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.storage import formats
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from kbroker.wire.messages.list_offsets import (
-    ListOffsetsPartition,
-    ListOffsetsRequest,
     ListOffsetsResponse,
-    ListOffsetsTopic,
 )
-from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+from kbroker.wire.messages.metadata import MetadataResponse
 from kbroker.wire.messages.produce import (
-    PartitionProduceData,
     ProduceRequest,
     ProduceResponse,
-    TopicProduceData,
 )
+from tests.kit import request_for
 
 from .broker import Caller, ConnectionEnded
 from .cluster import BEGAN_MS, PORT
@@ -129,7 +125,7 @@ class Scene:
         async with self.any_node() as caller:
             with trio.fail_after(ANSWER_S):
                 response = await caller.call(
-                    MetadataRequest(topics=[MetadataRequestTopic(name=where[0])]),
+                    request_for.metadata(where[0]),
                     MetadataResponse,
                     12,
                 )
@@ -235,11 +231,8 @@ class Producer:
             producer_epoch=self._producer[1],
             base_sequence=sequence,
         )
-        data = [PartitionProduceData(index=self._where[1], records=batch)]
-        return ProduceRequest(
-            acks=-1,
-            timeout_ms=int(ANSWER_S * 1000),
-            topic_data=[TopicProduceData(name=self._where[0], partition_data=data)],
+        return request_for.produce(
+            self._where[0], batch, partition=self._where[1], timeout_ms=int(ANSWER_S * 1000)
         )
 
     def _answered(self, batch: tuple[int, list[bytes]], response: ProduceResponse) -> None:
@@ -333,16 +326,7 @@ async def _latest(
     """Get and check the latest offset. It must reach `least`, or else what any reader has seen."""
     if least is None:
         least = model.end_of(where)
-    request = ListOffsetsRequest(
-        replica_id=-1,
-        isolation_level=isolation,
-        topics=[
-            ListOffsetsTopic(
-                name=where[0],
-                partitions=[ListOffsetsPartition(partition_index=where[1], timestamp=-1)],
-            )
-        ],
-    )
+    request = request_for.list_offset(where[0], -1, partition=where[1], isolation_level=isolation)
     response = await leader.call(request, ListOffsetsResponse, 7)
     answer = response.topics[0].partitions[0]
     _check(answer.error_code, where)
@@ -365,18 +349,16 @@ async def _fetch(
 
     The high watermark must not be below `least`.
     """
-    partition = FetchPartition(
+    request = request_for.fetch(
+        where[0],
+        offset,
         partition=where[1],
-        current_leader_epoch=epoch,
-        fetch_offset=offset,
         partition_max_bytes=rng.choice((100, 1 << 20, 1 << 20, 1 << 20)),
-    )
-    request = FetchRequest(
+        leader_epoch=epoch,
         max_wait_ms=rng.choice((0, 500, 500, 500)),
         min_bytes=1,
         max_bytes=1 << 20,
         isolation_level=isolation,
-        topics=[FetchTopic(topic=where[0], partitions=[partition])],
     )
     response = await leader.call(request, FetchResponse, FETCH)
     answer = response.responses[0].partitions[0]

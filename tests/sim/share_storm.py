@@ -26,6 +26,7 @@ from kbroker.wire.messages.share_group_heartbeat import (
     ShareGroupHeartbeatRequest,
     ShareGroupHeartbeatResponse,
 )
+from tests.kit import request_for
 
 from .clients import ANSWER_S, MAY_PASS, Producer, Scene, TryAgain
 from .model import Violation
@@ -86,12 +87,7 @@ async def _move_leaders(scene: Scene) -> None:
     while not scene.finish.is_set():
         await trio.sleep(rng.uniform(0, 4 * PAUSE_S))
         name, index = rng.choice((TOPIC, TOPIC, SHARE_GROUP_STATE)), rng.randrange(PARTITIONS)
-        order = moves.ReassignablePartition(
-            partition_index=index, replicas=rng.sample(node_ids, len(node_ids))
-        )
-        move = moves.AlterPartitionReassignmentsRequest(
-            topics=[moves.ReassignableTopic(name=name, partitions=[order])]
-        )
+        move = request_for.reassign(name, {index: rng.sample(node_ids, len(node_ids))})
         election = elect_leaders.ElectLeadersRequest(
             topic_partitions=[elect_leaders.TopicPartitions(topic=name, partitions=[index])]
         )

@@ -13,17 +13,13 @@ from kbroker.client.records import END, list_offsets
 from kbroker.client.topics import TIMEOUT_MS, delete_topic
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
-    ReassignablePartition,
-    ReassignableTopic,
 )
 from kbroker.wire.messages.create_topics import (
-    CreatableTopic,
-    CreateTopicsRequest,
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
+from tests.kit import request_for
 
 from .clients import AGAIN_S
 from .model import Violation
@@ -109,10 +105,9 @@ async def create_at_once(client: Cluster, name: str, rng: Random) -> None:
     """Create a topic with a single request to any broker. Raises ClientError."""
     if not client.node_ids:
         raise ClientError("No broker is in the cluster now.")
-    topic = CreatableTopic(name=name, num_partitions=1, replication_factor=-1)
     response = await client.ask(
         rng.choice(client.node_ids),
-        CreateTopicsRequest(topics=[topic], timeout_ms=TIMEOUT_MS),
+        request_for.create_topic(name, 1, -1, timeout_ms=TIMEOUT_MS),
         CreateTopicsResponse,
     )
     (made,) = response.topics
@@ -157,10 +152,7 @@ async def move_replicas(scene: Scene, where: Where, count: int, rng: Random) -> 
     nodes = [node.id for node in scene.cluster.nodes]
     while not scene.finish.is_set():
         replicas = None if rng.random() < 0.2 else rng.sample(nodes, count)
-        partition = ReassignablePartition(partition_index=where[1], replicas=replicas)
-        request = AlterPartitionReassignmentsRequest(
-            topics=[ReassignableTopic(name=where[0], partitions=[partition])]
-        )
+        request = request_for.reassign(where[0], {where[1]: replicas})
         try:
             async with scene.client() as client:
                 response = await client.ask_any(request, AlterPartitionReassignmentsResponse)

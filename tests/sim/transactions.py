@@ -32,10 +32,7 @@ from kbroker.wire.messages.end_txn import EndTxnRequest, EndTxnResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from kbroker.wire.messages.produce import (
-    PartitionProduceData,
-    ProduceRequest,
     ProduceResponse,
-    TopicProduceData,
 )
 from kbroker.wire.messages.txn_offset_commit import (
     TxnOffsetCommitRequest,
@@ -43,6 +40,7 @@ from kbroker.wire.messages.txn_offset_commit import (
     TxnOffsetCommitRequestTopic,
     TxnOffsetCommitResponse,
 )
+from tests.kit import request_for
 
 from .clients import AGAIN_S, ANSWER_S, MAY_PASS, TryAgain
 from .cluster import BEGAN_MS, PORT
@@ -199,16 +197,12 @@ class Transactor:
             base_sequence=sequence,
             is_transactional=True,
         )
-        request = ProduceRequest(
-            transactional_id=self._name,
-            acks=-1,
+        request = request_for.produce(
+            where[0],
+            batch,
+            partition=where[1],
             timeout_ms=int(ANSWER_S * 1000),
-            topic_data=[
-                TopicProduceData(
-                    name=where[0],
-                    partition_data=[PartitionProduceData(index=where[1], records=batch)],
-                )
-            ],
+            transactional_id=self._name,
         )
         version = 12 if self._is_implicit else 11
         while True:

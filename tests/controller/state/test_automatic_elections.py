@@ -18,8 +18,7 @@ from kbroker.wire.messages.assign_replicas_to_dirs import (
 )
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.records.config_record import ConfigRecord
-from kbroker.wire.records.partition_change_record import PartitionChangeRecord
-from tests.controller.parts import SETTINGS, Cluster, topic
+from tests.controller.parts import SETTINGS, Cluster, change, topic
 
 if TYPE_CHECKING:
     import pytest
@@ -36,12 +35,6 @@ def cluster_of(partitions: int) -> Cluster:
     made = Cluster(brokers=3)
     made.create(topic("t", -1, -1, assignments=[(i, [1, 2]) for i in range(partitions)]))
     return made
-
-
-def change(cluster: Cluster, index: int, leader: int, isr: list[int]) -> None:
-    topic_id = cluster.image.topics["t"].topic_id
-    record = PartitionChangeRecord(topic_id=topic_id, partition_id=index, leader=leader, isr=isr)
-    cluster.commit([record])
 
 
 def hold(cluster: Cluster, elections: AutomaticElections, now_ms: int) -> int:

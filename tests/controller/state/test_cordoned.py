@@ -12,11 +12,6 @@ from kbroker.controller.state.create_topics import decide_create_topics
 from kbroker.controller.state.reassignments import decide_alter_partition_reassignments
 from kbroker.releases.release import RELEASES
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.alter_partition_reassignments import (
-    AlterPartitionReassignmentsRequest,
-    ReassignablePartition,
-    ReassignableTopic,
-)
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsAssignment,
     CreatePartitionsRequest,
@@ -24,6 +19,7 @@ from kbroker.wire.messages.create_partitions import (
 )
 from kbroker.wire.messages.create_topics import CreateTopicsRequest
 from tests.controller.parts import SETTINGS, Cluster, directory_of, topic
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -49,10 +45,7 @@ def grow(context: DecisionContext, replicas: list[int]) -> Answer:
 
 
 def reassign(context: DecisionContext, replicas: list[int]) -> Answer:
-    target = ReassignablePartition(partition_index=0, replicas=replicas)
-    request = AlterPartitionReassignmentsRequest(
-        topics=[ReassignableTopic(name="t", partitions=[target])]
-    )
+    request = request_for.reassign("t", {0: replicas})
     (answer,) = decide_alter_partition_reassignments(context, request).response.responses
     return answer.partitions[0].error_code, answer.partitions[0].error_message
 

@@ -8,8 +8,7 @@ from kbroker.controller.model import NO_LEADER
 from kbroker.controller.state.elect_leaders import decide_elect_leaders
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
-from kbroker.wire.records.partition_change_record import PartitionChangeRecord
-from tests.controller.parts import Cluster, topic
+from tests.controller.parts import Cluster, change, topic
 
 PREFERRED, UNCLEAN = 0, 1
 Answer = tuple[str, int, int, str | None]
@@ -45,12 +44,6 @@ def elect(
 
 def error(code: ErrorCode) -> tuple[int, str]:
     return code, code.message
-
-
-def change(cluster: Cluster, index: int, leader: int, isr: list[int]) -> None:
-    topic_id = cluster.image.topics["t"].topic_id
-    record = PartitionChangeRecord(topic_id=topic_id, partition_id=index, leader=leader, isr=isr)
-    cluster.commit([record])
 
 
 def leader(cluster: Cluster, index: int) -> int:

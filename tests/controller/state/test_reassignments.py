@@ -22,6 +22,7 @@ from kbroker.wire.messages.list_partition_reassignments import (
 )
 from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 from tests.controller.parts import Cluster, directory_of, topic
+from tests.kit import request_for
 
 if TYPE_CHECKING:
     from kbroker.controller.model import PartitionImage
@@ -256,10 +257,7 @@ def test_only_partitions_being_reassigned_are_listed(cluster: Cluster) -> None:
 def test_a_request_with_a_non_positive_timeout_times_out_and_reassigns_nothing(
     cluster: Cluster, timeout_ms: int
 ) -> None:
-    target = ReassignablePartition(partition_index=0, replicas=[2])
-    request = AlterPartitionReassignmentsRequest(
-        timeout_ms=timeout_ms, topics=[ReassignableTopic(name="t", partitions=[target])]
-    )
+    request = request_for.reassign("t", {0: [2]}, timeout_ms=timeout_ms)
     result = decide_alter_partition_reassignments(cluster.context(), request)
     assert result.records == ()
     assert result.response.error_code == ErrorCode.REQUEST_TIMED_OUT
@@ -268,10 +266,7 @@ def test_a_request_with_a_non_positive_timeout_times_out_and_reassigns_nothing(
 
 
 def test_a_request_with_a_timeout_of_1_ms_is_processed(cluster: Cluster) -> None:
-    target = ReassignablePartition(partition_index=0, replicas=[2])
-    request = AlterPartitionReassignmentsRequest(
-        timeout_ms=1, topics=[ReassignableTopic(name="t", partitions=[target])]
-    )
+    request = request_for.reassign("t", {0: [2]}, timeout_ms=1)
     result = decide_alter_partition_reassignments(cluster.context(), request)
     assert result.response.error_code == ErrorCode.NONE
     assert len(result.records) == 1

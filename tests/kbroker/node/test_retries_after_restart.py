@@ -10,11 +10,10 @@ from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from kbroker.wire.messages.produce import (
-    PartitionProduceData,
     ProduceRequest,
     ProduceResponse,
-    TopicProduceData,
 )
+from tests.kit import request_for
 from tests.sim.broker import Caller
 from tests.sim.cluster import BEGAN_MS, PORT, SYNC_S, simulate
 from tests.sim.transactions import TRANSACTION_KEY
@@ -63,15 +62,7 @@ async def five_requests(cluster, transactional_id=None):
         for sequence, value in enumerate(VALUES)
     )
     return [
-        ProduceRequest(
-            transactional_id=transactional_id,
-            acks=-1,
-            timeout_ms=10_000,
-            topic_data=[
-                TopicProduceData(name=TOPIC, partition_data=[PartitionProduceData(records=batch)])
-            ],
-        )
-        for batch in batches
+        request_for.produce(TOPIC, batch, transactional_id=transactional_id) for batch in batches
     ]
 
 
