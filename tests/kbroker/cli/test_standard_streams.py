@@ -308,6 +308,7 @@ def table(served: dict[str, str], tmp_path_factory: pytest.TempPathFactory) -> T
     return made
 
 
+@pytest.mark.slow
 def test_every_command_exits_with_the_expected_status_and_no_traceback(
     served: dict[str, str], tmp_path: Path
 ) -> None:
