@@ -142,8 +142,9 @@ async def _why_not_reading(hub: Hub, cluster: Cluster, group: GroupDescription) 
     # A Fetch names no group, only a client id, and many consumers keep their library's default. So
     # every owner of a partition with that id, in any group, must have a connection that fetches it.
     owners = await _owners(hub, cluster, group)
+    topics = list(dict.fromkeys(topic for topic, _ in sorted(owned)))
     fetched: dict[tuple[str, int, str], list[float]] = {}
-    for each in await _readings(hub, sorted({topic for topic, _ in owned})):
+    for each in await _readings(hub, topics):
         fetched.setdefault((each.topic, each.partition, each.client_id), []).append(each.time_s)
     for member in group.members:
         for topic, index in member.partitions:
