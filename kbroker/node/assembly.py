@@ -111,7 +111,7 @@ def assemble(
         set_suspended=lambda is_suspended: server.set_suspended(is_suspended),
     )
     address_of = partial(broker_address, image, inter_broker_listener(config))
-    peers = BrokerChannel(config, to_brokers(network.open_stream), address_of)
+    peers = BrokerChannel(config, image, to_brokers(network.open_stream), address_of)
     coordination = create_coordination(
         configs,
         image,
@@ -139,6 +139,7 @@ def assemble(
     controller.add_listener(lambda delta, offset, epoch: registration.on_metadata(delta, image))
     controller.add_listener(lambda delta, offset, epoch: telemetry.on_metadata(delta))
     controller.add_listener(lambda delta, offset, epoch: replicas.isr_changes.on_metadata(delta))
+    controller.add_listener(lambda delta, offset, epoch: peers.on_metadata(delta))
     if authentication is not None:
         controller.add_listener(lambda delta, offset, epoch: authentication.on_metadata(delta))
         configs.checks.append(authentication.check_update)

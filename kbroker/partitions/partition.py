@@ -182,6 +182,11 @@ class Partition:
         return self.leader_id == self.node_id
 
     @property
+    def leadership(self) -> object:
+        """An object that stays the same while this broker leads without interruption."""
+        return self._commits
+
+    @property
     def isr(self) -> list[int]:
         """The ISR. On a leader it reflects controller responses ahead of the metadata."""
         return self._isr if self.followers is None else self.followers.isr

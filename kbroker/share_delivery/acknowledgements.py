@@ -53,13 +53,14 @@ def acknowledge(
     settings: Settings,
     now_ms: int,
 ) -> None:
-    """Apply well-formed acknowledgements. Offsets below the start offset are ignored.
+    """Apply well-formed acknowledgements. Below the start offset, only held offsets count.
 
     Raises RequestError, and changes nothing, unless the member holds all the other offsets.
     """
-    batches = [each for each in batches if each.last_offset >= window.start_offset]
     previous_last = None
     for batch in batches:
+        if batch.last_offset < window.start_offset:
+            continue
         _check_range(window, batch)
         for span in window.overlapping(batch.first_offset, batch.last_offset):
             _check_holder(span, member_id)
@@ -69,9 +70,10 @@ def acknowledge(
             raise _invalid_state("Renewing acquisition locks is not enabled for the group.")
         previous_last = batch.last_offset
     for first, last, kind in _runs(batches):
-        for span in window.isolate(first, last):
+        for span in window.isolate_deleted(first, last, member_id) + window.isolate(first, last):
             if kind == RENEW:
-                span.lock_due_ms = now_ms + settings.lock_duration_ms
+                if settings.may_renew:  # not checked above for deleted records
+                    span.lock_due_ms = now_ms + settings.lock_duration_ms
             elif kind == RELEASE:
                 window.release(span, settings)
             elif kind == REJECT:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.controller.model import NO_LEADER
+from kbroker.coordinators.runtime.peers import until_replaced
 from kbroker.errors import refusal
 from kbroker.storage import formats
 from kbroker.storage.batch import HEADER
@@ -17,8 +19,11 @@ from kbroker.wire.messages.create_topics import CreatableTopic, CreatableTopicCo
 from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 
 if TYPE_CHECKING:
+    from contextlib import AbstractContextManager
+
     from .host import ShareHost
     from .partition import SharePartition
+    from .window import DeadLetters
 
     Contents = dict[int, tuple[bytes | None, bytes | None]]  # key and value by offset
 
@@ -33,15 +38,6 @@ QUEUE_CONFIG: Final = {
 log = logging.getLogger("kbroker.share")
 
 
-class DeadLetters(NamedTuple):
-    """A range of offsets to report. Both ends are inclusive."""
-
-    first: int
-    last: int
-    deliveries: int
-    is_rejected: bool
-
-
 async def send_dead_letters(
     host: ShareHost, source: SharePartition, ranges: list[DeadLetters]
 ) -> None:
@@ -50,30 +46,65 @@ async def send_dead_letters(
     The caller archives the records in either case, so that a broken queue cannot stall the group.
     """
     unsent = sorted(ranges, reverse=True)
-    backoffs_s = iter(BACKOFFS_S)
     while unsent and (name := source.settings.dead_letter_topic):
         try:
+            unsent = await _send_to_leader(host, source, name, unsent)
+        except RequestError as error:
+            log.warning(
+                "share group %s: records of %s from offset %d are archived without a dead "
+                "letter: %s",
+                source.key.group_id,
+                source.replica,
+                unsent[-1].first,
+                error,
+            )
+            return
+        await trio.lowlevel.checkpoint()
+
+
+async def _send_to_leader(
+    host: ShareHost, source: SharePartition, name: str, unsent: list[DeadLetters]
+) -> list[DeadLetters]:
+    """Write one batch and return what is left. Raises RequestError if all attempts fail.
+
+    Returns at once, with nothing sent, when the queue's leader is replaced.
+    """
+    index = source.key.partition
+    backoffs_s = iter(BACKOFFS_S)
+    while source.settings.dead_letter_topic == name:
+        leader = _queue_leader(host, name, index)
+        try:
             await _ensure_queue(host, name)
+            leader = _queue_leader(host, name, index)
             records, rest = _next_records(
                 host, source, unsent, host.configs.topic(name).max_message_bytes
             )
-            await _produce(host, name, source.key.partition, bytearray(build_batch(records)))
+            with _while_leading(host, name, index, leader):
+                await _produce(host, name, index, bytearray(build_batch(records)))
+                return rest
         except (RequestError, StorageError) as failure:
             error = refusal(failure, f"the dead letter queue {name}")
-            if not error.code.retriable or (backoff_s := next(backoffs_s, None)) is None:
-                log.warning(
-                    "share group %s: records of %s from offset %d are archived without a dead "
-                    "letter: %s",
-                    source.key.group_id,
-                    source.replica,
-                    unsent[-1].first,
-                    error,
-                )
-                return
-            await trio.sleep(backoff_s)
-        else:
-            unsent, backoffs_s = rest, iter(BACKOFFS_S)
-            await trio.lowlevel.checkpoint()
+            if _queue_leader(host, name, index) == leader:
+                if not error.code.retriable or (backoff_s := next(backoffs_s, None)) is None:
+                    raise error from None
+                with _while_leading(host, name, index, leader):
+                    await trio.sleep(backoff_s)
+        if _queue_leader(host, name, index) != leader:
+            break
+    return unsent
+
+
+def _queue_leader(host: ShareHost, name: str, source_index: int) -> int:
+    topic = host.image.topics.get(name)
+    if topic is None:
+        return NO_LEADER
+    return topic.partitions[source_index % len(topic.partitions)].leader
+
+
+def _while_leading(
+    host: ShareHost, name: str, source_index: int, leader: int
+) -> AbstractContextManager[object]:
+    return until_replaced(host.peers, lambda: _queue_leader(host, name, source_index) != leader)
 
 
 async def _ensure_queue(host: ShareHost, name: str) -> None:
@@ -133,7 +164,8 @@ def _contents(source: SharePartition, first: int, last: int) -> tuple[Contents, 
             header = formats.header_of(batch)
             if not header.is_control:
                 for offset, key, value in formats.key_values(batch, header, bytes_max):
-                    contents[offset] = key, value
+                    if offset >= source.replica.log_start_offset:  # deleted ones stay deleted
+                        contents[offset] = key, value
                     size += len(key or b"") + len(value or b"")
             size += HEADER
             if header.last_offset >= last or size >= READ_BYTES:

@@ -67,7 +67,13 @@ class GroupState:
         try:
             async with self._turn(group_id):
                 plan = await self._decide(group_id, StateTopicsEditor.begin_subscribed)
-                errors = list((await self._initialize(group_id, plan)).values())
+                failed = await self._initialize(group_id, plan)
+                # A topic succeeds as a whole: its other partitions would later count as added.
+                topics = {topic_id for topic_id, _ in failed}
+                await self._finish(
+                    group_id, [each for each in plan.start_offsets if each[0] not in topics]
+                )
+                errors = list(failed.values())
         except Exception as error:
             errors = [refusal(error, f"the initialization of share group {group_id!r}").code]
         if errors and self._complaints.is_news(errors[0]):
@@ -81,7 +87,10 @@ class GroupState:
             plan = await self._decide(
                 group_id, lambda each: each.begin_reset(topic_ids, offsets), creates=True
             )
-            return await self._initialize(group_id, plan)
+            failed = await self._initialize(group_id, plan)
+            # Each partition counts by itself, or the next member would initialize it again.
+            await self._finish(group_id, [each for each in offsets if each not in failed])
+            return failed
 
     async def _initialize(
         self, group_id: str, plan: Initialization
@@ -93,16 +102,15 @@ class GroupState:
             for place, offset in plan.start_offsets.items()
         }
         results = await self._persister.send(INITIALIZE, group_id, parts)
-        errors = {
+        return {
             place: client_error(each.error_code)
             for place, each in results.items()
             if each.error_code
         }
-        # A topic succeeds as a whole: its other partitions would later count as newly added.
-        failed = {topic_id for topic_id, _ in errors}
-        if done := [place for place in results if place[0] not in failed]:
+
+    async def _finish(self, group_id: str, done: list[PartitionId]) -> None:
+        if done:
             await self._decide(group_id, lambda each: each.finish_initialization(done))
-        return errors
 
     async def delete(
         self, group_id: str, topic_ids: Collection[bytes] | None

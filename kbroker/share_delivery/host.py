@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.controller.model import NO_LEADER
+
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable
 
@@ -59,6 +61,12 @@ class ShareHost:
         """Start a background task, unless the broker has stopped."""
         if self._nursery is not None:
             self._nursery.start_soon(task, *arguments)
+
+    def leader_of(self, place: tuple[bytes, int]) -> int:
+        """Return the leader of a partition, given by topic id and index, or NO_LEADER."""
+        topic = self.image.topics_by_id.get(place[0])
+        state = None if topic is None else topic.partitions.get(place[1])
+        return NO_LEADER if state is None else state.leader
 
     def shutdown(self) -> None:
         """Deliver no more records. Acknowledgements in flight can still be stored."""

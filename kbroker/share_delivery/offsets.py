@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+import trio
+
 from kbroker.coordinators.group.share.group import by_topic
+from kbroker.coordinators.runtime.peers import until_replaced
 from kbroker.coordinators.share.apis import SUMMARY
 from kbroker.coordinators.share.shard import UNSET
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -82,7 +85,8 @@ class ShareOffsets:
             if not each.error_code
             and UNSET not in (each.start_offset, each.delivery_complete_count)
         ]
-        ends = await self._end_offsets(topics, started)
+        ends: Ends = {}
+        await self._find_ends(ends, topics, started)
         results = {
             each: TopicResult(topic_name=topics[each].name, topic_id=each) for each in topics
         }
@@ -104,24 +108,35 @@ class ShareOffsets:
             results[topic_id].partitions.append(result)
         return list(results.values())
 
-    async def _end_offsets(
-        self, topics: dict[bytes, TopicImage], places: list[PartitionId]
-    ) -> Ends:
-        ends: Ends = dict.fromkeys(places, RequestError(ErrorCode.LEADER_NOT_AVAILABLE))
+    async def _find_ends(
+        self, ends: Ends, topics: dict[bytes, TopicImage], places: list[PartitionId]
+    ) -> None:
+        """Put the partitions' end offsets into `ends`. All leaders are asked at once."""
+        ends |= dict.fromkeys(places, RequestError(ErrorCode.LEADER_NOT_AVAILABLE))
         remote: dict[int, list[PartitionId]] = {}
-        for topic_id, index in places:
-            replica = self._host.table.get_by_id(topic_id, index)
+        for place in places:
+            replica = self._host.table.get_by_id(*place)
             if replica is not None and replica.is_leader:
                 if not replica.is_behind:
-                    ends[topic_id, index] = replica.high_watermark
-            elif (state := topics[topic_id].partitions.get(index)) and state.leader >= 0:
-                remote.setdefault(state.leader, []).append((topic_id, index))
-        for leader, led in remote.items():
-            try:
-                ends |= await self._ask_leader(leader, topics, led)
-            except RequestError as error:
-                ends |= dict.fromkeys(led, error)
-        return ends
+                    ends[place] = replica.high_watermark
+            elif (leader := self._host.leader_of(place)) >= 0:
+                remote.setdefault(leader, []).append(place)
+
+        async def ask(leader: int, led: list[PartitionId]) -> None:
+            def is_replaced() -> bool:
+                return any(self._host.leader_of(each) != leader for each in led)
+
+            with until_replaced(self._host.peers, is_replaced):
+                try:
+                    ends.update(await self._ask_leader(leader, topics, led))
+                except RequestError as error:
+                    ends.update(dict.fromkeys(led, error))
+            if is_replaced():
+                await self._find_ends(ends, topics, led)
+
+        async with trio.open_nursery() as nursery:
+            for leader, led in remote.items():
+                nursery.start_soon(ask, leader, led)
 
     async def _ask_leader(
         self, leader: int, topics: dict[bytes, TopicImage], places: list[PartitionId]

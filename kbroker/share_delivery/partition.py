@@ -1,4 +1,4 @@
-"""One partition as one share group reads it, during one leader epoch of this broker.
+"""One partition as one share group reads it, for as long as this broker leads it.
 
 Changes apply to the window at once. One task stores them, one write at a time, and retries while
 the share coordinator is unavailable. An acknowledgement succeeds only when its write has, and the
@@ -25,7 +25,7 @@ from kbroker.wire.messages import write_share_group_state as write
 
 from .acknowledgements import acknowledge
 from .acquisition import acquire
-from .dead_letters import DeadLetters, send_dead_letters
+from .dead_letters import send_dead_letters
 from .log_scan import LogScan
 from .persister import BACKOFF_MAX_S, UNAVAILABLE
 from .window import Window
@@ -43,6 +43,7 @@ if TYPE_CHECKING:
     from .acquisition import Demand
     from .delivery import Delivery
     from .settings import Settings
+    from .window import DeadLetters
 
 _CLIENT_ERRORS: Final = {
     **dict.fromkeys(UNAVAILABLE, ErrorCode.COORDINATOR_NOT_AVAILABLE),
@@ -82,7 +83,10 @@ class SharePartition:
     def __init__(self, key: ShareKey, replica: Partition, delivery: Delivery) -> None:
         self.key = key
         self.replica = replica
+        # A reassignment raises the epoch of a leader that stays. The first epoch still fences all
+        # earlier leaders at the share coordinator, and all later ones fence it.
         self.leader_epoch = replica.leader_epoch
+        self._leadership = replica.leadership
         self.error: RequestError | None = None  # why it is closed
         self.is_loaded = False
         self.waiting: dict[WaitingFetch, None] = {}  # the oldest first
@@ -110,11 +114,11 @@ class SharePartition:
         return self.error is not None or not is_busy
 
     def check_open(self) -> None:
-        """Raise RequestError if it is closed, or its leader epoch is over."""
+        """Raise RequestError if it is closed, or another broker may have led since it opened."""
         if self.error is not None:
             raise RequestError(self.error.code, self.error.message)
         self.replica.check_leader(-1)
-        if self.replica.leader_epoch != self.leader_epoch:
+        if self.replica.leadership is not self._leadership:
             raise RequestError(ErrorCode.FENCED_LEADER_EPOCH)
 
     def next_offset(self) -> int | None:
@@ -122,7 +126,9 @@ class SharePartition:
         if not self.is_loaded:
             return None
         settings = self.settings
-        self.window.advance(self.replica.log_start_offset)
+        if self.window.start_offset < self.replica.log_start_offset:
+            self.window.skip_deleted(self.replica.log_start_offset)
+            self._advance_if_stored()
         offset = self.window.next_offset(settings)
         if offset is None or offset >= self.replica.readable_end(settings.reads_committed):
             return None
@@ -255,7 +261,9 @@ class SharePartition:
         self._state_epoch = stored.state_epoch
         self.window = Window(start_offset, from_wire(stored.state_batches), self.settings)
         self.is_loaded = True
-        self._queue_dead_letters(self.window.start_offset, self.window.end_offset - 1)
+        self._queue_dead_letters(
+            [span.dead_letters for span in self.window.spans if span.state == ARCHIVING]
+        )
         for fetch in list(self.waiting):
             fetch.poll()
 
@@ -274,6 +282,7 @@ class SharePartition:
     async def _write(self) -> None:
         window = self.window
         batches, window.unsaved = window.unsaved, []
+        given_up, window.given_up = window.given_up, []
         save = self._running_save = self._next_save
         self._next_save = Save()
         finished_end = window.first_unfinished()
@@ -291,14 +300,19 @@ class SharePartition:
             if error.code is not ErrorCode.COORDINATOR_NOT_AVAILABLE:
                 raise
             window.unsaved += batches
+            window.given_up += given_up
             save.finish(error)
         else:
             window.advance(finished_end)
-            for batch in batches:
-                if batch.delivery_state == ARCHIVING:
-                    self._queue_dead_letters(batch.first_offset, batch.last_offset)
+            self._queue_dead_letters(given_up)
             save.finish(None)
         self._running_save = None
+        self._advance_if_stored()
+
+    def _advance_if_stored(self) -> None:
+        """Pass the finished records that follow the log start offset, which no write would do."""
+        if not (self.window.unsaved or self._running_save):
+            self.window.advance(self.window.first_unfinished())
 
     async def _ask(self, api: StateApi, part: object) -> Any:
         place = self.key[1:]
@@ -334,13 +348,10 @@ class SharePartition:
         )
         self._save_soon()
 
-    def _queue_dead_letters(self, first: int, last: int) -> None:
-        self._dead_letters += [
-            DeadLetters(span.first, span.last, span.deliveries, span.is_rejected)
-            for span in self.window.isolate(first, last)
-            if span.state == ARCHIVING
-        ]
-        self._archiver.unpark()
+    def _queue_dead_letters(self, letters: list[DeadLetters]) -> None:
+        if letters:
+            self._dead_letters += letters
+            self._archiver.unpark()
 
 
 def _now_ms() -> int:

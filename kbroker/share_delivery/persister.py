@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
+from kbroker.coordinators.runtime.peers import until_replaced
 from kbroker.coordinators.share.apis import DELETE, INITIALIZE, parts_of
 from kbroker.coordinators.share.records import ShareKey
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -35,6 +36,7 @@ class _Outgoing:
 
     parts: Parts
     results: Parts = field(default_factory=dict)
+    is_sent: bool = False
     answered: trio.Event = field(default_factory=trio.Event)
 
 
@@ -48,7 +50,7 @@ class Persister:
         self._outgoing: dict[tuple[int, StateApi, str], _Outgoing] = {}
 
     async def send(self, api: StateApi, group_id: str, parts: Parts) -> Parts:
-        """Return a result for each partition. Retries for RETRY_FOR_S while a coordinator moves."""
+        """Return a result for each partition. Retries for RETRY_FOR_S at each coordinator."""
         results: Parts = dict.fromkeys(parts)
         deadline_s = trio.current_time() + RETRY_FOR_S
         backoff_s = BACKOFF_MIN_S
@@ -59,13 +61,21 @@ class Persister:
             for place, part in parts.items():
                 broker_id = self._local.broker_for(ShareKey(group_id, *place))
                 by_broker.setdefault(broker_id, {})[place] = part
-            for broker_id, own in by_broker.items():
-                results |= await self._send_to(broker_id, api, group_id, own)
+            if len(by_broker) == 1:
+                await self._collect(results, broker_id, api, group_id, parts)
+            else:
+                async with trio.open_nursery() as nursery:
+                    for broker_id, own in by_broker.items():
+                        nursery.start_soon(self._collect, results, broker_id, api, group_id, own)
             parts = {
                 place: part
                 for place, part in parts.items()
                 if self._may_retry(api, place, results[place].error_code)
             }
+            if parts and any(
+                self._has_moved(group_id, own, each) for each, own in by_broker.items()
+            ):
+                deadline_s, backoff_s = trio.current_time() + RETRY_FOR_S, BACKOFF_MIN_S
             if not parts or trio.current_time() >= deadline_s:
                 return results
             await trio.sleep(backoff_s)
@@ -80,6 +90,14 @@ class Persister:
             return api not in (INITIALIZE, DELETE)
         return code in UNAVAILABLE
 
+    def _has_moved(self, group_id: str, parts: Parts, broker_id: int) -> bool:
+        return any(self._local.broker_for(ShareKey(group_id, *each)) != broker_id for each in parts)
+
+    async def _collect(
+        self, results: Parts, broker_id: int, api: StateApi, group_id: str, parts: Parts
+    ) -> None:
+        results |= await self._send_to(broker_id, api, group_id, parts)
+
     async def _send_to(self, broker_id: int, api: StateApi, group_id: str, parts: Parts) -> Parts:
         if broker_id == self._host.config.node_id:
             return await self._local.serve(api, group_id, parts)
@@ -92,11 +110,17 @@ class Persister:
             outgoing = self._outgoing[broker_id, api, group_id] = _Outgoing({})
             self._host.spawn(self._exchange, broker_id, api, group_id, outgoing)
         outgoing.parts |= parts
-        await outgoing.answered.wait()
-        return {
-            each: outgoing.results.get(each) or api.failure(each[1], ErrorCode.INVALID_REQUEST)
-            for each in parts
-        }
+        with until_replaced(self._host.peers, lambda: self._has_moved(group_id, parts, broker_id)):
+            await outgoing.answered.wait()
+        if outgoing.answered.is_set():
+            code = ErrorCode.INVALID_REQUEST  # of a response that lacks the partition
+        elif outgoing.is_sent:
+            code = ErrorCode.NETWORK_EXCEPTION
+        else:
+            code = ErrorCode.NOT_COORDINATOR
+            for place in parts:
+                del outgoing.parts[place]
+        return {each: outgoing.results.get(each) or api.failure(each[1], code) for each in parts}
 
     async def _exchange(
         self, broker_id: int, api: StateApi, group_id: str, outgoing: _Outgoing
@@ -104,6 +128,9 @@ class Persister:
         async with self._turns.setdefault((broker_id, api), trio.Lock()):
             if self._outgoing.get((broker_id, api, group_id)) is outgoing:
                 del self._outgoing[broker_id, api, group_id]
+            if not outgoing.parts:
+                return  # all have moved to other coordinators
+            outgoing.is_sent = True
             request = api.request(group_id, outgoing.parts)
             try:
                 outgoing.results = parts_of(

@@ -3,6 +3,9 @@
 The spans cover the offsets from `start_offset` to `end_offset` without holes. Records below are
 finished, and records above have never been delivered. A span splits when its records come to
 differ, so memory depends on the pattern of acknowledgements and not on the backlog.
+
+The start offset never stays below the log start offset. Records that were locked when it passed
+them are kept aside until their locks end, so that they can still become dead letters.
 """
 
 from __future__ import annotations
@@ -10,7 +13,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from dataclasses import dataclass, replace
 from operator import attrgetter
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.coordinators.share.batches import (
     ACQUIRED,
@@ -27,7 +30,18 @@ if TYPE_CHECKING:
 
     from .settings import Settings
 
+DELETED_SPANS_MAX: Final = 10_000  # members can renew their locks without end
+
 _LAST: Final = attrgetter("last")
+
+
+class DeadLetters(NamedTuple):
+    """A range of offsets for the dead letter queue. Both ends are inclusive."""
+
+    first: int
+    last: int
+    deliveries: int
+    is_rejected: bool
 
 
 @dataclass(slots=True)
@@ -47,6 +61,10 @@ class Span:
     def size(self) -> int:
         return self.last - self.first + 1
 
+    @property
+    def dead_letters(self) -> DeadLetters:
+        return DeadLetters(self.first, self.last, self.deliveries, self.is_rejected)
+
 
 class Window:
     """The delivery state at a partition's leader, and the changes that are yet to be stored."""
@@ -55,6 +73,8 @@ class Window:
         self.start_offset = self.end_offset = start_offset
         self.spans: list[Span] = []
         self.unsaved: list[StateBatch] = []
+        self.given_up: list[DeadLetters] = []  # to be sent once `unsaved` is stored
+        self._deleted: list[Span] = []  # were locked when the log start offset passed them
         for first, last, state, deliveries in combined(stored, start_offset):
             self.extend(first - 1)  # an earlier leader had these locked
             self.extend(last)
@@ -93,9 +113,22 @@ class Window:
     def advance(self, offset: int) -> None:
         """Forget all records below `offset`."""
         if offset > self.start_offset:
-            del self.spans[: self._split(offset)]
+            del self.spans[: _split(self.spans, offset)]
             self.start_offset = offset
             self.end_offset = max(self.end_offset, offset)
+
+    def skip_deleted(self, log_start_offset: int) -> None:
+        """Advance to the log start offset, and keep the locked records before it aside."""
+        passed = self._deleted + self.spans[: _split(self.spans, log_start_offset)]
+        self._deleted = [span for span in passed if span.state == ACQUIRED][-DELETED_SPANS_MAX:]
+        self.advance(log_start_offset)
+
+    def isolate_deleted(self, first: int, last: int, member_id: str) -> list[Span]:
+        """Like `isolate`, for the deleted records that a member holds."""
+        if first >= self.start_offset:
+            return []
+        spans = self._deleted[_split(self._deleted, first) : _split(self._deleted, last + 1)]
+        return [span for span in spans if span.state == ACQUIRED and span.member_id == member_id]
 
     def overlapping(self, first: int, last: int) -> list[Span]:
         spans = self.spans
@@ -103,16 +136,7 @@ class Window:
 
     def isolate(self, first: int, last: int) -> list[Span]:
         """Split spans at both ends of a range, and return the spans inside it."""
-        return self.spans[self._split(first) : self._split(last + 1)]
-
-    def _split(self, offset: int) -> int:
-        """Make `offset` the first of a span if it lies inside one. Return that span's index."""
-        index = bisect_left(self.spans, offset, key=_LAST)
-        if index < len(self.spans) and (span := self.spans[index]).first < offset:
-            index += 1
-            self.spans.insert(index, replace(span, first=offset))
-            span.last = offset - 1
-        return index
+        return self.spans[_split(self.spans, first) : _split(self.spans, last + 1)]
 
     def settle(self, span: Span, state: int) -> None:
         """Put a span into a state that has to be stored."""
@@ -127,6 +151,8 @@ class Window:
 
     def give_up(self, span: Span, settings: Settings) -> None:
         self.settle(span, ARCHIVING if settings.dead_letter_topic else ARCHIVED)
+        if span.state == ARCHIVING:
+            self.given_up.append(span.dead_letters)
 
     def release(self, span: Span, settings: Settings) -> None:
         if span.deliveries < settings.delivery_limit:
@@ -135,8 +161,18 @@ class Window:
             self.give_up(span, settings)
 
     def locked(self) -> list[Span]:
-        return [span for span in self.spans if span.state == ACQUIRED]
+        return [span for span in self._deleted + self.spans if span.state == ACQUIRED]
 
     def release_where(self, applies: Callable[[Span], bool], settings: Settings) -> None:
         for span in filter(applies, self.locked()):
             self.release(span, settings)
+
+
+def _split(spans: list[Span], offset: int) -> int:
+    """Make `offset` the first of a span if it lies inside one. Return that span's index."""
+    index = bisect_left(spans, offset, key=_LAST)
+    if index < len(spans) and (span := spans[index]).first < offset:
+        index += 1
+        spans.insert(index, replace(span, first=offset))
+        span.last = offset - 1
+    return index

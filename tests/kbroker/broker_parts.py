@@ -99,6 +99,9 @@ class NoPeers:
     async def ask(self, broker_id: int, request: Request[Any]) -> Any:
         raise AssertionError(f"there is no broker {broker_id} to answer {request}")
 
+    def watching(self, on_change):
+        raise AssertionError("there is no other broker to wait for")
+
 
 async def _create_no_topic(name: str) -> None:
     raise AssertionError(f"nobody creates {name}")

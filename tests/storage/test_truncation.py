@@ -12,7 +12,7 @@ from kbroker.storage import names
 from kbroker.storage.batch import (
     BatchHeader,
 )
-from kbroker.storage.closing import release_descriptors
+from kbroker.storage.closing import close, release_descriptors
 from kbroker.storage.errors import (
     OffsetOutOfRange,
 )
@@ -223,3 +223,13 @@ def _crash(cut: str, call: int, is_power_lost: bool) -> bool:
     replicate(log, assigned((log.log_end_offset, 1, 10)))
     assert log.epochs.latest_epoch == 10
     return has_crashed
+
+
+def test_restarting_a_log_after_a_clean_stop_logs_no_warning(caplog):
+    disk = new_disk()
+    log = open_at(disk)
+    fill(log, 3)
+    close(log)
+    log = open_at(disk, clean=True, recovery_point=3)
+    truncate_fully_and_start_at(log, 10, NOW_MS)
+    assert (log.log_start_offset, log.log_end_offset, caplog.messages) == (10, 10, [])

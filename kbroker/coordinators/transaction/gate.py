@@ -2,7 +2,7 @@
 
 Producers at transaction.version 2 leave it to the leader to add the partition. Older ones add it
 themselves, and the leader verifies that. A remote coordinator gets one request at a time, with the
-entries that have queued up meanwhile.
+entries that have queued up meanwhile. Entries move on as soon as their coordinator is replaced.
 
 Source: KIP-890, Kafka's AddPartitionsToTxnManager.
 """
@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import trio
 
 from kbroker.controller.model import NO_LEADER
+from kbroker.coordinators.runtime.peers import until_replaced
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
@@ -135,8 +136,14 @@ class TransactionGate:
             assert self._nursery is not None, "the gate is not running"
             self._nursery.start_soon(self._send_gathered, broker_id)
         waiting.append(mine)
-        await mine.is_decided.wait()
-        return mine.codes
+        leader_for = self._transactions.get().leader_for
+        with until_replaced(self._peers, lambda: leader_for(entry.transactional_id) != broker_id):
+            await mine.is_decided.wait()
+        if mine.is_decided.is_set() and leader_for(entry.transactional_id) == broker_id:
+            return mine.codes
+        mine.is_decided.set()  # so that it is not sent to the old coordinator any more
+        codes = self._ask(entry)
+        return codes if isinstance(codes, dict) else await codes  # type: ignore[misc]
 
     async def _send_gathered(self, broker_id: int) -> None:
         """Send a broker's queued entries, one request at a time, until none remain."""
@@ -144,12 +151,16 @@ class TransactionGate:
             sent: dict[str, _Gathered] = {}
             left: list[_Gathered] = []
             for each in gathered:
+                if each.is_decided.is_set():
+                    continue
                 # The request can name a transactional id once.
                 if each.entry.transactional_id in sent or len(sent) == ENTRIES_A_REQUEST_MAX:
                     left.append(each)
                 else:
                     sent[each.entry.transactional_id] = each
             self._gathered[broker_id] = left
+            if not sent:
+                continue
             codes = await self._answer_of(broker_id, [each.entry for each in sent.values()])
             for transactional_id, each in sent.items():
                 each.codes = codes.get(transactional_id) or _all(

@@ -2,7 +2,8 @@
 
 Markers for local partitions are written at once. Others are sent to the leaders, one request at a
 time per broker, with the markers that have queued up meanwhile. Failures are retried until they
-succeed, or until another broker coordinates the transaction.
+succeed, or until another broker coordinates the transaction. Markers that wait for a broker move on
+as soon as their partition has another leader.
 """
 
 from __future__ import annotations
@@ -135,12 +136,11 @@ class MarkerSender:
             return
         by_leader: dict[int, list[TopicPartition]] = {}
         for key in partitions:
-            topic = self._image.topics.get(key[0])
-            found = None if topic is None else topic.partitions.get(key[1])
+            found = self._leader_of(key)
             if found is None:
                 ending.missing.pop(key, None)  # deleted, and the records with it
             else:
-                by_leader.setdefault(found.leader, []).append(key)
+                by_leader.setdefault(found, []).append(key)
         assert self._nursery is not None, "the sender is not running"
         for leader, keys in by_leader.items():
             if leader == self._node_id:
@@ -215,19 +215,42 @@ class MarkerSender:
 
     async def _send_gathered(self, broker_id: int) -> None:
         """Send a broker's queued markers, one request at a time, until none remain."""
-        while gathered := self._gathered[broker_id]:
-            sent: dict[Ending, list[TopicPartition]] = {}
-            room = MARKERS_A_REQUEST_MAX
-            for ending in list(gathered):
-                partitions = gathered.pop(ending)
-                if ending.is_current:
-                    sent[ending] = partitions
-                    room -= len(partitions)
-                if room <= 0:
-                    break
-            if sent:
-                await self._send_to(broker_id, sent)
+        gathered = self._gathered[broker_id]
+        sent: dict[Ending, list[TopicPartition]] = {}
+        with self._peers.watching(lambda: self._redirect(broker_id, sent, gathered)):
+            while gathered:
+                room = MARKERS_A_REQUEST_MAX
+                for ending in list(gathered):
+                    partitions = gathered.pop(ending)
+                    if ending.is_current:
+                        sent[ending] = partitions
+                        room -= len(partitions)
+                    if room <= 0:
+                        break
+                if sent:
+                    await self._send_to(broker_id, sent)
+                    sent.clear()
         del self._gathered[broker_id]
+
+    def _redirect(self, broker_id: int, *queues: dict[Ending, list[TopicPartition]]) -> None:
+        """Take out and retry the markers of partitions that the broker no longer leads.
+
+        The request in flight stays. If it were repeated, the first copy could arrive so late that
+        it ends the producer's next transaction.
+        """
+        for queue in queues:
+            for ending, partitions in list(queue.items()):
+                if moved := [key for key in partitions if self._leader_of(key) != broker_id]:
+                    self._retry(ending, moved)
+                    queue[ending] = [key for key in partitions if self._leader_of(key) == broker_id]
+                    if not queue[ending]:
+                        del queue[ending]
+
+    def _leader_of(self, key: TopicPartition) -> int | None:
+        """Return a partition's leader, which may be NO_LEADER, or None if it is deleted."""
+        topic = self._image.topics.get(key[0])
+        found = None if topic is None else topic.partitions.get(key[1])
+        return None if found is None else found.leader
 
     async def _send_to(self, broker_id: int, sent: dict[Ending, list[TopicPartition]]) -> None:
         request = WriteTxnMarkersRequest(

@@ -59,11 +59,14 @@ def test_a_truncated_marker_is_written_again(commits_first, coordinator_id):
             assert await producer.end(is_commit=commits_first) is ErrorCode.NONE
             await trio.sleep(0.1)
 
+            if coordinator_id != 1:  # or the marker would reach the new leader before the record
+                cluster.network.cut([coordinator_id], [3])
             async with cluster.client(1) as client:
                 await elect_leaders(client, ElectionType.PREFERRED, [(TOPIC, 1)])
             cluster.node(3).resume()
             await trio.sleep(1)
             assert (await produce(cluster, 3, b"plain", index=1)).base_offset == 1
+            cluster.network.heal()
             await trio.sleep(1)
             cluster.node(2).resume()
             await trio.sleep(1)

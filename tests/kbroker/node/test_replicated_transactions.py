@@ -26,7 +26,7 @@ from tests.kbroker.transactional import EXPLICIT, Producer, read_committed
 from tests.sim.broker import ConnectionEnded
 from tests.sim.cluster import DATA, simulate
 
-from .replicated import BROKERS, CONTROLLER, TOPIC, create_on, in_sync, others
+from .replicated import BROKERS, CONTROLLER, TOPIC, create_on, in_sync, others, reassign
 from .transacting import LIMIT_S, NAME, calling, coordinator, settings
 
 if TYPE_CHECKING:
@@ -531,5 +531,64 @@ def test_no_marker_is_written_before_the_decision_is_committed() -> None:
                 for each in others(where):
                     cluster.node(each).resume()
         assert is_whole(await committed(cluster, where, 0, is_whole))
+
+    simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
+
+
+PROMPT_S = 12  # a silent broker is fenced after 9 s, and a request to it times out after 30 s
+
+
+async def producers_on(cluster, caller, *, topic, state):
+    """Place the topic and the transaction state, and initialize three producers."""
+    await create_on(cluster, topic)
+    await create_on(cluster, state, name=TRANSACTION_STATE)
+    await trio.sleep(0.5)
+    producers = [Producer(caller, name) for name in "abc"]
+    for producer in producers:
+        assert await producer.init() is ErrorCode.NONE
+    return producers
+
+
+@pytest.mark.parametrize("how", ["fenced", "reassigned"])
+def test_waiting_markers_go_to_the_next_leader_as_soon_as_a_silent_one_is_replaced(how):
+    async def story(cluster):
+        await cluster.ready()
+        async with calling(cluster, 1) as coordinator, calling(cluster, 2) as leader:
+            producers = await producers_on(cluster, coordinator, topic=[2, 3], state=[1])
+            for producer in producers:
+                producer.caller = leader
+                assert not (await producer.send(TOPIC, b"value")).error_code
+            if how == "fenced":
+                cluster.node(2).pause()
+            else:
+                cluster.network.cut([1], [2])
+            for producer in producers:
+                producer.caller = coordinator
+                assert await producer.end() is ErrorCode.NONE
+        if how == "reassigned":
+            assert await reassign(cluster, 3, [3]) is ErrorCode.NONE
+        await trio.sleep(PROMPT_S if how == "fenced" else 1)
+        async with calling(cluster, 3) as caller:
+            assert (await read_committed(caller, TOPIC)).last_stable_offset == 6
+
+    simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
+
+
+def test_waiting_produce_requests_go_on_as_soon_as_a_silent_coordinator_is_replaced():
+    async def send(cluster, producer):
+        async with calling(cluster, 1) as producer.caller:
+            while code := (await producer.send(TOPIC, b"value")).error_code:
+                assert ErrorCode(code).retriable
+                await trio.sleep(0.1)
+
+    async def story(cluster):
+        await cluster.ready()
+        async with calling(cluster, 2) as coordinator:
+            producers = await producers_on(cluster, coordinator, topic=[1], state=[2, 3, 1])
+        cluster.node(2).pause()
+        with trio.fail_after(PROMPT_S):
+            async with trio.open_nursery() as nursery:
+                for producer in producers:
+                    nursery.start_soon(send, cluster, producer)
 
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)

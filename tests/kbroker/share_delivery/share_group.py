@@ -25,27 +25,31 @@ SETTINGS = {
 
 
 class ShareGroup:
-    def __init__(self, client, connect):
-        self.client, self._connect = client, connect
+    def __init__(self, client, connect, name="g"):
+        self.client, self._connect, self.name = client, connect, name
         self.topic_id = None
 
     async def call(self, request):
         return await self.client.call(request, API_TABLE[request.API_KEY].response)
 
-    async def configure(self, values, kind=ResourceType.GROUP, name="g"):
+    async def configure(self, values, kind=ResourceType.GROUP, name=None):
+        name = self.name if name is None else name
         response = await self.call(request_for.set_configs(kind, name, values))
         assert not response.responses[0].error_code
 
     async def beat(self, member="m", epoch=0):
         return await self.call(
             ShareGroupHeartbeatRequest(
-                group_id="g", member_id=member, member_epoch=epoch, subscribed_topic_names=["t"]
+                group_id=self.name,
+                member_id=member,
+                member_epoch=epoch,
+                subscribed_topic_names=["t"],
             )
         )
 
     async def join(self, config=()):
         await self.configure({"share.auto.offset.reset": "earliest", **dict(config)})
-        await self.call(FindCoordinatorRequest(coordinator_keys=["g"]))
+        await self.call(FindCoordinatorRequest(coordinator_keys=[self.name]))
         with trio.fail_after(60):
             while self.topic_id is None:
                 for topic in (await self.beat()).assignment.topic_partitions:
@@ -53,18 +57,24 @@ class ShareGroup:
                 await trio.sleep(0.01)
 
     async def session(self, member="m", indexes=(0,)):
-        return ShareSession(Caller(await self._connect()), "g", member, self.topic_id, indexes)
+        return ShareSession(
+            Caller(await self._connect()), self.name, member, self.topic_id, indexes
+        )
 
     async def produce(self, count, index=0, size=1):
         records = [NewRecord(TrioClock().wall_ms(), b"k", b"v" * size)] * count
         assert not (await self.client.produce("t", build_batch(records), index=index))[0]
+
+    async def delete_before(self, offset):
+        response = await self.call(request_for.delete_records("t", offset))
+        assert not response.topics[0].partitions[0].error_code
 
     async def records(self, topic):
         content = await self.client.fetch(topic, 0)
         return [each for _, batch in formats.batches(content) for each in formats.records(batch)]
 
     async def lag(self):
-        group = offsets.DescribeShareGroupOffsetsRequestGroup(group_id="g", topics=None)
+        group = offsets.DescribeShareGroupOffsetsRequestGroup(group_id=self.name, topics=None)
         response = await self.call(offsets.DescribeShareGroupOffsetsRequest(groups=[group]))
         return response.groups[0].topics[0].partitions[0].lag
 

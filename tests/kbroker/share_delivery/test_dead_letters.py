@@ -11,7 +11,7 @@ from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from tests.kbroker.scene import NOW_MS
 from tests.sim.broker import Machine
-from tests.sim.share_session import REJECT
+from tests.sim.share_session import REJECT, RELEASE
 
 from .share_group import running
 
@@ -104,3 +104,28 @@ async def test_pending_dead_letters_are_written_after_a_restart(autojump_clock, 
     async with running(machine=machine) as rig:
         assert await (await rig.session()).fetch() == []
         assert (await rig.lag(), len(await rig.records("dlq.t"))) == (0, 1)
+
+
+@pytest.mark.parametrize("log_start", [9, 10])
+@pytest.mark.parametrize("ending", [REJECT, RELEASE, "expiry"])
+async def test_locked_records_become_dead_letters_after_the_log_start_has_passed_them(
+    autojump_clock, ending, log_start
+):
+    config = CONFIG | {"share.delivery.count.limit": "2"}
+    async with running(config=config, topics=[QUEUE]) as rig:
+        session, other = await rig.session(), await rig.session("other")
+        await rig.produce(10)
+        await session.fetch()
+        await session.acknowledge((0, 9, RELEASE))
+        assert await session.fetch() == [(0, 9, 2)]
+        await rig.delete_before(log_start)
+        assert await other.fetch() == []
+        await other.acknowledge((0, 8, REJECT))  # ignored, because it does not hold them
+        assert await rig.records("dlq.t") == []
+        if ending != "expiry":
+            await session.acknowledge((0, 9, ending))
+        await trio.sleep(31 if ending == "expiry" else 1)
+        letters = await rig.records("dlq.t")
+        assert [int(dict(each.headers)["__dlq.errors.offset"]) for each in letters] == [*range(10)]
+        assert [each.value for each in letters[:log_start]] == [None] * log_start
+        assert await rig.lag() == 0

@@ -117,7 +117,7 @@ async def test_deleting_locked_records_does_not_stall_a_partition_at_its_lock_li
         await rig.produce(100)
         await session.fetch()
         await rig.produce(10)
-        await rig.call(request_for.delete_records("t", 105, timeout_ms=0))
+        await rig.delete_before(105)
         assert await session.fetch() == [(105, 109, 1)]
         await session.acknowledge((0, 99, RELEASE), (105, 109, ACCEPT))
         assert await rig.lag() == 0
@@ -198,3 +198,23 @@ async def test_the_share_state_topic_is_created_with_the_configured_settings(aut
             "-1",
         ]
         assert formats.header_of(await rig.client.fetch(STATE, 0)).is_compressed
+
+
+@pytest.mark.parametrize("first", ["locked", "released", "reloaded"])
+async def test_delivery_goes_on_when_the_only_unfinished_record_of_a_full_window_is_deleted(
+    autojump_clock, first
+):
+    async with running(config={"share.partition.max.record.locks": "100"}) as rig:
+        session = await rig.session()
+        await rig.produce(110)
+        await session.fetch()
+        await session.acknowledge((1, 109, ACCEPT))
+        await rig.produce(5)
+        if first == "released":
+            await session.acknowledge((0, 0, RELEASE))
+        elif first == "reloaded":
+            await session.caller.stream.aclose()
+            await trio.sleep(1)
+            session = await rig.session()
+        await rig.delete_before(1)
+        assert await session.fetch() == [(110, 114, 1)]

@@ -60,10 +60,6 @@ class StateTopicsEditor:
             for index in topic.partitions:
                 if (topic.topic_id, index) not in self._initialized:
                     offsets[topic.topic_id, index] = 0 if is_added else UNSET_OFFSET
-        if any(each in self._initializing for each in offsets):
-            # The request of the earlier attempt may still arrive. Unless a higher state epoch
-            # fences it, it erases what members have acknowledged by then.
-            self._rules.bump_epoch(self._change)
         return self._begin(offsets)
 
     def begin_reset(
@@ -77,6 +73,10 @@ class StateTopicsEditor:
         return self._begin(offsets)
 
     def _begin(self, offsets: dict[PartitionId, int]) -> Initialization:
+        if any(each in self._initializing for each in offsets):
+            # The request of the earlier attempt may still arrive. Unless a higher state epoch
+            # fences it, it erases later acknowledgements and resets.
+            self._rules.bump_epoch(self._change)
         for topic_id, index in offsets:
             if topic := self._rules.image.topics_by_id.get(topic_id):
                 self._names[topic_id] = topic.name

@@ -248,3 +248,14 @@ def test_no_task_is_active_twice_or_twice_in_a_process(seed):
         assert max(copies.values(), default=1) == 1
     rig.settle(*members)
     assert sum(len(each.tasks.active) for each in members) == 6
+
+
+def test_a_member_that_does_not_revoke_a_standby_task_is_removed():
+    rig = StreamsRig(partitions=1, num_standby_replicas=1)
+    one, two = rig.start("one"), rig.start("two")
+    rig.settle(one, two)
+    assert two.tasks == tasks(standby=[0])
+    assert two.send(process_id="one").standby_tasks == []  # that process has the active task
+    rig.advance(REBALANCE_MS)
+    assert one.beat().tasks == tasks([0])
+    assert refusal(two.beat) is ErrorCode.UNKNOWN_MEMBER_ID
