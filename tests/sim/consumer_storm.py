@@ -1,7 +1,7 @@
 """Random faults under a consumer group (KIP-848) whose members join, leave and die.
 
 It checks that no partition has two owners, that no commit is lost, and that all partitions are
-assigned evenly once the faults end. The faults move the coordinator between the nodes.
+assigned evenly once the faults end. `group_storm` moves the coordinator, and deletes records.
 
 A member that the coordinator has removed may not know it yet. So two members may believe that they
 own a partition, but the earlier owner must never get another commit accepted.
@@ -17,7 +17,6 @@ import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.client.groups import committed_offsets
-from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
@@ -30,9 +29,9 @@ from kbroker.wire.messages.offset_commit import (
     OffsetCommitRequestTopic,
 )
 
-from .clients import AGAIN_S, ANSWER_S, MAY_PASS, Scene, TryAgain
+from .clients import AGAIN_S, MAY_PASS, Producer, Scene, TryAgain
+from .group_storm import RETENTION, GroupScene, GroupStorm, call
 from .model import Violation
-from .record_storm import RecordStorm
 
 if TYPE_CHECKING:
     from random import Random
@@ -49,10 +48,7 @@ ASSIGNED_S = 60.0  # within which the group must be stable after the last fault
 
 
 @dataclass(frozen=True)
-class ConsumerStorm(RecordStorm):
-    nodes: int = 3
-    clients: tuple[str, ...] = ()
-
+class ConsumerStorm(GroupStorm):
     def settings_of(self, node_id: int) -> dict[str, str]:
         return super().settings_of(node_id) | {
             "group.consumer.min.heartbeat.interval.ms": "1",
@@ -64,9 +60,11 @@ class ConsumerStorm(RecordStorm):
         }
 
     async def disturb(self, scene: Scene, clients: trio.Nursery, losses: Losses) -> None:
-        await self.create(scene, TOPIC, PARTITIONS, {})
-        clients.start_soon(self.new_group(scene).run)
-        await super().disturb(scene, clients, losses)
+        await self.create(scene, TOPIC, PARTITIONS, RETENTION)
+        own, where = GroupScene(scene), (TOPIC, 0)
+        clients.start_soon(Producer(own, where, TOPIC, scene.cluster.world.rng(TOPIC), 1.0).run)
+        work = [self.new_group(own)]
+        await self.disturb_groups(scene, clients, losses, own=own, work=work, read=[where])
 
     def new_group(self, scene: Scene) -> Group:
         return Group(scene, Member)
@@ -81,6 +79,8 @@ class Group:
 
     def __init__(self, scene: Scene, member_class: type[Member]) -> None:
         self.scene = scene
+        self.name = f"the group {GROUP!r}"
+        self.progress_s = 0.0
         self._member_class = member_class
         self.members: dict[int, Member] = {}
         self.offsets = count(1)
@@ -153,7 +153,7 @@ class Member:
         while True:
             try:
                 async with self._scene.any_node() as node:
-                    found = await _call(node, FindCoordinatorRequest(key=GROUP), 3)
+                    found = await call(node, FindCoordinatorRequest(key=GROUP), 3)
                 self._check(found.error_code)
                 async with self._scene.caller(found.host, found.port) as coordinator:
                     await self._live(coordinator)
@@ -206,7 +206,7 @@ class Member:
 
     async def _exchange(self, coordinator: Caller, request: Any) -> Any:
         """Send a heartbeat, check its response and take the epoch."""
-        response = await _call(coordinator, request, 1)
+        response = await call(coordinator, request, 1)
         if (
             response.error_code == ErrorCode.FENCED_MEMBER_EPOCH
             and "greater" in response.error_message
@@ -229,10 +229,11 @@ class Member:
             generation_id_or_member_epoch=self._epoch,
             topics=[OffsetCommitRequestTopic(name=TOPIC, partitions=partitions)],
         )
-        for partition in (await _call(coordinator, request, 9)).topics[0].partitions:
+        for partition in (await call(coordinator, request, 9)).topics[0].partitions:
             self._check(partition.error_code)
         if conflict:
             raise Violation(conflict)
+        self._group.progress_s = trio.current_time()
         self._scene.model.committed(GROUP, {(TOPIC, index): offset for index in self.owned})
 
     def _check(self, number: int) -> None:
@@ -243,8 +244,3 @@ class Member:
             raise TryAgain
         if code is not ErrorCode.NONE:
             raise Violation(f"{self.name} is refused: {code.name}")
-
-
-async def _call(node: Caller, request: Any, version: int) -> Any:
-    with trio.fail_after(ANSWER_S):
-        return await node.call(request, API_TABLE[request.API_KEY].response, version)

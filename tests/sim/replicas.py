@@ -49,6 +49,7 @@ class _Place:
     segment: int = 0  # the index of the segment
     position: int = 0
     offset: int = 0
+    first_base: int = 0  # of the segments that `segment` counts
 
 
 class Replicas:
@@ -133,6 +134,9 @@ class Replicas:
         place = self._places.get((node.id, key))
         if place is None or place.partition is not partition:
             place = self._places[node.id, key] = _Place(partition)
+        first_base = _first_base(node, partition) if partition.log_start_offset else 0
+        if first_base > place.first_base:  # retention has removed segments
+            place = self._places[node.id, key] = _Place(partition, 0, 0, first_base, first_base)
         end = min(partition.high_watermark, partition.log_end_offset)
         if partition.log_end_offset < place.offset:
             raise Violation(
@@ -199,9 +203,13 @@ class Replicas:
     def check_equal(self) -> None:
         """Check that all replicas have identical logs. Call it when nothing is being written."""
         logs: dict[Key, list[tuple[str, bytes]]] = {}
+        starts: dict[str, int] = {}  # each replica applies retention by itself
+        for each in (each for node in self._cluster.nodes for each in node.partitions):
+            starts[str(each)] = max(starts.get(str(each), 0), each.log_start_offset)
         for node in self._cluster.nodes:
             for partition in node.partitions:
                 content = b"".join(map(bytes, segments_of(node, partition)))
+                content = _from_offset(content, starts[str(partition)])
                 if _is_compacted(partition):
                     content = repr((partition.log_end_offset, _latest(content))).encode()
                 logs.setdefault((partition.topic_id, partition.index), []).append(
@@ -213,6 +221,22 @@ class Replicas:
                     raise Violation(
                         f"{name} has {len(content)} bytes, and {other_name} others, {len(other)}"
                     )
+
+
+def _first_base(node: Node, partition: Partition) -> int:
+    names = node.disk.names(f"{DATA}/{partition}")
+    return min((int(name[: -len(SEGMENT)]) for name in names if name.endswith(SEGMENT)), default=0)
+
+
+def _from_offset(content: bytes, offset: int) -> bytes:
+    """Return the batches that end at or after `offset`."""
+    position = 0
+    while position < len(content):
+        base, length, last = BATCH.unpack_from(content, position)
+        if base + last >= offset:
+            break
+        position += BEFORE_LENGTH + length
+    return content[position:]
 
 
 def _is_compacted(partition: Partition) -> bool:
