@@ -135,11 +135,18 @@ class Printer:
         found = []
         for field, value in options.ListFields():
             name = f"({field.full_name})" if field.is_extension else field.name
-            for each in value if field.is_repeated else [value]:
+            for each in value if _is_repeated(field) else [value]:
                 out = io.StringIO()
                 text_format.PrintFieldValue(field, each, out, as_one_line=True)
                 found.append(f"{name} = {out.getvalue().strip()}")
         return found
+
+
+def _is_repeated(field: Any) -> bool:
+    # Protobuf 7 has no `label`, and early releases of 6 have no `is_repeated`.
+    if hasattr(field, "is_repeated"):
+        return bool(field.is_repeated)
+    return bool(field.label == Field.LABEL_REPEATED)
 
 
 def _bracketed(options: list[str]) -> str:

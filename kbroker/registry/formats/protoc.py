@@ -26,6 +26,7 @@ TIMEOUT_S: Final = 20.0
 # Text that is printed from a descriptor can spell out a map's entry type, which protoc refuses.
 # So the option passes through protoc as a reserved name.
 _MAP_ENTRY: Final = re.compile(r"\boption\s+map_entry\s*=\s*true\s*;")
+_LOG_LINE: Final = re.compile(r"(?m)^(WARNING: All log messages|W\d{4} ).*\n")
 _MARK: Final = "kbroker_map_entry"
 # Confluent's serializers import these without registering them.
 _BUILT_IN: Final = {
@@ -85,6 +86,8 @@ def _compile(directory: Path, texts: dict[str, str]) -> list[Any]:
         command, cwd=directory, input=b"", capture_output=True, timeout=TIMEOUT_S, check=False
     )
     if done.returncode != 0:
-        message = done.stderr.decode(errors="replace").strip()
-        raise ValueError(message.replace(f"{len(texts) - 1}.source:", "line ") or "protoc failed.")
+        message = _LOG_LINE.sub("", done.stderr.decode(errors="replace")).strip()
+        # Older releases of protoc name the file as it is imported, and newer ones as it is on disk.
+        own_file = rf"(?m)^({FILE_NAME}|{len(texts) - 1}\.source):(?=\d)"
+        raise ValueError(re.sub(own_file, "line ", message) or "protoc failed.")
     return list(FileDescriptorSet.FromString((directory / "out").read_bytes()).file)
