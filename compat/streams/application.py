@@ -22,14 +22,22 @@ SOURCE = Path(__file__).parent / "java" / "Counting.java"
 class Application:
     """Compiles the application and creates its input and output topics."""
 
-    def __init__(self, bootstrap: str, folder: Path, settings: Mapping[str, object]) -> None:
+    def __init__(
+        self,
+        bootstrap: str,
+        folder: Path,
+        settings: Mapping[str, object],
+        *,
+        has_input: bool = True,
+    ) -> None:
         self._bootstrap, self._folder, self._settings = bootstrap, folder, settings
         self._class_path = f"{apache.streams_libs()}/*{os.pathsep}{folder}"
         self._instances: list[subprocess.Popen[bytes]] = []
         javac = ["javac", *(f"-J{flag}" for flag in apache.SHORT_RUN), "-nowarn"]
         subprocess.run([*javac, "-cp", self._class_path, "-d", folder, SOURCE], check=True)
         for topic, partitions in (("in", PARTITIONS), ("copied", PARTITIONS), ("counted", 1)):
-            create_topic(bootstrap, topic, partitions)
+            if has_input or topic != "in":
+                create_topic(bootstrap, topic, partitions)
 
     def start(self, name: str, *settings: str) -> subprocess.Popen[bytes]:
         """Start an instance with the state directory of this name, and more KEY=VALUE settings."""

@@ -1,6 +1,7 @@
 """Kafka Streams with group.protocol=streams, and Kafka's tools for its groups."""
 
 import re
+import time
 from collections import Counter
 from contextlib import closing
 from functools import partial
@@ -11,8 +12,10 @@ from confluent_kafka import Producer
 from compat import apache
 from compat.behaviour.groups import fetch_offsets
 from compat.clients.committed import read_committed
+from compat.clients.conftest import create_topic
 from compat.clients.writer import Writer
 from compat.raw import RawClient
+from kbroker import testing
 from kbroker.wire.messages.streams_group_describe import (
     StreamsGroupDescribeRequest,
     StreamsGroupDescribeResponse,
@@ -100,6 +103,20 @@ def test_a_streams_application_counts_records_and_kafkas_tools_manage_its_group(
     assert f"{GROUP}-counts-changelog" in tool("topics", "--list")
     streams_groups("--delete", "--delete-all-internal-topics")
     comes_to(lambda: GROUP in tool("groups", "--list") + tool("topics", "--list"), False)
+
+
+@pytest.mark.full
+def test_with_the_defaults_for_tests_an_application_waits_for_a_late_source_topic(tmp_path):
+    with (
+        testing.broker(settings={"auto.create.topics.enable": False}) as broker,
+        closing(Application(broker.bootstrap, tmp_path, PROTOCOL, has_input=False)) as application,
+    ):
+        instance = application.start("one")
+        comes_to(lambda: describe(broker).group_state, "NotReady")
+        time.sleep(2)
+        create_topic(broker.bootstrap, "in", PARTITIONS)
+        produce(broker, b"a1")
+        comes_to(lambda: instance.poll() or counts(broker), {b"a": 1})
 
 
 @pytest.mark.full

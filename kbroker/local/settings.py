@@ -30,6 +30,8 @@ DEFAULTS = {
     "group.streams.heartbeat.interval.ms": "100",
     "group.streams.min.heartbeat.interval.ms": "1",
     "group.streams.assignment.interval.ms": "0",
+    # Kafka Streams waits two heartbeat intervals for a missing source topic, so it gets Kafka's.
+    "kbroker.streams.missing.topics.interval.ms": "5000",
     # Accept future timestamps: a test may have set its clock ahead.
     "log.message.timestamp.after.max.ms": str(2**63 - 1),
 }

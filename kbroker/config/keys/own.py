@@ -34,6 +34,14 @@ class OwnKeys(Keyed):
         doc="Whether every record of a produced batch is validated, as Apache Kafka does. This "
         "finds broken clients, and costs throughput.",
     )
+    kbroker_streams_missing_topics_interval_ms = Key(
+        "kbroker.streams.missing.topics.interval.ms",
+        INT,
+        0,
+        at_least(0),
+        doc="The shortest heartbeat interval of a streams group while a source topic is missing, "
+        "up to half of its session timeout. Kafka Streams gives up after two intervals.",
+    )
     kbroker_control_file = Key[str | None](
         "kbroker.control.file",
         STRING,

@@ -188,7 +188,7 @@ class Heartbeat:
         response = StreamsGroupHeartbeatResponse(
             member_id=member_id,
             member_epoch=current.member_epoch,
-            heartbeat_interval_ms=rules.setting(group.group_id, "heartbeat_interval_ms"),
+            heartbeat_interval_ms=self._interval_ms(),
             status=self._status,
         )
         if self._behaviour.tracks_task_offsets:
@@ -207,6 +207,15 @@ class Heartbeat:
         if group.group_id in rules.modern.groups:
             response.endpoint_information_epoch = self._endpoints_epoch
         return response
+
+    def _interval_ms(self) -> int:
+        group_id, rules = self._group.group_id, self._rules
+        interval_ms = rules.setting(group_id, "heartbeat_interval_ms")
+        if all(each.status_code != StatusCode.MISSING_SOURCE_TOPICS for each in self._status):
+            return interval_ms
+        # Kafka Streams waits two intervals for the topics, so a short one ends the application.
+        waiting_ms = rules.config.kbroker_streams_missing_topics_interval_ms
+        return max(interval_ms, min(waiting_ms, rules.setting(group_id, "session_timeout_ms") // 2))
 
     def _remember(self) -> None:
         group, timers = self._group, self._rules.timers

@@ -45,11 +45,12 @@ def join_request(member_id, **fields):
 
 
 class StreamsRig(ModernRig):
-    """`settings` are broker keys without the prefix "group_streams_"."""
+    """`settings` are broker keys without the prefix "group_streams_", and `keys` any others."""
 
-    def __init__(self, partitions=4, **settings):
+    def __init__(self, partitions=4, keys=None, **settings):
         settings = {"initial_rebalance_delay_ms": 0, "assignment_interval_ms": 0} | settings
-        super().__init__(**{f"group_streams_{key}": value for key, value in settings.items()})
+        own = {f"group_streams_{key}": value for key, value in settings.items()}
+        super().__init__(**own | (keys or {}))
         self.missing = []
         for name in ("in", "log") if partitions else ():
             self.set_topic(name, partitions)

@@ -50,6 +50,15 @@ def test_a_group_has_tasks_only_while_its_topics_are_right():
     assert (one.beat().status, one.tasks) == ([StatusCode.INCORRECTLY_PARTITIONED_TOPICS], tasks())
 
 
+@pytest.mark.parametrize(("waiting_ms", "interval_ms"), [(0, 5000), (8000, 8000), (60_000, 22_500)])
+def test_the_heartbeat_interval_can_be_longer_while_a_source_is_missing(waiting_ms, interval_ms):
+    rig = StreamsRig(partitions=0, keys={"kbroker_streams_missing_topics_interval_ms": waiting_ms})
+    one = rig.start("one")
+    assert one.send().heartbeat_interval_ms == interval_ms
+    rig.set_topic("in", 4)
+    assert one.send().heartbeat_interval_ms == 5000
+
+
 def test_a_task_moves_only_after_its_revocation_is_confirmed():
     rig = StreamsRig()
     one, two = rig.start("one"), rig.start("two")
