@@ -6,11 +6,12 @@ An error that the user caused becomes one sentence on standard error and exit st
 from __future__ import annotations
 
 import gc
+import os
 import sys
 from importlib import import_module
 from typing import TYPE_CHECKING, Protocol, cast
 
-from kbroker.commands.shared.arguments import Parser
+from kbroker.commands.shared.arguments import Parser, suggestion
 from kbroker.commands.shared.kafka_options import as_positionals
 from kbroker.commands.shared.standard_streams import OutputError, take_over
 from kbroker.local.inputs import UserError
@@ -76,6 +77,10 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 def _status(words: list[str]) -> int:
     try:
+        if "_ARGCOMPLETE" in os.environ:  # a shell asks for completions
+            from kbroker.commands.shared.completion import complete
+
+            complete(COMMANDS, lambda name, parser: _import_command(name).add_arguments(parser))
         known = bool(words) and words[0] in COMMANDS
         return _run(words) if known else _without_command(words)
     except SystemExit as end:  # raised by argparse after printing help
@@ -126,13 +131,19 @@ def _import_command(name: str) -> Command:
 
 
 def _without_command(words: list[str]) -> int:
-    """Handle --help and --version. Raises UserError for a missing or unknown command."""
+    """Handle the options of `kbroker` itself. Raises UserError for a missing or unknown command."""
     if words and words[0] in ("-h", "--help", "help"):
         width = max(map(len, COMMANDS))
         print("usage: kbroker COMMAND ...\n\nA Kafka broker, and commands for any Kafka.\n")
         for name, help_text in COMMANDS.items():
             print(f"  {name:<{width}}  {help_text}")
         print("\nRun kbroker COMMAND --help for the options of a command.")
+        print("kbroker --completion bash|zsh|fish prints the code for shell completion.")
+        return 0
+    if words and words[0] == "--completion":
+        from kbroker.commands.shared.completion import print_script
+
+        print_script(words[1:])
         return 0
     if words and words[0] == "--version":
         from importlib.metadata import PackageNotFoundError
@@ -147,4 +158,6 @@ def _without_command(words: list[str]) -> int:
     known = ", ".join(COMMANDS)
     if not words:
         raise UserError(f"No command was given. The commands are: {known}.")
-    raise UserError(f"Unknown command {words[0]!r}. The commands are: {known}.")
+    close = suggestion(words[0], [*COMMANDS, "--help", "--version", "--completion"])
+    hint = "" if close is None else f" Did you mean {close}?"
+    raise UserError(f"Unknown command {words[0]!r}.{hint} The commands are: {known}.")

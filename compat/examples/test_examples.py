@@ -22,8 +22,8 @@ def install(tmp_path_factory):
     made.run(sys.executable, "-m", "pip", "wheel", "--no-deps", "-w", work, work / "clone")
     (wheel,) = work.glob("*.whl")
     made.pip_install(wheel, "pytest", "confluent-kafka")
-    assert "kbroker[web]" in made.run("sh", "-c", f"! {RUN} true 2>&1")
-    made.pip_install(f"{wheel}[web]")
+    refusal = made.run("sh", "-c", f"! {RUN} true 2>&1")
+    made.run("sh", "-ec", refusal.split("needs the extra web. Install it: ")[1])
     return made
 
 

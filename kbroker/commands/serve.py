@@ -21,6 +21,7 @@ from kbroker.commands.shared.configuration import add_configuration, configured_
 from kbroker.commands.shared.standard_streams import OutputError
 from kbroker.config.environment import cluster_id_from
 from kbroker.descriptors import raise_limit
+from kbroker.local.cluster.layout import HOST
 from kbroker.local.inputs import UserError, address_text, parse_address
 from kbroker.local.late_imports import reserve_for_imports
 from kbroker.local.settings import broker_settings, listener
@@ -31,8 +32,9 @@ from kbroker.storage.directory_contents import check_contents
 from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
 
-from .shared.arguments import parse_settings
+from .shared.arguments import at_least, parse_settings
 from .shared.companions import Companions, Serving, add_companion_options
+from .shared.listening import chosen_address, move_listener
 from .shared.local import add_broker_options, start_logging
 from .shared.secure import add_secure, print_login_hint, secure_setting
 from .shared.service import add_detach, run_service
@@ -51,7 +53,14 @@ LISTEN_DEFAULT = "127.0.0.1:9092"
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_configuration(parser)
-    parser.add_argument(
+    either = parser.add_mutually_exclusive_group()
+    either.add_argument(
+        "--port",
+        type=at_least(0),
+        metavar="P",
+        help=f"listen for clients on {HOST}:P; 0 picks a free port",
+    )
+    either.add_argument(
         "--listen",
         metavar="HOST:PORT",
         help=f"listen for clients here; port 0 picks a free port (default: {LISTEN_DEFAULT})",
@@ -144,7 +153,9 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
     is_advertised_anew = arguments.advertise is not None or "advertised.listeners" in options
     if environment.listeners is not None and not is_advertised_anew:
         keys.setdefault("listeners", environment.listeners)
-    if arguments.listen is not None or "listeners" not in keys:
+    if arguments.port is not None and (address := chosen_address(arguments)) is not None:
+        keys = move_listener(keys, *address)
+    elif arguments.listen is not None or "listeners" not in keys:
         listen = arguments.listen or LISTEN_DEFAULT
         keys["listeners"] = listener(*parse_address(listen, "--listen"))
     if arguments.advertise == "auto":

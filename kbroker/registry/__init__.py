@@ -6,15 +6,13 @@
 
 from __future__ import annotations
 
-from importlib.util import find_spec
-
+from kbroker.extras import why_missing
 from kbroker.local.inputs import UserError
 
 REGISTRY_URL_VARIABLE = "SCHEMA_REGISTRY_URL"
-NEEDS_EXTRA = "needs the extra registry. Install it: pip install 'kbroker[registry]'."
 
 
 def require_registry(option: str) -> None:
     """Raise UserError, which names `option`, unless at least Avro can be served."""
-    if not all(map(find_spec, ("hypercorn", "starlette", "avro"))):
-        raise UserError(f"{option} {NEEDS_EXTRA}")
+    if (sentence := why_missing(option, "registry", "hypercorn", "starlette", "avro")) is not None:
+        raise UserError(sentence)

@@ -6,8 +6,7 @@ application. This module itself imports neither library.
 
 from __future__ import annotations
 
-from importlib.util import find_spec
-
+from kbroker.extras import why_missing
 from kbroker.local.inputs import UserError
 
 CONSOLE_URL_VARIABLE = "KBROKER_CONSOLE_URL"
@@ -17,5 +16,5 @@ METRICS_URL_VARIABLE = "KBROKER_METRICS_URL"
 
 def require_extra(option: str, *modules: str) -> None:
     """Raise UserError, which names `option`, unless the extra `web` and `modules` are installed."""
-    if not all(map(find_spec, ("hypercorn", "starlette", *modules))):
-        raise UserError(f"{option} needs the extra web. Install it: pip install 'kbroker[web]'.")
+    if (sentence := why_missing(option, "web", "hypercorn", "starlette", *modules)) is not None:
+        raise UserError(sentence)

@@ -1,4 +1,4 @@
-"""Run with: pip install kbroker pytest confluent-kafka && pytest"""
+"""Run with: pip install PATH/TO/kbroker pytest confluent-kafka && pytest"""
 
 import threading
 from contextlib import contextmanager

@@ -26,19 +26,31 @@ class Parser(argparse.ArgumentParser):
         """Suggest the option that was probably meant, which only an action's own parser knows."""
         parsed, unknown = super().parse_known_args(*words, **options)
         for word in unknown:
-            if word.startswith("--"):
-                from difflib import get_close_matches
-
-                known = self._option_string_actions
-                for close in get_close_matches(word.partition("=")[0], known, n=1, cutoff=0.8):
-                    self.error(
-                        f"unrecognized arguments: {' '.join(unknown)} (did you mean {close}?)"
-                    )
+            if word.startswith("--") and (
+                close := suggestion(word.partition("=")[0], self._option_string_actions, 0.8)
+            ):
+                self.error(f"unrecognized arguments: {' '.join(unknown)} (did you mean {close}?)")
         return parsed, unknown
+
+    def _check_value(self, action: argparse.Action, value: Any) -> None:
+        """Suggest the action, or the value of an option, that was probably meant."""
+        try:
+            super()._check_value(action, value)
+        except argparse.ArgumentError as error:
+            if close := suggestion(str(value), map(str, action.choices or ())):
+                error.message += f" (did you mean {close}?)"
+            raise
 
     def error(self, message: str) -> NoReturn:
         sentence = message[:1].upper() + message[1:]
         raise UserError(f"{sentence}. Run {self.prog} --help to see the options.")
+
+
+def suggestion(word: str, known: Iterable[str], likeness_min: float = 0.7) -> str | None:
+    """Return the known word that was probably meant, or None if none is close."""
+    from difflib import get_close_matches
+
+    return next(iter(get_close_matches(word, list(known), n=1, cutoff=likeness_min)), None)
 
 
 Actions: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"

@@ -7,7 +7,7 @@ from functools import lru_cache
 from itertools import islice
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from kbroker.registry import NEEDS_EXTRA
+from kbroker.extras import needs_extra
 from kbroker.registry.errors import Code, InvalidSchema, RegistryError
 from kbroker.registry.schema import AVRO, JSON, SCHEMA_BYTES_MAX, Reference, Schema
 
@@ -31,7 +31,7 @@ def parse(schema: Schema, resolve: Resolve) -> Parsed:
     except ValueError as error:
         raise InvalidSchema(str(error)) from error
     except ImportError as error:
-        raise RegistryError(Code.UNPROCESSABLE, f"{schema.type} {NEEDS_EXTRA}") from error
+        raise RegistryError(Code.UNPROCESSABLE, needs_extra(schema.type, "registry")) from error
 
 
 def incompatibilities(reader: Schema, writer: Schema, resolve: Resolve) -> list[str]:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import os
 import stat
-from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.config import ConfigError
+from kbroker.extras import why_missing
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -89,7 +89,5 @@ def read_file(path: str) -> bytes:
 
 def require_extra(feature: str, *modules: str) -> None:
     """Raise ConfigError with the install command unless the modules are installed."""
-    if not all(map(find_spec, modules)):
-        raise ConfigError(
-            f"{feature} needs packages that are not installed. Run: pip install 'kbroker[security]'"
-        )
+    if (sentence := why_missing(feature, "security", *modules)) is not None:
+        raise ConfigError(sentence)

@@ -104,6 +104,12 @@ def test_serve_options_override_set_which_overrides_the_config_file(tmp_path: ob
     assert keys["log.dirs"] == "/d"
 
 
+def test_the_port_option_moves_the_first_listener_for_clients() -> None:
+    assert serve_keys("--port", "0")["listeners"] == "PLAINTEXT://127.0.0.1:0"
+    keys = serve_keys("--port", "7", "--set", "listeners=PLAINTEXT://:1,SSL://:2")
+    assert keys["listeners"] == "PLAINTEXT://127.0.0.1:7,SSL://:2"
+
+
 def test_the_advertise_option_sets_or_clears_advertised_listeners() -> None:
     assert "advertised.listeners" not in serve_keys()
     assert serve_keys("--advertise", "a:1")["advertised.listeners"] == "PLAINTEXT://a:1"
@@ -116,6 +122,12 @@ def test_the_advertise_option_sets_or_clears_advertised_listeners() -> None:
     [
         ([], "No command was given. The commands are: serve, format, run,"),
         (["foo"], "Unknown command 'foo'"),
+        (["topcs"], "Unknown command 'topcs'. Did you mean topics?"),
+        (["topics", "craete"], "(did you mean create?)"),
+        (["cluster", "features", "descibe"], "(did you mean describe?)"),
+        (["--completion", "cmd"], "--completion needs the name of a shell: bash, zsh, fish."),
+        (["serve", "--port", "70000"], "--port 70000: the highest port is 65535."),
+        (["serve", "--port", "1", "--listen", "a:1"], "not allowed with argument --port"),
         (["serve", "--foo"], "Unrecognized arguments: --foo"),
         (["serve", "--lis", "a:1"], "Unrecognized arguments: --lis a:1"),
         (["serve", "--listen"], "Argument --listen: expected one argument"),

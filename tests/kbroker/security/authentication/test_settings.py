@@ -89,7 +89,7 @@ async def test_incomplete_security_settings_fail_the_start(settings, expected):
 
 async def test_without_the_cryptography_package_the_error_gives_the_install_command(monkeypatch):
     monkeypatch.setitem(sys.modules, "cryptography", None)
-    assert "pip install 'kbroker[security]'" in await start_error({})
+    assert "needs the extra security. Install it: " in await start_error({})
 
 
 async def test_an_encrypted_pem_key_on_one_line_is_accepted():
