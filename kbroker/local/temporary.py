@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import tempfile
 
+from kbroker.temporary import TemporaryDirectory
+
 from .inputs import UserError
 
 
-def make_temporary_directory() -> str:
+def make_temporary_directory() -> TemporaryDirectory:
     """Create a private directory, which the caller removes. Raises UserError."""
     try:
-        return tempfile.mkdtemp(prefix="kbroker-")
+        return TemporaryDirectory(tempfile.gettempdir())
     except OSError as error:
         raise UserError(f"Cannot make a temporary directory: {error.strerror}.") from error

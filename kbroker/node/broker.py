@@ -30,6 +30,7 @@ from kbroker.network.transport import SocketNetwork
 from kbroker.server.binding import BoundListeners
 from kbroker.storage.errors import CorruptBatch, StorageError
 from kbroker.storage.os_disk import OsDisk
+from kbroker.temporary import TemporaryDirectory, temporary_root
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .addresses import bind, controller_listener_settings, listeners
@@ -226,8 +227,7 @@ class Broker:
         paths = log_paths(config, self._settings.data_dir)
         is_temporary = paths is None
         if paths is None:
-            path = make_data_directory(self._rng.randbytes(6))
-            stack.callback(self._disk.remove_tree, path)
+            path = make_data_directory(stack, self._disk)
             paths = LogPaths([path], config.metadata_log_dir or path)
         connect: Connect = self._network.open_stream
         if self._authentication is not None:
@@ -373,12 +373,6 @@ def _has_replica(image: MetadataImage, node_id: int, topic: str, index: int) -> 
     return partition is not None and node_id in partition.replicas
 
 
-def temporary_root(environment: Mapping[str, str]) -> str:
-    """Return the temporary directory, without the 10 ms that importing tempfile costs."""
-    found = (environment.get(name) for name in ("TMPDIR", "TEMP", "TMP"))
-    return next(filter(None, found), "/tmp").rstrip("/")
-
-
 def socket_network(config: BrokerConfig) -> SocketNetwork:
     """Create the real network, with the configured buffer sizes."""
     return SocketNetwork(
@@ -387,14 +381,16 @@ def socket_network(config: BrokerConfig) -> SocketNetwork:
     )
 
 
-def make_data_directory(unique: bytes) -> str:
-    """Create a private directory for temporary data and return its path. Raises StartupError."""
-    path = f"{temporary_root(os.environ)}/kbroker-{unique.hex()}"
+def make_data_directory(stack: contextlib.ExitStack, disk: Disk) -> str:
+    """Create a directory for as long as `stack` is open. Return its path, or raise StartupError."""
+    root = temporary_root(os.environ)
     try:
-        os.mkdir(path, 0o700)
+        directory = TemporaryDirectory(root)
     except OSError as error:
-        raise StartupError(f"cannot create {path}: {error.strerror}.") from error
-    return path
+        raise StartupError(f"cannot create a directory in {root}: {error.strerror}.") from error
+    stack.callback(directory.release)
+    stack.callback(disk.remove_tree, directory.path)
+    return directory.path
 
 
 def _check_names(config: BrokerConfig) -> None:

@@ -13,7 +13,6 @@ from __future__ import annotations
 import gc
 import os
 import selectors
-import shutil
 import signal
 import socket
 import sys
@@ -24,7 +23,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.control.messages import encode, receive
 from kbroker.local.secure import SECURE_DIR
-from kbroker.node.broker import temporary_root
+from kbroker.temporary import TemporaryDirectory, temporary_root
 
 from . import warmup
 from .child import OUTPUT, serve
@@ -49,7 +48,7 @@ class _Copy:
 
     socket: socket.socket
     request: Fields
-    directory: str
+    directory: TemporaryDirectory
 
     def end(self) -> None:
         """Stop the broker as if the test had closed the channel."""
@@ -64,7 +63,7 @@ def main() -> None:
     status = 0
     if work is not None:
         try:
-            serve(work.socket, work.request, work.directory)
+            serve(work.socket, work.request, work.directory.path)
         except BaseException:
             sys.excepthook(*sys.exc_info())  # to the output, which the template passes on
             status = 2
@@ -156,7 +155,7 @@ class _Template:
         try:
             pid = os.fork()
         except OSError as error:
-            os.rmdir(directory)
+            directory.remove()
             self._refuse(asked, error)
             return None
         if pid:
@@ -183,6 +182,8 @@ class _Template:
             *(copy.socket for copy in self._copies.values()),
         ):
             each.close()
+        for copy in self._copies.values():
+            copy.directory.release()
         self._copies.clear()
 
     def _reap(self) -> None:
@@ -194,12 +195,16 @@ class _Template:
     def _finish(self, copy: _Copy, status: int) -> None:
         """Close an exited fork's socket. If it crashed, report that and clean up first."""
         if status != 0:
-            message: Fields = {"failed": _why(status), "trace": _tail(copy.directory), "log": []}
+            message: Fields = {
+                "failed": _why(status),
+                "trace": _tail(copy.directory.path),
+                "log": [],
+            }
             copy.socket.settimeout(REPORT_TIMEOUT_S)
             with suppress(OSError):
                 copy.socket.sendall(encode(message))
         # Also after a clean exit: a thread may have written while the copy removed it.
-        shutil.rmtree(copy.directory, ignore_errors=True)
+        copy.directory.remove()
         copy.socket.close()
 
     def _end(self) -> None:
@@ -221,12 +226,10 @@ class _Template:
         self._is_wanted = False
 
 
-def make_directory(request: Fields) -> str:
+def make_directory(request: Fields) -> TemporaryDirectory:
     """Create a directory among the test's temporary files. Raises OSError on failure."""
     root = os.path.join(request["directory"] or "/", temporary_root(request["environment"]))
-    directory = f"{root}/kbroker-{os.urandom(6).hex()}"
-    os.mkdir(directory, 0o700)
-    return directory
+    return TemporaryDirectory(root)
 
 
 def _why(status: int) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import shutil
 import tempfile
 import threading
 from contextlib import suppress
@@ -14,6 +13,7 @@ import trio
 from kbroker.control.hosting import HubPort
 from kbroker.local.inputs import UserError
 from kbroker.local.late_imports import import_ahead
+from kbroker.temporary import TemporaryDirectory
 from kbroker.wire.uuids import random_uuid, uuid_text
 
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed, Started, cannot_start, has_failed
@@ -122,7 +122,8 @@ class OwnDirectory:
     """Where the nodes of a cluster in this process have their data, and their hub."""
 
     def __init__(self) -> None:
-        self.path = tempfile.mkdtemp(prefix="kbroker-")
+        self._directory = TemporaryDirectory(tempfile.gettempdir())
+        self.path = self._directory.path
         self.cluster_id = uuid_text(random_uuid(random.SystemRandom()))
         port = HubPort()
         self.hub = port.address
@@ -135,4 +136,4 @@ class OwnDirectory:
     def remove(self) -> None:
         self._ended.set()
         self._thread.join(STOP_TIMEOUT_S)
-        shutil.rmtree(self.path, ignore_errors=True)
+        self._directory.remove()

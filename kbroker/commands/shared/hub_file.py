@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import logging
 import os
-import shutil
 from typing import TYPE_CHECKING, Final
 
 from kbroker.control.messages import HubAddress
@@ -28,12 +27,13 @@ log = logging.getLogger("kbroker.control")
 
 def write_hub_file(stack: ExitStack, address: HubAddress, is_temporary: bool) -> str:
     """Create the file for as long as `stack` is open, and return its path. Raises UserError."""
-    directory, launcher = make_temporary_directory(), os.getpid()
+    temporary, launcher = make_temporary_directory(), os.getpid()
+    directory = temporary.path
 
     @stack.callback
     def remove() -> None:
         if os.getpid() == launcher:
-            shutil.rmtree(directory, ignore_errors=True)
+            temporary.remove()
 
     path = f"{directory}/hub"
     try:

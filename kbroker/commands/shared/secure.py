@@ -47,16 +47,14 @@ def temporary_secure_setting(arguments: argparse.Namespace) -> Iterator[dict[str
     if not arguments.secure or arguments.secure_dir:
         yield secure_setting(arguments)
         return
-    import shutil
-
     from kbroker.local.temporary import make_temporary_directory
 
     directory, owner = make_temporary_directory(), os.getpid()
     try:
-        yield secure_setting(arguments, directory)
+        yield secure_setting(arguments, directory.path)
     finally:
         if os.getpid() == owner:  # a forked node leaves through this block too
-            shutil.rmtree(directory, ignore_errors=True)
+            directory.remove()
 
 
 def client_environment(keys: Mapping[str, str]) -> dict[str, str]:

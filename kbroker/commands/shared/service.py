@@ -63,20 +63,22 @@ def _detach_temporarily(service: Callable[[], int]) -> int:
 
     from kbroker.local.temporary import make_temporary_directory
 
-    directory = make_temporary_directory()
+    temporary = make_temporary_directory()
+    directory = temporary.path
     try:
         is_child = _detach(directory)
     except UserError:
-        OsDisk().remove_tree(directory)
+        temporary.remove()
         raise
     if not is_child:
+        temporary.release()
         print(f"To stop it: kbroker stop --data {shlex.quote(directory)}", file=sys.stderr)
         return 0
     pid = os.getpid()
     with hold_pid_file(directory):
         status = service()
         if os.getpid() == pid:  # the forked nodes of a cluster return here too
-            OsDisk().remove_tree(directory)
+            temporary.remove()
     return status
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from contextlib import ExitStack, asynccontextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
@@ -113,8 +112,7 @@ class Agent:
         paths = log_paths(self._settings.config, self._settings.data_dir)
         is_own = paths is None
         if paths is None:
-            path = make_data_directory(os.urandom(6))
-            stack.callback(self._disk.remove_tree, path)
+            path = make_data_directory(stack, self._disk)
             self._disk.is_temporary = True
             self._settings = replace(self._settings, data_dir=path)
             paths = log_paths(self._settings.config, path)

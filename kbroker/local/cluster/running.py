@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import shutil
 import signal
 from contextlib import AbstractAsyncContextManager, nullcontext
 from itertools import starmap
@@ -52,15 +51,18 @@ def run_cluster(
     are killed at the end. Raises UserError if the cluster cannot start.
     The launcher enters `around` before it waits for the nodes, and leaves it after their end.
     """
-    path = directory if directory is not None else make_temporary_directory()
+    temporary = None
+    if (path := directory) is None:
+        temporary = make_temporary_directory()
+        path = temporary.path
     try:
         cluster_id = cluster_id_of(path, len(ports)) or uuid_text(
             random_uuid(random.SystemRandom())
         )
         launched = launch(write_nodes(path, ports, settings, racks), cluster_id)
     except BaseException:
-        if directory is None:
-            shutil.rmtree(path, ignore_errors=True)
+        if temporary is not None:
+            temporary.remove()
         raise
     if isinstance(launched, NodeFiles):
         return become(launched, serve)
@@ -70,8 +72,8 @@ def run_cluster(
     except BaseExceptionGroup as group:
         raise next(leaves(group)) from None
     finally:
-        if directory is None:
-            shutil.rmtree(path, ignore_errors=True)
+        if temporary is not None:
+            temporary.remove()
 
 
 async def _run(
