@@ -55,7 +55,7 @@ def _requirements(extra: str) -> list[str]:
 
 
 def _libraries(extra: str, lines: list[str]) -> list[str]:
-    found = []
+    found: list[str] = []
     for line in filter(None, map(_OF_AN_EXTRA.fullmatch, lines)):
         if line[2] == extra:
             ours = _OUR_EXTRA.fullmatch(line[1])
