@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import math
+import re
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, TypeAlias
 
 from kbroker.local.inputs import UserError, whole_number
@@ -12,6 +13,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
 PARTITION_MAX = 1_000_000  # far more than a topic can have, and a range is a list in memory
+
+
+def _mentions_secret(text: str) -> bool:
+    pattern = r"password|secret|jaas\.config|scram.users|keystore\.key|-----BEGIN"
+    return re.search(pattern, text, re.IGNORECASE) is not None
 
 
 class Parser(argparse.ArgumentParser):
@@ -25,6 +31,10 @@ class Parser(argparse.ArgumentParser):
     def parse_known_args(self, *words: Any, **options: Any) -> Any:
         """Suggest the option that was probably meant, which only an action's own parser knows."""
         parsed, unknown = super().parse_known_args(*words, **options)
+        if unknown and _mentions_secret(repr((*vars(parsed).values(), *unknown))):
+            # The shell may have split an unquoted key or JAAS entry into these words.
+            names = (re.match(r"--[a-z][a-z-]*", word) for word in unknown)
+            unknown = list(dict.fromkeys(name[0] if name else "[hidden]" for name in names))
         for word in unknown:
             if word.startswith("--") and (
                 close := suggestion(word.partition("=")[0], self._option_string_actions, 0.8)
@@ -131,6 +141,7 @@ def parse_settings(pairs: Iterable[str], option: str) -> dict[str, str]:
     for pair in pairs:
         key, equals, value = pair.partition("=")
         if not equals or not key:
-            raise UserError(f"{option} {pair}: expected KEY=VALUE.")
+            shown = "[hidden]" if _mentions_secret(pair) else pair
+            raise UserError(f"{option} {shown}: expected KEY=VALUE.")
         settings[key.strip()] = value
     return settings

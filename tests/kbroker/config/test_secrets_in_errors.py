@@ -2,6 +2,7 @@
 
 import pytest
 
+from kbroker.cli import main
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.listeners import advertised_listeners
 from kbroker.config.names import check_names, notice
@@ -50,3 +51,20 @@ def test_the_error_for_a_pasted_pem_names_its_key_and_the_remedy(tmp_path, plugi
     (tmp_path / "file").write_text(f"ssl.keystore.key={PEM}")
     with pytest.raises(ConfigError, match=r"after ssl\.keystore\.key .* backslash"):
         check_names(BrokerConfig(plugin | load_properties(str(tmp_path / "file"))))
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        ["serve", "--set", "ssl.key.password:sesame"],
+        ["serve", "--set", "ssl.key.password", "sesame"],
+        ["serve", "--set", *f"ssl.keystore.key={PEM}".split()],
+        ["serve", "--sett", "ssl.key.password=sesame"],
+        ["configs", "set", "--broker", "1", "ssl.key.password:sesame"],
+    ],
+)
+def test_a_mistake_on_the_command_line_is_reported_without_the_secret(words, capsys):
+    assert main(words) == 1
+    said = capsys.readouterr().err
+    assert "[hidden]" in said
+    assert "sesame" not in said.lower()
