@@ -229,7 +229,7 @@ MUTANTS = [
         "        and replica.broker_epoch in (ANY_EPOCH, broker.epoch)\n",
         "",
         nodes=3,
-        scenario="test_a_late_request_brings_no_emptied_replica_into_the_isr",
+        scenario="test_a_late_alter_partition_adds_no_replica_that_lost_its_log",
     ),
     Mutant(
         "the high watermark moves with fewer in sync than min.insync.replicas",
@@ -237,7 +237,7 @@ MUTANTS = [
         "            if self._lacks_replicas(self.followers):\n                return\n",
         "",
         nodes=3,
-        scenario="test_below_min_isr_nothing_is_promised_and_nothing_lost",
+        scenario="test_below_min_isr_the_high_watermark_stops_and_no_record_is_lost",
     ),
     Mutant(
         "a follower does not learn of producers",
@@ -284,7 +284,7 @@ MUTANTS = [
         "if state.leader == self._node_id and not self._is_registered():",
         "if False:",
         nodes=3,
-        scenario="test_a_restarted_coordinator_writes_nothing_in_the_epoch_of_its_last_life",
+        scenario="test_a_restarted_coordinator_writes_nothing_in_its_old_leader_epoch",
     ),
     Mutant(
         "one partition of a transaction gets no marker",

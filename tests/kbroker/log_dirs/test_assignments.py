@@ -1,4 +1,4 @@
-"""Which replica lies in which directory, as a broker tells the controller."""
+"""How a broker reports the log directories of its replicas to the controller."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ TOPIC, DIRECTORY = b"topic id........", b"directory id...."
 
 
 class Channel:
-    """The controller's end: answers each telling with the next of `codes` for partition 1."""
+    """A fake controller that responds with the next of `codes` for partition 1."""
 
     def __init__(self, *codes: ErrorCode) -> None:
         self.told: list[list[int]] = []
@@ -58,7 +58,7 @@ class Channel:
         )
 
 
-async def test_a_replica_that_fails_in_the_controller_is_told_of_again_and_no_other(
+async def test_only_the_failed_directory_assignment_is_sent_to_the_controller_again(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     unknown = ErrorCode.UNKNOWN_SERVER_ERROR
@@ -76,7 +76,7 @@ async def test_a_replica_that_fails_in_the_controller_is_told_of_again_and_no_ot
     assert trio.current_time() == 2 * RETRY_S
 
 
-async def test_a_replica_that_the_controller_does_not_know_is_told_of_once(
+async def test_a_directory_assignment_for_an_unknown_topic_is_not_retried(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     channel = Channel(ErrorCode.UNKNOWN_TOPIC_ID)

@@ -34,7 +34,7 @@ CHECKPOINT = f"{DATA}/cleaner-offset-checkpoint"
 
 
 async def write(client: Client, topic: str, count: int = 8) -> None:
-    """All with one key, two in a segment."""
+    """Produce records with the same key, of a size that fits two in a segment."""
     for _ in range(count):
         batch = build_batch([NewRecord(NOW_MS, b"key", bytes(400_000))])
         assert (await client.produce(topic, batch))[0] is ErrorCode.NONE
@@ -49,7 +49,7 @@ async def offsets(client: Client, topic: str) -> list[int]:
         found += [record.offset for _, batch in batches(content) for record in records(batch)]
 
 
-async def test_a_damaged_log_is_named_and_others_are_compacted(
+async def test_a_corrupt_log_is_reported_as_uncleanable_and_other_logs_are_compacted(
     autojump_clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
     machine = Machine()
@@ -69,7 +69,7 @@ async def test_a_damaged_log_is_named_and_others_are_compacted(
     assert "damaged-0" in told[0]
 
 
-async def test_a_damaged_log_is_not_the_end_of_the_broker_that_looks_whether_it_is_time(
+async def test_a_truncated_segment_does_not_crash_the_compaction_lag_check(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     machine = Machine()
@@ -89,10 +89,10 @@ async def test_a_damaged_log_is_not_the_end_of_the_broker_that_looks_whether_it_
 
 
 @pytest.mark.parametrize("turns", range(1, 6))
-async def test_no_deleted_key_comes_back_after_a_cut(
+async def test_a_deleted_key_does_not_reappear_after_a_truncation_during_compaction(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery, turns: int
 ) -> None:
-    """Though the cleaner has looked at the log before, and begins after it."""
+    """The cleaner selects the log before the truncation, and starts cleaning after it."""
     rig = await new_topic_logs(
         {
             "cleanup.policy": "compact",
@@ -123,15 +123,15 @@ async def test_no_deleted_key_comes_back_after_a_cut(
     assert {record.key: record.value for record in kept}.get(b"deleted") is None
 
 
-async def test_a_cleaning_goes_on_while_nobody_asks_for_anything(
+async def test_compaction_continues_in_its_thread_while_the_broker_is_idle(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """In real time: a clock that jumps lets the event loop sleep for no time."""
+    """This runs in real time, because the event loop never sleeps on a jumping clock."""
     told: list[bool] = []
     lasts = Idleness.lasts
 
     def noted(idleness: Idleness, done_bytes: int) -> bool:
-        """In the thread, which may be faster than the event loop is idle."""
+        """Wait for the event loop to become idle, because this thread may be ahead of it."""
         began = time.monotonic()
         while not lasts(idleness, 0) and time.monotonic() < began + 1:
             time.sleep(0.001)
@@ -151,13 +151,13 @@ async def test_a_cleaning_goes_on_while_nobody_asks_for_anything(
 @pytest.mark.parametrize(
     ("rate", "bytes_max"), [(None, 4 << 20), ("1000000", 256 << 10)], ids=["any rate", "slow"]
 )
-async def test_a_step_is_no_longer_than_its_rate_allows(
+async def test_the_cleaner_io_rate_limits_the_size_of_a_compaction_step(
     monkeypatch: pytest.MonkeyPatch,
     autojump_clock: trio.testing.MockClock,
     rate: str | None,
     bytes_max: int,
 ) -> None:
-    """Others could not use the disk meanwhile."""
+    """A larger step would keep others from using the disk."""
     steps: set[int] = set()
     add = trio.lowlevel.add_instrument
 
@@ -174,7 +174,7 @@ async def test_a_step_is_no_longer_than_its_rate_allows(
     assert steps == {bytes_max}
 
 
-async def test_a_restart_goes_on_where_the_cleaning_ended(
+async def test_compaction_resumes_from_its_checkpoint_after_a_restart(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     machine = Machine()
@@ -191,7 +191,7 @@ async def test_a_restart_goes_on_where_the_cleaning_ended(
     assert read_offsets(machine.disk, CHECKPOINT) == {("t", 0): 10}
 
 
-async def test_committed_offsets_do_not_fill_the_disk(
+async def test_compaction_keeps_the_offsets_topic_small(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     machine = Machine()
@@ -218,7 +218,9 @@ async def test_committed_offsets_do_not_fill_the_disk(
         assert max(sizes) < 3_000_000
 
 
-async def test_a_cleaning_goes_on_only_while_the_event_loop_sleeps() -> None:
+async def test_a_compaction_step_continues_only_while_the_loop_is_idle_and_within_its_size() -> (
+    None
+):
     idleness = Idleness(bytes_max=100)
     is_spinning = trio.Event()
 
@@ -228,7 +230,7 @@ async def test_a_cleaning_goes_on_only_while_the_event_loop_sleeps() -> None:
             await trio.lowlevel.checkpoint()
 
     def lasts(done_bytes: int) -> bool:
-        """At some time: the loop falls asleep a moment after the thread began."""
+        """Poll for a while, because the loop falls asleep shortly after the thread starts."""
         for _ in range(100):
             if idleness.lasts(done_bytes):
                 return True

@@ -10,7 +10,9 @@ from tests.kbroker.broker_parts import NOW_MS
 from tests.kbroker.partitions.topic_logs import let_time_pass_until, new_topic_logs
 
 
-async def test_a_record_of_an_open_transaction_replaces_no_value(autojump_clock, nursery, caplog):
+async def test_compaction_keeps_the_committed_value_of_a_key_that_an_open_transaction_updates(
+    autojump_clock, nursery, caplog
+):
     """The transaction may still abort, and the key would have no value left."""
     caplog.set_level("INFO", "kbroker.cleaner")
     rig = await new_topic_logs({"cleanup.policy": "compact", "internal.segment.bytes": "1000"})

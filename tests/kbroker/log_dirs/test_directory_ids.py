@@ -41,7 +41,7 @@ METADATA_VERSION_OF_3_9 = 21
 
 
 def at_level(level: int) -> TwoDirs:
-    """Two new directories of a cluster that begins at this metadata.version."""
+    """Format two directories for a cluster at this metadata.version."""
     machine = TwoDirs()
     directory = open_log_dir(machine.disk, DATA, rng=machine.rng, now_ms=0)
     format_log_dir(
@@ -71,7 +71,9 @@ def forget_ids(machine: TwoDirs, *paths: str, version: int = 1) -> None:
 
 
 @pytest.mark.parametrize("version", [0, 1])
-async def test_directories_without_an_id_are_served_and_get_one_that_stays(version: int) -> None:
+async def test_log_directories_without_an_id_are_served_and_get_a_permanent_one(
+    version: int,
+) -> None:
     """Version 0, with broker.id, is what a migration from ZooKeeper leaves."""
     machine = at_level(DIRECTORY_ASSIGNMENT_SINCE - 1)
     async with machine.two(TopicSpec("t", 4)) as admin:
@@ -94,7 +96,7 @@ async def test_directories_without_an_id_are_served_and_get_one_that_stays(versi
     assert None not in ids
 
 
-async def test_one_that_was_left_out_of_a_start_gets_its_id_at_the_next() -> None:
+async def test_a_log_directory_omitted_from_one_start_gets_its_id_at_the_next() -> None:
     machine = TwoDirs()
     async with machine.two():
         pass
@@ -109,7 +111,7 @@ async def test_one_that_was_left_out_of_a_start_gets_its_id_at_the_next() -> Non
     assert meta_of(machine.disk, OTHER).directory_id not in (None, kept)
 
 
-async def test_a_metadata_log_that_lies_alone_gets_its_directory_an_id() -> None:
+async def test_a_dedicated_metadata_directory_gets_a_permanent_directory_id() -> None:
     machine = TwoDirs()
     settings = {"log.dirs": OTHER, "metadata.log.dir": DATA}
     async with machine.broker(settings=settings):
@@ -123,8 +125,8 @@ async def test_a_metadata_log_that_lies_alone_gets_its_directory_an_id() -> None
     assert found[0] == found[1]
 
 
-async def test_the_id_is_the_one_that_the_controller_goes_by() -> None:
-    """As a voter of kraft.version 1 the node is known by it."""
+async def test_a_generated_directory_id_is_used_as_the_voters_directory_id() -> None:
+    """At kraft.version 1, it identifies the voter."""
     machine = at_level(METADATA_VERSION_OF_3_9)
     async with machine.two():
         pass
@@ -154,7 +156,7 @@ async def raise_kraft_version(admin: Admin) -> ErrorCode:
     ("name", "content"),
     [("bootstrap.checkpoint", b""), ("__cluster_metadata-0/quorum-state", b"")],
 )
-async def test_a_start_that_fails_gives_no_id(name: str, content: bytes) -> None:
+async def test_a_failed_start_writes_no_directory_id(name: str, content: bytes) -> None:
     machine = TwoDirs()
     async with machine.two():
         pass
@@ -167,7 +169,7 @@ async def test_a_start_that_fails_gives_no_id(name: str, content: bytes) -> None
     assert meta_of(machine.disk, OTHER).directory_id is None
 
 
-async def test_an_id_that_cannot_be_written_ends_the_start() -> None:
+async def test_a_directory_id_that_cannot_be_written_fails_the_start() -> None:
     machine = TwoDirs()
     async with machine.two():
         pass
@@ -182,7 +184,7 @@ async def test_an_id_that_cannot_be_written_ends_the_start() -> None:
     assert meta_of(machine.disk, DATA).directory_id is not None
 
 
-async def test_a_partition_moves_in_a_cluster_that_knows_of_no_directories() -> None:
+async def test_a_replica_moves_at_a_metadata_version_without_directory_ids() -> None:
     machine = at_level(DIRECTORY_ASSIGNMENT_SINCE - 1)
     async with machine.two(TopicSpec("t")) as admin:
         assert await admin.produce("t", b"x") is ErrorCode.NONE

@@ -1,4 +1,4 @@
-"""A log directory fails: its partitions go, and those of the others stay."""
+"""A log directory fails: its partitions go offline, and the others stay online."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.sim.broker import DATA
 from .two_dirs import OTHER, Admin, TwoDirs, create, is_leaderless, set_rate
 
 
-async def test_a_directory_that_fails_takes_its_partitions_and_no_other() -> None:
+async def test_a_failed_log_directory_takes_only_its_own_partitions_offline() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 4)) as admin:
         for index in range(4):
@@ -56,7 +56,9 @@ async def test_a_directory_that_fails_takes_its_partitions_and_no_other() -> Non
             assert await admin.produce("t", b"y", index) is ErrorCode.NONE
 
 
-async def test_a_new_partition_is_made_elsewhere_if_its_directory_has_just_failed() -> None:
+async def test_a_new_partition_is_created_in_another_directory_if_the_first_has_just_failed() -> (
+    None
+):
     machine = TwoDirs()
     async with machine.two() as admin:
         machine.disk.break_down(OTHER)
@@ -84,7 +86,7 @@ async def test_a_directory_that_vanishes_is_noticed_without_a_write() -> None:
 
 
 @pytest.mark.parametrize("error", [errno.EIO, errno.EROFS])
-async def test_a_move_into_a_directory_that_fails_is_over(
+async def test_a_move_is_abandoned_when_its_target_directory_fails(
     error: int, caplog: pytest.LogCaptureFixture
 ) -> None:
     machine = TwoDirs()
@@ -99,7 +101,7 @@ async def test_a_move_into_a_directory_that_fails_is_over(
         machine.disk.break_down(OTHER, error)
         await set_rate(admin, None)
         await until_async(lambda: is_home(admin))
-        # DescribeLogDirs looks for itself, and may find it failed before the broker does.
+        # DescribeLogDirs checks the disk itself, and may see the failure before the broker does.
         await until_async(lambda: is_logged(f"log directory {OTHER} is offline", caplog))
         assert await admin.produce("t", b"x") is ErrorCode.NONE
         assert len(await admin.values("t")) == 21
@@ -117,7 +119,7 @@ async def is_home(admin: Admin) -> bool:
     return errors[OTHER] is ErrorCode.KAFKA_STORAGE_ERROR and list(await admin.lies("t")) == [DATA]
 
 
-async def test_without_the_metadata_logs_directory_the_broker_ends_with_a_sentence() -> None:
+async def test_the_broker_stops_with_an_error_when_the_metadata_directory_fails() -> None:
     machine = TwoDirs()
 
     async def live() -> None:
@@ -127,12 +129,12 @@ async def test_without_the_metadata_logs_directory_the_broker_ends_with_a_senten
             await admin.produce("t", b"x", index)
             await trio.sleep(5)
 
-    # Who notices it first: the watch of directories, or the quorum, which writes there.
+    # Either the directory watch or the quorum, which writes there, notices it first.
     with pytest.raises(BrokerStopped, match=r"metadata log|__cluster_metadata-0"):
         await live()
 
 
-async def test_without_any_directory_the_broker_ends_with_a_sentence() -> None:
+async def test_the_broker_stops_with_an_error_when_its_last_log_directory_fails() -> None:
     machine = TwoDirs()
     settings = {"log.dirs": OTHER, "metadata.log.dir": DATA}
 
@@ -146,7 +148,7 @@ async def test_without_any_directory_the_broker_ends_with_a_sentence() -> None:
         await live()
 
 
-async def test_a_failed_directory_the_controller_cannot_be_told_of_ends_the_broker() -> None:
+async def test_the_broker_stops_if_it_cannot_report_a_failed_directory_to_the_controller() -> None:
     machine = TwoDirs()
     settings = {"log.dir.failure.timeout.ms": "50", "broker.heartbeat.interval.ms": "20"}
 
@@ -163,8 +165,10 @@ async def test_a_failed_directory_the_controller_cannot_be_told_of_ends_the_brok
 
 
 @pytest.mark.parametrize("index", [0, 1])
-async def test_a_partition_whose_directory_is_removed_is_gone_alone(index: int) -> None:
-    """Somebody removes it under the running broker: nothing else suffers, and it can be deleted."""
+async def test_removing_a_partitions_directory_under_the_broker_fails_only_that_partition(
+    index: int,
+) -> None:
+    """The topic can still be deleted and recreated."""
     machine = TwoDirs()
     spec = TopicSpec("t", 2, {"internal.segment.bytes": "2000"})
     async with machine.two(spec, TopicSpec("u", 2)) as admin:

@@ -1,4 +1,4 @@
-"""Which log directories are examined, and which are taken offline."""
+"""Health checks of log directories, which take failed ones offline."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class ThreeLogDirs:
 
     @property
     def found_well(self) -> set[str]:
-        """The directories in which something could be written and synced."""
+        """Return the directories in which a probe file was written and synced."""
         calls = [call.split() for call in self.disk.trace]
         return {path.rpartition("/")[0] for _, operation, path in calls if operation == "fsync"}
 
@@ -73,7 +73,7 @@ class ThreeLogDirs:
     ],
 )
 @pytest.mark.parametrize("is_broken", [True, False])
-async def test_a_reported_directory_is_examined_and_no_other(
+async def test_a_reported_failure_checks_only_the_directory_that_contains_the_path(
     autojump_clock: trio.testing.MockClock,
     nursery: trio.Nursery,
     path: str,
@@ -91,7 +91,7 @@ async def test_a_reported_directory_is_examined_and_no_other(
     assert rig.found_well == (set() if is_broken else {directory})
 
 
-async def test_a_report_is_followed_once(
+async def test_a_reported_failure_causes_only_one_directory_check(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = ThreeLogDirs()
@@ -103,7 +103,7 @@ async def test_a_report_is_followed_once(
     assert rig.found_well == set()
 
 
-async def test_a_directory_that_is_gone_is_noticed_though_nobody_reports_it(
+async def test_the_periodic_check_takes_a_vanished_directory_offline(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = ThreeLogDirs()

@@ -1,4 +1,4 @@
-"""A log directory is full: its partitions refuse what they cannot write, until there is room."""
+"""A full log directory rejects writes until disk space is freed."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ from .two_dirs import (
 )
 
 
-async def test_a_full_directory_refuses_its_own_partitions_until_there_is_room() -> None:
+async def test_a_full_directory_rejects_only_its_own_partitions_until_space_is_freed() -> None:
     machine = TwoDirs()
     written: dict[int, list[bytes | None]] = {0: [], 1: []}
     async with machine.two(TopicSpec("t", 2, {"internal.segment.bytes": "4000"})) as admin:
@@ -68,8 +68,8 @@ async def test_a_full_directory_refuses_its_own_partitions_until_there_is_room()
             assert await admin.values("t", index=index) == values
 
 
-async def test_a_full_metadata_log_refuses_changes_until_there_is_room() -> None:
-    """And everything else is served; snapshots wait too."""
+async def test_a_full_metadata_disk_rejects_metadata_changes_until_space_is_freed() -> None:
+    """Everything else is still served, and snapshots wait too."""
     machine = TwoDirs()
     settings = {"metadata.log.max.snapshot.interval.ms": "10"}
     async with machine.two(TopicSpec("t", 2), settings=settings) as admin:
@@ -93,7 +93,7 @@ async def test_a_full_metadata_log_refuses_changes_until_there_is_room() -> None
 @pytest.mark.parametrize(
     ("operation", "error"), [("append", errno.ENOSPC), ("create", errno.EMFILE)]
 )
-async def test_a_metadata_log_that_cannot_be_synced_for_want_of_room_waits(
+async def test_a_metadata_log_sync_is_retried_after_running_out_of_space_or_descriptors(
     autojump_clock: trio.testing.MockClock, operation: str, error: int
 ) -> None:
     machine = TwoDirs()
@@ -108,7 +108,7 @@ async def test_a_metadata_log_that_cannot_be_synced_for_want_of_room_waits(
         assert await admin.values("t") == [b"x"]
 
 
-async def test_commits_on_a_full_disk_are_refused_and_none_is_lost() -> None:
+async def test_offset_commits_on_a_full_disk_are_rejected_and_earlier_ones_are_kept() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1), settings={"offsets.topic.num.partitions": "1"}) as it:
         await it.client.call(
@@ -141,7 +141,7 @@ async def committed(admin: Admin) -> int:
     return response.groups[0].topics[0].partitions[0].committed_offset
 
 
-async def test_checkpoints_on_a_full_disk_are_written_when_there_is_room() -> None:
+async def test_a_checkpoint_that_hits_a_full_disk_is_written_once_space_is_freed() -> None:
     machine = TwoDirs()
     settings = {
         "log.flush.offset.checkpoint.interval.ms": "10",
@@ -165,7 +165,7 @@ async def test_checkpoints_on_a_full_disk_are_written_when_there_is_room() -> No
         await until_async(is_written)
 
 
-async def test_a_partition_made_on_a_full_disk_is_there_when_there_is_room() -> None:
+async def test_a_partition_created_on_a_full_disk_comes_online_once_space_is_freed() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 2)) as admin:
         machine.disk.limit(OTHER, machine.disk.used(OTHER))
@@ -184,7 +184,7 @@ async def is_there(admin: Admin, index: int) -> bool:
     return await admin.produce("u", b"y", index) is ErrorCode.NONE
 
 
-async def test_a_move_out_of_a_directory_that_fails_goes_on_when_it_is_mended() -> None:
+async def test_a_move_out_of_a_failed_directory_resumes_after_the_disk_is_repaired() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1)) as admin:
         if machine.holders("t") == [DATA]:
@@ -209,7 +209,7 @@ async def test_a_move_out_of_a_directory_that_fails_goes_on_when_it_is_mended() 
         assert len(await admin.values("t")) == 20
 
 
-async def test_a_move_whose_last_step_fails_is_completed_at_the_next_start(
+async def test_a_move_whose_final_rename_fails_is_completed_at_the_next_start(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     machine = TwoDirs()
@@ -233,7 +233,7 @@ async def test_a_move_whose_last_step_fails_is_completed_at_the_next_start(
         assert machine.holders("t") == [target]
         found = await admin.values("t")
         assert found[:20] == [b"%d" % i for i in range(20)]
-        assert set(found[20:]) <= {b""}  # some of those that waited for the refusal
+        assert set(found[20:]) <= {b""}  # the probes that were sent before the first rejection
         assert await admin.produce("t", b"y") is ErrorCode.NONE
 
 

@@ -1,4 +1,4 @@
-"""A broker with several log directories: where partitions go, and what cannot be."""
+"""A broker with several log directories: partition placement, and invalid setups."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from .two_dirs import (
 )
 
 
-async def test_new_partitions_go_where_the_fewest_are() -> None:
+async def test_new_partitions_are_spread_evenly_over_the_log_directories() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 6)):
         for directory in (DATA, OTHER):
@@ -35,7 +35,9 @@ async def test_new_partitions_go_where_the_fewest_are() -> None:
 
 
 @pytest.mark.parametrize("clean", [True, False])
-async def test_all_is_where_it_was_after_a_restart(clean: bool) -> None:
+async def test_partitions_keep_their_log_directories_and_records_after_a_restart(
+    clean: bool,
+) -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 4, {"flush.messages": "1"})) as admin:
         for index in range(4):
@@ -53,7 +55,7 @@ async def test_all_is_where_it_was_after_a_restart(clean: bool) -> None:
         assert ".kafka_cleanshutdown" in machine.disk.list_dir(directory)
 
 
-async def test_a_directory_is_added_at_a_restart() -> None:
+async def test_a_log_directory_added_at_a_restart_gets_the_new_partitions() -> None:
     machine = TwoDirs()
     async with machine.broker(TopicSpec("t", 3)) as client:
         await client.produce("t", one(b"x"))
@@ -62,7 +64,7 @@ async def test_a_directory_is_added_at_a_restart() -> None:
         assert await admin.values("t") == [b"x"]
 
 
-async def test_partitions_of_a_directory_that_is_no_longer_there_begin_anew_and_wait() -> None:
+async def test_partitions_of_a_directory_dropped_from_log_dirs_have_no_leader() -> None:
     """As on Apache Kafka: the metadata still name the old directory, until the next election."""
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 2)) as admin:
@@ -80,7 +82,7 @@ async def test_partitions_of_a_directory_that_is_no_longer_there_begin_anew_and_
         assert await admin.values("t", index=lost) == [b"x"]
 
 
-async def test_a_partition_in_two_directories_is_for_somebody_to_look_at() -> None:
+async def test_a_partition_found_in_two_log_directories_fails_the_start() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1)):
         other = elsewhere(machine, "t")
@@ -100,7 +102,7 @@ async def test_a_partition_in_two_directories_is_for_somebody_to_look_at() -> No
         ({"metadata.log.dir": "/third"}, "/third .*the directory is empty, and"),
     ],
 )
-async def test_directories_that_do_not_fit_are_refused(
+async def test_a_duplicate_log_directory_or_an_empty_metadata_directory_fails_the_start(
     settings: dict[str, str], match: str
 ) -> None:
     machine = TwoDirs()
@@ -123,7 +125,7 @@ async def test_the_metadata_log_may_have_a_directory_of_its_own() -> None:
     assert "__cluster_metadata-0" not in machine.disk.list_dir(OTHER)
 
 
-async def test_a_cordoned_directory_takes_nothing_new() -> None:
+async def test_a_cordoned_directory_gets_no_new_or_moved_partitions() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 2), settings={"cordoned.log.dirs": OTHER}) as admin:
         assert [machine.holders("t", i) for i in range(2)] == [[DATA]] * 2
@@ -131,7 +133,7 @@ async def test_a_cordoned_directory_takes_nothing_new() -> None:
         assert await admin.move(OTHER, "later") is ErrorCode.INVALID_REPLICA_ASSIGNMENT
 
 
-async def test_a_partition_is_made_where_it_was_asked_to_be() -> None:
+async def test_alter_replica_log_dirs_chooses_the_directory_of_a_partition_created_later() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1)) as admin:
         full = machine.holders("t")[0]
@@ -139,7 +141,7 @@ async def test_a_partition_is_made_where_it_was_asked_to_be() -> None:
             assert await admin.move(full, "u", index) is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     async with machine.two(TopicSpec("u", 3)):
         held = [machine.holders("u", i) for i in range(3)]
-        assert [full] in held  # what was asked for does not outlive the broker
+        assert [full] in held  # the preference does not survive a restart
     async with machine.two(TopicSpec("t", 1)) as admin:
         for index in range(3):
             assert await admin.move(full, "v", index) is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION

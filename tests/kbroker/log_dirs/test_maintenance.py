@@ -1,4 +1,4 @@
-"""What happens to logs by and by: retention, removal of deleted files, flushes, checkpoints."""
+"""Periodic log maintenance: retention, removal of deleted files, flushes, and checkpoints."""
 
 from __future__ import annotations
 
@@ -32,7 +32,9 @@ SMALL_SEGMENTS = {"internal.segment.bytes": "600"}
     ],
     ids=["for ever", "by time", "by size", "not deleting"],
 )
-async def test_retention(overrides: dict[str, str], kept: int) -> None:
+async def test_retention_deletes_segments_by_time_or_size_but_not_from_a_compacted_log(
+    overrides: dict[str, str], kept: int
+) -> None:
     rig = await new_topic_logs({**SMALL_SEGMENTS, **overrides})
     if "compact" not in overrides.values():
         rig.append(10)
@@ -50,7 +52,7 @@ async def test_retention(overrides: dict[str, str], kept: int) -> None:
     assert len(rig.files(".log")) == kept
 
 
-async def test_deleted_files_go_after_their_delay(
+async def test_deleted_segment_files_are_removed_after_file_delete_delay_ms(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = await new_topic_logs(
@@ -68,7 +70,7 @@ async def test_deleted_files_go_after_their_delay(
     await let_time_pass_until(lambda: rig.files(".deleted") == [])
 
 
-async def test_a_deleted_topic_leaves_the_disk(
+async def test_a_deleted_topics_directory_is_renamed_and_removed_after_the_delay(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = await new_topic_logs({})
@@ -83,7 +85,7 @@ async def test_a_deleted_topic_leaves_the_disk(
     await let_time_pass_until(lambda: not rig.disk.exists(f"/data/{names[0]}"))
 
 
-async def test_flush_ms_flushes_what_has_waited(
+async def test_a_log_is_flushed_after_flush_ms(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = await new_topic_logs({"flush.ms": "5000"})
@@ -100,7 +102,7 @@ async def test_flush_ms_flushes_what_has_waited(
     await let_time_pass_until(lambda: rig.partition.log.unflushed_records == 0)
 
 
-async def test_checkpoints_are_written_when_something_moved(
+async def test_offset_checkpoints_are_written_only_when_an_offset_has_changed(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = await new_topic_logs({})
@@ -120,7 +122,7 @@ async def test_checkpoints_are_written_when_something_moved(
 
 
 @pytest.mark.slow
-async def test_a_large_checkpoint_lets_others_have_their_turn(
+async def test_building_a_large_checkpoint_yields_to_other_tasks(
     nursery: trio.Nursery, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("kbroker.log_dirs.maintenance.CHANGES_A_TURN", 10)
@@ -144,7 +146,7 @@ async def test_a_large_checkpoint_lets_others_have_their_turn(
     assert max(steps) <= 20  # tasks take turns in any order
 
 
-async def test_a_large_delta_lets_others_have_their_turn(nursery: trio.Nursery) -> None:
+async def test_applying_a_large_metadata_delta_yields_to_other_tasks(nursery: trio.Nursery) -> None:
     rig = TopicLogs()
     sizes = []
 
@@ -162,7 +164,7 @@ async def test_a_large_delta_lets_others_have_their_turn(nursery: trio.Nursery) 
     assert max(steps) <= 2 * PARTITIONS_A_TURN
 
 
-async def test_a_delta_that_was_begun_is_done_whole() -> None:
+async def test_a_metadata_delta_is_applied_completely_even_if_the_task_is_cancelled() -> None:
     rig = TopicLogs()
     with trio.CancelScope() as scope:
         scope.cancel()
@@ -177,7 +179,7 @@ async def test_a_delta_that_was_begun_is_done_whole() -> None:
     assert all(name.endswith("-delete") for name in names)
 
 
-async def test_deleted_topics_are_synced_before_anyone_is_told() -> None:
+async def test_a_topic_deletion_is_made_durable_with_one_directory_sync() -> None:
     rig = TopicLogs()
     await rig.add_topic(100)
     rig.disk.fsync_dir("/")
@@ -191,7 +193,7 @@ async def test_deleted_topics_are_synced_before_anyone_is_told() -> None:
     assert all(name.endswith("-delete") for name in names)
 
 
-async def test_a_sync_of_deleted_topics_that_fails_puts_the_directory_under_suspicion() -> None:
+async def test_a_failed_directory_sync_in_a_topic_deletion_is_reported_for_a_disk_check() -> None:
     rig = await new_topic_logs({})
     rig.disk.fail_next("fsync_dir", path_part="/data")
     await rig.remove_topic()
@@ -199,7 +201,7 @@ async def test_a_sync_of_deleted_topics_that_fails_puts_the_directory_under_susp
     assert rig.table.get("t", 0) is None
 
 
-async def test_a_high_watermark_that_was_not_written_is_written_though_it_moves_no_more(
+async def test_a_failed_high_watermark_checkpoint_is_retried_without_a_further_change(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = await new_topic_logs({})
@@ -210,7 +212,7 @@ async def test_a_high_watermark_that_was_not_written_is_written_though_it_moves_
     await let_time_pass_until(lambda: read_offsets(rig.disk, path) == {("t", 0): 3})
 
 
-async def test_what_found_no_room_is_opened_when_there_is_some(
+async def test_partitions_that_hit_a_full_disk_are_opened_once_space_is_freed(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = TopicLogs()
@@ -224,10 +226,10 @@ async def test_what_found_no_room_is_opened_when_there_is_some(
     rig.disk.capacity = None
     await rig.publisher.open_awaiting_space(rig.cluster.image)
     assert len(rig.table) == 100
-    assert some < (rig.disk.calls - calls) / 3  # it was soon clear that there was none
+    assert some < (rig.disk.calls - calls) / 3  # the first attempt gave up early
 
 
-async def test_retention_comes_again(
+async def test_the_retention_check_runs_again_after_its_interval(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = await new_topic_logs({**SMALL_SEGMENTS, "retention.ms": str(HOUR_MS)})
@@ -240,7 +242,9 @@ async def test_retention_comes_again(
     assert len(rig.files(".log")) == 1
 
 
-async def test_a_log_that_retention_finds_broken_is_offline_and_its_directory_suspected() -> None:
+async def test_an_io_error_during_retention_takes_the_log_offline_and_reports_its_directory() -> (
+    None
+):
     rig = await new_topic_logs({**SMALL_SEGMENTS, "retention.ms": str(HOUR_MS)})
     rig.append(10)
     rig.clock.now_ms += 2 * HOUR_MS
@@ -251,7 +255,7 @@ async def test_a_log_that_retention_finds_broken_is_offline_and_its_directory_su
     assert rig.partition.log.is_offline
 
 
-async def test_producers_that_are_silent_are_forgotten(
+async def test_idle_producers_expire_after_producer_id_expiration_ms(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = await new_topic_logs({})
@@ -266,7 +270,7 @@ async def test_producers_that_are_silent_are_forgotten(
     assert list(rig.partition.log.producers.producers) == []
 
 
-async def test_a_look_at_many_logs_lets_others_have_their_turn(
+async def test_expiring_the_producers_of_many_logs_yields_to_other_tasks(
     autojump_clock: trio.testing.MockClock,
     nursery: trio.Nursery,
     monkeypatch: pytest.MonkeyPatch,
@@ -297,7 +301,7 @@ async def test_a_look_at_many_logs_lets_others_have_their_turn(
 @pytest.mark.parametrize(
     ("error", "suspects"), [(errno.EIO, True), (errno.ENOSPC, False)], ids=["broken", "full"]
 )
-async def test_a_checkpoint_that_cannot_be_written_puts_the_directory_under_suspicion(
+async def test_a_checkpoint_io_error_triggers_a_disk_check_but_a_full_disk_does_not(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery, error: int, suspects: bool
 ) -> None:
     rig = await new_topic_logs({})

@@ -1,4 +1,4 @@
-"""How fast a partition moves to another directory, and where the controller is told it lies."""
+"""Moves between log directories: throttling, cancellation, and reports to the controller."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ HOME, TARGET = b"h" * 16, b"t" * 16
 
 
 class Controller:
-    """Takes every assignment once it may."""
+    """A fake controller that accepts each assignment once `may_answer` is set."""
 
     def __init__(self) -> None:
         self.told: list[tuple[float, bytes]] = []
@@ -119,7 +119,7 @@ class MovablePartition:
     ids=["of this broker", "of all brokers", "the lowest"],
 )
 @pytest.mark.parametrize("waited_s", [0, 500], ids=["at once", "no credit for a long time idle"])
-async def test_a_move_keeps_to_its_rate(
+async def test_a_log_directory_move_keeps_to_its_throttle_rate(
     autojump_clock: trio.testing.MockClock,
     nursery: trio.Nursery,
     rate: int,
@@ -142,7 +142,7 @@ async def test_a_move_keeps_to_its_rate(
     assert told[1] == TARGET
 
 
-async def test_a_move_follows_a_rate_that_changes(
+async def test_a_running_move_uses_a_changed_throttle_rate(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = MovablePartition()
@@ -158,7 +158,7 @@ async def test_a_move_follows_a_rate_that_changes(
     assert rig.controller.told[0][0] - began < 12
 
 
-async def test_the_controller_is_told_again_when_the_log_fails_at_the_end_of_its_move(
+async def test_the_directory_assignment_is_reverted_if_the_log_fails_at_the_end_of_a_move(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = MovablePartition()
@@ -176,7 +176,7 @@ async def test_the_controller_is_told_again_when_the_log_fails_at_the_end_of_its
     assert [directory for _, directory in rig.controller.told] == [TARGET, HOME]
 
 
-async def test_what_comes_at_the_end_of_a_move_comes_along(
+async def test_records_appended_while_a_move_waits_for_the_controller_are_copied_too(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = MovablePartition()
@@ -192,10 +192,10 @@ async def test_what_comes_at_the_end_of_a_move_comes_along(
     assert [directory for _, directory in rig.controller.told] == [TARGET]
 
 
-async def test_a_follower_that_lacks_records_asks_for_them_after_a_move_too(
+async def test_a_follower_with_a_gap_in_its_log_still_refetches_it_after_a_move(
     nursery: trio.Nursery,
 ) -> None:
-    """A crash took them, and the leader was not there until the log had moved."""
+    """A crash lost the records, and the leader was unavailable until the move had finished."""
     rig = MovablePartition()
     rig.append(3)
     rig.partition.log.lacks_from = 1
@@ -207,7 +207,9 @@ async def test_a_follower_that_lacks_records_asks_for_them_after_a_move_too(
     assert position(rig.partition, 1).fetch_offset == 1
 
 
-async def test_transactions_do_not_gather_in_a_copy(nursery: trio.Nursery) -> None:
+async def test_a_completed_transaction_is_not_left_unstable_in_the_moved_log(
+    nursery: trio.Nursery,
+) -> None:
     rig = MovablePartition()
     begin_transaction(rig.partition)
     end_transaction(rig.partition)
@@ -219,7 +221,7 @@ async def test_transactions_do_not_gather_in_a_copy(nursery: trio.Nursery) -> No
     assert rig.partition.log.producers.first_unstable_offset is None
 
 
-async def test_names_of_moves_taken_back_are_synced_once_for_each(nursery: trio.Nursery) -> None:
+async def test_each_cancelled_move_syncs_the_target_directory_once(nursery: trio.Nursery) -> None:
     rig = MovablePartition()
     rig.append(3)
     await rig.start(nursery)
@@ -227,7 +229,7 @@ async def test_names_of_moves_taken_back_are_synced_once_for_each(nursery: trio.
         done = len(rig.disk.trace)
         rig.moves.begin(rig.partition, rig.target)
         rig.moves.cancel(rig.partition)
-        with trio.fail_after(20):  # whatever goes round and round never blocks
+        with trio.fail_after(20):  # a busy loop would never block
             while not any("fsync_dir /target" in call for call in rig.disk.trace[done:]):
                 await trio.lowlevel.checkpoint()
             await trio.testing.wait_all_tasks_blocked()
@@ -237,7 +239,7 @@ async def test_names_of_moves_taken_back_are_synced_once_for_each(nursery: trio.
     assert rig.partition.log.directory.log_dir == "/home"
 
 
-async def test_a_move_that_cannot_go_on_is_gone_for_good_before_the_log_is_written_to() -> None:
+async def test_a_move_that_cannot_be_resumed_durably_deletes_its_future_log() -> None:
     rig = MovablePartition()
     rig.append(3)
     rig.moves.begin(rig.partition, rig.target)
@@ -251,7 +253,7 @@ async def test_a_move_that_cannot_go_on_is_gone_for_good_before_the_log_is_writt
     assert rig.disk.trace[-1].endswith("fsync_dir /target")
 
 
-async def test_a_move_that_is_taken_back_while_it_reads_writes_no_more(
+async def test_cancelling_a_move_during_a_read_causes_no_error(
     nursery: trio.Nursery, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     rig = MovablePartition()
@@ -261,7 +263,7 @@ async def test_a_move_that_is_taken_back_while_it_reads_writes_no_more(
     genuine = SimFile.read_at
 
     def slow_in_threads(file: SimFile, position: int, size: int) -> bytes:
-        """From the second part on."""
+        """Block each read in a worker thread, except the first."""
         if position and threading.current_thread() is not threading.main_thread():
             begun.set()
             gate.wait(30)
@@ -280,7 +282,7 @@ async def test_a_move_that_is_taken_back_while_it_reads_writes_no_more(
     assert caplog.records == []
 
 
-async def test_a_move_may_be_taken_back_in_the_moment_when_the_controller_has_agreed(
+async def test_a_move_can_be_cancelled_just_as_the_controller_accepts_its_assignment(
     nursery: trio.Nursery, caplog: pytest.LogCaptureFixture
 ) -> None:
     rig = MovablePartition()
@@ -299,10 +301,10 @@ async def test_a_move_may_be_taken_back_in_the_moment_when_the_controller_has_ag
     assert caplog.records == []
 
 
-async def test_a_replica_that_is_replaced_at_the_end_of_its_move_is_known_where_it_comes_to_lie(
+async def test_a_replica_reported_lost_at_the_end_of_its_move_is_assigned_to_the_target(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
-    """The old disk gets full when the controller has been told already of the new directory."""
+    """The old disk fills up after the new directory has been reported to the controller."""
     rig = MovablePartition(replicas=[NODE_ID, 2])
     rig.cluster.image.features["metadata.version"] = 30
     rig.set_rate(1 << 17)
@@ -323,10 +325,10 @@ async def test_a_replica_that_is_replaced_at_the_end_of_its_move_is_known_where_
 
 
 @pytest.mark.parametrize("assigned", [TARGET, MIGRATING_DIRECTORY])
-async def test_a_copy_is_the_log_after_a_crash_in_the_midst_of_the_exchange(
+async def test_the_future_log_becomes_the_log_after_a_crash_in_the_middle_of_the_swap(
     assigned: bytes,
 ) -> None:
-    """Whether or not the metadata.version of the cluster knows of directories."""
+    """This holds with and without a metadata.version that records directories."""
     rig = MovablePartition()
     rig.moves.begin(rig.partition, rig.target)
     rig.home.set_log_aside("t", 0, NOW_MS)

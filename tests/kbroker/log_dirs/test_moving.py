@@ -40,7 +40,7 @@ from .two_dirs import (
 CRASH_SEEDS = int(os.environ.get("KBROKER_CRASH_SEEDS", "25"))
 
 
-async def test_a_partition_moves_while_it_is_written_and_read() -> None:
+async def test_a_replica_moves_between_directories_under_load_without_losing_records() -> None:
     machine = TwoDirs()
     written: list[bytes | None] = []
     async with machine.two(TopicSpec("t", 1, {"internal.segment.bytes": "3000"})) as admin:
@@ -62,7 +62,7 @@ async def test_a_partition_moves_while_it_is_written_and_read() -> None:
         assert await admin.values("t") == written
 
 
-async def test_a_move_shows_and_can_be_taken_back() -> None:
+async def test_a_move_is_described_as_a_future_replica_and_can_be_cancelled() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1)) as admin:
         for i in range(20):
@@ -76,7 +76,8 @@ async def test_a_move_shows_and_can_be_taken_back() -> None:
         assert found[home].offset_lag == 0
         assert found[target].is_future_key
         assert 0 < found[target].offset_lag < 20
-        assert await admin.move(target, "t") is ErrorCode.NONE  # it goes on
+        # a repeated request leaves the move running
+        assert await admin.move(target, "t") is ErrorCode.NONE
         assert await admin.move(home, "t") is ErrorCode.NONE
         assert list(await admin.lies("t")) == [home]
         assert machine.holders("t", mark="-future") == []
@@ -91,8 +92,8 @@ async def is_called(machine: TwoDirs, call: str, since: int) -> bool:
     return any(line.endswith(call) for line in machine.disk.trace[since:])
 
 
-async def test_a_copy_is_not_taken_for_what_lay_there_before() -> None:
-    """Its directory knows how much of the log was synced that left it: nothing of the copy is."""
+async def test_a_future_log_does_not_inherit_an_old_recovery_point_in_its_directory() -> None:
+    """The checkpoint still has the log that moved away, but nothing of the new copy is synced."""
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1)) as admin:
         for _ in range(20):
@@ -111,7 +112,7 @@ async def test_a_copy_is_not_taken_for_what_lay_there_before() -> None:
 
 
 @pytest.mark.parametrize("seed", range(6))
-async def test_a_move_that_was_taken_back_does_not_come_back_after_a_power_loss(seed: int) -> None:
+async def test_a_cancelled_move_does_not_resume_after_a_power_loss(seed: int) -> None:
     machine = TwoDirs(seed)
     home = target = ""
     reached = False
@@ -142,7 +143,7 @@ async def test_a_move_that_was_taken_back_does_not_come_back_after_a_power_loss(
         assert list(await admin.lies("t")) == [home]
 
 
-async def test_a_topic_may_be_deleted_while_it_moves() -> None:
+async def test_a_topic_can_be_deleted_and_recreated_during_a_log_directory_move() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1)) as admin:
         for _ in range(20):
@@ -158,7 +159,7 @@ async def test_a_topic_may_be_deleted_while_it_moves() -> None:
 
 
 @pytest.mark.parametrize("clean", [True, False])
-async def test_a_move_goes_on_after_a_restart(clean: bool) -> None:
+async def test_a_log_directory_move_resumes_after_a_restart(clean: bool) -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1)) as admin:
         for i in range(20):
@@ -181,7 +182,7 @@ async def test_a_move_goes_on_after_a_restart(clean: bool) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("policy", ["delete", "compact"])
-async def test_what_a_power_loss_took_from_the_middle_of_a_copy_is_copied_again(
+async def test_a_segment_that_a_future_log_lost_in_a_power_loss_is_copied_again(
     policy: str,
 ) -> None:
     machine = TwoDirs()
@@ -209,7 +210,7 @@ async def test_what_a_power_loss_took_from_the_middle_of_a_copy_is_copied_again(
         assert len(await admin.values("t")) == 20
 
 
-async def test_deleted_records_stay_deleted_over_a_move() -> None:
+async def test_records_deleted_during_a_move_stay_deleted() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1, {"internal.segment.bytes": "3000"})) as admin:
         for i in range(30):
@@ -230,10 +231,10 @@ async def test_deleted_records_stay_deleted_over_a_move() -> None:
         assert await admin.start_offset("t") == 22
 
 
-async def test_a_deleted_key_stays_deleted_over_a_move(
+async def test_a_key_deleted_during_a_move_stays_deleted_after_compaction(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """Compaction waits, else the copy could have a value and miss the tombstone that came later."""
+    """Compaction must wait, or the copy could keep a value and miss its later tombstone."""
     machine = TwoDirs()
     configs = {
         "cleanup.policy": "compact",
@@ -268,7 +269,7 @@ async def test_a_deleted_key_stays_deleted_over_a_move(
         assert not any(value and value.startswith(b"deleted") for value in await admin.values("t"))
 
 
-async def test_a_producer_goes_on_over_a_move_and_its_duplicates_are_known() -> None:
+async def test_idempotent_producer_state_survives_a_log_directory_move() -> None:
     machine = TwoDirs()
     async with machine.two(TopicSpec("t", 1)) as admin:
         given = await admin.client.call(
@@ -277,7 +278,7 @@ async def test_a_producer_goes_on_over_a_move_and_its_duplicates_are_known() -> 
         producer = (given.producer_id, given.producer_epoch)
         for i in range(5):
             await admin.client.produce("t", one(b"%d" % i, (*producer, i)))
-        await delete_before(admin, 5)  # nothing is left of it but what is known of the producer
+        await delete_before(admin, 5)  # only the producer state is left
         target = elsewhere(machine, "t")
         await admin.move(target, "t")
         await admin.moved(target, "t")
@@ -288,7 +289,7 @@ async def test_a_producer_goes_on_over_a_move_and_its_duplicates_are_known() -> 
         assert await admin.client.produce("t", one(b"5", (*producer, 5))) == (ErrorCode.NONE, 5)
 
 
-async def test_a_move_waits_for_room_and_then_goes_on() -> None:
+async def test_a_move_to_a_full_disk_waits_and_completes_once_space_is_freed() -> None:
     machine = TwoDirs()
     settings = {"replica.fetch.backoff.ms": "10"}
     async with machine.two(TopicSpec("t", 1), settings=settings) as admin:
@@ -306,8 +307,8 @@ async def test_a_move_waits_for_room_and_then_goes_on() -> None:
 
 
 @pytest.mark.parametrize("seed", range(CRASH_SEEDS))
-async def test_a_power_loss_in_a_move_takes_nothing_that_was_acknowledged(seed: int) -> None:
-    """Whenever it comes: each record is there, once, in order, and the partition in one place."""
+async def test_a_power_loss_during_a_move_loses_no_acknowledged_record(seed: int) -> None:
+    """Each record must be there once and in order, and the partition in one directory."""
     machine = TwoDirs(seed)
     rng = random.Random(seed)
     acknowledged: list[bytes] = []
@@ -320,12 +321,12 @@ async def test_a_power_loss_in_a_move_takes_nothing_that_was_acknowledged(seed: 
                 assert found[: len(acknowledged)] == acknowledged
                 acknowledged = [each or b"" for each in found]
                 for number in range(60):
-                    if number == (life == 0):  # one record there is in any case
+                    if number == (life == 0):  # at least one record is written
                         machine.disk.crash_at = machine.disk.calls + rng.randrange(5, 160)
                     value = b"%d" % len(acknowledged) + bytes(rng.randrange(300))
                     code, offset = await admin.client.produce("t", one(value))
                     if machine.disk.has_no_power:
-                        break  # an answer that comes now nobody would have got
+                        break  # no client would have received this response
                     assert (code, offset) == (ErrorCode.NONE, len(acknowledged))
                     acknowledged.append(value)
                     if number % 10 == 3:

@@ -1,4 +1,4 @@
-"""The logs of a directory as the broker stops: many at a time, and honest about what failed."""
+"""The log store: clean shutdown, file descriptors, and stray partitions."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class UnsyncedLogs:
         self.disk.fsync_dir("/data")
 
 
-async def test_a_clean_stop_syncs_every_log_and_says_so() -> None:
+async def test_a_clean_shutdown_syncs_every_log_and_writes_the_clean_shutdown_file() -> None:
     rig = UnsyncedLogs()
     store = rig.open()
     rig.fill(store)
@@ -59,7 +59,7 @@ async def test_a_clean_stop_syncs_every_log_and_says_so() -> None:
         assert log.log_end_offset == 1
 
 
-async def test_a_log_that_cannot_be_synced_leaves_the_others_to_be() -> None:
+async def test_a_failed_sync_at_shutdown_does_not_prevent_syncing_the_other_logs() -> None:
     rig = UnsyncedLogs()
     store = rig.open()
     rig.fill(store)
@@ -68,13 +68,13 @@ async def test_a_log_that_cannot_be_synced_leaves_the_others_to_be() -> None:
         await store.close(7)
     assert not has_clean_shutdown(rig.disk, "/data")
     rig.disk.power_loss(random.Random(3))
-    store = rig.open()  # nobody holds the directory any more
+    store = rig.open()  # the directory lock was released
     for index in range(COUNT):
         log = store.open("t", index, b"t" * 16, rig.configs, UNASSIGNED_DIRECTORY)
         assert index == 3 or log.log_end_offset == 1
 
 
-async def test_logs_give_back_their_files_in_turns() -> None:
+async def test_logs_release_their_file_descriptors_in_bounded_rounds() -> None:
     rig = UnsyncedLogs()
     store = rig.open()
     logs = [
@@ -96,7 +96,7 @@ async def test_logs_give_back_their_files_in_turns() -> None:
     assert logs[0].log_end_offset == 2
 
 
-async def test_a_log_is_opened_with_what_others_give_back() -> None:
+async def test_opening_a_log_without_a_free_descriptor_closes_the_files_of_other_logs() -> None:
     rig = UnsyncedLogs()
     store = rig.open()
     first = store.open("t", 0, b"t" * 16, rig.configs, UNASSIGNED_DIRECTORY)
@@ -112,7 +112,7 @@ async def test_a_log_is_opened_with_what_others_give_back() -> None:
     assert store.open("u", 0, b"u" * 16, rig.configs, UNASSIGNED_DIRECTORY).log_end_offset == 0
 
 
-async def test_so_many_changes_are_taken_up_of_all_directories_together() -> None:
+async def test_the_limit_on_checkpoint_updates_per_step_is_shared_by_all_directories() -> None:
     disk = SimDisk(random.Random(1))
     directories = []
     for path in ("/data", "/other"):
@@ -125,7 +125,7 @@ async def test_so_many_changes_are_taken_up_of_all_directories_together() -> Non
     assert [store.note_offsets(4) for _ in range(3)] == [4, 2, 0]
 
 
-async def test_what_belongs_to_no_partition_of_this_broker_is_set_aside() -> None:
+async def test_stray_logs_and_stray_future_logs_are_set_aside() -> None:
     rig = UnsyncedLogs()
     store = rig.open()
     (directory,) = store.directories

@@ -1,4 +1,4 @@
-"""Which replicas on a full disk others have to replace, and how often."""
+"""Replicas on a full disk that are reported as lost, so that others replace them."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ HERE, ELSEWHERE = directory_id(NODE_ID), b"elsewhere......."
 
 
 class Controller(NobodyThere):
-    """Keeps what it is told of directories."""
+    """A fake controller that records the directory assignments."""
 
     def __init__(self) -> None:
         self.told: list[bytes] = []
@@ -53,7 +53,7 @@ class Controller(NobodyThere):
     ],
     ids=["leader", "follower", "alone in sync", "not in sync"],
 )
-async def test_who_has_no_room_is_replaced_if_others_can_go_on(
+async def test_a_replica_on_a_full_disk_is_reported_lost_only_if_it_is_in_an_isr_with_others(
     autojump_clock: trio.testing.MockClock,
     nursery: trio.Nursery,
     leader: int,
@@ -85,10 +85,10 @@ async def test_who_has_no_room_is_replaced_if_others_can_go_on(
 
 
 @pytest.mark.parametrize("fails_first", [True, False])
-async def test_a_replica_may_move_while_it_is_replaced(
+async def test_a_directory_move_and_a_full_disk_report_for_one_replica_do_not_deadlock(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery, fails_first: bool
 ) -> None:
-    """To another directory, since this one is full. Neither waits for ever for the controller."""
+    """The replica moves because its disk is full. Both must get the controller's response."""
     rig, controller = TopicLogs(), Controller()
     rig.cluster.image.features["metadata.version"] = 30
     assignments = Assignments(controller, NODE_ID, lambda: 1)

@@ -1,4 +1,4 @@
-"""A broker with two log directories, each a disk of its own, and what tests ask of it."""
+"""A broker with two log directories on separate disks, and requests for testing it."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ class TwoDirs(Machine):
             yield Admin(client)
 
     def holders(self, topic: str, index: int = 0, mark: str = "") -> list[str]:
-        """The directories in which there is such a directory of the partition."""
+        """Return the log directories that hold the partition, with the name suffix `mark`."""
         found = []
         for directory in (DATA, OTHER):
             for name in self.disk.list_dir(directory):
@@ -89,7 +89,7 @@ class TwoDirs(Machine):
 
 
 class Admin:
-    """Requests of one client, shortened."""
+    """Shorthands for the requests of one client."""
 
     def __init__(self, client: Client) -> None:
         self.client = client
@@ -99,7 +99,7 @@ class Admin:
         return code
 
     async def values(self, topic: str, start: int = 0, index: int = 0) -> list[bytes | None]:
-        """Of all records from an offset on."""
+        """Return the values of all records from the offset `start` on."""
         found: list[bytes | None] = []
         offset = start
         while view := await self.client.fetch(topic, offset, index=index):
@@ -120,7 +120,7 @@ class Admin:
         return ErrorCode(response.results[0].partitions[0].error_code)
 
     async def lies(self, topic: str, index: int = 0) -> dict[str, DescribeLogDirsPartition]:
-        """What DescribeLogDirs says of the partition, by directory."""
+        """Return the partition's DescribeLogDirs entry for each directory."""
         response = await self.client.call(
             DescribeLogDirsRequest(topics=None), DescribeLogDirsResponse
         )
@@ -140,7 +140,7 @@ class Admin:
         return {result.log_dir: ErrorCode(result.error_code) for result in response.results}
 
     async def moved(self, path: str, topic: str, index: int = 0) -> None:
-        """Wait until the partition lies there and nowhere else."""
+        """Wait until the partition is only in that directory."""
         await until_async(lambda: self._is_only_in(path, topic, index))
 
     async def _is_only_in(self, path: str, topic: str, index: int) -> bool:
@@ -167,19 +167,19 @@ class Admin:
 
 
 def create(topic: str, partitions: int) -> tuple[CreateTopicsRequest, type[CreateTopicsResponse]]:
-    """For `Client.call`."""
+    """Return the arguments of `Client.call` that create a topic."""
     return request_for.create_topic(topic, partitions, timeout_ms=5000), CreateTopicsResponse
 
 
 async def delete_before(admin: Admin, offset: int) -> None:
-    """DeleteRecords of t-0."""
+    """Delete the records of t-0 before `offset`."""
     request = request_for.delete_records("t", offset, timeout_ms=5000)
     response = await admin.client.call(request, DeleteRecordsResponse)
     assert response.topics[0].partitions[0].error_code == 0
 
 
 def elsewhere(machine: TwoDirs, topic: str, index: int = 0) -> str:
-    """The directory that the partition does not lie in."""
+    """Return the directory that does not hold the partition."""
     return OTHER if machine.holders(topic, index) == [DATA] else DATA
 
 
@@ -208,5 +208,5 @@ async def is_leaderless(admin: Admin, indexes: list[int]) -> bool:
 
 
 async def has_no_room(machine: TwoDirs, path: str) -> bool:
-    """Something was to be written there, and did not fit."""
+    """Return True if a write under `path` has failed for lack of space."""
     return any(each.startswith(path) for each in machine.disk.refused)

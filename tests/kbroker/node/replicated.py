@@ -1,6 +1,4 @@
-"""What the tests of replicated topics share: a producer that asks the leader itself, and a look at
-what the nodes have on their disks.
-"""
+"""Functions for tests of replicated topics: direct requests to a node, and checks of its log."""
 
 from __future__ import annotations
 
@@ -66,16 +64,16 @@ async def create(
     replicas: int = NODES,
     configs: Mapping[str, str] | None = None,
 ) -> None:
-    """The topic, with one partition that so many nodes have."""
+    """Create the topic with one partition and `replicas` replicas."""
     async with cluster.client(through) as client:
-        # What the tests write is of 1970.
+        # The records of these tests have timestamps in 1970.
         await topics.create_topic(
             client, TOPIC, 1, replicas, {"retention.ms": "-1", **(configs or {})}
         )
 
 
 async def create_on(cluster: SimCluster, *partitions: list[int], name: str = TOPIC) -> None:
-    """The topic, with a partition on each list of nodes, the leader first."""
+    """Create a topic with one partition for each list of replicas, whose first node leads."""
     assignments = [
         CreatableReplicaAssignment(partition_index=index, broker_ids=replicas)
         for index, replicas in enumerate(partitions)
@@ -97,7 +95,7 @@ async def create_on(cluster: SimCluster, *partitions: list[int], name: str = TOP
 async def reassign(
     cluster: SimCluster, through: int, replicas: list[int] | None, index: int = 0
 ) -> ErrorCode:
-    """Have a partition move to these nodes, or (None) stay where it was."""
+    """Reassign a partition to `replicas`, or cancel its reassignment if that is None."""
     request = request_for.reassign(TOPIC, {index: replicas})
     async with cluster.client(through) as client:
         response = await client.ask_any(request, AlterPartitionReassignmentsResponse)
@@ -106,16 +104,14 @@ async def reassign(
 
 
 async def elect(cluster: SimCluster, through: int, election_type: ElectionType) -> ErrorCode:
-    """A leader of the topic's first partition."""
+    """Request a leader election for the topic's first partition, and return its error code."""
     async with cluster.client(through) as client:
         (election,) = await elect_leaders(client, election_type, [(TOPIC, 0)])
     return election.error
 
 
 async def partition(cluster: SimCluster, *through: int) -> Partition:
-    """Its first partition, as the first of these brokers that answers (none named: of all) sees it
-    now.
-    """
+    """Return the topic's first partition, as the first broker that responds describes it."""
     async with cluster.client(*through or BROKERS) as client:
         await client.refresh([TOPIC])
         return client.topics[TOPIC].partitions[0]
@@ -124,7 +120,7 @@ async def partition(cluster: SimCluster, *through: int) -> Partition:
 async def led(
     cluster: SimCluster, *through: int, not_by: int | None = None, by: int | None = None
 ) -> Partition:
-    """Once a node leads it: `by` that one (-1: none), or any but `not_by`."""
+    """Wait until the first partition is led by `by` (-1: no leader), or by any but `not_by`."""
     while True:
         async with cluster.client(*through or BROKERS) as client:
             await client.refresh([TOPIC])
@@ -137,7 +133,7 @@ async def led(
 
 
 async def in_sync(cluster: SimCluster, through: int, count: int) -> Partition:
-    """Once so many are in the ISR."""
+    """Wait until the ISR has `count` replicas, and return the partition."""
     while True:
         found = await partition(cluster, through)
         if len(found.isr) == count:
@@ -152,7 +148,7 @@ async def ask(
     response_class: type[ResponseT],
     spoken: Mapping[int, tuple[int, int]] = COMMAND_VERSIONS,
 ) -> ResponseT:
-    """That very node, over a connection of its own. ClientError."""
+    """Send a request to one node over a new connection. Raises ClientError if that fails."""
     name = cluster.node(node_id).name
     connection = await Connection.open(name, PORT, cluster.here.open_stream, spoken=spoken)
     try:
@@ -169,7 +165,7 @@ async def produce(
     acks: int = ALL,
     timeout_ms: int = 5000,
 ) -> PartitionProduceResponse:
-    """One batch, to the node that is said to lead. ClientError."""
+    """Produce one batch to `leader` and return the partition's result. Raises ClientError."""
     response = await produce_response(
         cluster, leader, *values, index=index, acks=acks, timeout_ms=timeout_ms
     )
@@ -184,21 +180,21 @@ async def produce_response(
     acks: int = ALL,
     timeout_ms: int = 5000,
 ) -> ProduceResponse:
-    """The whole answer."""
+    """Produce one batch to `leader` and return the whole response."""
     records = build_batch([NewRecord(1, None, value) for value in values])
     request = request_for.produce(TOPIC, records, partition=index, acks=acks, timeout_ms=timeout_ms)
     return await ask(cluster, leader, request, ProduceResponse)
 
 
 async def fetch(cluster: SimCluster, node_id: int, offset: int = 0) -> PartitionData:
-    """What a consumer gets there at once. ClientError."""
+    """Fetch from a node as a consumer, without waiting. Raises ClientError if that fails."""
     request = request_for.fetch(TOPIC, offset, max_bytes=1 << 20)
     response = await ask(cluster, node_id, request, FetchResponse)
     return response.responses[0].partitions[0]
 
 
 async def latest(cluster: SimCluster, node_id: int) -> ListOffsetsPartitionResponse:
-    """Where the partition ends for a consumer. ClientError."""
+    """Ask a node for the partition's latest offset. Raises ClientError if that fails."""
     request = request_for.list_offset(TOPIC, -1)
     response = await ask(cluster, node_id, request, ListOffsetsResponse)
     return response.topics[0].partitions[0]
@@ -207,7 +203,7 @@ async def latest(cluster: SimCluster, node_id: int) -> ListOffsetsPartitionRespo
 async def produce_in_the_end(
     cluster: SimCluster, through: int, value: bytes, *, acks: int = ALL
 ) -> int:
-    """As a client with retries, which this node tells who leads; the offset."""
+    """Produce a record with retries, finding the leader via `through`, and return its offset."""
     while True:
         leader = (await led(cluster, through)).leader
         try:
@@ -220,19 +216,17 @@ async def produce_in_the_end(
 
 
 def others(*node_ids: int) -> list[int]:
-    """All brokers but these."""
+    """Return the ids of all other brokers."""
     return [each for each in BROKERS if each not in node_ids]
 
 
 def another(cluster: SimCluster, *node_ids: int) -> Node:
-    """None of these."""
+    """Return the first node that is not in `node_ids`."""
     return next(node for node in cluster.nodes if node.id not in node_ids)
 
 
 def assert_same(cluster: SimCluster, *expected: bytes, on: Iterable[int] | None = None) -> None:
-    """The replicas on these nodes (None: all) are equal, byte for byte, and have these records in
-    this order.
-    """
+    """Assert that the logs on the nodes `on` (None: all) are identical and hold `expected`."""
     nodes = [node for node in cluster.nodes if on is None or node.id in on]
     logs = [log_of(node) for node in nodes]
     assert logs[1:] == logs[:-1]
@@ -240,7 +234,7 @@ def assert_same(cluster: SimCluster, *expected: bytes, on: Iterable[int] | None 
 
 
 def log_of(node: Node) -> bytes:
-    """All segments of the node's replica, in order."""
+    """Return the concatenated segments of the node's replica."""
     directory = f"{DATA}/{TOPIC}-0"
     content = b""
     for name in sorted(node.disk.list_dir(directory)):
@@ -251,7 +245,7 @@ def log_of(node: Node) -> bytes:
 
 
 def records_in(content: bytes | memoryview) -> dict[int, bytes]:
-    """What they say, by offset."""
+    """Return the record values by offset."""
     return {
         record.offset: bytes(record.value or b"")
         for header, batch in batches(memoryview(content), partial_tail=True)
@@ -260,7 +254,7 @@ def records_in(content: bytes | memoryview) -> dict[int, bytes]:
 
 
 def records_of(node: Node) -> dict[int, bytes]:
-    """What is in its log."""
+    """Return the record values in the node's log by offset."""
     return records_in(log_of(node))
 
 
@@ -268,7 +262,7 @@ def values_of(node: Node) -> list[bytes]:
     return list(records_of(node).values())
 
 
-# One controller that no fault concerns, so that a test can tell what becomes of brokers
+# A dedicated controller that faults do not touch, so that a test sees only their effect on brokers.
 
 CONTROLLER: Final = NODES + 1
 
@@ -282,7 +276,7 @@ PATIENCE_S: Final = 1.0
 
 
 class Ledger:
-    """What writers were told."""
+    """Produces records and remembers which of them were acknowledged."""
 
     def __init__(self) -> None:
         self.acknowledged: dict[int, bytes] = {}  # with acks=all, by offset
@@ -291,7 +285,7 @@ class Ledger:
         self._last_s: float | None = None
 
     async def write(self, cluster: SimCluster, leader: int, *, acks: int = ALL) -> bool:
-        """One record, once. Whether it is acknowledged."""
+        """Produce one record without a retry. Return True if it is acknowledged."""
         self._count += 1
         value = b"%d" % self._count
         answer = None
@@ -309,7 +303,7 @@ class Ledger:
         return True
 
     async def write_on(self, cluster: SimCluster, *through: int, to: int = 0) -> None:
-        """Until cancelled, to the leader as these brokers know it, or always `to` the same."""
+        """Produce until cancelled, to the leader that `through` report, or always to `to`."""
         while True:
             leader = to
             with trio.move_on_after(PATIENCE_S), suppress(ClientError):
@@ -319,7 +313,7 @@ class Ledger:
             await trio.sleep(0.05)
 
     def assert_kept(self, cluster: SimCluster) -> None:
-        """All replicas are the same, byte for byte, and have what was acknowledged."""
+        """Assert that all replicas are identical and have every acknowledged record."""
         logs = [log_of(node) for node in cluster.nodes[:NODES]]
         assert logs[1:] == logs[:-1]
         assert self.acknowledged
@@ -327,6 +321,6 @@ class Ledger:
 
 
 async def whole(cluster: SimCluster, through: int) -> None:
-    """Once all replicas are in sync, and have had time to hear of the last record."""
+    """Wait until all replicas are in sync and have had time to fetch the last record."""
     await in_sync(cluster, through, NODES)
     await trio.sleep(1)

@@ -1,6 +1,4 @@
-"""What the tests of several nodes share: nodes that are each broker, controller and voter, or one
-controller and brokers.
-"""
+"""Settings for clusters of combined nodes, and for one controller with separate brokers."""
 
 from __future__ import annotations
 
@@ -27,7 +25,7 @@ def settings(node_id: int) -> dict[str, str]:
 
 
 def few_logs(node_id: int) -> dict[str, str]:
-    """The coordinators have one each, on one node."""
+    """Return settings that give each coordinator topic one partition with one replica."""
     return {
         **settings(node_id),
         "offsets.topic.replication.factor": "1",
@@ -38,7 +36,7 @@ def few_logs(node_id: int) -> dict[str, str]:
 
 
 def brokers_of(controller: int) -> Callable[[int], dict[str, str]]:
-    """That node is the only controller, all others are brokers."""
+    """Return a settings function in which `controller` is the only controller."""
 
     def settings_of(node_id: int) -> dict[str, str]:
         address = f"node{controller}:9093"
@@ -56,6 +54,6 @@ async def leader_of(client: Cluster) -> int:
 
 
 async def leader(cluster: SimCluster, through: int) -> Node:
-    """The node of the active controller."""
+    """Return the node of the active controller."""
     async with cluster.client(through) as client:
         return cluster.node(await leader_of(client))

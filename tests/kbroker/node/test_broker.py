@@ -1,4 +1,4 @@
-"""A broker as a whole: what is there after a restart, what survives a crash, how it ends."""
+"""A whole broker: restarts, crashes, disk errors, and shutdown."""
 
 from __future__ import annotations
 
@@ -61,7 +61,9 @@ def test_every_api_is_served_at_the_versions_of_the_release(release: Release) ->
 
 
 @pytest.mark.parametrize("release", RELEASES.values(), ids=str)
-async def test_what_is_advertised_is_the_api_table(release: Release) -> None:
+async def test_api_versions_advertises_the_apis_and_feature_levels_of_the_release(
+    release: Release,
+) -> None:
     async with Machine().broker(settings={"kbroker.release": release.name}) as client:
         response = await client.call(
             ApiVersionsRequest(client_software_name="t", client_software_version="1"),
@@ -77,7 +79,7 @@ async def test_what_is_advertised_is_the_api_table(release: Release) -> None:
     assert levels == levels_of(release).fresh
 
 
-async def test_records_topics_and_ids_are_there_after_a_restart() -> None:
+async def test_records_topics_and_cluster_and_topic_ids_survive_a_restart() -> None:
     machine = Machine()
     async with machine.broker(TopicSpec("t", 2, {"retention.ms": "-1"})) as client:
         for i in range(20):
@@ -92,8 +94,8 @@ async def test_records_topics_and_ids_are_there_after_a_restart() -> None:
     assert [p.partition_index for p in after.topics[0].partitions] == [0, 1]
 
 
-async def test_a_clean_stop_is_not_taken_for_a_crash() -> None:
-    """After a crash every partition has one more change: this broker may not lead unasked."""
+async def test_a_restart_after_a_clean_stop_writes_no_crash_related_partition_changes() -> None:
+    """After a crash, each partition would get one more metadata record."""
     machine = Machine()
     partitions = 50
     ends = []
@@ -106,14 +108,14 @@ async def test_a_clean_stop_is_not_taken_for_a_crash() -> None:
     assert ends[2] - ends[1] < 3 * partitions
 
 
-async def test_clients_are_told_the_port_that_an_advertised_listener_got() -> None:
+async def test_an_advertised_port_0_is_replaced_by_the_bound_port() -> None:
     advertised = {"advertised.listeners": "PLAINTEXT://gateway:0"}
     async with Machine().broker(settings=advertised) as client:
         (broker,) = (await metadata(client, "t")).brokers
         assert (broker.host, broker.port) == ("gateway", client.stream.transport.peer_address[1])
 
 
-async def test_a_topic_is_there_as_soon_as_it_is_said_to_be() -> None:
+async def test_an_auto_created_topic_accepts_records_as_soon_as_metadata_lists_it() -> None:
     async with Machine().broker() as client:
         response = await metadata(client, "auto", create=True)
         assert response.topics[0].error_code == 0
@@ -121,7 +123,7 @@ async def test_a_topic_is_there_as_soon_as_it_is_said_to_be() -> None:
         assert await client.produce("auto", one(b"x")) == (ErrorCode.NONE, 0)
 
 
-async def test_a_topic_deleted_and_made_again_is_empty() -> None:
+async def test_a_deleted_and_recreated_topic_is_empty() -> None:
     machine = Machine()
     async with machine.broker(TopicSpec("t", 1)) as client:
         await client.produce("t", one(b"old"))
@@ -137,7 +139,7 @@ async def test_a_topic_deleted_and_made_again_is_empty() -> None:
         assert await values(client, "t") == [b"new"]
 
 
-async def test_committed_offsets_are_there_after_a_restart() -> None:
+async def test_committed_offsets_survive_a_restart() -> None:
     machine = Machine()
     async with machine.broker(TopicSpec("t", 1)) as client:
         await find_coordinator(client)
@@ -171,7 +173,7 @@ async def find_coordinator(client: Client) -> None:
 
 
 @pytest.mark.parametrize("clean", [True, False], ids=["stopped", "killed"])
-async def test_an_idempotent_producer_goes_on_after_a_restart(clean: bool) -> None:
+async def test_an_idempotent_producers_sequence_state_survives_a_restart(clean: bool) -> None:
     machine = Machine()
     async with machine.broker(TopicSpec("t", 1)) as client:
         given = await client.call(
@@ -197,8 +199,8 @@ async def test_an_idempotent_producer_goes_on_after_a_restart(clean: bool) -> No
 
 
 @pytest.mark.parametrize("seed", range(CRASH_SEEDS))
-async def test_a_power_loss_takes_nothing_that_was_acknowledged(seed: int) -> None:
-    """With flush.messages=1 every acknowledged record is there, once, in order, after any crash."""
+async def test_with_flush_messages_1_a_power_loss_loses_no_acknowledged_record(seed: int) -> None:
+    """Every acknowledged record must be there exactly once and in order."""
     machine = Machine(seed)
     rng = random.Random(seed)
     acknowledged: list[bytes] = []
@@ -214,7 +216,7 @@ async def test_a_power_loss_takes_nothing_that_was_acknowledged(seed: int) -> No
                     )
                     producer = (given.producer_id, given.producer_epoch)
                 for number in range(40):
-                    if number == (life == 0):  # one record there is in any case
+                    if number == (life == 0):  # at least one record is written
                         machine.disk.crash_at = machine.disk.calls + rng.randrange(5, 120)
                     sequence = len(acknowledged)
                     value = b"%d" % sequence
@@ -234,7 +236,7 @@ async def test_a_power_loss_takes_nothing_that_was_acknowledged(seed: int) -> No
     assert len(found) <= len(acknowledged) + 1
 
 
-async def test_a_log_that_cannot_be_opened_takes_only_its_partition_away() -> None:
+async def test_a_log_that_cannot_be_opened_takes_only_its_partition_offline() -> None:
     machine = Machine()
     async with machine.broker(TopicSpec("t", 2)):
         pass
@@ -250,7 +252,7 @@ async def test_a_log_that_cannot_be_opened_takes_only_its_partition_away() -> No
     [(0, (ErrorCode.NONE, 1)), (5, (ErrorCode.KAFKA_STORAGE_ERROR, -1))],
     ids=["damaged", "unreadable"],
 )
-async def test_leader_epochs_that_are_lost_after_a_clean_stop_do_not_end_the_start(
+async def test_a_corrupt_or_unreadable_leader_epoch_checkpoint_does_not_fail_the_start(
     failures: int, expected: tuple[ErrorCode, int]
 ) -> None:
     machine = Machine()
@@ -265,7 +267,7 @@ async def test_leader_epochs_that_are_lost_after_a_clean_stop_do_not_end_the_sta
         assert await client.produce("t", one(b"y"), index=1) == (ErrorCode.NONE, 0)
 
 
-async def test_a_taken_address_is_one_sentence(tmp_path: Path) -> None:
+async def test_an_address_or_data_directory_in_use_fails_the_start(tmp_path: Path) -> None:
     config = BrokerConfig({"listeners": "PLAINTEXT://127.0.0.1:0"})
     async with Broker(BrokerSettings(config=config, data_dir=str(tmp_path / "a"))) as broker:
         taken = BrokerConfig({"listeners": f"PLAINTEXT://127.0.0.1:{broker.addresses[0][1]}"})
@@ -278,7 +280,9 @@ async def test_a_taken_address_is_one_sentence(tmp_path: Path) -> None:
                 pass
 
 
-async def test_a_foreign_directory_is_refused_and_left_alone(tmp_path: Path) -> None:
+async def test_a_data_directory_with_unrelated_files_is_refused_and_left_unchanged(
+    tmp_path: Path,
+) -> None:
     (tmp_path / "thesis.txt").write_text("mine")
     config = BrokerConfig({"listeners": "PLAINTEXT://127.0.0.1:0"})
     with pytest.raises(StartupError, match=r"thesis\.txt"):
@@ -289,10 +293,10 @@ async def test_a_foreign_directory_is_refused_and_left_alone(tmp_path: Path) -> 
 
 @pytest.mark.parametrize("times", [1, 2])
 @pytest.mark.parametrize("at", [0, 100, 400])
-async def test_a_damaged_metadata_log_ends_the_start_and_nothing_is_lost(
+async def test_a_corrupt_metadata_log_fails_the_start_without_losing_data(
     at: int, times: int
 ) -> None:
-    """With an empty one in its place every partition would look like somebody else's."""
+    """If it were replaced by an empty log, every partition would be treated as a stray."""
     machine = Machine()
     async with machine.broker(TopicSpec("t", 1)) as client:
         await client.produce("t", one(b"x"))
@@ -329,7 +333,7 @@ async def test_a_start_that_fails_leaves_the_directory_as_it_was(name: str) -> N
         pass
 
 
-async def test_a_broker_whose_metadata_log_fails_stops_with_one_sentence() -> None:
+async def test_a_broker_stops_with_an_error_when_its_metadata_log_fails() -> None:
     machine = Machine()
 
     async def live() -> None:
@@ -341,7 +345,7 @@ async def test_a_broker_whose_metadata_log_fails_stops_with_one_sentence() -> No
         await live()
 
 
-async def test_a_stop_that_cannot_sync_a_log_says_so() -> None:
+async def test_a_shutdown_that_cannot_sync_a_log_fails_and_writes_no_clean_shutdown_file() -> None:
     machine = Machine()
 
     async def live() -> None:
@@ -354,7 +358,7 @@ async def test_a_stop_that_cannot_sync_a_log_says_so() -> None:
     assert ".kafka_cleanshutdown" not in machine.disk.list_dir(DATA)
 
 
-async def test_a_full_disk_refuses_producers_and_serves_readers_until_there_is_room(
+async def test_a_full_disk_rejects_produces_but_serves_fetches_until_space_is_freed(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     machine = Machine()
@@ -380,8 +384,7 @@ async def test_a_full_disk_refuses_producers_and_serves_readers_until_there_is_r
         assert await values(client, "t") == acknowledged
 
 
-async def test_a_failed_sync_acknowledges_nothing() -> None:
-    """flush.messages=1: who waits for the disk is told, and nobody is served from then on."""
+async def test_with_flush_messages_1_a_failed_fsync_fails_the_produce_and_later_ones() -> None:
     machine = Machine()
     async with machine.broker(TopicSpec("t", 1, {"flush.messages": "1"})) as client:
         assert await client.produce("t", one(b"0")) == (ErrorCode.NONE, 0)
@@ -397,8 +400,8 @@ async def test_a_failed_sync_acknowledges_nothing() -> None:
         assert await client.produce("t", one(b"2")) == (ErrorCode.NONE, len(found))
 
 
-async def test_a_partition_that_cannot_be_opened_is_left_where_it_is() -> None:
-    """It is not a stray: whoever mends it finds it, and all that was in it."""
+async def test_a_partition_with_a_corrupt_partition_metadata_file_keeps_its_data() -> None:
+    """It is not set aside as a stray, so its records are back once the file is fixed."""
     machine = Machine()
     async with machine.broker(TopicSpec("t", 2)) as client:
         await client.produce("t", one(b"x"))
@@ -413,10 +416,10 @@ async def test_a_partition_that_cannot_be_opened_is_left_where_it_is() -> None:
         assert await values(client, "t") == [b"x"]
 
 
-async def test_a_long_poll_is_answered_when_the_broker_stops(
+async def test_a_long_poll_gets_its_response_when_the_broker_stops(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """And not cut off at the end of the time that requests in flight are given."""
+    """It must not be dropped at the end of the grace period for requests in flight."""
     machine = Machine()
     responses: list[FetchResponse] = []
 
@@ -432,7 +435,7 @@ async def test_a_long_poll_is_answered_when_the_broker_stops(
     assert responses[0].responses[0].partitions[0].error_code == 0
 
 
-async def test_another_nodes_directory_is_refused() -> None:
+async def test_a_data_directory_of_another_node_id_is_refused() -> None:
     machine = Machine()
     async with machine.broker():
         pass
@@ -441,7 +444,7 @@ async def test_another_nodes_directory_is_refused() -> None:
             pass
 
 
-async def test_a_temporary_directory_is_gone_at_the_end(
+async def test_the_temporary_data_directory_is_private_and_removed_at_shutdown(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     import stat
@@ -452,17 +455,17 @@ async def test_a_temporary_directory_is_gone_at_the_end(
         (name,) = os.listdir(tmp_path)
         assert name.startswith("kbroker-")
         mode = os.stat(f"{tmp_path}/{name}").st_mode
-        assert stat.S_IMODE(mode) == 0o700  # nobody else's business
+        assert stat.S_IMODE(mode) == 0o700
     assert not os.listdir(tmp_path)
 
 
-async def test_the_id_of_the_process_is_in_a_file_while_the_broker_runs(tmp_path: Path) -> None:
+async def test_the_pid_file_exists_only_while_the_broker_runs(tmp_path: Path) -> None:
     machine, path = Machine(), "/pid"
     settings = {"kbroker.pid.file": path}
     async with machine.broker(settings=settings):
         assert machine.disk.read_file(path) == f"{os.getpid()}\n".encode()
         machine.disk.unlink(path)
-        # One that is started by mistake says nothing of itself.
+        # A second broker that fails to start must not write the file.
         with pytest.raises(StartupError, match="in use"):
             async with machine.broker(settings=settings):
                 pass
@@ -475,7 +478,7 @@ async def test_the_id_of_the_process_is_in_a_file_while_the_broker_runs(tmp_path
             pass
 
 
-async def test_brokers_of_one_process_know_nothing_of_each_other() -> None:
+async def test_two_brokers_in_one_process_share_no_state() -> None:
     first, second = Machine(1), Machine(2)
     async with first.broker(TopicSpec("t", 1)) as one_client, second.broker() as other_client:
         await one_client.produce("t", one(b"x"))
@@ -485,7 +488,7 @@ async def test_brokers_of_one_process_know_nothing_of_each_other() -> None:
     assert not second.disk.is_dir(f"{DATA}/t-0")
 
 
-async def test_an_invalid_topic_on_the_command_line_is_one_sentence() -> None:
+async def test_an_invalid_initial_topic_name_fails_the_start() -> None:
     with pytest.raises(StartupError, match=r"topic a/b:.*invalid"):
         async with Machine().broker(TopicSpec("a/b", 1)):
             pass

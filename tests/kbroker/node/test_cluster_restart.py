@@ -86,7 +86,7 @@ def test_any_replica_can_lead_after_all_nodes_stopped_together(survivor):
 
 
 @pytest.mark.parametrize("emptied", [1, 2, 3])
-def test_no_record_is_lost_whichever_node_is_emptied(emptied):
+def test_no_record_is_lost_when_any_one_node_restarts_with_an_empty_disk(emptied):
     async def story(cluster):
         await begin(cluster)
         await stop(cluster, 1, 2, 3)
@@ -98,7 +98,7 @@ def test_no_record_is_lost_whichever_node_is_emptied(emptied):
     simulate(story, nodes=3, settings=settings, limit_s=60)
 
 
-def test_an_emptied_last_leader_waits_for_the_replica_that_was_in_sync_longest():
+def test_a_last_leader_with_an_empty_disk_waits_for_the_most_recent_in_sync_replica():
     async def story(cluster):
         await begin(cluster)
         await stop(cluster, 2)
@@ -116,7 +116,7 @@ def test_an_emptied_last_leader_waits_for_the_replica_that_was_in_sync_longest()
     simulate(story, nodes=4, settings=apart, limit_s=60)
 
 
-def test_an_emptied_voter_does_not_help_to_elect_a_voter_with_stale_metadata():
+def test_a_voter_with_an_empty_disk_does_not_help_elect_a_voter_with_stale_metadata():
     async def story(cluster):
         await cluster.ready()
         await stop(cluster, 1)
@@ -136,7 +136,7 @@ def test_an_emptied_voter_does_not_help_to_elect_a_voter_with_stale_metadata():
     simulate(story, nodes=3, settings=settings, limit_s=60)
 
 
-def test_an_emptied_voter_votes_in_the_end_if_the_quorum_needs_it():
+def test_a_voter_with_an_empty_disk_eventually_votes_if_the_quorum_needs_it():
     async def story(cluster):
         await begin(cluster)
         await stop(cluster, 1, 2, 3)

@@ -1,4 +1,4 @@
-"""What a broker makes of the answers of a controller that goes."""
+"""Forwarding of requests to a controller that dies or is replaced."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ class Leader:
     """The active controller, which creates a topic once."""
 
     def __init__(self, on_describe: Callable[[], object] = lambda: None) -> None:
-        self.lives = 0  # the connections of the one before are dead
+        self.lives = 0  # connections from before the last restart are dead
         self._on_describe = on_describe
         self._has_created = False
 
@@ -99,7 +99,7 @@ class Leader:
 
 
 async def create(channel: QuorumChannel) -> int:
-    """The error code."""
+    """Create a topic through the channel and return the error code."""
     request = request_for.create_topic("t", 1, 0)
     return (
         (await channel.forward(request, Caller(ANONYMOUS, "10.0.0.1", "test", VERSION)))
@@ -113,10 +113,10 @@ def channel_of(follower: Follower, leader: Leader) -> QuorumChannel:
 
 
 @pytest.mark.parametrize("is_succeeded", [False, True], ids=["it dies", "another is elected"])
-async def test_what_a_controller_has_answered_stands(
+async def test_a_forwarded_request_keeps_its_response_if_the_controller_then_fails(
     is_succeeded: bool, autojump_clock: trio.testing.MockClock
 ) -> None:
-    """Asked again, the next one would say that the topic exists."""
+    """If it were retried, the next controller would respond that the topic exists."""
     follower = Follower()
 
     def go() -> None:
@@ -129,10 +129,10 @@ async def test_what_a_controller_has_answered_stands(
     await channel.close()
 
 
-async def test_connections_that_a_restart_has_ended_are_not_tried_one_by_one(
+async def test_a_controller_restart_discards_all_pooled_connections_at_once(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """Heartbeats go the same way, and a broker without any is fenced."""
+    """Heartbeats use the same connections, and a long delay would get the broker fenced."""
     leader = Leader()
     channel = channel_of(Follower(), leader)
     async with trio.open_nursery() as clients:

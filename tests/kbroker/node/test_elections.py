@@ -1,6 +1,4 @@
-"""Elections over several whole nodes: those that somebody asks for, and those that come on their
-own.
-"""
+"""Requested and automatic leader elections on a simulated cluster."""
 
 from __future__ import annotations
 
@@ -56,7 +54,7 @@ def balanced(node_id: int) -> dict[str, str]:
 
 
 async def configure(cluster: SimCluster, through: int, key: str, value: str) -> None:
-    """The topic."""
+    """Set a config of the topic."""
     async with cluster.client(through) as client:
         change = configs.Change(ConfigOperation.SET, key, value)
         topic = configs.Resource(ResourceType.TOPIC, TOPIC)
@@ -64,7 +62,7 @@ async def configure(cluster: SimCluster, through: int, key: str, value: str) -> 
 
 
 async def readable_end(cluster: SimCluster, through: int) -> int:
-    """Where the topic ends for consumers."""
+    """Return the latest offset that consumers can see."""
     async with cluster.client(through) as client:
         await client.refresh([TOPIC])
         found = await records.list_offsets(client, {(TOPIC, 0): records.END})
@@ -81,8 +79,9 @@ async def described(cluster: SimCluster, through: int) -> DescribeTopicPartition
 
 
 async def left_without_a_leader(cluster: SimCluster) -> tuple[int, int]:
-    """The topic has two replicas, and `a` is on both of them. The node that led it last has `lost`
-    too, and is gone; the other one runs. Returns both.
+    """Leave a partition with two replicas without a leader, and return (dead node, live node).
+
+    Both replicas have the record `a`. Only the last leader, which is dead, has `lost`.
     """
     await cluster.ready()
     await create(cluster, replicas=2)
@@ -124,7 +123,9 @@ def test_a_preferred_leader_is_elected_on_request(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_any_replica_leads_on_request_at_the_price_of_records(seed: int) -> None:
+def test_a_requested_unclean_election_picks_an_out_of_sync_replica_and_loses_records(
+    seed: int,
+) -> None:
     async def story(cluster: SimCluster) -> None:
         gone, other = await left_without_a_leader(cluster)
         preferred = await elect(cluster, other, ElectionType.PREFERRED)
@@ -141,7 +142,7 @@ def test_any_replica_leads_on_request_at_the_price_of_records(seed: int) -> None
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_preferred_leader_that_is_back_leads_again(seed: int) -> None:
+def test_a_returning_preferred_leader_is_reelected_by_the_imbalance_check(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster)
@@ -167,7 +168,7 @@ def test_a_preferred_leader_that_is_back_leads_again(seed: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_topic_without_a_leader_gets_any_once_it_may_lose_records(seed: int) -> None:
+def test_enabling_unclean_election_gives_a_leaderless_partition_a_leader(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         gone, other = await left_without_a_leader(cluster)
         await trio.sleep(2 * UNCLEAN_S)
@@ -183,7 +184,7 @@ def test_a_topic_without_a_leader_gets_any_once_it_may_lose_records(seed: int) -
     simulate(story, nodes=NODES, settings=balanced, seed=seed, limit_s=LIMIT_S)
 
 
-def test_a_smaller_minimum_of_replicas_holds_at_once() -> None:
+def test_lowering_min_isr_advances_the_high_watermark_and_clears_the_elr() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster, configs={"min.insync.replicas": "3"})
@@ -195,7 +196,8 @@ def test_a_smaller_minimum_of_replicas_holds_at_once() -> None:
         await produce(cluster, leader, b"a", acks=LEADER)
         assert await readable_end(cluster, leader) == 0
         await configure(cluster, leader, "min.insync.replicas", "2")
-        # Who was eligible by the old minimum may lack what is committed by the new one.
+        # A replica that was eligible under the old minimum may lack records that the new one
+        # commits.
         assert (await described(cluster, leader)).eligible_leader_replicas == []
         assert await readable_end(cluster, leader) == 1
         assert (await produce(cluster, leader, b"b")).error_code == ErrorCode.NONE
@@ -206,7 +208,7 @@ def test_a_smaller_minimum_of_replicas_holds_at_once() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-def test_a_broker_that_found_no_controller_is_as_eligible_as_before() -> None:
+def test_a_broker_stays_eligible_to_lead_after_a_start_that_found_no_controller() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster, through=2, replicas=2, configs={"min.insync.replicas": "2"})

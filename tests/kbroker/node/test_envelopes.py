@@ -1,4 +1,4 @@
-"""Envelopes (KIP-590): what a controller takes from a broker that passes on a client's request."""
+"""Envelopes (KIP-590): the client requests that a controller accepts from a broker."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 async def send_enveloped(cluster: SimCluster, node: Node, request: Message) -> ErrorCode:
-    """What the controller on that node says of the envelope."""
+    """Send a request in an envelope to the node's controller, and return the envelope's error."""
     connection = await Connection.open(node.name, 9093, cluster.here.open_stream, spoken={})
     assert request.API_KEY is not None
     version = request.MAX_VERSION
@@ -48,11 +48,11 @@ async def send_enveloped(cluster: SimCluster, node: Node, request: Message) -> E
     [
         (CreateTopicsRequest(), ErrorCode.NONE),
         (BrokerHeartbeatRequest(broker_id=1), ErrorCode.INVALID_REQUEST),  # from brokers only
-        (MetadataRequest(), ErrorCode.INVALID_REQUEST),  # not the controller's to decide
+        (MetadataRequest(), ErrorCode.INVALID_REQUEST),  # not a controller API
     ],
     ids=lambda value: type(value).__name__,
 )
-def test_only_what_a_client_may_ask_the_controller_comes_in_one(
+def test_an_envelope_accepts_only_requests_that_brokers_forward_for_clients(
     request_: Message, code: ErrorCode
 ) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -74,8 +74,8 @@ def test_only_what_a_client_may_ask_the_controller_comes_in_one(
     ],
     ids=lambda value: type(value).__name__,
 )
-def test_a_controller_that_is_not_active_says_so_on_the_envelope(request_: Message) -> None:
-    """A broker does not look inside, and would go on asking this controller."""
+def test_a_standby_controller_returns_not_controller_on_the_envelope(request_: Message) -> None:
+    """A broker does not read the inner response, and would keep asking this controller."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

@@ -1,5 +1,7 @@
-"""Leaders that are cut off, stopped or killed: what was acknowledged is there, once, on every
-replica, and no reader ever saw anything else.
+"""Failover of isolated, paused or killed leaders.
+
+Every acknowledged record ends up once on every replica, and no consumer sees a record that is later
+lost.
 """
 
 from __future__ import annotations
@@ -48,8 +50,9 @@ LIMIT_S = 200.0
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("fault", ["controller", "followers", "both", "paused"])
-def test_a_deposed_leader_acknowledges_nothing(fault: str, seed: int) -> None:
-    """Its clients still reach it, and do not know better."""
+def test_no_acknowledged_record_is_lost_when_clients_keep_writing_to_a_deposed_leader(
+    fault: str, seed: int
+) -> None:
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -82,8 +85,8 @@ def test_a_deposed_leader_acknowledges_nothing(fault: str, seed: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
-def test_who_has_lost_its_unsynced_tail_does_not_lead(seed: int) -> None:
-    """It is back within its session, and the only one that lives."""
+def test_a_replica_that_lost_unsynced_records_in_a_power_loss_is_not_elected(seed: int) -> None:
+    """It restarts within its session, and is then the only live former ISR member."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -115,7 +118,7 @@ def test_who_has_lost_its_unsynced_tail_does_not_lead(seed: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 5))
-def test_leader_and_controller_die_while_the_isr_changes(seed: int) -> None:
+def test_no_record_is_lost_when_leader_and_controller_die_during_an_isr_change(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         rng = cluster.world.rng("story")
         await cluster.ready()
@@ -148,8 +151,10 @@ def test_leader_and_controller_die_while_the_isr_changes(seed: int) -> None:
 
 
 @pytest.mark.parametrize("order", [(0, 1), (1, 0)])
-def test_epochs_that_nobody_followed_leave_no_trace(order: tuple[int, int]) -> None:
-    """KIP-279: two leaders in a row whose records reached nobody."""
+def test_unreplicated_records_of_two_successive_leaders_are_truncated(
+    order: tuple[int, int],
+) -> None:
+    """This is the scenario of KIP-279."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -181,7 +186,7 @@ def test_epochs_that_nobody_followed_leave_no_trace(order: tuple[int, int]) -> N
 
 
 async def read(cluster: SimCluster, *node_ids: int) -> dict[int, bytes]:
-    """What a consumer finds who asks each of these nodes, by offset."""
+    """Fetch from each of the nodes, and return the values by offset."""
     found: dict[int, bytes] = {}
     for node_id in node_ids:
         with trio.move_on_after(PATIENCE_S), suppress(ClientError):
@@ -192,8 +197,10 @@ async def read(cluster: SimCluster, *node_ids: int) -> dict[int, bytes]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("order", list(permutations(range(NODES))))
-def test_below_min_isr_nothing_is_promised_and_nothing_lost(order: tuple[int, ...]) -> None:
-    """Killed down to one, written to with acks=1, killed as well, and revived in every order."""
+def test_below_min_isr_the_high_watermark_stops_and_no_record_is_lost(
+    order: tuple[int, ...],
+) -> None:
+    """The last replica gets a write with acks=1 and is killed. All then restart in every order."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -228,8 +235,8 @@ def test_below_min_isr_nothing_is_promised_and_nothing_lost(order: tuple[int, ..
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
-def test_the_end_never_goes_back_for_a_consumer(seed: int) -> None:
-    """Followers learn late of the last high watermark. A new leader waits until it knows."""
+def test_the_latest_offset_never_decreases_for_a_consumer_across_failovers(seed: int) -> None:
+    """Followers learn the high watermark late, so a new leader must wait until it is known."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

@@ -1,4 +1,4 @@
-"""What clients notice while leaders change under them: nothing but a short pause."""
+"""Clients notice only a short pause when leaders change."""
 
 from __future__ import annotations
 
@@ -56,7 +56,8 @@ def test_an_idempotent_producer_writes_once_and_in_order_over_three_failovers(se
                 await trio.sleep(rng.uniform(0.2, 1))
                 leader = (await led(cluster)).leader
                 rest = [each.id for each in cluster.nodes if each.id != leader]
-                cluster.network.cut([leader], rest)  # what it gets now nobody else has
+                # the records that it gets now are not replicated
+                cluster.network.cut([leader], rest)
                 await trio.sleep(rng.uniform(0, 0.2))
                 cluster.node(leader).kill()
                 cluster.network.heal()
@@ -78,7 +79,7 @@ def test_an_idempotent_producer_writes_once_and_in_order_over_three_failovers(se
 
 
 async def prefer(cluster: SimCluster, leader: int) -> None:
-    """Have that node lead the topic."""
+    """Make the node the leader of the topic."""
     assert await reassign(cluster, leader, [leader, *others(leader)]) == ErrorCode.NONE
     await elect(cluster, leader, ElectionType.PREFERRED)
     await led(cluster, by=leader)
@@ -86,8 +87,9 @@ async def prefer(cluster: SimCluster, leader: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
-def test_who_leads_everything_is_succeeded_within_a_second(seed: int) -> None:
-    """The node that is leader and active controller at once, killed again and again."""
+def test_writes_resume_within_a_second_when_the_leader_and_controller_node_is_killed(
+    seed: int,
+) -> None:
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -115,7 +117,7 @@ def test_who_leads_everything_is_succeeded_within_a_second(seed: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
-def test_clocks_that_are_minutes_apart_change_nothing(seed: int) -> None:
+def test_failover_is_fast_and_loses_nothing_with_minutes_of_clock_skew(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         for node in cluster.nodes:
             node.clock.skew_ms = (node.id - 2) * 300_000

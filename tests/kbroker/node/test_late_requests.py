@@ -36,7 +36,7 @@ CONTROLLER_PORT = 9093
 
 
 class Sent(NamedTuple):
-    """One request with its size, and the address that it went to."""
+    """One request frame with its size prefix, and the address that it went to."""
 
     address: tuple[str, int]
     frame: bytes
@@ -47,7 +47,7 @@ class Sent(NamedTuple):
 
 
 def requests_of_nodes(cluster: SimCluster) -> list[Sent]:
-    """All since the network has been tapped."""
+    """Return all requests between nodes since the network was tapped."""
     assert cluster.network.tapped is not None
     found = []
     for socket, sent in cluster.network.tapped.items():
@@ -69,7 +69,7 @@ async def send_again(cluster: SimCluster, request: Sent) -> None:
 
 
 def lives(cluster: SimCluster) -> dict[int, int]:
-    """The epochs of the brokers that are not fenced."""
+    """Return the broker epoch of each unfenced broker."""
     image = cluster.nodes[-1].image
     assert image is not None
     return {each.broker_id: each.epoch for each in image.brokers.values() if each.is_active}
@@ -77,7 +77,7 @@ def lives(cluster: SimCluster) -> dict[int, int]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 4))
-def test_every_request_may_come_again_later(seed: int) -> None:
+def test_replaying_old_inter_node_requests_loses_no_record_and_fences_no_broker(seed: int) -> None:
     """In any order, after a kill and a stop of the active controller, while records are written."""
 
     async def story(cluster: SimCluster) -> None:
@@ -120,7 +120,9 @@ def test_every_request_may_come_again_later(seed: int) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_reset", [False, True], ids=["connected", "between two connections"])
-def test_a_late_registration_of_a_killed_life_does_not_displace_the_new_one(is_reset: bool) -> None:
+def test_a_late_registration_of_a_killed_broker_does_not_replace_its_new_one(
+    is_reset: bool,
+) -> None:
     async def story(cluster: SimCluster) -> None:
         cluster.network.tapped = {}
         await cluster.ready()
@@ -145,7 +147,9 @@ def test_a_late_registration_of_a_killed_life_does_not_displace_the_new_one(is_r
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 4))
-def test_a_new_controller_takes_no_late_registration_before_the_first_heartbeats(seed: int) -> None:
+def test_a_new_controller_rejects_stale_registrations_before_the_first_heartbeats(
+    seed: int,
+) -> None:
     async def story(cluster: SimCluster) -> None:
         cluster.network.tapped = {}
         await cluster.ready()
@@ -171,7 +175,7 @@ def test_a_new_controller_takes_no_late_registration_before_the_first_heartbeats
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-def test_a_controller_that_stood_still_fences_nobody_when_it_wakes() -> None:
+def test_a_controller_that_resumes_after_a_long_pause_fences_no_broker() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create_on(cluster, [1, 2, 3])
@@ -187,7 +191,7 @@ def test_a_controller_that_stood_still_fences_nobody_when_it_wakes() -> None:
     simulate(story, nodes=CONTROLLER, settings=apart, limit_s=LIMIT_S)
 
 
-def test_a_late_request_brings_no_emptied_replica_into_the_isr() -> None:
+def test_a_late_alter_partition_adds_no_replica_that_lost_its_log() -> None:
     """The follower had caught up when its leader asked, and has lost its log since (KIP-903)."""
 
     async def story(cluster: SimCluster) -> None:
@@ -200,7 +204,7 @@ def test_a_late_request_brings_no_emptied_replica_into_the_isr() -> None:
         network.cut([3], [1])
         follower.start()
         await cluster.ready()
-        await trio.sleep(0.1)  # the leader hears of the follower's new life
+        await trio.sleep(0.1)  # the leader learns the follower's new broker epoch
         network.heal()
         network.cut([1], [CONTROLLER])
         await trio.sleep(1)

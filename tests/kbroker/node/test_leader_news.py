@@ -1,4 +1,4 @@
-"""The log says who leads what, and why, in few lines."""
+"""The log lines about leader changes and their causes."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Scene:
         )
 
     async def told(self, *records: Message) -> list[tuple[str, str]]:
-        """What the log says of these records: levels and sentences."""
+        """Publish the records, and return the level and text of each log line."""
         self._caplog.clear()
         await self.rig.publish(self.rig.cluster.replay(*records))
         return [(each.levelname, each.getMessage()) for each in self._caplog.records]
@@ -56,7 +56,7 @@ class Scene:
 def led_by(
     leader: int, count: int = PARTITIONS, replicas: list[int] | None = None, recovery: int = -1
 ) -> list[Message]:
-    """So many partitions have this leader now."""
+    """Build the records that give the first `count` partitions this leader."""
     return [
         PartitionChangeRecord(
             partition_id=index,
@@ -75,7 +75,7 @@ def scene(caplog: pytest.LogCaptureFixture) -> Scene:
     return Scene(caplog)
 
 
-async def test_one_line_for_all_that_changed_for_one_cause(scene: Scene) -> None:
+async def test_leader_changes_with_the_same_cause_are_logged_in_one_line(scene: Scene) -> None:
     await scene.add_topic(OTHER, NODE_ID, THIRD)
     many = f"and {PARTITIONS - 1} more partitions"
     assert await scene.told(scene.change(OTHER, fenced=1), *led_by(NODE_ID)) == [
@@ -90,7 +90,7 @@ async def test_one_line_for_all_that_changed_for_one_cause(scene: Scene) -> None
     ]
 
 
-async def test_each_cause_is_named(scene: Scene) -> None:
+async def test_the_log_line_for_a_leader_change_names_its_cause(scene: Scene) -> None:
     await scene.add_topic(OTHER, NODE_ID, THIRD)
     for records, sentence in (
         (led_by(THIRD, 1), "broker 3 leads t-0 now: broker 2 cannot lead any more"),
@@ -111,14 +111,14 @@ async def test_each_cause_is_named(scene: Scene) -> None:
         assert await scene.told(*records) == [("INFO", sentence)]
 
 
-async def test_an_unclean_election_is_a_warning(scene: Scene) -> None:
+async def test_an_unclean_election_is_logged_as_a_warning(scene: Scene) -> None:
     await scene.add_topic(OTHER, NODE_ID)
     assert await scene.told(*led_by(NODE_ID, 1, recovery=1)) == [
         ("WARNING", "broker 1 leads t-0 now: no replica in sync was there, so records may be lost")
     ]
 
 
-async def test_nothing_is_said_of_partitions_that_are_new_or_have_one_replica(
+async def test_leader_changes_of_single_replica_partitions_are_not_logged(
     scene: Scene,
 ) -> None:
     await scene.add_topic(NODE_ID, leader=NODE_ID)
@@ -126,14 +126,16 @@ async def test_nothing_is_said_of_partitions_that_are_new_or_have_one_replica(
     assert await scene.told(*led_by(NODE_ID)) == []
 
 
-async def test_partitions_that_leave_this_broker_are_counted(scene: Scene) -> None:
+async def test_partitions_reassigned_away_from_the_broker_are_logged_in_one_line(
+    scene: Scene,
+) -> None:
     await scene.add_topic(OTHER, NODE_ID)
     assert await scene.told(*led_by(OTHER, 3, [OTHER, THIRD])) == [
         ("INFO", "moved to other brokers: t-0 and 2 more partitions")
     ]
 
 
-async def test_there_are_never_many_lines(scene: Scene) -> None:
+async def test_the_number_of_log_lines_about_leader_changes_is_bounded(scene: Scene) -> None:
     brokers = list(range(1, 30))
     await scene.add_topic(*brokers)
     changes = [led_by(3 + index // 3, index + 1)[index] for index in range(PARTITIONS)]

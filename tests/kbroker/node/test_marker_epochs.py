@@ -40,7 +40,9 @@ async def send(cluster, producer, leader, value, **options):
 
 @pytest.mark.parametrize("coordinator_id", [1, 5], ids=["local markers", "WriteTxnMarkers"])
 @pytest.mark.parametrize("commits_first", [True, False])
-def test_a_truncated_marker_is_written_again(commits_first, coordinator_id):
+def test_a_transaction_marker_that_is_truncated_in_a_leader_change_is_written_again(
+    commits_first, coordinator_id
+):
     """While the marker of t-0 is pending, another record takes the offset of the marker of t-1."""
 
     async def story(cluster):
@@ -120,7 +122,7 @@ async def make_broker_2_the_coordinator(cluster):
 
 
 @pytest.mark.slow
-def test_a_truncated_commit_is_not_acknowledged(monkeypatch):
+def test_end_txn_gets_not_coordinator_if_its_commit_record_was_truncated(monkeypatch):
     """By the time EndTxn begins to wait, the next coordinator has committed the same offset."""
     later = end_txn._later
 
@@ -158,7 +160,7 @@ def test_a_truncated_commit_is_not_acknowledged(monkeypatch):
 
 
 @pytest.mark.slow
-def test_a_former_coordinator_leaves_the_remaining_markers_to_the_next(monkeypatch):
+def test_a_former_coordinator_leaves_the_remaining_markers_to_its_successor(monkeypatch):
     class SlowTurn(TimedTurn):
         async def next(self):
             await trio.sleep(1)

@@ -38,7 +38,7 @@ def test_a_broker_with_a_full_metadata_disk_is_not_elected():
     )
 
 
-def test_a_leader_that_cannot_learn_of_its_successor_turns_clients_away():
+def test_a_leader_with_a_full_metadata_disk_stops_serving_clients():
     async def story(cluster):
         await cluster.ready()
         await create_on(cluster, [1, 2, 3])

@@ -1,4 +1,4 @@
-"""Replicas that move between whole nodes, and between the directories of a node."""
+"""Reassignments between nodes, and moves between the log directories of a node."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ async def moving(cluster: SimCluster) -> list[Reassignment]:
 
 
 async def moved(cluster: SimCluster) -> None:
-    """Until nothing moves."""
+    """Wait until no reassignment is in progress."""
     while True:
         if not await moving(cluster):
             return
@@ -64,13 +64,15 @@ async def moved_to(cluster: SimCluster, replicas: list[int]) -> None:
 
 
 def directories_of(node: Node) -> list[str]:
-    """Those of the topic's partitions, deleted ones too."""
+    """Return the directories of the topic's partitions, including deleted ones."""
     return [name for name in node.disk.list_dir(DATA) if name.startswith(f"{TOPIC}-")]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_partition_moves_while_it_is_written_to(seed: int) -> None:
+def test_a_reassignment_under_load_keeps_all_records_and_deletes_the_old_replicas(
+    seed: int,
+) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create_on(cluster, [2, 3])
@@ -85,7 +87,7 @@ def test_a_partition_moves_while_it_is_written_to(seed: int) -> None:
         assert (found.leader, found.replicas, sorted(found.isr)) == (4, [4, 5], [4, 5])
         await produce(cluster, 4, b"last")
         assert log_of(cluster.node(4)) == log_of(cluster.node(5))
-        # What is refused since its leader has changed may have been written all the same.
+        # A write that failed because the leader changed may have been appended anyway.
         written = list(dict.fromkeys(values_of(cluster.node(4))))
         assert written == [*values, b"last"]
         await trio.sleep(DELETED_AFTER_MS / 1000 + 35)
@@ -95,7 +97,7 @@ def test_a_partition_moves_while_it_is_written_to(seed: int) -> None:
 
 
 @pytest.mark.slow
-def test_a_move_that_cannot_end_is_listed_and_cancelled() -> None:
+def test_a_reassignment_to_a_dead_broker_is_listed_and_can_be_cancelled() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create_on(cluster, [2, 3])
@@ -118,7 +120,7 @@ def test_a_move_that_cannot_end_is_listed_and_cancelled() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-def test_a_move_that_cannot_end_is_replaced_by_one_back() -> None:
+def test_a_stuck_reassignment_is_replaced_by_one_to_the_original_replicas() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create_on(cluster, [2, 3])
@@ -133,7 +135,7 @@ def test_a_move_that_cannot_end_is_replaced_by_one_back() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-def test_a_replica_that_moved_away_while_its_node_was_gone_begins_anew_there() -> None:
+def test_a_replica_reassigned_while_its_broker_was_down_is_removed_and_can_return() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create_on(cluster, [2, 3])
@@ -153,7 +155,7 @@ def test_a_replica_that_moved_away_while_its_node_was_gone_begins_anew_there() -
 
 
 @pytest.mark.slow
-def test_a_partition_moves_while_all_nodes_are_restarted_in_turn() -> None:
+def test_a_reassignment_completes_during_a_rolling_restart() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create_on(cluster, [2, 3, 4])
@@ -177,7 +179,7 @@ def test_a_partition_moves_while_all_nodes_are_restarted_in_turn() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-def test_a_single_replica_gets_company_and_leaves() -> None:
+def test_reassignments_raise_the_replication_factor_from_1_to_3_and_lower_it_again() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create_on(cluster, [2])
@@ -194,7 +196,7 @@ def test_a_single_replica_gets_company_and_leaves() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-def test_new_partitions_are_replicated_as_the_first_one_is() -> None:
+def test_added_partitions_get_the_topics_replication_factor() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create_on(cluster, [2, 3, 4])
@@ -213,7 +215,7 @@ def test_new_partitions_are_replicated_as_the_first_one_is() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-def test_a_broker_is_emptied_and_leaves_for_good() -> None:
+def test_a_broker_is_drained_by_reassignments_and_unregistered() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create_on(cluster, [2, 5], [5, 3], [3, 4])
@@ -240,8 +242,8 @@ def test_a_broker_is_emptied_and_leaves_for_good() -> None:
 
 
 @pytest.mark.slow
-def test_the_controller_knows_in_which_directory_each_replica_is() -> None:
-    """For when one fails, the broker is still alive."""
+def test_a_directory_failure_after_a_move_takes_the_moved_replica_out_of_the_isr() -> None:
+    """The broker stays alive, so the controller must know the directory of each replica."""
 
     def two_directories(node_id: int) -> dict[str, str]:
         return {**settings(node_id), "log.dirs": f"{DATA},{OTHER}"}
@@ -269,7 +271,7 @@ def test_the_controller_knows_in_which_directory_each_replica_is() -> None:
         assert_same(cluster, b"a", b"b", b"c", on=[4])
 
     async def settled(client: Cluster, node_id: int, path: str) -> None:
-        """Until the replica lies there, and only there."""
+        """Wait until the replica is only in that directory."""
         while True:
             found = await log_dirs.describe_log_dirs(client, [node_id], [(TOPIC, 0)])
             if [each.path for each in found if each.replicas] == [path]:

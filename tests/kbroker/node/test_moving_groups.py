@@ -1,6 +1,4 @@
-"""Groups keep their members and what they committed while their coordinator moves between whole
-nodes.
-"""
+"""Groups keep their members and offsets when their coordinator moves to another node."""
 
 from __future__ import annotations
 
@@ -60,7 +58,7 @@ MAY_PASS: Final = (
 
 
 async def found(cluster: SimCluster, through: int) -> tuple[ErrorCode, int]:
-    """What a node says of who coordinates the group."""
+    """Return the error code and node id of a FindCoordinator for the group."""
     request = FindCoordinatorRequest(coordinator_keys=[GROUP])
     (answer,) = (await ask(cluster, through, request, FindCoordinatorResponse)).coordinators
     return ErrorCode(answer.error_code), answer.node_id
@@ -69,7 +67,7 @@ async def found(cluster: SimCluster, through: int) -> tuple[ErrorCode, int]:
 async def in_the_end(
     cluster: SimCluster, through: int, asked: Callable[[int], Awaitable[ErrorCode]]
 ) -> ErrorCode:
-    """What the coordinator answers to a client that goes on until there is one."""
+    """Send a request to the coordinator, retrying until the error code is not retriable."""
     while True:
         try:
             code, node_id = await found(cluster, through)
@@ -83,7 +81,7 @@ async def in_the_end(
 
 
 async def coordinator(cluster: SimCluster, through: int, *, not_by: int | None = None) -> int:
-    """Once there is one, and not that one."""
+    """Wait until the group has a coordinator other than `not_by`, and return its id."""
     while True:
         code, node_id = await found(cluster, through)
         if code is ErrorCode.NONE and node_id != not_by:
@@ -93,7 +91,7 @@ async def coordinator(cluster: SimCluster, through: int, *, not_by: int | None =
 
 @dataclass
 class Member:
-    """Asks whom it is told to, once."""
+    """A group member that sends each request to the given node."""
 
     cluster: SimCluster
     member_id: str = ""
@@ -115,9 +113,9 @@ class Member:
         return response
 
     async def join_and_sync(self, node_id: int) -> None:
-        """Everybody is assigned its own id."""
+        """Join and sync. Each member's assignment is its own id."""
         joined = await self.join(node_id)
-        while joined.error_code in MAY_PASS:  # it may not know yet that it coordinates
+        while joined.error_code in MAY_PASS:  # the node may not know yet that it is the coordinator
             await trio.sleep(BACKOFF_S)
             joined = await self.join(node_id)
         assert joined.error_code == ErrorCode.NONE
@@ -153,7 +151,7 @@ class Member:
 async def committed(
     cluster: SimCluster, node_id: int, *, require_stable: bool = False
 ) -> int | ErrorCode:
-    """The group's offset of the first partition, or why it is not told."""
+    """Return the group's offset for the first partition, or the error code."""
     request = request_for.committed_offsets(GROUP, require_stable=require_stable)
     (group,) = (await ask(cluster, node_id, request, OffsetFetchResponse)).groups
     if group.error_code != ErrorCode.NONE:
@@ -171,7 +169,7 @@ async def stable_group(cluster: SimCluster, node_id: int, size: int) -> list[Mem
 
 
 async def group_of_one(cluster: SimCluster) -> tuple[int, Member]:
-    """The coordinator of the group that reads the topic, and its member."""
+    """Create the topic and a group with one member. Return the coordinator's id and the member."""
     await cluster.ready()
     await create(cluster)
     node_id = await coordinator(cluster, 1)
@@ -180,7 +178,7 @@ async def group_of_one(cluster: SimCluster) -> tuple[int, Member]:
 
 
 def patient(node_id: int) -> dict[str, str]:
-    """A commit is waited for as long as any of these stories lasts."""
+    """Return settings with a commit timeout that outlasts these tests."""
     return {**settings(node_id), "offsets.commit.timeout.ms": "200000"}
 
 
@@ -203,7 +201,7 @@ def test_members_and_offsets_stay_when_the_coordinator_is_killed(seed: int) -> N
         assert await committed(cluster, new) == 5
         assert await second.commit(new, 6) is ErrorCode.NONE
         assert cluster.world.now_s - killed_s < 1.5
-        # Whoever does not coordinate it says so, the one that did before too.
+        # Every other node responds with NOT_COORDINATOR, including the former coordinator.
         cluster.node(old).start()
         await cluster.ready(old)
         for node_id in others(new):
@@ -219,7 +217,9 @@ def test_members_and_offsets_stay_when_the_coordinator_is_killed(seed: int) -> N
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_coordinator_that_stops_in_order_sends_everybody_to_the_next(seed: int) -> None:
+def test_a_controlled_shutdown_moves_group_members_to_the_next_coordinator_at_once(
+    seed: int,
+) -> None:
     async def story(cluster: SimCluster) -> None:
         old, member = await group_of_one(cluster)
         answers: list[int] = []
@@ -243,8 +243,10 @@ def test_a_coordinator_that_stops_in_order_sends_everybody_to_the_next(seed: int
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
-def test_what_a_coordinator_wrote_alone_is_neither_promised_nor_remembered(seed: int) -> None:
-    """It is cut off, succeeded, and elected again while a commit still waits for its answer."""
+def test_an_isolated_coordinators_unreplicated_commit_is_never_acknowledged_or_visible(
+    seed: int,
+) -> None:
+    """It is isolated, replaced, and reelected while the commit still waits for its response."""
 
     async def story(cluster: SimCluster) -> None:
         old, member = await group_of_one(cluster)
@@ -281,7 +283,7 @@ def test_what_a_coordinator_wrote_alone_is_neither_promised_nor_remembered(seed:
 
 
 @pytest.mark.slow
-def test_too_few_replicas_keep_members_and_take_no_commits() -> None:
+def test_below_min_isr_a_group_keeps_its_members_but_rejects_commits() -> None:
     async def story(cluster: SimCluster) -> None:
         node_id, member = await group_of_one(cluster)
         assert await member.commit(node_id, 5) is ErrorCode.NONE
@@ -304,8 +306,8 @@ def test_too_few_replicas_keep_members_and_take_no_commits() -> None:
 
 
 @pytest.mark.slow
-def test_a_topic_made_anew_has_no_offsets_of_one_deleted_while_nobody_coordinated() -> None:
-    """Its consumers would skip records."""
+def test_a_topic_deleted_during_a_coordinator_failover_has_no_offsets_when_recreated() -> None:
+    """Otherwise its consumers would skip records."""
 
     async def story(cluster: SimCluster) -> None:
         old, member = await group_of_one(cluster)
@@ -333,7 +335,9 @@ def test_a_topic_made_anew_has_no_offsets_of_one_deleted_while_nobody_coordinate
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_group_rebalances_and_commits_while_its_coordinator_moves(seed: int) -> None:
-    """No commit is lost, no offset goes back, no partition has two owners: the model says so."""
+    """The model checks that no commit is lost, no offset decreases, and no partition has two
+    owners.
+    """
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

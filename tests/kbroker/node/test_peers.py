@@ -38,7 +38,7 @@ def peers_on(connect: Connect) -> Peers:
     )
 
 
-async def test_a_node_that_stops_asks_nobody_any_more() -> None:
+async def test_raft_requests_are_dropped_after_the_peer_connections_have_stopped() -> None:
     """The driver may still finish a turn when its connections are closed already."""
     peers = peers_on(MemoryNetwork().open_stream)
     heard: list[object] = []
@@ -60,10 +60,10 @@ async def test_a_node_that_stops_asks_nobody_any_more() -> None:
 @pytest.mark.parametrize(
     ("closes_after_s", "is_refused"), [(None, False), (0.1, True), (0.3, False)]
 )
-async def test_a_node_is_gone_once_all_its_listeners_are(
+async def test_a_peer_counts_as_dead_only_if_all_its_listeners_refuse_connections_in_time(
     autojump_clock: trio.testing.MockClock, closes_after_s: float | None, is_refused: bool
 ) -> None:
-    """A process that ends closes one thing after another. What happens later is another story."""
+    """An exiting process closes its listeners one by one. A much later close does not count."""
     network = MemoryNetwork()
     for each in (HERE, THERE):
         network.bind(*each)[0].start(1)
@@ -90,10 +90,10 @@ async def test_a_node_is_gone_once_all_its_listeners_are(
 @pytest.mark.parametrize(
     ("served", "connections"), [({ApiKey.END_QUORUM_EPOCH: (0, 1)}, 1), ({}, 2)]
 )
-async def test_no_connection_is_forgotten_where_the_answer_is_of_no_use(
+async def test_a_peer_that_returns_an_unusable_response_leaks_no_connection(
     served: dict[int, tuple[int, int]], connections: int
 ) -> None:
-    """A node of another cluster, and one that is no controller."""
+    """The peer belongs to another cluster, or is not a controller."""
 
     def answer(key: int, version: int, correlation_id: int) -> bytes:
         if key == ApiKey.API_VERSIONS:

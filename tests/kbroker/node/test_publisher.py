@@ -1,4 +1,4 @@
-"""What a change of the metadata does to the partitions and groups of the broker."""
+"""How metadata changes are applied to the broker's partitions and groups."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from tests.kit import request_for
 from tests.sim.broker import Client, Machine
 
 
-async def test_groups_go_with_the_topic_that_holds_them_and_with_no_other() -> None:
+async def test_groups_are_unloaded_only_when_the_offsets_topic_itself_is_deleted() -> None:
     topics = TopicSpec("kept", 1), TopicSpec("t", 2)
     async with Machine().broker(*topics, settings={"offsets.topic.num.partitions": "1"}) as client:
         admin = Admin(client)
@@ -49,8 +49,8 @@ async def test_groups_go_with_the_topic_that_holds_them_and_with_no_other() -> N
 
 
 @pytest.mark.slow
-async def test_many_topics_are_deleted_beside_many_groups() -> None:
-    """Nobody is served while a turn of the event loop lasts: `tests/turns.py` finds a long one."""
+async def test_deleting_many_topics_with_many_groups_does_not_block_the_event_loop() -> None:
+    """`tests/turns.py` fails a test with a long turn of the event loop."""
     names = [f"t{number}" for number in range(500)]
     topics = [TopicSpec(name, 1) for name in ("kept", *names)]
     async with Machine().broker(*topics, settings={"offsets.topic.num.partitions": "1"}) as client:
@@ -64,22 +64,23 @@ async def test_many_topics_are_deleted_beside_many_groups() -> None:
         assert {each.error_code for each in response.responses} == {ErrorCode.NONE}
 
 
-async def test_a_disk_on_which_a_partition_cannot_be_made_is_examined() -> None:
+async def test_a_failure_to_create_a_partition_directory_is_reported_for_a_disk_check() -> None:
     rig = TopicLogs()
     rig.disk.fail_next("make_dir", path_part="/data/t-0")
     await rig.add_topic()
     assert rig.store.failures.take() == {"/data/t-0"}
 
 
-async def test_a_replica_that_finds_room_before_the_controller_hears_of_it_is_not_lost() -> None:
+async def test_a_replica_that_gets_disk_space_before_it_is_reported_lost_comes_online() -> None:
     rig = TopicLogs()
     rig.cluster.image.features["metadata.version"] = DIRECTORY_ASSIGNMENT_SINCE
     rig.disk.fail_next("make_dir", errno.ENOSPC, "/data/t-0")
     await rig.publish(rig.cluster.add_topic("t", replicas=(NODE_ID, NODE_ID + 1)))
-    lost = rig.assignments.assign(topic_id("t"), 0, LOST_DIRECTORY)  # as it is already
+    # the same assignment is already pending
+    lost = rig.assignments.assign(topic_id("t"), 0, LOST_DIRECTORY)
     await rig.publisher.open_awaiting_space(rig.cluster.image)
     assert not rig.partition.offline
-    assert lost.is_set()  # it is told of another directory instead
+    assert lost.is_set()  # it was superseded by the assignment to a real directory
 
 
 async def find(client: Client) -> None:

@@ -1,4 +1,4 @@
-"""What the quorum takes from the configuration."""
+"""The Raft settings and controller endpoints that come from the broker config."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from kbroker.controller.raft.voters import Endpoint
 from kbroker.node.quorum import controller_endpoints, raft_config
 
 
-def test_the_quorum_is_set_by_its_keys() -> None:
+def test_the_controller_quorum_keys_set_the_raft_config() -> None:
     texts = {
         "controller.quorum.election.timeout.ms": "1",
         "controller.quorum.election.backoff.max.ms": "2",
@@ -38,7 +38,7 @@ def test_the_quorum_is_set_by_its_keys() -> None:
     )
 
 
-def test_a_quorum_without_settings_has_kafkas() -> None:
+def test_the_default_broker_config_gives_the_default_raft_config() -> None:
     assert raft_config(BrokerConfig({})) == RaftConfig()
 
 
@@ -53,10 +53,10 @@ def test_a_quorum_without_settings_has_kafkas() -> None:
         ("CONTROLLER://:9093", "PLAINTEXT://b:9092", EndpointImage("this.machine", 9093, 0)),
     ],
 )
-def test_a_controller_says_where_others_find_it(
+def test_a_controller_advertises_a_routable_host_and_its_bound_port(
     monkeypatch: pytest.MonkeyPatch, listener: str, advertised: str | None, found: EndpointImage
 ) -> None:
-    """On another machine 0.0.0.0 would be that machine."""
+    """Another machine would take 0.0.0.0 for itself."""
     monkeypatch.setattr(socket, "getfqdn", lambda: "this.machine")
     settings = {"listeners": f"PLAINTEXT://:9092,{listener}"}
     if advertised is not None:

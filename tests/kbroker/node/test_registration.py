@@ -1,4 +1,4 @@
-"""A broker stays a member of its cluster for as long as it lives, and not longer."""
+"""Broker registration, heartbeats, and controlled shutdown."""
 
 from __future__ import annotations
 
@@ -58,8 +58,9 @@ async def test_a_broker_that_takes_long_to_start_is_not_fenced_meanwhile(
         assert (await client.produce("t5", one(b"x")))[0] is ErrorCode.NONE
 
 
-async def test_a_broker_on_the_slowest_disk_starts(autojump_clock: trio.testing.MockClock) -> None:
-    """One sync takes longer than the session lasts."""
+async def test_a_broker_starts_even_if_one_fsync_outlasts_its_session(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
     machine = Machine()
     machine.disk = disk = SlowDisk(machine.rng)
     disk.make_dir("/data")
@@ -73,7 +74,7 @@ async def test_a_broker_on_the_slowest_disk_starts(autojump_clock: trio.testing.
 async def test_a_broker_whose_controller_waits_for_its_disk_is_not_fenced_meanwhile(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """A sync of the metadata log that takes longer than the session lasts."""
+    """One fsync of the metadata log takes longer than the session timeout."""
     machine = Machine()
     machine.disk = disk = SlowDisk(machine.rng)
     disk.make_dir("/data")
@@ -86,7 +87,7 @@ async def test_a_broker_whose_controller_waits_for_its_disk_is_not_fenced_meanwh
 
 
 class _Controller:
-    """Lets a broker go when it has asked three times."""
+    """A fake controller that allows a shutdown at the third request."""
 
     def __init__(self) -> None:
         self.wishes: list[bool] = []  # want_shut_down
@@ -115,7 +116,7 @@ class _StrictController:
 
 
 class _ShortController:
-    """Its disk is full, until another one leads: every other request is refused."""
+    """A fake controller that fails every other request with a storage error."""
 
     def __init__(self) -> None:
         self.has_room = True
@@ -131,7 +132,7 @@ class _ShortController:
 
 
 def registration(controller: ControllerChannel, *, interval_ms: int = 1000) -> Registration:
-    """Of broker 1. `interval_ms`: of its heartbeats."""
+    """Build the Registration of broker 1, with a heartbeat every `interval_ms`."""
     return Registration(
         controller,
         1,
@@ -145,7 +146,7 @@ def registration(controller: ControllerChannel, *, interval_ms: int = 1000) -> R
     )
 
 
-async def test_a_broker_comes_and_goes_though_the_controller_has_no_room_at_first(
+async def test_registration_and_shutdown_are_retried_after_a_controller_storage_error(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     lifecycle = registration(_ShortController())
@@ -156,8 +157,8 @@ async def test_a_broker_comes_and_goes_though_the_controller_has_no_room_at_firs
     assert trio.current_time() < before_s + 1
 
 
-async def test_a_broker_that_is_too_old_for_the_cluster_says_so() -> None:
-    """After a downgrade. The controller tells nothing but a code."""
+async def test_a_broker_too_old_for_the_metadata_version_fails_with_an_explanation() -> None:
+    """This happens after a downgrade. The controller returns only an error code."""
 
     class Newer:
         async def send(self, request: Request[Any]) -> Any:
@@ -167,10 +168,10 @@ async def test_a_broker_that_is_too_old_for_the_cluster_says_so() -> None:
         await registration(Newer()).register(BrokerRegistrationRequest(broker_id=1), 60_000)
 
 
-async def test_a_broker_tells_of_its_directories_until_it_is_heard(
+async def test_a_broker_retries_registering_its_log_directories_after_an_upgrade(
     nursery: trio.Nursery, autojump_clock: trio.testing.MockClock
 ) -> None:
-    """The cluster has come to the metadata.version that knows of them."""
+    """The cluster has reached the metadata.version that records directories."""
     controller = _StrictController()
     lifecycle = registration(controller)
     await lifecycle.register(BrokerRegistrationRequest(broker_id=1), 60_000)
@@ -185,7 +186,7 @@ async def test_a_broker_tells_of_its_directories_until_it_is_heard(
     assert controller.registrations == 2
 
 
-async def test_a_broker_says_once_that_it_is_fenced_or_refused(
+async def test_being_fenced_or_refused_is_logged_once_and_not_for_every_heartbeat(
     nursery: trio.Nursery,
     autojump_clock: trio.testing.MockClock,
     caplog: pytest.LogCaptureFixture,
@@ -203,10 +204,10 @@ async def test_a_broker_says_once_that_it_is_fenced_or_refused(
     ]
 
 
-async def test_a_broker_that_leaves_does_not_ask_to_stay(
+async def test_every_heartbeat_during_a_controlled_shutdown_asks_to_shut_down(
     nursery: trio.Nursery, autojump_clock: trio.testing.MockClock
 ) -> None:
-    """Its heartbeats, due all the time, end before it asks to go."""
+    """The regular heartbeats, which are always due here, must stop first."""
     controller = _Controller()
     lifecycle = registration(controller, interval_ms=1)
     await nursery.start(lifecycle.run)
@@ -227,10 +228,10 @@ async def test_a_broker_that_leaves_does_not_ask_to_stay(
         ("PLAINTEXT://:9092", "PLAINTEXT://gateway:0", ("gateway", 9092)),
     ],
 )
-def test_a_broker_is_registered_where_others_find_it(
+def test_a_broker_registers_with_its_advertised_or_fully_qualified_host(
     monkeypatch: pytest.MonkeyPatch, listener: str, advertised: str | None, found: tuple[str, int]
 ) -> None:
-    """Clients of the other brokers go there too."""
+    """Other brokers give that address to their clients."""
     monkeypatch.setattr(socket, "getfqdn", lambda: "this.machine")
     settings = {"listeners": f"{listener},CONTROLLER://a:9093"}
     if advertised is not None:

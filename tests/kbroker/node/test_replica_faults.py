@@ -1,4 +1,4 @@
-"""One replica in trouble is out, and comes back whole; the others go on."""
+"""A failing replica leaves the ISR and later recovers, while the others keep serving."""
 
 from __future__ import annotations
 
@@ -53,7 +53,9 @@ SMALL_SEGMENTS = {"internal.segment.bytes": "500", "file.delete.delay.ms": "0"}
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_within_a_batch", [True, False])
-def test_a_follower_below_the_leaders_start_starts_over(is_within_a_batch: bool) -> None:
+def test_a_follower_behind_the_leaders_log_start_offset_restarts_its_log_there(
+    is_within_a_batch: bool,
+) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster, configs=SMALL_SEGMENTS)
@@ -97,7 +99,9 @@ def test_a_follower_below_the_leaders_start_starts_over(is_within_a_batch: bool)
 @pytest.mark.slow
 @pytest.mark.parametrize("trouble", ["full", "broken"])
 @pytest.mark.parametrize("is_leader", [True, False])
-def test_a_replica_whose_disk_is_in_trouble_is_out_alone(trouble: str, is_leader: bool) -> None:
+def test_a_replica_on_a_full_or_broken_disk_leaves_the_isr_while_writes_continue(
+    trouble: str, is_leader: bool
+) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster)
@@ -133,8 +137,10 @@ def test_a_replica_whose_disk_is_in_trouble_is_out_alone(trouble: str, is_leader
 
 @pytest.mark.slow
 @pytest.mark.parametrize("order", list(permutations(BROKERS)))
-def test_all_killed_at_once_and_started_in_any_order(order: tuple[int, ...]) -> None:
-    """The last of them comes late."""
+def test_no_record_is_lost_when_all_nodes_are_killed_and_restarted_in_any_order(
+    order: tuple[int, ...],
+) -> None:
+    """The last broker starts 20 s late."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -161,7 +167,7 @@ def test_all_killed_at_once_and_started_in_any_order(order: tuple[int, ...]) -> 
 async def follow(
     cluster: SimCluster, leader: int, replica: ReplicaState, offset: int, epoch: int
 ) -> ErrorCode:
-    """A fetch as a follower sends it."""
+    """Send a replica fetch and return its error code."""
     found = await partition(cluster, leader)
     async with cluster.client(leader) as client:
         await client.refresh([TOPIC])
@@ -177,8 +183,8 @@ async def follow(
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_fetch_of_an_earlier_life_acknowledges_nothing(seed: int) -> None:
-    """It says that the follower has what it has lost since."""
+def test_a_replica_fetch_with_a_stale_broker_epoch_does_not_commit_records(seed: int) -> None:
+    """It claims records that the follower may have lost in a restart."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -206,7 +212,9 @@ def test_a_fetch_of_an_earlier_life_acknowledges_nothing(seed: int) -> None:
 
 
 @pytest.mark.parametrize("trouble", ["full", "broken"])
-def test_a_new_partition_is_led_by_a_node_that_can_make_it(trouble: str) -> None:
+def test_a_new_partition_gets_another_leader_if_the_first_cannot_create_its_log(
+    trouble: str,
+) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         bad = cluster.node(1)

@@ -1,4 +1,4 @@
-"""What clients are told of partitions that have replicas."""
+"""Client APIs on replicated partitions."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ SELECTOR = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 
 async def end_of(cluster: SimCluster, node_id: int) -> tuple[int, int]:
-    """Where the topic ends for consumers, as this node says, after an error code."""
+    """Return the error code and the latest offset that this node reports."""
     answer = await latest(cluster, node_id)
     return answer.error_code, answer.offset
 
@@ -75,7 +75,7 @@ async def delete_records(
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_the_end_that_consumers_are_told_never_goes_back(seed: int) -> None:
+def test_a_new_leader_never_returns_a_lower_latest_offset_than_the_old_one(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster)
@@ -88,7 +88,7 @@ def test_the_end_that_consumers_are_told_never_goes_back(seed: int) -> None:
         cluster.node(old).kill()
         other = another(cluster, old).id
         new = (await led(cluster, other, not_by=old)).leader
-        # The other follower may hang, so that the new leader cannot know how far it is.
+        # With the other follower paused, the new leader cannot know what is committed.
         last = another(cluster, old, new)
         last.pause()
         for _ in range(20):
@@ -103,7 +103,7 @@ def test_the_end_that_consumers_are_told_never_goes_back(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_records_are_deleted_when_no_replica_has_them(seed: int) -> None:
+def test_delete_records_reaches_all_replicas_and_survives_a_failover(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster)
@@ -124,7 +124,7 @@ def test_records_are_deleted_when_no_replica_has_them(seed: int) -> None:
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-def test_records_that_a_live_replica_still_has_are_not_said_to_be_deleted() -> None:
+def test_delete_records_times_out_for_a_paused_replica_until_it_is_fenced() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster)
@@ -134,7 +134,7 @@ def test_records_that_a_live_replica_still_has_are_not_said_to_be_deleted() -> N
         slow.pause()
         answer = await delete_records(cluster, leader, 1, timeout_ms=1000)
         assert (answer.error_code, answer.low_watermark) == (ErrorCode.REQUEST_TIMED_OUT, 0)
-        # Once its session is over, it counts no more.
+        # Once its session has expired, it is no longer waited for.
         answer = await delete_records(cluster, leader, 1, timeout_ms=30_000)
         assert (answer.error_code, answer.low_watermark) == (ErrorCode.NONE, 1)
         slow.resume()
@@ -175,7 +175,7 @@ def test_a_consumer_reads_from_the_replica_in_its_rack(seed: int) -> None:
             return response.responses[0].partitions[0]
 
         await produce(cluster, found.leader, b"a")
-        # It does not wait for records that it will not answer.
+        # The leader redirects at once instead of waiting for records.
         answer = await fetch(found.leader, 1, wait_ms=60_000)
         assert (answer.preferred_read_replica, answer.records) == (near.id, b"")
         arrived: list[float] = []
@@ -196,7 +196,7 @@ def test_a_consumer_reads_from_the_replica_in_its_rack(seed: int) -> None:
         # The follower learns that it is committed with its next fetch.
         assert arrived[0] - produced_s < 0.6
         assert (await fetch(near.id, 9)).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
-        # A replica that is gone is near nobody.
+        # A dead replica is no longer preferred.
         near.kill()
         await in_sync(cluster, found.leader, NODES - 1)
         assert (await fetch(found.leader, 0)).preferred_read_replica == -1
@@ -208,7 +208,7 @@ def test_a_consumer_reads_from_the_replica_in_its_rack(seed: int) -> None:
     simulate(story, nodes=NODES, settings=in_racks, seed=seed, limit_s=LIMIT_S)
 
 
-def test_a_marker_is_refused_by_who_does_not_lead() -> None:
+def test_only_the_leader_accepts_a_transaction_marker() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create_on(cluster, [2, 3])
@@ -228,7 +228,7 @@ def test_a_marker_is_refused_by_who_does_not_lead() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-def test_the_controller_gets_requests_as_clients_have_sent_them() -> None:
+def test_a_forwarded_request_keeps_the_clients_api_version() -> None:
     """Up to v5, DeleteTopics has its names in a field that v6 lacks."""
 
     async def story(cluster: SimCluster) -> None:
@@ -244,8 +244,10 @@ def test_the_controller_gets_requests_as_clients_have_sent_them() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("version", range(MetadataRequest.MAX_VERSION + 1))
-def test_who_asks_for_a_topic_gets_it_whoever_is_the_controller(version: int) -> None:
-    """The controller gets another request, which lacks some of these versions."""
+def test_auto_creation_works_through_any_broker_at_every_metadata_request_version(
+    version: int,
+) -> None:
+    """The controller gets a CreateTopics, which lacks some of these version numbers."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -259,7 +261,7 @@ def test_who_asks_for_a_topic_gets_it_whoever_is_the_controller(version: int) ->
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-def test_each_broker_is_configured_whoever_is_the_controller() -> None:
+def test_per_broker_configs_can_be_altered_on_every_node() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         async with cluster.client(1) as client:
@@ -276,7 +278,9 @@ def test_each_broker_is_configured_whoever_is_the_controller() -> None:
 
 @pytest.mark.parametrize("replicas", [[3, 2, 4], [3, 4]], ids=["follows", "is gone"])
 @pytest.mark.parametrize("seed", SEEDS)
-def test_who_waits_for_replicas_in_vain_is_told_who_leads(seed: int, replicas: list[int]) -> None:
+def test_a_produce_waiting_for_replicas_gets_the_new_leader_after_a_reassignment(
+    seed: int, replicas: list[int]
+) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create_on(cluster, [2, 3, 4])
@@ -296,7 +300,7 @@ def test_who_waits_for_replicas_in_vain_is_told_who_leads(seed: int, replicas: l
         assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
         assert answer.current_leader.leader_id == 3
         assert [(each.node_id, each.host) for each in response.node_endpoints] == [(3, "node3")]
-        # And so is who asks later.
+        # A later request gets the same response.
         answer = await produce(cluster, 2, b"a")
         assert answer.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
         assert answer.current_leader.leader_id == 3

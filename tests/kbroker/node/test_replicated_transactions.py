@@ -1,6 +1,4 @@
-"""Transactions over several nodes: the coordinator, the leaders and the producer's own node are not
-the same, and any of them may go.
-"""
+"""Transactions whose coordinator and partition leaders are on different nodes, which may fail."""
 
 from __future__ import annotations
 
@@ -37,7 +35,7 @@ if TYPE_CHECKING:
 
 
 async def led_by_others(cluster: SimCluster, node_id: int) -> dict[int, int]:
-    """The partitions that other nodes lead, with their leaders."""
+    """Return the leader of each partition that another node leads."""
     async with cluster.client(node_id) as client:
         await client.refresh([TOPIC])
         partitions = client.topics[TOPIC].partitions
@@ -47,7 +45,7 @@ async def led_by_others(cluster: SimCluster, node_id: int) -> dict[int, int]:
 async def committed(
     cluster: SimCluster, through: int, index: int, wanted: Callable[[PartitionData], bool]
 ) -> PartitionData:
-    """What a reader of committed records gets from the leader, once it is so."""
+    """Fetch from the leader with read_committed until the result satisfies `wanted`."""
     while True:
         async with cluster.client(through) as client:
             await client.refresh([TOPIC])
@@ -64,12 +62,12 @@ async def committed(
 
 
 def is_whole(found: PartitionData) -> bool:
-    """Nothing is open in it."""
+    """Return True if the partition has records and no open transaction."""
     return found.last_stable_offset == found.high_watermark > 0
 
 
 async def begin(cluster: SimCluster, version: int, timeout_ms: int = 60_000) -> Producer:
-    """A producer that has written to all partitions that its coordinator does not lead."""
+    """Return a producer that has written to all partitions that its coordinator does not lead."""
     await cluster.ready()
     await create_on(cluster, *([i, *others(i)] for i in BROKERS))
     where = await coordinator(cluster, 1)
@@ -89,7 +87,7 @@ async def begin(cluster: SimCluster, version: int, timeout_ms: int = 60_000) -> 
 
 
 async def end(cluster: SimCluster, producer: Producer, version: int, *, is_commit: bool) -> int:
-    """The coordinator that has decided it."""
+    """End the transaction and return its coordinator's id."""
     where = await coordinator(cluster, 1)
     async with calling(cluster, where) as caller:
         producer.caller = caller
@@ -101,7 +99,9 @@ async def end(cluster: SimCluster, producer: Producer, version: int, *, is_commi
 @pytest.mark.slow
 @pytest.mark.parametrize("version", [11, 12])
 @pytest.mark.parametrize("is_commit", [True, False])
-def test_markers_come_to_the_leaders_on_other_nodes(version: int, is_commit: bool) -> None:
+def test_transaction_markers_reach_partition_leaders_on_other_nodes(
+    version: int, is_commit: bool
+) -> None:
     async def story(cluster: SimCluster) -> None:
         producer = await begin(cluster, version)
         where = await end(cluster, producer, version, is_commit=is_commit)
@@ -113,8 +113,7 @@ def test_markers_come_to_the_leaders_on_other_nodes(version: int, is_commit: boo
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-def test_records_that_the_coordinator_does_not_know_of_are_refused() -> None:
-    """Though another node is asked for it."""
+def test_a_record_outside_a_transaction_fails_verification_at_a_remote_coordinator() -> None:
 
     async def story(cluster: SimCluster) -> None:
         producer = await begin(cluster, 12)
@@ -131,7 +130,7 @@ def test_records_that_the_coordinator_does_not_know_of_are_refused() -> None:
 
 @asynccontextmanager
 async def writing_elsewhere(cluster: SimCluster) -> AsyncIterator[tuple[Producer, int, int]]:
-    """A producer, its coordinator, and the leader of the topic, which the producer talks to."""
+    """Yield a producer that is connected to the leader, its coordinator's id, and the leader's."""
     await cluster.ready()
     where = await coordinator(cluster, 1)
     leader = others(where)[0]
@@ -143,8 +142,8 @@ async def writing_elsewhere(cluster: SimCluster) -> AsyncIterator[tuple[Producer
         yield producer, where, leader
 
 
-def test_a_partition_that_comes_while_others_are_added_is_not_written_to() -> None:
-    """It is not part of the transaction, so nobody would end the transaction there."""
+def test_a_topic_created_during_transaction_verification_is_not_written_to() -> None:
+    """It was not added to the transaction, so it would never get a marker."""
 
     async def story(cluster: SimCluster) -> None:
         async with writing_elsewhere(cluster) as (producer, where, leader):
@@ -166,8 +165,8 @@ def test_a_partition_that_comes_while_others_are_added_is_not_written_to() -> No
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-def test_a_coordinator_that_does_not_know_a_new_topic_yet_fails_no_transaction() -> None:
-    """Producers have to know that it passes, of the other topics of their request too."""
+def test_a_produce_gets_a_retriable_error_while_the_coordinator_lacks_the_new_topic() -> None:
+    """The other topics of the request must get a retriable error too."""
 
     async def story(cluster: SimCluster) -> None:
         async with writing_elsewhere(cluster) as (producer, where, leader):
@@ -185,8 +184,8 @@ def test_a_coordinator_that_does_not_know_a_new_topic_yet_fails_no_transaction()
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-def test_the_next_transaction_may_be_aborted_before_the_last_has_its_markers() -> None:
-    """A producer that has nothing to wait for asks for it at once."""
+def test_an_abort_gets_concurrent_transactions_until_the_previous_markers_are_written() -> None:
+    """A producer with no pending writes sends the abort at once."""
 
     async def story(cluster: SimCluster) -> None:
         producer = await begin(cluster, 12)
@@ -205,7 +204,7 @@ def test_the_next_transaction_may_be_aborted_before_the_last_has_its_markers() -
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-def test_a_transaction_does_not_wait_for_the_replicas_that_another_lacks() -> None:
+def test_a_marker_stuck_below_min_isr_does_not_delay_another_transaction() -> None:
     """The leader of both gets their markers together."""
 
     async def story(cluster: SimCluster) -> None:
@@ -237,8 +236,8 @@ def test_a_transaction_does_not_wait_for_the_replicas_that_another_lacks() -> No
     simulate(story, nodes=CONTROLLER, settings=demanding, limit_s=LIMIT_S)
 
 
-def test_a_coordinator_that_lacks_replicas_for_some_producers_serves_the_others() -> None:
-    """The leader that they write to asks it for all of them, one request at a time."""
+def test_a_transaction_log_partition_below_min_isr_does_not_block_other_producers() -> None:
+    """The leader verifies all producers with that coordinator, one request at a time."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -252,7 +251,7 @@ def test_a_coordinator_that_lacks_replicas_for_some_producers_serves_the_others(
                 assert await lacking.init() is ErrorCode.NONE
             served.caller, lacking.caller = caller, other
             cluster.network.cut([3], [1, 2, CONTROLLER])
-            # What is written before the third node is missed is not committed either.
+            # A write from before node 3 leaves the ISR is not committed either.
             for _ in range(2):
                 answer = await lacking.send(TOPIC, b"value")
                 assert answer.error_code == ErrorCode.NOT_ENOUGH_REPLICAS
@@ -264,8 +263,8 @@ def test_a_coordinator_that_lacks_replicas_for_some_producers_serves_the_others(
     simulate(story, nodes=CONTROLLER, settings=demanding, limit_s=LIMIT_S)
 
 
-def test_a_coordinator_that_waits_for_a_replica_answers_in_time_for_the_others() -> None:
-    """A replica may be behind for a long time before it is missed."""
+def test_a_lagging_transaction_log_replica_does_not_time_out_other_producers() -> None:
+    """A replica may lag for a long time before it leaves the ISR."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -296,8 +295,8 @@ def test_a_coordinator_that_waits_for_a_replica_answers_in_time_for_the_others()
     simulate(story, nodes=CONTROLLER, settings=patient, limit_s=LIMIT_S)
 
 
-def test_transactions_are_told_as_it_is_committed() -> None:
-    """What is not holds up nobody: too few replicas may be in sync for hours."""
+def test_list_and_describe_transactions_show_the_committed_state_without_waiting() -> None:
+    """They must not wait for uncommitted changes, because the ISR may be too small for hours."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -320,18 +319,18 @@ def test_transactions_are_told_as_it_is_committed() -> None:
 
 
 async def lose_certainty(cluster: SimCluster) -> None:
-    """Node 1 begins to coordinate, and cannot know whether its records are committed."""
+    """Make node 1 the coordinator, without knowing whether its records are committed."""
     await cluster.ready()
     await create_on(cluster, [3, 1], name=TRANSACTION_STATE)
     async with calling(cluster, 3) as caller:
         assert await Producer(caller, NAME).init() is ErrorCode.NONE
-    cluster.node(3).kill()  # before the other one hears of it
+    cluster.node(3).kill()  # before its follower learns the high watermark
     while await coordinator(cluster, 2) != 1:  # noqa: ASYNC110 (nobody tells)
         await trio.sleep(0.1)
 
 
-def test_transactions_that_are_not_certain_yet_are_asked_for_again() -> None:
-    """Java's admin client takes any other error for the end of that broker, and gives up."""
+def test_list_transactions_gets_load_in_progress_until_the_loaded_state_is_committed() -> None:
+    """Java's admin client treats any other error as fatal for that broker."""
 
     async def story(cluster: SimCluster) -> None:
         await lose_certainty(cluster)
@@ -346,8 +345,8 @@ def test_transactions_that_are_not_certain_yet_are_asked_for_again() -> None:
     simulate(story, nodes=CONTROLLER, settings=demanding, limit_s=LIMIT_S)
 
 
-def test_several_transactions_that_are_not_certain_yet_are_waited_for_together() -> None:
-    """As long as for one: clients would give up the whole request."""
+def test_describing_several_uncommitted_transactions_times_out_only_once() -> None:
+    """With one timeout per transaction, clients would give up on the whole request."""
 
     async def story(cluster: SimCluster) -> None:
         await lose_certainty(cluster)
@@ -366,7 +365,7 @@ def demanding(node_id: int) -> dict[str, str]:
 
 
 async def add_offsets(producer: Producer) -> ErrorCode:
-    """Those of some group."""
+    """Send AddOffsetsToTxn for a group and return the error code."""
     request = AddOffsetsToTxnRequest(
         transactional_id=producer.name,
         producer_id=producer.id,
@@ -378,8 +377,8 @@ async def add_offsets(producer: Producer) -> ErrorCode:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_the_next_coordinator_ends_what_is_decided(seed: int) -> None:
-    """The leaders stand still until the coordinator that was to send them markers is dead."""
+def test_a_new_coordinator_completes_a_transaction_that_the_old_one_committed(seed: int) -> None:
+    """A leader is paused until the coordinator that would send it the marker is dead."""
 
     async def story(cluster: SimCluster) -> None:
         producer = await begin(cluster, 12)
@@ -405,7 +404,7 @@ async def end_through(cluster: SimCluster, producer: Producer, where: int) -> Er
         return await producer.end()
 
 
-def test_the_next_coordinator_aborts_what_takes_too_long() -> None:
+def test_a_new_coordinator_aborts_a_transaction_that_times_out() -> None:
     async def story(cluster: SimCluster) -> None:
         await begin(cluster, 12, timeout_ms=5_000)
         where = await coordinator(cluster, 1)
@@ -418,9 +417,10 @@ def test_the_next_coordinator_aborts_what_takes_too_long() -> None:
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-def test_a_restarted_coordinator_writes_nothing_in_the_epoch_of_its_last_life() -> None:
-    """The metadata name it as the leader until its old session ends, and a timeout falls due. If it
-    has lost its log's tail, what it writes would differ from what its followers have there.
+def test_a_restarted_coordinator_writes_nothing_in_its_old_leader_epoch() -> None:
+    """The metadata names it as the leader until its old session ends, and a timeout falls due.
+
+    If it has lost the tail of its log, its writes would diverge from its followers' logs.
     """
 
     async def story(cluster: SimCluster) -> None:
@@ -443,7 +443,7 @@ def test_a_restarted_coordinator_writes_nothing_in_the_epoch_of_its_last_life() 
 
 
 async def init_again(producer: Producer) -> ErrorCode:
-    """As a producer that goes on after an error."""
+    """Send InitProducerId with the current id and epoch, as a producer does after an error."""
     answer = await producer.caller.call(
         InitProducerIdRequest(
             transactional_id=producer.name,
@@ -462,16 +462,16 @@ async def add(producer: Producer) -> ErrorCode:
 
 
 async def send_old(producer: Producer) -> ErrorCode:
-    """The coordinator, which leads the partition, looks whether it was added."""
+    """Produce with v11, for which the leader only verifies that the partition was added."""
     return ErrorCode((await producer.send(TOPIC, b"value", version=11)).error_code)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("ask", [add, Producer.end, init_again, send_old])
-def test_nobody_is_fenced_by_what_is_never_committed(
+def test_an_uncommitted_epoch_bump_on_an_isolated_coordinator_fences_no_producer(
     ask: Callable[[Producer], Awaitable[ErrorCode]],
 ) -> None:
-    """A coordinator that is cut off from the others still hears its clients."""
+    """The isolated coordinator is still reachable by clients."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -493,7 +493,7 @@ def test_nobody_is_fenced_by_what_is_never_committed(
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
 
 
-def test_a_deposed_coordinator_does_not_take_a_commit_for_the_last_one_repeated() -> None:
+def test_a_deposed_coordinator_does_not_mistake_a_new_commit_for_a_retry() -> None:
     """Before transaction.version 2, the commits of two transactions are the same request."""
 
     async def story(cluster: SimCluster) -> None:
@@ -512,7 +512,7 @@ def test_a_deposed_coordinator_does_not_take_a_commit_for_the_last_one_repeated(
 
 
 def test_no_marker_is_written_before_the_decision_is_committed() -> None:
-    """Else the next coordinator, which does not know of it, might decide otherwise."""
+    """Otherwise the next coordinator, which does not know the decision, could reverse it."""
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

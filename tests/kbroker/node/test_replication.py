@@ -1,4 +1,4 @@
-"""Replicas on several whole nodes: what was acknowledged stays, and all end with the same."""
+"""Replication on a simulated cluster: acknowledged records stay, and all logs converge."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ LIMIT_S = 100.0
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_what_all_acknowledge_is_with_all_and_survives_the_leader(seed: int) -> None:
+def test_a_record_with_acks_all_is_on_every_replica_and_survives_a_killed_leader(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster)
@@ -47,7 +47,7 @@ def test_what_all_acknowledge_is_with_all_and_survives_the_leader(seed: int) -> 
         answer = await produce(cluster, first.leader, b"a")
         assert (answer.error_code, answer.base_offset) == (ErrorCode.NONE, 0)
         assert cluster.world.now_s - began_s < 0.1
-        # All have it by now, for that is what the acknowledgement says.
+        # The acknowledgement means that all replicas have it.
         assert_same(cluster, b"a")
         cluster.node(first.leader).kill()
         killed_s = cluster.world.now_s
@@ -65,7 +65,7 @@ def test_what_all_acknowledge_is_with_all_and_survives_the_leader(seed: int) -> 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_leader_that_was_cut_off_gives_up_what_nobody_else_has(seed: int) -> None:
+def test_an_isolated_leader_truncates_its_unreplicated_records_when_it_returns(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster)
@@ -73,7 +73,7 @@ def test_a_leader_that_was_cut_off_gives_up_what_nobody_else_has(seed: int) -> N
         await produce(cluster, old, b"a")
         others = [node.id for node in cluster.nodes if node.id != old]
         cluster.network.cut([old], others)
-        # It does not know yet that another will lead.
+        # It does not know yet that it will be replaced.
         answer = await produce(cluster, old, b"lost", acks=LEADER)
         assert (answer.error_code, answer.base_offset) == (ErrorCode.NONE, 1)
         answer = await produce(cluster, old, b"lost too", timeout_ms=1000)
@@ -88,7 +88,7 @@ def test_a_leader_that_was_cut_off_gives_up_what_nobody_else_has(seed: int) -> N
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-def test_a_node_with_an_empty_disk_gets_everything_back() -> None:
+def test_a_node_with_an_empty_disk_replicates_all_records_again() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster)
@@ -109,7 +109,7 @@ def test_a_node_with_an_empty_disk_gets_everything_back() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-def test_with_too_few_in_sync_nothing_more_is_promised() -> None:
+def test_below_min_isr_acks_all_is_rejected_and_acks_1_is_accepted() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster, configs={"min.insync.replicas": "3"})
@@ -132,7 +132,7 @@ def test_with_too_few_in_sync_nothing_more_is_promised() -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_leader_that_stops_in_order_refuses_nobody_in_vain(seed: int) -> None:
+def test_a_controlled_shutdown_hands_over_leadership_before_the_broker_exits(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster)
@@ -156,7 +156,7 @@ def test_a_leader_that_stops_in_order_refuses_nobody_in_vain(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_the_topic_of_offsets_waits_until_there_are_brokers_for_its_replicas(seed: int) -> None:
+def test_the_offsets_topic_is_not_created_until_there_are_enough_brokers(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready(1, 2)
         async with cluster.client(1) as client:
@@ -172,7 +172,7 @@ def test_the_topic_of_offsets_waits_until_there_are_brokers_for_its_replicas(see
     simulate(story, nodes=NODES, settings=settings, seed=seed, started=(1, 2), limit_s=LIMIT_S)
 
 
-def test_the_number_of_fetchers_can_change_while_they_fetch() -> None:
+def test_num_replica_fetchers_can_be_changed_at_run_time() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         async with cluster.client(1) as client:
@@ -180,7 +180,7 @@ def test_the_number_of_fetchers_can_change_while_they_fetch() -> None:
         await trio.sleep(1)
 
         def connections() -> int:
-            """To the port for clients, where the brokers fetch."""
+            """Count the connections to the client port, which followers fetch from."""
             return sum(
                 each.peer_address[1] == PORT
                 for node in cluster.nodes

@@ -1,4 +1,4 @@
-"""Several whole nodes with one quorum: they elect a controller, and survive it."""
+"""Several nodes with one quorum: controller election and failover."""
 
 from __future__ import annotations
 
@@ -48,13 +48,13 @@ async def names(cluster: SimCluster, node_id: int) -> set[str]:
 
 
 def batches(node: Node) -> bytes:
-    """The metadata log."""
+    """Return the bytes of the node's metadata log."""
     file = node.disk.open(LOG)
     return file.read_at(0, file.size)
 
 
 def assert_logs_agree(nodes: Iterable[Node]) -> None:
-    """One is as long as the others or ends before them, and none says anything else."""
+    """Assert that each metadata log is a prefix of the longer ones."""
     logs = sorted(map(batches, nodes), key=len)
     assert len(logs[0]) > 1000
     assert all(longer.startswith(shorter) for shorter, longer in pairwise(logs))
@@ -78,7 +78,7 @@ def test_a_topic_that_one_node_creates_is_known_to_all(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_the_controller_may_die_while_topics_are_created(seed: int) -> None:
+def test_topic_creation_continues_when_the_active_controller_is_killed(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         created: set[str] = set()
@@ -109,7 +109,7 @@ def test_the_controller_may_die_while_topics_are_created(seed: int) -> None:
     simulate(story, nodes=NODES, settings=settings, seed=seed)
 
 
-def test_a_quorum_without_a_majority_takes_nothing_and_goes_on_afterwards() -> None:
+def test_a_quorum_without_a_majority_rejects_changes_and_recovers_with_one() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster, "before", through=1)
@@ -126,7 +126,7 @@ def test_a_quorum_without_a_majority_takes_nothing_and_goes_on_afterwards() -> N
     simulate(story, nodes=NODES, settings=settings)
 
 
-def test_a_node_that_stops_in_order_hands_the_quorum_over() -> None:
+def test_an_active_controller_hands_over_quickly_in_a_controlled_shutdown() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         first = await leader(cluster, 1)
@@ -141,7 +141,7 @@ def test_a_node_that_stops_in_order_hands_the_quorum_over() -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_nobody_waits_for_a_controller_that_stands_still(seed: int) -> None:
+def test_a_request_to_a_paused_controller_is_retried_at_its_successor(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         first = await leader(cluster, 1)
@@ -164,7 +164,7 @@ def test_nobody_waits_for_a_controller_that_stands_still(seed: int) -> None:
     simulate(story, nodes=NODES, settings=settings, seed=seed)
 
 
-def test_a_node_of_another_cluster_is_not_let_in(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_node_with_another_cluster_id_cannot_join(caplog: pytest.LogCaptureFixture) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready(1, 2)
         stranger = cluster.node(3)
@@ -182,7 +182,7 @@ def test_a_node_of_another_cluster_is_not_let_in(caplog: pytest.LogCaptureFixtur
     assert caplog.messages.count(why) == 1
 
 
-# Nodes that are a controller or a broker and nothing else.
+# Dedicated controllers and brokers.
 
 
 def apart(node_id: int) -> dict[str, str]:
@@ -198,7 +198,7 @@ def apart(node_id: int) -> dict[str, str]:
 
 
 def by_servers(node_id: int) -> dict[str, str]:
-    """The same, and brokers know where to ask, but not who votes."""
+    """Return the settings of `apart`, with bootstrap servers instead of voters for brokers."""
     if node_id <= NODES:
         return apart(node_id)
     servers = "nobody:9093,node1:9093,node2:9093,node3:9093"
@@ -207,7 +207,7 @@ def by_servers(node_id: int) -> dict[str, str]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("of_node", [apart, by_servers])
-def test_brokers_follow_controllers_that_are_nodes_of_their_own(
+def test_brokers_observe_a_dedicated_controller_quorum_and_survive_its_failover(
     of_node: Callable[[int], dict[str, str]],
 ) -> None:
     async def story(cluster: SimCluster) -> None:
@@ -228,7 +228,7 @@ def test_brokers_follow_controllers_that_are_nodes_of_their_own(
 
 
 @pytest.mark.slow
-def test_a_broker_serves_what_it_has_while_there_is_no_controller() -> None:
+def test_a_broker_keeps_serving_metadata_while_all_controllers_are_down() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster, "t", through=4)
@@ -243,7 +243,7 @@ def test_a_broker_serves_what_it_has_while_there_is_no_controller() -> None:
     simulate(story, nodes=4, settings=apart)
 
 
-def test_a_topic_that_nobody_can_create_now_holds_up_no_other() -> None:
+def test_an_auto_creation_without_a_controller_does_not_delay_metadata_for_other_topics() -> None:
     """A client asks for all its topics at once, on a connection that it may write on as well."""
 
     async def story(cluster: SimCluster) -> None:
@@ -259,7 +259,7 @@ def test_a_topic_that_nobody_can_create_now_holds_up_no_other() -> None:
     simulate(story, nodes=2, settings=brokers_of(2))
 
 
-def test_what_a_broker_may_be_told_goes_by_its_own_properties() -> None:
+def test_a_dynamic_broker_config_is_validated_against_that_brokers_own_properties() -> None:
     """The controller has other log directories."""
 
     def settings(node_id: int) -> dict[str, str]:
@@ -282,11 +282,11 @@ def test_what_a_broker_may_be_told_goes_by_its_own_properties() -> None:
 
 
 @pytest.mark.parametrize("settings_of", [settings, brokers_of(1)], ids=["combined", "apart"])
-def test_a_controller_keeps_limits_of_connections_that_change(
+def test_a_controller_applies_dynamic_connection_limits_even_after_a_restart(
     settings_of: Callable[[int], dict[str, str]],
 ) -> None:
     def settings(node_id: int) -> dict[str, str]:
-        # So that a start knows of them before it hears of others.
+        # With frequent snapshots, a restart knows the limits before it contacts other nodes.
         return settings_of(node_id) | {"metadata.log.max.record.bytes.between.snapshots": "1"}
 
     async def connected(cluster: SimCluster) -> Connection:
@@ -340,7 +340,7 @@ def formatted(node: Node, *, is_first: bool) -> None:
 
 
 async def until_voters(cluster: SimCluster, through: int, directories: dict[int, bytes]) -> None:
-    """Until all nodes vote, these with the directories."""
+    """Wait until all nodes are voters, and those in `directories` have these directory ids."""
     async with cluster.client(through) as client:
         while True:
             quorum = await cluster_state.describe_quorum(client)
@@ -351,7 +351,9 @@ async def until_voters(cluster: SimCluster, through: int, directories: dict[int,
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_controllers_join_a_quorum_of_one_and_survive_its_first(seed: int) -> None:
+def test_controllers_auto_join_a_standalone_quorum_and_survive_losing_its_first_voter(
+    seed: int,
+) -> None:
     async def story(cluster: SimCluster) -> None:
         for node in cluster.nodes:
             formatted(node, is_first=node.id == 1)
@@ -374,8 +376,8 @@ def test_controllers_join_a_quorum_of_one_and_survive_its_first(seed: int) -> No
     simulate(story, nodes=NODES, settings=dynamic, seed=seed, started=())
 
 
-def test_an_active_controller_that_is_removed_says_so_itself() -> None:
-    """It resigns as soon as the removal is committed, and whoever asked for it is not refused."""
+def test_removing_the_active_controller_from_the_voters_returns_success() -> None:
+    """It resigns as soon as the removal is committed, but must still respond to the request."""
 
     def settings_of(node_id: int) -> dict[str, str]:
         return {**dynamic(node_id), "controller.quorum.auto.join.enable": "false"}

@@ -1,6 +1,6 @@
-"""When the active controller gives a broker up: soon if its process is gone, late if it is silent.
+"""Fencing: quick if a broker's process is gone, and after the session timeout if it is silent.
 
-The nodes are controllers and brokers at once.
+The nodes are both controllers and brokers.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ async def seconds_until_fenced(cluster: SimCluster, node: Node, through: int) ->
 
 
 async def some_nodes(cluster: SimCluster) -> tuple[Node, Node, Node]:
-    """The active controller's first."""
+    """Return the three nodes, with the active controller first."""
     active = await leader(cluster, 1)
     second, third = (node for node in cluster.nodes if node is not active)
     return active, second, third
@@ -53,7 +53,7 @@ def test_a_broker_whose_process_is_gone_is_fenced_at_once(seed: int, leads: bool
         gone = active if leads else second
         await trio.sleep(3)  # every broker has found the controller
         gone.kill()
-        # The fetch of metadata that waits on one of its connections holds nothing up.
+        # The metadata fetch that waits on one of its connections must not delay this.
         assert await seconds_until_fenced(cluster, gone, third.id) < 0.1
         gone.start()
         await cluster.ready(gone.id)
@@ -77,7 +77,7 @@ def test_a_broker_that_dies_with_the_active_controller_is_fenced_by_the_next() -
     simulate(story, nodes=NODES, settings=brokers_of(1))
 
 
-def test_a_broker_that_lost_its_connections_may_open_new_ones() -> None:
+def test_a_broker_that_loses_its_connections_is_fenced_only_if_it_is_also_unreachable() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         _, second, third = await some_nodes(cluster)
@@ -85,7 +85,7 @@ def test_a_broker_that_lost_its_connections_may_open_new_ones() -> None:
         cluster.network.reset(second.id)
         await trio.sleep(3)
         assert not await fenced(cluster, third.id)
-        # Now nobody hears whether it still listens.
+        # Now the controller cannot check whether it still listens.
         cluster.network.cut([second.id], [node.id for node in cluster.nodes if node is not second])
         cluster.network.reset(second.id)
         assert 0.2 <= await seconds_until_fenced(cluster, second, third.id) < 0.3
@@ -94,7 +94,7 @@ def test_a_broker_that_lost_its_connections_may_open_new_ones() -> None:
 
 
 @pytest.mark.slow
-def test_a_broker_that_only_stands_still_has_its_whole_session() -> None:
+def test_a_paused_broker_is_fenced_only_after_its_session_timeout() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         _, second, third = await some_nodes(cluster)
@@ -108,8 +108,7 @@ def test_a_broker_that_only_stands_still_has_its_whole_session() -> None:
     simulate(story, nodes=NODES, settings=settings)
 
 
-def test_a_broker_may_come_back_at_once() -> None:
-    """Its last life has no session any more that could stand in its way."""
+def test_a_killed_broker_can_register_again_without_waiting_for_its_old_session() -> None:
 
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()

@@ -1,6 +1,4 @@
-"""Replication throttles on several whole nodes: who is behind keeps the rate, who is in sync does
-not wait.
-"""
+"""Replication throttles: lagging replicas are limited, and in-sync replicas are not."""
 
 from __future__ import annotations
 
@@ -27,7 +25,7 @@ LIMIT_S = 200.0
 
 
 async def throttle(cluster: SimCluster, side: str, rate: int, through: int) -> None:
-    """All replicas of the topic, on every broker."""
+    """Throttle all replicas of the topic on every broker."""
     topic = configs.Resource(ResourceType.TOPIC, TOPIC)
     every_broker = configs.Resource(ResourceType.BROKER, "")
     async with cluster.client(through) as client:
@@ -41,7 +39,9 @@ async def throttle(cluster: SimCluster, side: str, rate: int, through: int) -> N
 
 @pytest.mark.slow
 @pytest.mark.parametrize("side", SIDES)
-def test_a_replica_that_is_behind_keeps_the_rate_and_the_others_do_not_wait(side: str) -> None:
+def test_a_lagging_replica_catches_up_at_the_throttle_rate_without_delaying_produces(
+    side: str,
+) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster)
@@ -53,7 +53,7 @@ def test_a_replica_that_is_behind_keeps_the_rate_and_the_others_do_not_wait(side
         for _ in range(RECORDS):
             await produce_in_the_end(cluster, leader, bytes(RECORD_BYTES))
         await throttle(cluster, side, RATE, leader)
-        await trio.sleep(15)  # what was sent before counts no more
+        await trio.sleep(15)  # so that earlier traffic leaves the rate window
         gone.start()
         await cluster.ready(gone.id)
         began_s = cluster.world.now_s
@@ -74,7 +74,7 @@ def test_a_replica_that_is_behind_keeps_the_rate_and_the_others_do_not_wait(side
 
 @pytest.mark.slow
 @pytest.mark.parametrize("side", SIDES)
-def test_replicas_in_sync_do_not_wait_for_any_rate_nor_for_a_new_leader(side: str) -> None:
+def test_in_sync_replicas_are_not_throttled_even_after_a_failover(side: str) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
         await create(cluster)

@@ -1,4 +1,4 @@
-"""Transactions on a whole broker: what time, a restart or a crash does to them."""
+"""Transactions on a whole broker: timeouts, expiry, and restarts."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ MINUTE_S = 60
 
 
 async def stable_end(client: Client, index: int = 0) -> int:
-    """The last stable offset."""
+    """Return the last stable offset."""
     return (await read_committed(client, "t", index=index)).last_stable_offset
 
 
@@ -41,7 +41,7 @@ async def test_a_transaction_that_takes_too_long_is_aborted_and_its_producer_fen
         await trio.sleep(4.9)
         assert (await slow.state()).transaction_state == "Ongoing"
         assert await stable_end(client) == 0
-        await trio.sleep(10.2)  # Kafka looks every ten seconds
+        await trio.sleep(10.2)  # Kafka checks every ten seconds
         assert (await slow.state()).transaction_state == "CompleteAbort"
         assert await stable_end(client) == 2
         late = await slow.send("t", b"2", sequence=1)
@@ -53,7 +53,7 @@ async def test_a_transaction_that_takes_too_long_is_aborted_and_its_producer_fen
         assert await stable_end(client) == 4
 
 
-async def test_an_open_transaction_goes_on_after_a_restart() -> None:
+async def test_an_open_transaction_can_be_continued_and_committed_after_a_restart() -> None:
     machine = Machine()
     async with machine.broker(TOPIC) as client:
         producer = Producer(client, "on and on")
@@ -69,7 +69,9 @@ async def test_an_open_transaction_goes_on_after_a_restart() -> None:
         assert [await stable_end(client, index) for index in (0, 1)] == [3, 2]
 
 
-async def test_its_timeout_goes_on_too(autojump_clock: trio.testing.MockClock) -> None:
+async def test_a_transaction_timeout_keeps_running_across_a_restart(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
     machine = Machine()
     async with machine.broker(TOPIC, clock=TrioClock()) as client:
         producer = Producer(client, "slow", timeout_ms=60_000)
@@ -83,7 +85,7 @@ async def test_its_timeout_goes_on_too(autojump_clock: trio.testing.MockClock) -
         assert (await producer.state()).transaction_state == "CompleteAbort"
 
 
-async def test_a_transactional_id_that_nobody_uses_is_forgotten(
+async def test_an_unused_transactional_id_expires(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     settings = {
@@ -104,7 +106,7 @@ async def test_a_transactional_id_that_nobody_uses_is_forgotten(
         assert idle.epoch == 0
 
 
-async def test_what_a_wrong_clock_has_written_keeps_no_others(
+async def test_a_transactional_id_with_a_future_timestamp_does_not_block_the_expiry_of_others(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     settings = {
@@ -137,7 +139,7 @@ async def test_what_a_wrong_clock_has_written_keeps_no_others(
         ({"transactional_id_pattern": ""}, {"one", "two", "three"}),
     ],
 )
-async def test_what_is_listed(
+async def test_list_transactions_filters_by_state_duration_and_id_pattern(
     autojump_clock: trio.testing.MockClock, request_: dict[str, object], expected: set[str]
 ) -> None:
     async with Machine().broker(TOPIC, clock=TrioClock()) as client:
@@ -156,17 +158,17 @@ async def test_what_is_listed(
         assert found.unknown_state_filters == unknown
 
 
-async def test_a_pattern_that_is_none_is_refused() -> None:
+async def test_an_invalid_transactional_id_pattern_is_rejected() -> None:
     async with Machine().broker() as client:
         request = ListTransactionsRequest(transactional_id_pattern="(")
         found = await client.call(request, ListTransactionsResponse, 2)
         assert found.error_code == ErrorCode.INVALID_REGULAR_EXPRESSION
 
 
-async def test_a_reader_of_committed_records_does_not_wait_for_more_than_the_marker(
+async def test_a_commit_marker_completes_a_waiting_read_committed_fetch(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """What it can read then is more than the marker's bytes."""
+    """The marker makes the whole transaction count toward min_bytes, not only its own bytes."""
     machine = Machine()
     async with machine.broker(TOPIC) as client:
         producer = Producer(client, "p")
@@ -187,7 +189,7 @@ async def test_a_reader_of_committed_records_does_not_wait_for_more_than_the_mar
             assert await producer.end() is ErrorCode.NONE
 
 
-async def test_an_abort_that_finds_no_room_is_completed_when_there_is_some(
+async def test_an_abort_that_hits_a_full_disk_completes_on_a_retry(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     """The marker itself may still fit into the last block of the log, but not its index entry."""
@@ -207,7 +209,7 @@ async def test_an_abort_that_finds_no_room_is_completed_when_there_is_some(
         assert (await producer.send("t", b"2")).base_offset == 2
 
 
-async def test_older_producers_add_their_partitions() -> None:
+async def test_a_produce_before_v12_needs_add_partitions_to_txn_first() -> None:
     async with Machine().broker(TOPIC) as client:
         producer = Producer(client, "old")
         await producer.init()

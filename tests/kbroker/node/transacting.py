@@ -1,4 +1,4 @@
-"""What the tests of transactions over several nodes share."""
+"""Settings and functions for the tests of transactions on several nodes."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ async def calling(cluster: SimCluster, node_id: int) -> AsyncIterator[Caller]:
 
 
 async def coordinator(cluster: SimCluster, *through: int) -> int:
-    """Of the transactional id, as the first of these nodes knows it. Waits until there is one."""
+    """Wait until the first of the nodes knows the transaction coordinator, and return its id."""
     request = FindCoordinatorRequest(key_type=TRANSACTION, coordinator_keys=[NAME])
     while True:
         async with calling(cluster, through[0]) as caller:

@@ -1,4 +1,4 @@
-"""KIP-227: epochs, what a request adds and forgets, and who is evicted from a full cache."""
+"""Fetch sessions (KIP-227): epochs, added and forgotten partitions, and eviction."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def create(
 
 
 def fill(sessions: FetchSessionCache, size: int = 1, *, is_follower: bool = False) -> list[int]:
-    """One new session in each shard."""
+    """Create one session in each shard."""
     return [create(sessions, size, is_follower=is_follower) for _ in range(SHARDS)]
 
 
@@ -65,7 +65,7 @@ def indexes(context: FetchContext | ErrorCode) -> list[int]:
     return [p.index for p in context.due()]
 
 
-def test_a_full_request_may_create_a_session_and_a_final_one_may_not() -> None:
+def test_a_fetch_with_the_initial_epoch_may_create_a_session_but_not_with_the_final_one() -> None:
     sessions = cache()
     first = ask(sessions, SESSION_ID_NONE, EPOCH_INITIAL, wanted(0))
     last = ask(sessions, SESSION_ID_NONE, EPOCH_FINAL, wanted(0))
@@ -75,7 +75,7 @@ def test_a_full_request_may_create_a_session_and_a_final_one_may_not() -> None:
     assert first.session is last.session is None
 
 
-def test_an_incremental_request_reads_what_the_session_knows_with_its_changes() -> None:
+def test_an_incremental_fetch_adds_updates_and_forgets_partitions_of_its_session() -> None:
     sessions = cache()
     session_id = create(sessions, 3)
     assert indexes(ask(sessions, session_id, 1)) == [0, 1, 2]
@@ -84,7 +84,7 @@ def test_an_incremental_request_reads_what_the_session_knows_with_its_changes() 
     assert [(p.index, p.fetch_offset) for p in changed.due()] == [(1, 9), (2, 0), (3, 9)]
 
 
-def test_an_incremental_request_changes_all_that_a_client_may_say_of_a_partition() -> None:
+def test_an_incremental_fetch_updates_a_partitions_offset_size_limit_and_epochs() -> None:
     sessions = cache()
     session_id = create(sessions)
     changed = FetchPartition("t", bytes(16), 0, 9, 4096, 5, 4, 3)
@@ -97,14 +97,14 @@ def test_an_incremental_request_changes_all_that_a_client_may_say_of_a_partition
 
 
 @pytest.mark.parametrize("epoch", [0 + 2, 7, EPOCH_MAX])
-def test_an_epoch_out_of_line_is_an_error_and_changes_nothing(epoch: int) -> None:
+def test_a_wrong_session_epoch_is_rejected_and_leaves_the_session_unchanged(epoch: int) -> None:
     sessions = cache()
     session_id = create(sessions)
     assert ask(sessions, session_id, epoch) is ErrorCode.INVALID_FETCH_SESSION_EPOCH
     assert indexes(ask(sessions, session_id, 1)) == [0]
 
 
-def test_the_epoch_after_the_largest_is_1() -> None:
+def test_the_session_epoch_wraps_around_to_1() -> None:
     sessions = cache()
     session_id = create(sessions)
     context = ask(sessions, session_id, 1)
@@ -116,11 +116,11 @@ def test_the_epoch_after_the_largest_is_1() -> None:
     assert last.epoch == 1
 
 
-def test_an_unknown_session_is_an_error() -> None:
+def test_an_unknown_session_id_gets_fetch_session_id_not_found() -> None:
     assert ask(cache(), 77, 1) is ErrorCode.FETCH_SESSION_ID_NOT_FOUND
 
 
-def test_a_session_keeps_to_names_or_to_ids() -> None:
+def test_a_session_created_with_topic_names_rejects_topic_ids() -> None:
     sessions = cache()
     session_id = create(sessions)
     assert ask(sessions, session_id, 1, by_id=True) is ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR
@@ -153,7 +153,7 @@ def test_a_full_request_with_a_session_id_ends_that_session() -> None:
     ],
     ids=["young", "old and smaller", "not used when old", "old and larger", "not stale", "stale"],
 )
-def test_a_full_shard_makes_room_for_a_better_session_only(
+def test_a_full_session_cache_evicts_only_a_stale_or_an_old_and_smaller_session(
     size: int, age_ms: int, used_ms: int, gets_in: bool
 ) -> None:
     sessions = cache()
@@ -167,7 +167,7 @@ def test_a_full_shard_makes_room_for_a_better_session_only(
 @pytest.mark.parametrize(
     ("slots", "room"), [(0, 0), (SHARDS - 1, 0), (SHARDS, 1), (2 * SHARDS - 1, 1), (1000, 125)]
 )
-def test_slots_are_dealt_out_to_shards(slots: int, room: int) -> None:
+def test_session_cache_slots_are_divided_evenly_among_the_shards(slots: int, room: int) -> None:
     sessions = cache(slots)
     created = [create(sessions) for _ in range((room + 1) * SHARDS)]
     assert [each != SESSION_ID_NONE for each in created] == (

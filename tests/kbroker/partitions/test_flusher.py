@@ -1,4 +1,4 @@
-"""Syncs of logs beside the event loop: who is told of them, and what a failed one means."""
+"""Background log flushes: their effect on the high watermark, and their failures."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ AT_EACH = {"flush.messages": "1"}
 
 
 def copy_of(rig: TopicLogs) -> Log:
-    """The partition's log in another directory, of which nothing is synced."""
+    """Return an unsynced copy of the partition's log in another directory."""
     partition = rig.partition
     directory = new_directory(rig.disk, "/other")
     future = directory.open_future(
@@ -38,7 +38,9 @@ def copy_of(rig: TopicLogs) -> Log:
     return future
 
 
-async def test_what_is_requested_before_it_runs_is_synced_then(nursery: trio.Nursery) -> None:
+async def test_a_flush_requested_before_the_flusher_starts_runs_when_it_does(
+    nursery: trio.Nursery,
+) -> None:
     rig = await new_topic_logs(AT_EACH)
     rig.append(2)
     await trio.testing.wait_all_tasks_blocked()
@@ -51,7 +53,7 @@ async def test_what_is_requested_before_it_runs_is_synced_then(nursery: trio.Nur
 
 
 async def test_a_failed_fsync_takes_the_partition_offline_for_good(nursery: trio.Nursery) -> None:
-    """A sync that succeeds after it would say nothing of what the failed one was about."""
+    """A later successful fsync would not prove that the earlier data is on disk."""
     rig = await new_topic_logs(AT_EACH)
     await nursery.start(rig.flusher.run)
     rig.disk.fail_next("fsync")
@@ -68,7 +70,7 @@ async def test_a_failed_fsync_takes_the_partition_offline_for_good(nursery: trio
     assert not has_clean_shutdown(rig.disk, "/data")
 
 
-async def test_a_partition_that_is_gone_is_not_synced(nursery: trio.Nursery) -> None:
+async def test_a_removed_partition_is_not_flushed(nursery: trio.Nursery) -> None:
     rig = await new_topic_logs(AT_EACH)
     rig.append(1)
     partition = rig.partition
@@ -79,7 +81,7 @@ async def test_a_partition_that_is_gone_is_not_synced(nursery: trio.Nursery) -> 
     assert (rig.disk.calls, partition.log.recovery_point) == (calls, 0)
 
 
-async def test_a_sync_without_a_descriptor_waits_for_one(
+async def test_a_flush_without_a_free_descriptor_closes_other_files_and_retries(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = await new_topic_logs(AT_EACH)
@@ -92,14 +94,14 @@ async def test_a_sync_without_a_descriptor_waits_for_one(
     rig.disk.fail_next("fsync", errno.EMFILE)
     rig.append(1)
     await let_time_pass_until(lambda: rig.partition.high_watermark == 1)
-    assert not other.log.segments.active.is_open  # it was asked to give back what it can
+    assert not other.log.segments.active.is_open  # it was asked to release its descriptors
     assert rig.partition.log.recovery_point == 1
 
 
 EPOCHS = "/t-0/leader-epoch-checkpoint"
 
 
-async def test_leader_epochs_that_have_no_room_wait_for_it(
+async def test_a_leader_epoch_checkpoint_that_hits_a_full_disk_is_retried_with_backoff(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
 ) -> None:
     rig = await new_topic_logs(AT_EACH)
@@ -116,8 +118,8 @@ async def test_leader_epochs_that_have_no_room_wait_for_it(
     assert rig.disk.read_file(f"/data{EPOCHS}").split() == [b"0", b"1", b"7", b"0"]  # epoch 7
 
 
-async def test_a_sync_that_has_no_room_fails_the_log(nursery: trio.Nursery) -> None:
-    """It may have lost what was written, as with quotas or over a network."""
+async def test_an_fsync_that_fails_with_enospc_takes_the_log_offline(nursery: trio.Nursery) -> None:
+    """The written data may be lost, as with quotas or network file systems."""
     rig = await new_topic_logs(AT_EACH)
     await nursery.start(rig.flusher.run)
     rig.disk.fail_next("fsync", errno.ENOSPC, ".log")
@@ -128,7 +130,7 @@ async def test_a_sync_that_has_no_room_fails_the_log(nursery: trio.Nursery) -> N
 
 
 @pytest.mark.parametrize("gets_any", [False, True])
-async def test_a_log_that_waits_for_descriptors_at_the_end_is_clean_if_it_gets_some(
+async def test_a_shutdown_with_a_flush_waiting_for_descriptors_is_clean_only_if_it_gets_them(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery, gets_any: bool
 ) -> None:
     rig = await new_topic_logs(AT_EACH)
@@ -150,7 +152,7 @@ async def test_a_log_that_waits_for_descriptors_at_the_end_is_clean_if_it_gets_s
     assert has_clean_shutdown(rig.disk, "/data") is gets_any
 
 
-async def test_what_a_cancelled_sync_had_to_do_the_end_does(nursery: trio.Nursery) -> None:
+async def test_shutdown_completes_the_work_of_a_cancelled_flush(nursery: trio.Nursery) -> None:
     rig = await new_topic_logs({})
     rig.append(1)
     log = rig.partition.log
@@ -174,7 +176,7 @@ async def test_what_a_cancelled_sync_had_to_do_the_end_does(nursery: trio.Nurser
 
 @pytest.mark.parametrize("fails", [False, True])
 @pytest.mark.parametrize("overrides", [AT_EACH, {}], ids=["somebody waits", "nobody waits"])
-async def test_a_log_that_moves_while_it_is_synced_is_synced_where_it_lies_then(
+async def test_a_log_that_moves_during_a_flush_is_flushed_again_in_its_new_directory(
     autojump_clock: trio.testing.MockClock,
     nursery: trio.Nursery,
     overrides: dict[str, str],

@@ -1,4 +1,4 @@
-"""What a leader knows of its followers: who is in sync, what is committed, which ISR it wants."""
+"""A leader's view of its followers: the ISR, the committed offset, and proposed ISR changes."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ STATE = PartitionImage(
 
 
 class Leader:
-    """Followers 2 and 3 of a leader whose log ends at `end`, which stands where its epoch began."""
+    """A leader with followers 2 and 3. Its epoch starts at its log end offset, `end`."""
 
     def __init__(self, *isr: int, end: int = 10) -> None:
         self.rules = Isrs()
@@ -34,7 +34,7 @@ class Leader:
         self.followers = Followers(LEADER, self.rules, state, end, self.rules.now_ms())
 
     def fetched(self, broker_id: int, end: int | None = None, epoch: int | None = None) -> bool:
-        """By a broker that has everything below `end`; None: everything."""
+        """Record a follower's fetch at the offset `end`, or at the log end if that is None."""
         return self.followers.fetched(
             broker_id,
             self.rules.epochs[broker_id] if epoch is None else epoch,
@@ -54,7 +54,7 @@ class Leader:
         return self.followers.shrink(self.end, self.rules.now_ms())
 
     def learn(self, **changes: object) -> None:
-        """Metadata arrive."""
+        """Apply a metadata update with these changes."""
         state = replace(STATE, **changes)  # type: ignore[arg-type]
         self.followers.apply(state, self.end, self.rules.now_ms())
 
@@ -70,14 +70,14 @@ def test_nothing_is_committed_before_every_member_of_the_isr_has_fetched() -> No
     assert leader.committed() == 10
 
 
-def test_who_is_outside_of_the_isr_and_behind_for_long_holds_up_nobody() -> None:
+def test_a_lagging_replica_outside_the_isr_does_not_hold_back_the_high_watermark() -> None:
     leader = Leader(1, 2)
     leader.fetched(2)
     leader.fetched(3, 4)
     assert leader.committed() == 10
 
 
-def test_who_is_about_to_join_the_isr_is_waited_for() -> None:
+def test_a_caught_up_replica_outside_the_isr_holds_back_the_high_watermark_until_it_lags() -> None:
     leader = Leader(1, 2)
     leader.fetched(2)
     leader.fetched(3)
@@ -89,24 +89,24 @@ def test_who_is_about_to_join_the_isr_is_waited_for() -> None:
 
 
 @pytest.mark.parametrize(("has", "high_watermark", "joins"), [(9, 8, False), (10, 8, True)])
-def test_nobody_joins_without_all_that_is_older_than_the_leaders_epoch(
+def test_a_replica_cannot_join_the_isr_below_the_leader_epochs_start_offset(
     has: int, high_watermark: int, joins: bool
 ) -> None:
-    """Some of it may be committed though the high watermark does not show it yet."""
+    """Earlier records may be committed even though the high watermark does not show it yet."""
     leader = Leader(1, 2)
     leader.fetched(3, has)
     assert (leader.expand(high_watermark) is not None) is joins
 
 
 @pytest.mark.parametrize(("has", "joins"), [(14, False), (15, True)])
-def test_nobody_joins_below_the_high_watermark(has: int, joins: bool) -> None:
+def test_a_replica_cannot_join_the_isr_below_the_high_watermark(has: int, joins: bool) -> None:
     leader = Leader(1, 2)
     leader.end = 20
     leader.fetched(3, has)
     assert (leader.expand(15) is not None) is joins
 
 
-def test_an_isr_that_is_asked_for_counts_before_it_is_committed() -> None:
+def test_a_pending_isr_expansion_already_holds_back_the_high_watermark() -> None:
     leader = Leader(1, 2)
     leader.fetched(2)
     leader.fetched(3)
@@ -119,7 +119,7 @@ def test_an_isr_that_is_asked_for_counts_before_it_is_committed() -> None:
     assert leader.committed() == 10
 
 
-def test_who_is_to_leave_counts_until_the_controller_has_said_so() -> None:
+def test_a_pending_isr_shrink_advances_the_high_watermark_only_once_it_is_confirmed() -> None:
     leader = Leader()
     leader.fetched(2)
     leader.fetched(3, 4)
@@ -133,7 +133,7 @@ def test_who_is_to_leave_counts_until_the_controller_has_said_so() -> None:
     assert (leader.followers.isr, leader.committed()) == ([1, 2], 10)
 
 
-def test_there_is_one_change_at_a_time() -> None:
+def test_only_one_isr_change_is_pending_at_a_time() -> None:
     leader = Leader(1, 2)
     leader.fetched(2, 4)
     leader.fetched(3)
@@ -149,7 +149,7 @@ def test_there_is_one_change_at_a_time() -> None:
     assert leader.expand() is None
 
 
-def test_who_has_all_is_in_sync_however_long_it_is_silent() -> None:
+def test_a_caught_up_follower_stays_in_the_isr_without_fetching() -> None:
     """Nothing was written since."""
     leader = Leader()
     leader.fetched(2)
@@ -158,8 +158,8 @@ def test_who_has_all_is_in_sync_however_long_it_is_silent() -> None:
     assert leader.shrink() is None
 
 
-def test_whoever_had_all_until_now_may_be_behind_for_the_whole_time() -> None:
-    """Nothing was written for long, and the next record comes right before the leader looks."""
+def test_an_idle_caught_up_follower_gets_the_full_lag_time_after_a_new_record() -> None:
+    """After a long idle time, the next record arrives just before the leader's check."""
     leader = Leader()
     leader.fetched(2)
     leader.fetched(3)
@@ -176,7 +176,7 @@ def test_whoever_had_all_until_now_may_be_behind_for_the_whole_time() -> None:
     assert change.broker_ids == [1, 2]
 
 
-def test_who_always_has_what_there_was_a_fetch_ago_is_in_sync() -> None:
+def test_a_follower_that_is_always_one_fetch_behind_stays_in_the_isr() -> None:
     leader = Leader()
     for _ in range(10):
         had, leader.end = leader.end, leader.end + 5
@@ -192,7 +192,7 @@ def test_who_always_has_what_there_was_a_fetch_ago_is_in_sync() -> None:
     ("leader_epoch", "partition_epoch", "counts"),
     [(5, 8, True), (5, 7, True), (5, 6, False), (4, 8, False), (6, 8, False)],
 )
-def test_an_answer_of_another_time_changes_nothing(
+def test_an_alter_partition_response_with_a_stale_or_wrong_epoch_is_ignored(
     leader_epoch: int, partition_epoch: int, counts: bool
 ) -> None:
     leader = Leader(1, 2)
@@ -204,7 +204,7 @@ def test_an_answer_of_another_time_changes_nothing(
     assert leader.followers.change is (None if counts else change)
 
 
-def test_the_answer_to_an_earlier_change_changes_nothing() -> None:
+def test_the_response_to_a_superseded_isr_change_is_ignored() -> None:
     leader = Leader(1, 2)
     leader.fetched(3)
     first = leader.expand()
@@ -219,7 +219,7 @@ def test_the_answer_to_an_earlier_change_changes_nothing() -> None:
     assert (leader.followers.isr, leader.followers.change) == ([1], second)
 
 
-def test_metadata_may_come_after_the_answer_that_they_are_of() -> None:
+def test_metadata_for_an_already_applied_isr_change_keeps_the_next_one_pending() -> None:
     leader = Leader(1)
     leader.fetched(3)
     change = leader.expand()
@@ -243,7 +243,7 @@ def test_metadata_may_come_after_the_answer_that_they_are_of() -> None:
         (ErrorCode.NEW_LEADER_ELECTED, False),
     ],
 )
-def test_a_change_that_may_have_been_made_counts_until_metadata_tell(
+def test_an_isr_change_stays_pending_after_an_error_that_may_hide_its_success(
     code: ErrorCode, was_not_done: bool
 ) -> None:
     leader = Leader(1, 2)
@@ -259,7 +259,7 @@ def test_a_change_that_may_have_been_made_counts_until_metadata_tell(
     assert (leader.followers.change is None) is was_not_done
 
 
-def test_a_fetch_of_an_earlier_life_is_refused_and_changes_nothing() -> None:
+def test_a_fetch_with_a_stale_broker_epoch_is_rejected_and_changes_nothing() -> None:
     leader = Leader()
     leader.fetched(3)
     leader.rules.epochs[2] = 250
@@ -271,7 +271,9 @@ def test_a_fetch_of_an_earlier_life_is_refused_and_changes_nothing() -> None:
 
 
 @pytest.mark.parametrize("latest", [None, 250])
-def test_only_who_is_live_in_the_life_in_which_it_fetched_joins(latest: int | None) -> None:
+def test_a_follower_that_was_fenced_or_restarted_since_its_fetch_cannot_join_the_isr(
+    latest: int | None,
+) -> None:
     leader = Leader(1, 2)
     leader.fetched(3)
     if latest is None:
@@ -283,8 +285,8 @@ def test_only_who_is_live_in_the_life_in_which_it_fetched_joins(latest: int | No
     assert leader.expand() is not None
 
 
-def test_who_has_left_the_isr_does_not_come_back_without_a_fetch() -> None:
-    """Its log may have failed, which nothing but the ISR tells the leader."""
+def test_a_replica_removed_from_the_isr_must_fetch_again_before_it_rejoins() -> None:
+    """Its log may have failed, which the leader learns only from the ISR."""
     leader = Leader()
     leader.fetched(2)
     leader.fetched(3)
@@ -297,8 +299,8 @@ def test_who_has_left_the_isr_does_not_come_back_without_a_fetch() -> None:
     assert leader.expand() is not None
 
 
-def test_a_replica_that_was_taken_away_and_given_back_has_to_fetch_again() -> None:
-    """Both in one change of the metadata, as this leader sees it."""
+def test_a_replica_must_fetch_again_in_a_new_leader_epoch_before_it_joins_the_isr() -> None:
+    """It may have been removed and added back within one metadata update."""
     leader = Leader(1, 2)
     leader.fetched(3)
     leader.learn(isr=[1, 2], leader_epoch=6, partition_epoch=9)
@@ -308,7 +310,7 @@ def test_a_replica_that_was_taken_away_and_given_back_has_to_fetch_again() -> No
     assert leader.expand() is not None
 
 
-def test_replicas_come_and_go() -> None:
+def test_the_leader_tracks_followers_that_a_reassignment_adds_and_removes() -> None:
     leader = Leader()
     for broker_id in (2, 3):
         leader.fetched(broker_id)

@@ -1,4 +1,4 @@
-"""A replica that this broker leads, and what its leader epoch and its log make of it."""
+"""A local replica: its high watermark, leader epochs, and file descriptors."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 @pytest.mark.parametrize("leader_epoch", [0, 1, 5])
-def test_a_leader_alone_takes_over_all_that_is_in_its_log(
+def test_a_single_replica_leader_starts_with_its_high_watermark_at_the_log_end(
     tmp_path: Path, leader_epoch: int
 ) -> None:
     """The checkpoint of the high watermark lags behind."""
@@ -46,7 +46,7 @@ def test_a_leader_alone_takes_over_all_that_is_in_its_log(
     assert partition.log.epochs.end_offset_for(leader_epoch + 1, 2) == (leader_epoch + 1, 2)
 
 
-async def test_transactions_that_nobody_reads_do_not_gather() -> None:
+async def test_a_completed_transaction_stops_being_unstable_without_a_consumer_reading_it() -> None:
     rig = TopicLogs()
     await rig.add_topic(1)
     begin_transaction(rig.partition)
@@ -68,7 +68,7 @@ async def test_transactions_that_nobody_reads_do_not_gather() -> None:
 
 
 async def test_a_flush_from_before_a_truncation_commits_nothing_after_it() -> None:
-    """Two elections in the time that a slow disk takes for a sync."""
+    """Two elections happen during one slow fsync."""
     rig = await new_topic_logs({"flush.messages": "1"})
     partition, log = rig.partition, rig.partition.log
     rig.append(5)
@@ -91,7 +91,7 @@ async def test_a_flush_from_before_a_truncation_commits_nothing_after_it() -> No
     assert partition.high_watermark == 3
 
 
-async def test_a_read_takes_the_descriptor_that_another_log_gives_back() -> None:
+async def test_a_read_without_a_free_descriptor_closes_the_files_of_another_log() -> None:
     rig = TopicLogs()
     await rig.add_topic(2)
     other = rig.table.get("t", 1)
@@ -106,10 +106,10 @@ async def test_a_read_takes_the_descriptor_that_another_log_gives_back() -> None
 
 @pytest.mark.parametrize("config", [{}, {"message.timestamp.type": "LogAppendTime"}])
 @pytest.mark.parametrize("operation", ["open", "create"])
-async def test_an_append_takes_the_descriptor_that_another_log_gives_back(
+async def test_an_append_without_a_free_descriptor_closes_another_logs_files(
     operation: str, config: dict[str, str]
 ) -> None:
-    """Though the batch has its offset already, with which it would be refused."""
+    """The retry must succeed although the batch already has an offset, normally an error."""
     rig = TopicLogs()
     await rig.add_topic(2, config)
     other = rig.table.get("t", 1)
@@ -126,7 +126,7 @@ async def test_an_append_takes_the_descriptor_that_another_log_gives_back(
     ("operation", "file"),
     [("open", names.LOG), ("create", names.TIME_INDEX), ("create", names.TXN_INDEX)],
 )
-async def test_a_follower_takes_the_descriptor_that_another_log_gives_back(
+async def test_a_follower_append_without_a_free_descriptor_closes_other_files(
     operation: str, file: str
 ) -> None:
     rig = TopicLogs()
@@ -145,7 +145,7 @@ async def test_a_follower_takes_the_descriptor_that_another_log_gives_back(
     assert not other.log.segments.active.is_open
 
 
-async def test_the_first_append_after_a_clean_stop_takes_one_too() -> None:
+async def test_loading_producer_state_without_a_free_descriptor_closes_other_files() -> None:
     rig = TopicLogs()
     await rig.add_topic(2)
     other = rig.table.get("t", 1)
@@ -172,8 +172,8 @@ async def test_an_append_without_any_descriptor_fails_and_may_be_tried_again() -
     assert rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT)[0].last_offset == 1
 
 
-async def test_records_are_deleted_once_there_is_a_descriptor_for_it() -> None:
-    """The first look at a log after a start opens it."""
+async def test_delete_records_fails_cleanly_without_a_free_descriptor_and_can_be_retried() -> None:
+    """The first access to a log after a start opens its files."""
     rig = TopicLogs()
     await rig.add_topic(1)
     rig.append(2)

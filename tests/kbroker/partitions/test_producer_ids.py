@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class Channel:
-    """The controller's end: gives blocks of three, or an error."""
+    """A fake controller that returns blocks of three ids, or an error."""
 
     def __init__(self, *starts: int, code: ErrorCode = ErrorCode.NONE) -> None:
         self.asked: list[tuple[int, int]] = []
@@ -36,7 +36,7 @@ class Channel:
         return AllocateProducerIdsResponse(producer_id_start=self._starts.pop(0), producer_id_len=3)
 
 
-async def test_ids_are_handed_out_one_after_another_to_the_end_of_each_block(
+async def test_producer_ids_are_sequential_and_a_new_block_is_fetched_when_one_runs_out(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     channel = Channel(10, 50)
@@ -47,7 +47,7 @@ async def test_ids_are_handed_out_one_after_another_to_the_end_of_each_block(
     assert channel.asked == [(4, 9)] * 2
 
 
-async def test_those_who_come_together_share_a_block(
+async def test_concurrent_producer_id_requests_share_a_block(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     channel = Channel(0, 50)
@@ -64,18 +64,20 @@ async def test_those_who_come_together_share_a_block(
     assert len(channel.asked) == 2
 
 
-async def test_without_a_block_producers_are_to_ask_again(
+async def test_a_refused_producer_id_block_is_returned_as_coordinator_load_in_progress(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """They would give up if they were told what the controller holds against this broker."""
+    """Producers would give up on the controller's own error code."""
     pool = ProducerIdPool(Channel(code=ErrorCode.STALE_BROKER_EPOCH), 4, lambda: 1)
     with pytest.raises(RequestError) as refused:
         await pool.next_id()
     assert refused.value.code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
 
 
-async def test_without_a_controller_producers_are_to_ask_again() -> None:
-    """Java's before Kafka 3.4 give up if they are told that something timed out."""
+async def test_a_controller_timeout_is_returned_to_producers_as_coordinator_load_in_progress() -> (
+    None
+):
+    """Java producers before Kafka 3.4 give up on REQUEST_TIMED_OUT."""
 
     class Nobody:
         async def send(self, request: Request[Any]) -> Any:

@@ -1,8 +1,8 @@
-"""Any order of what can happen to three replicas and their controller loses nothing.
+"""Three replicas and their controller lose no record under any order of events.
 
-Leaders, followers and the controller are the real ones, without the network and the tasks between
-them: here a request waits, is lost or comes once more, and a broker is behind with the metadata, as
-Hypothesis likes it. The followers' part between two requests is that of `replication/fetcher.py`.
+The leaders, followers and controller are real, but there is no network and no task between them.
+Hypothesis delays, drops and repeats requests, and lets brokers lag behind the metadata. The
+followers' steps between two requests follow `replication/fetcher.py`.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ PATH = "/data/t-0"
 
 
 class Asked:
-    """A fetch on its way, and the leader epoch of who sent it."""
+    """A fetch in flight, with its sender's leader epoch."""
 
     def __init__(self, leader: int, leader_epoch: int, request: FetchRequest) -> None:
         self.leader = leader
@@ -73,7 +73,7 @@ class Asked:
 
 
 class Node:
-    """A broker in one life after the other: its replica, and what it knows of the cluster."""
+    """A broker across restarts, with its replica and its metadata image."""
 
     def __init__(self, node_id: int, cluster: Cluster) -> None:
         self.id = node_id
@@ -92,7 +92,7 @@ class Node:
         self.image = MetadataImage()
         self.known = 0
         self.services = new_services(image=self.image)
-        self.disk.process_ended()  # the one of the life before
+        self.disk.process_ended()  # the previous incarnation
         self.log = open_log(
             self.disk,
             PATH,
@@ -102,7 +102,7 @@ class Node:
         )
         self.partition: Partition | None = None
 
-    # What its partition asks it (IsrKeeper)
+    # The IsrKeeper interface
 
     def now_ms(self) -> int:
         return self.cluster.now_ms
@@ -120,7 +120,7 @@ class Node:
     # Metadata
 
     def learn(self, end: int) -> None:
-        """Take up the metadata log to there, in one go."""
+        """Apply the metadata log up to `end` as one update."""
         self.image.apply(self.cluster.log[self.known : end], self.known, 1)
         self.known = max(self.known, end)
         if "t" not in self.image.topics:
@@ -142,7 +142,7 @@ class Node:
         return self.is_up and self.partition is not None and self.partition.is_leader
 
     def values(self, end: int | None = None) -> dict[int, bytes]:
-        """By offset, below `end`."""
+        """Return the record values below `end` by offset."""
         found = self.log.read(self.log.log_start_offset, 1 << 20, end_offset=end).records
         return {
             record.offset: record.value or b""
@@ -152,10 +152,10 @@ class Node:
 
 
 class Replicas(RuleBasedStateMachine):
-    """Broker 1 is the preferred leader.
+    """The state machine of three replicas, with broker 1 as the preferred leader.
 
-    Once a node has lost unsynced records, no other is killed until all have everything again: the
-    controller takes who was killed for one that has lost something, and could choose only blindly.
+    After a node has lost unsynced records, no other is killed until all have caught up. The
+    controller assumes that any killed node has lost records, and could only choose blindly.
     """
 
     seen_in_all: ClassVar[Counter[str]] = Counter()
@@ -175,7 +175,7 @@ class Replicas(RuleBasedStateMachine):
         self.acknowledged: dict[int, bytes] = {}
         self.read: dict[int, bytes] = {}
         self.marks: dict[tuple[int, int, int], int] = {}
-        self.loser: int | None = None  # who has lost records and may not have them again yet
+        self.loser: int | None = None  # the node that lost records and may not have caught up
         for node in self.nodes.values():
             node.start()
             node.epoch = self.cluster.image.brokers[node.id].epoch
@@ -242,7 +242,7 @@ class Replicas(RuleBasedStateMachine):
 
     @rule(which=st.integers(0, 1000))
     def come_once_more(self, which: int) -> None:
-        """A fetch of any time before, of an earlier life too."""
+        """Replay any earlier fetch, even one from before a restart."""
         if self.late:
             self.answered(self.late[-1 - which % len(self.late)])
 
@@ -277,7 +277,7 @@ class Replicas(RuleBasedStateMachine):
 
     @rule(node_id=NODES)
     def follow(self, node_id: int) -> None:
-        """All of it, twice: the leader learns what the follower got the first time."""
+        """Run two whole fetches, so that the leader learns what the first one delivered."""
         for _ in range(2):
             self.ask(node_id)
             self.reply(node_id)
@@ -295,7 +295,7 @@ class Replicas(RuleBasedStateMachine):
 
     @rule(node_id=NODES, is_lost=st.booleans())
     def alter(self, node_id: int, is_lost: bool) -> None:
-        """`is_lost`: the answer, and so it is asked again."""
+        """Send the pending ISR change. If `is_lost`, drop the response so that it is retried."""
         node = self.nodes[node_id]
         change, partition = node.change, node.partition
         if not node.is_up or change is None or partition is None:
@@ -327,7 +327,7 @@ class Replicas(RuleBasedStateMachine):
 
     @rule(node_id=NODES)
     def fence(self, node_id: int) -> None:
-        """It may be alive, and does not know."""
+        """Fence a broker, which may be alive and unaware of it."""
         self.cluster.heartbeat(node_id, want_fence=True)
         self.note_decision()
 
@@ -345,11 +345,11 @@ class Replicas(RuleBasedStateMachine):
         self.cluster.commit(decide_elect_leaders(self.cluster.context(), request).records)
         self.note_decision()
 
-    # Lives
+    # Kills and restarts
 
     @rule(node_id=NODES, lost=st.integers(0, 5))
     def kill(self, node_id: int, lost: int) -> None:
-        """`lost`: so many records at the end were not synced."""
+        """Kill a node, which loses up to `lost` unsynced records."""
         node = self.nodes[node_id]
         partition = self.cluster.image.topics["t"].partitions[0]
         if len(partition.isr) == 3 and self.all_have_what_is_acknowledged():
@@ -358,7 +358,7 @@ class Replicas(RuleBasedStateMachine):
             return
         node.is_up = False
         assert node.partition is not None
-        node.partition.remove()  # whoever waits there hears nothing
+        node.partition.remove()  # its waiting clients get no response
         others = [each for each in self.nodes.values() if each is not node]
         safe = [
             each
@@ -390,11 +390,11 @@ class Replicas(RuleBasedStateMachine):
         self.cluster.heartbeat(node_id)
         self.note_decision()
 
-    # What must hold
+    # Invariants
 
     @invariant()
     def what_was_read_stays(self) -> None:
-        """Every reader of every leader, the deposed ones included, finds the same."""
+        """Check that consumers of every leader, including deposed ones, see the same records."""
         for node in self.nodes.values():
             if not node.leads:
                 continue
@@ -418,7 +418,7 @@ class Replicas(RuleBasedStateMachine):
                 assert self.read.get(offset, value) == value
 
     def teardown(self) -> None:
-        """Once nothing more happens all are in sync and have the same."""
+        """Check that all replicas converge and rejoin the ISR once the faults stop."""
         for _ in range(6):
             for node_id in self.nodes:
                 self.start(node_id)
@@ -442,7 +442,7 @@ class Replicas(RuleBasedStateMachine):
 
 
 @pytest.mark.slow
-def test_any_order_of_events_loses_nothing() -> None:
+def test_three_replicas_lose_no_acknowledged_record_under_any_order_of_events() -> None:
     Replicas.seen_in_all.clear()
     expected = {"acknowledged", "truncated", "lost", "ISR of 1", "ISR of 2", "ISR of 3"}
     run_state_machine_as_test(Replicas, settings=settings(max_examples=300, stateful_step_count=40))

@@ -17,7 +17,7 @@ LEADERS = "leader.replication.throttled.replicas"
 FOLLOWERS = "follower.replication.throttled.replicas"
 
 
-def test_a_rate_is_over_the_time_since_the_first_window_and_one_window_at_the_least() -> None:
+def test_the_byte_rate_is_averaged_over_the_elapsed_time_and_at_least_one_window() -> None:
     rate = ByteRate(WINDOWS, WINDOW_S)
     assert rate.excess_s(1, 0.0) == 0
     rate.add(500, 0.0)
@@ -29,7 +29,7 @@ def test_a_rate_is_over_the_time_since_the_first_window_and_one_window_at_the_le
     assert rate.excess_s(100, 8.0) == 0
 
 
-def test_what_is_older_than_all_windows_counts_no_more() -> None:
+def test_bytes_older_than_all_rate_windows_are_no_longer_counted() -> None:
     rate = ByteRate(WINDOWS, WINDOW_S)
     rate.add(10**9, 0.0)
     rate.add(500, 5.0)
@@ -39,7 +39,7 @@ def test_what_is_older_than_all_windows_counts_no_more() -> None:
     assert rate.excess_s(10, 16.0) == 0
 
 
-def test_bytes_that_wait_as_they_are_told_keep_the_rate() -> None:
+def test_a_sender_that_waits_for_the_computed_delay_stays_near_the_throttle_rate() -> None:
     rng = random.Random(1)
     rate, bound, now_s, sent = ByteRate(WINDOWS, WINDOW_S), 1000, 0.0, 0
     while now_s < 100:
@@ -69,7 +69,9 @@ class Scene:
     ("replicas", "covered"),
     [("", []), ("*", [0, 1, 2]), ("0:1,1:2,2:1", [0, 2]), ("0:2,1:3", []), ("1:1", [1])],
 )
-def test_a_topic_names_replicas_by_partition_and_broker(replicas: str, covered: list[int]) -> None:
+def test_throttled_replicas_selects_replicas_by_partition_and_broker(
+    replicas: str, covered: list[int]
+) -> None:
     scene = Scene()
     for key, throttle, other in (
         (LEADERS, scene.leader, scene.follower),
@@ -83,7 +85,7 @@ def test_a_topic_names_replicas_by_partition_and_broker(replicas: str, covered: 
         assert not any(throttle.covers("t", index) for index in range(3))
 
 
-async def test_the_bound_is_the_brokers_own_before_that_of_all(
+async def test_a_per_broker_throttle_rate_overrides_the_cluster_default(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     scene = Scene()

@@ -70,7 +70,9 @@ async def partition():
         pytest.param([(2, EPOCH + 1), (1, EPOCH + 2)], LOST, id="away and back"),
     ],
 )
-async def test_a_write_fails_if_another_broker_may_have_led(partition, write, elections, outcome):
+async def test_a_pending_write_fails_if_another_broker_may_have_led_since(
+    partition, write, elections, outcome
+):
     early, late, heard = write(partition), write(partition), []
     early.subscribe(lambda: heard.append(early.outcome))
     assert heard == []
@@ -92,7 +94,9 @@ async def test_a_completed_write_stays_completed_after_an_election(partition, wr
     assert await wait.result(-math.inf) is ErrorCode.NONE
 
 
-async def test_the_high_watermark_of_a_follower_commits_no_earlier_write(partition):
+async def test_a_former_leaders_pending_write_is_not_completed_by_its_follower_high_watermark(
+    partition,
+):
     wait = partition.append_local(batch(b"x"), NOW_MS)
     elect(partition, 2, EPOCH + 1)
     append_fetched(partition, memoryview(b""), 2, 0, NOW_MS)
@@ -111,7 +115,7 @@ async def test_waiters_that_time_out_do_not_pile_up_or_disturb_others(autojump_c
     assert heard == [ErrorCode.NONE]
 
 
-async def test_a_follower_refuses_batches_from_after_the_epoch_of_its_fetch(partition):
+async def test_a_follower_rejects_batches_with_a_newer_leader_epoch_than_its_fetch(partition):
     """A deposed leader sends them if it truncates and refills its log under a pending response."""
     elect(partition, 2, EPOCH + 1)
     with pytest.raises(InvalidRecord, match="was fetched in epoch"):

@@ -1,4 +1,4 @@
-"""The logs of a broker with one topic, and what keeps them."""
+"""The logs of a broker with one topic, with their flusher, publisher and maintenance."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
 
 def begin_transaction(partition: Partition) -> None:
-    """Of producer 7, with a record."""
+    """Append one transactional record of producer 7."""
     records = build_batch(
         [NewRecord(NOW_MS, None, b"x")],
         producer_id=7,
@@ -58,7 +58,7 @@ class TopicLogs:
     """The logs of a broker with one topic, on a simulated disk."""
 
     def __init__(self, connect: Connect = connect_nowhere) -> None:
-        """`connect` leads to other brokers."""
+        """Set up the logs. `connect` opens connections to other brokers."""
         self.disk = SimDisk(random.Random(1))
         self.disk.make_dir("/data")
         self.disk.fsync_dir("/")
@@ -132,5 +132,5 @@ async def new_topic_logs(overrides: Mapping[str, str]) -> TopicLogs:
 
 
 async def let_time_pass_until(condition: Callable[[], bool]) -> None:
-    """Let (virtual) time pass let_time_pass_until worker threads have done their part."""
+    """Let virtual time pass until `condition` holds, so that worker threads can finish."""
     await until_async(condition, timeout_s=5000, interval_s=0.5)

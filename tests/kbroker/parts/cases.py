@@ -1,4 +1,4 @@
-"""The table: how each API is asked for three parts."""
+"""The table of cases: a request with three parts for each API."""
 
 from __future__ import annotations
 
@@ -85,15 +85,16 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Case:
-    """One way to ask an API for three parts."""
+    """One request with three parts for an API."""
 
     api: str
     version: int
     prepare: Callable[[World], Awaitable[Parts]]
     request: Callable[[Parts], Message]
-    is_done: Callable[[World, Parts, Any], Awaitable[None]] | None = None  # of the good ones
-    expected: ErrorCode = ErrorCode.NONE  # of a good one
-    refused: ErrorCode = UNKNOWN  # of the bad one
+    # checks the effect on the good parts
+    is_done: Callable[[World, Parts, Any], Awaitable[None]] | None = None
+    expected: ErrorCode = ErrorCode.NONE  # the error code of a good part
+    refused: ErrorCode = UNKNOWN  # the error code of the bad part
     settings: Mapping[str, str] = field(default_factory=dict)
     has_own_batches: bool = False  # each part is written on its own, if it is written
     waits: bool = False  # for a flush, which may be done sooner or later
@@ -103,7 +104,7 @@ class Case:
         return f"{self.api}-v{self.version}-{kind}"
 
 
-# Answers wait for a flush.
+# Responses wait for a flush.
 FLUSHED = {"log.flush.interval.messages": "1"}
 APART = {"offsets.topic.num.partitions": str(OFFSETS_PARTITIONS)}
 flushed_topics = partial(topics, configs={"flush.messages": "1"})
@@ -226,7 +227,7 @@ CASES = (
     Case("DescribeTransactions", 0, transactions, describe_transactions_request),
 )
 
-# Requests that have lists, and yet one answer.
+# Requests that contain lists but have only one result.
 WHOLE = {
     "StreamsGroupHeartbeat": "the topology and the tasks of one member",
     "ShareGroupHeartbeat": "the subscription of one member",

@@ -1,4 +1,4 @@
-"""What such requests do: that it was done to the good parts, and not to the bad one."""
+"""Checks that a request took effect for its good parts, and not for the bad one."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 async def is_written(world: World, parts: Parts, response: Any) -> None:
-    """Where the answers say."""
+    """Check that the records are at the offsets in the response."""
     offsets = {}
     for topic in response.responses:
         for answer in topic.partition_responses:
@@ -95,7 +95,7 @@ async def members_have_left(world: World, parts: Parts, response: Any) -> None:
 
 
 async def replicas_have_moved(world: World, parts: Parts, response: Any) -> None:
-    # A copy or, by now, the log itself.
+    # Either the future log or, if the move has finished, the log itself.
     answer = await world.ask(
         describe_log_dirs.DescribeLogDirsRequest(
             topics=[

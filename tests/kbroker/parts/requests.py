@@ -1,4 +1,4 @@
-"""Requests for three parts."""
+"""Builders of requests with three parts."""
 
 from __future__ import annotations
 
@@ -385,7 +385,7 @@ def describe_topic_partitions_request(parts: Parts) -> Message:
 
 
 def add_partitions_request(parts: Parts, *, is_added: bool = True) -> Message:
-    """As brokers ask for their producers, or whether the partition has been added."""
+    """Build the request that a broker sends to add a partition, or only to verify it."""
     return add_partitions_to_txn.AddPartitionsToTxnRequest(
         transactions=[
             add_partitions_to_txn.AddPartitionsToTxnTransaction(
@@ -427,7 +427,7 @@ def txn_offset_commit_request(parts: Parts) -> Message:
 
 
 def write_markers_request(parts: Parts) -> Message:
-    """For a producer that has no transaction there."""
+    """Build markers for a producer that has no transaction in these partitions."""
     marker = write_txn_markers.WritableTxnMarker(
         producer_id=10**6,
         producer_epoch=0,

@@ -1,10 +1,9 @@
-"""Failures planted where nobody foresees one: in the broker's own functions, as they are called for
-one part of a request.
+"""Injects unexpected exceptions into broker functions that are called for one part of a request.
 
-A `Watch` looks at every call that is made for a request. What a call is about, its arguments say:
-the name or the id of a topic, the index of a partition, a group, a member, a path, or an object
-that has one of these. A call that is about one part, and about no other, is a seam, but for those
-that catch what fails (with `refusal`), and those that `NO_SEAMS` names.
+A `Watch` traces every call that is made for a request. A call's arguments show which part it
+concerns: a topic name or id, a partition index, a group, a member, a path, or an object that has
+one of these. A call that concerns exactly one part is a seam, unless it catches failures itself
+(with `refusal`) or is listed in `NO_SEAMS`.
 """
 
 from __future__ import annotations
@@ -48,9 +47,9 @@ NO_SEAMS: Final = {
     "topic_partition_hash": "is about the order of all",
 }
 _GUARDS: Final = {"refusal", "_refused"}
-# What is in the log is replayed, and cannot be refused any more.
+# Records in the log are being replayed, and can no longer be refused.
 _REPLAYS: Final = ("MetadataImage.apply", "GroupShard.replay", "TransactionShard.replay_written")
-# What objects are about.
+# The attributes that show which part an object concerns.
 _ATTRIBUTES: Final = (
     "topic",
     "name",
@@ -69,11 +68,11 @@ _ATTRIBUTES: Final = (
 
 
 class Planted(Exception):
-    """A failure that no code of the broker knows."""
+    """An exception that no broker code expects."""
 
 
 class Seam(NamedTuple):
-    """One call of a function for the part; of several the first or the last."""
+    """One call of a function for the part: the first or the last, if there are several."""
 
     code: CodeType
     nth: int
@@ -83,10 +82,9 @@ class Seam(NamedTuple):
 
 
 class Watch:
-    """While it is entered: counts the calls for the part `bad`, and fails one of them.
+    """A context manager that counts the calls for the part `bad`, and fails one of them.
 
-    `names` are the parts of the request by all that they are known by: what a request says of
-    them, ids, paths.
+    `names` maps every identifier of a part (name, id, path) to that part.
     """
 
     def __init__(
@@ -115,7 +113,7 @@ class Watch:
 
     @property
     def seams(self) -> list[Seam]:
-        """In the order of their first calls."""
+        """Return the seams in the order of their first calls."""
         return [
             Seam(code, nth)
             for code, calls in self._calls.items()
@@ -137,7 +135,7 @@ class Watch:
             return
         if code.co_flags & _RESUMED:
             if any(frame is each for each in self._begun):
-                return  # it goes on
+                return  # a resumed frame is not a new call
             self._begun.append(frame)
         self._calls[code] += 1
         if self._seam is not None and self._calls[code] == self._seam.nth:
@@ -169,7 +167,7 @@ class Watch:
             return
         part = self._names.get(value)
         if part is None and type(value) is str and "/" in value:
-            # A file lies below what it belongs to: /data/topic-0/00000000000000000000.log
+            # A file's path contains its owner: /data/topic-0/00000000000000000000.log
             pieces = value.split("/")
             part = next((self._names[each] for each in pieces if each in self._names), None)
         if part is not None:
@@ -177,7 +175,7 @@ class Watch:
 
 
 def _serves_a_request(frame: FrameType) -> bool:
-    """Rather than being something that the broker does beside it, or has to do behind it."""
+    """Return True if the frame serves a request, rather than background work or a replay."""
     caller: FrameType | None = frame
     while caller is not None:
         code = caller.f_code

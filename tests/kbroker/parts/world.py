@@ -1,6 +1,4 @@
-"""A broker, what has to be there before a request of several parts, and how their answers are told
-apart.
-"""
+"""A broker, the setup for requests with several parts, and the error code of each part."""
 
 from __future__ import annotations
 
@@ -38,8 +36,8 @@ DIRS = (DATA, "/other", "/third")
 MANY = "many"  # a topic with partitions to take parts from
 INDEXES = (36, 37, 38)  # numbers that mean nothing else in these requests
 GROUP = "group"
-OFFSETS_PARTITIONS = INDEXES[-1] + 1  # where groups are apart
-# Fields of a response that say of which part it speaks.
+OFFSETS_PARTITIONS = INDEXES[-1] + 1  # used when each group has its own partition
+# The response fields that identify a part.
 IDENTITIES = (
     "name",
     "topic",
@@ -64,7 +62,7 @@ class Parts:
 
     names: tuple[Part, Part, Part]
     known_as: dict[object, Part] = field(default_factory=dict)
-    topic: str = MANY  # of parts that are partitions
+    topic: str = MANY  # used if the parts are partitions
     producers: dict[str, int] = field(default_factory=dict)  # ids, by transactional id
 
     @property
@@ -80,7 +78,7 @@ class Parts:
 
 
 class World:
-    """A broker and what has been made in it."""
+    """A running broker and a client, with a counter for unique names."""
 
     def __init__(self, machine: Machine, client: Client) -> None:
         self.machine = machine
@@ -105,7 +103,7 @@ class World:
         return type(self.client)(await self.machine.network.connect(*address))
 
 
-# What is there before a request, and the parts of it.
+# Functions that prepare the broker for a request and return its parts.
 
 
 async def absent_topics(world: World) -> Parts:
@@ -115,7 +113,7 @@ async def absent_topics(world: World) -> Parts:
 async def create(
     world: World, names: Sequence[str], count: int, configs: dict[str, str] | None = None
 ) -> list[create_topics.CreatableTopicResult]:
-    """Topics of so many partitions."""
+    """Create topics with `count` partitions each."""
     response = await world.ask(
         create_topics.CreateTopicsRequest(
             timeout_ms=10_000,
@@ -140,7 +138,7 @@ async def create(
 
 
 async def topics(world: World, configs: dict[str, str] | None = None) -> Parts:
-    """Three, each with one partition that has one record."""
+    """Create three topics, each with one partition and one record."""
     names = world.new_names("t")
     known_as: dict[object, Part] = {}
     for topic in await create(world, names, 1, configs):
@@ -156,7 +154,7 @@ async def partitions(world: World) -> Parts:
 
 
 async def new_partitions(world: World) -> Parts:
-    """For a log that goes offline."""
+    """Create a new topic for the parts, for cases in which a log goes offline."""
     (topic, *_) = world.new_names("many")
     await create(world, [topic], INDEXES[-1] + 1)
     return await _with_a_record(world, topic)
@@ -208,7 +206,7 @@ async def partitions_with_offsets(world: World) -> Parts:
 
 
 async def groups(world: World) -> Parts:
-    """Three with offsets and without members."""
+    """Create three groups with offsets and without members."""
     names = world.new_names("g")
     await world.ask(find_coordinator.FindCoordinatorRequest(coordinator_keys=list(names)), 4)
     for name in names:
@@ -232,7 +230,7 @@ async def consumer_groups(world: World) -> Parts:
 
 
 async def groups_apart(world: World) -> Parts:
-    """Each in a partition of its own, which tells it from the others."""
+    """Create three groups, each in its own offsets partition, whose index identifies it."""
     stem, *_ = world.new_names("g")
     by_partition = {
         partition_for(name, OFFSETS_PARTITIONS): name
@@ -252,7 +250,7 @@ async def group_names(world: World) -> Parts:
 
 
 async def members(world: World) -> Parts:
-    """Three members of one group."""
+    """Create a group with three members."""
     (group, *_) = world.new_names("members")
     await world.ask(find_coordinator.FindCoordinatorRequest(coordinator_keys=[group]), 4)
     ids: list[str] = []
@@ -273,7 +271,7 @@ async def members(world: World) -> Parts:
 
 
 async def pending_members(world: World) -> Parts:
-    """Three that have been told their ids, and have not come back with them."""
+    """Create three pending members, which got MEMBER_ID_REQUIRED and have not rejoined."""
     (group, *_) = world.new_names("members")
     await world.ask(find_coordinator.FindCoordinatorRequest(coordinator_keys=[group]), 4)
     ids: list[str] = []
@@ -290,7 +288,7 @@ async def pending_members(world: World) -> Parts:
 
 
 async def init_producers(world: World, names: Sequence[str]) -> dict[str, int]:
-    """Their ids. The epoch of each is 0."""
+    """Initialize the producers and return their ids. Each has epoch 0."""
     found = await world.ask(
         find_coordinator.FindCoordinatorRequest(key_type=1, coordinator_keys=list(names)), 4
     )
@@ -307,7 +305,7 @@ async def init_producers(world: World, names: Sequence[str]) -> dict[str, int]:
 
 
 async def transactions(world: World) -> Parts:
-    """Three producers that have not begun one."""
+    """Initialize three transactional producers that have no open transaction."""
     names = world.new_names("tx")
     return Parts(names, producers=await init_producers(world, names))
 
@@ -323,7 +321,7 @@ async def directories(world: World) -> Parts:
     return Parts(DIRS)
 
 
-# The places of parts that are topics, each with its partition 0, or partitions of one topic.
+# The partitions of the parts: partition 0 of each topic, or three partitions of one topic.
 
 
 def places(parts: Parts) -> list[tuple[str, list[int]]]:
@@ -337,7 +335,7 @@ def ids(parts: Parts) -> dict[str, bytes]:
 
 
 def codes(response: Message, parts: Parts) -> dict[Part, int]:
-    """The error code of each part; of the first thing that is wrong with it."""
+    """Return the first nonzero error code of each part, or 0."""
     found: dict[Part, int] = {}
     _collect(response, parts.all_names(), None, found)
     return found

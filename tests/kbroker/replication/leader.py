@@ -1,4 +1,4 @@
-"""A leader that says what a test wants, to fetchers that are real."""
+"""A fake leader with scripted responses, for real fetchers."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ SESSION: Final = 77
 
 
 class Asked:
-    """A request that waits for the test."""
+    """A request that waits for the test to respond."""
 
     def __init__(self, line: Line, header: frame.RequestHeader, request: Message) -> None:
         self._line = line
@@ -46,7 +46,7 @@ class Asked:
 
     @property
     def positions(self) -> dict[int, tuple[int, int]]:
-        """Of a fetch: by partition the offset that is wanted, and the epoch of the one before."""
+        """Return the fetch offset and last fetched epoch of each partition in the Fetch."""
         assert isinstance(self.request, FetchRequest)
         return {
             each.partition: (each.fetch_offset, each.last_fetched_epoch)
@@ -56,7 +56,7 @@ class Asked:
 
     @property
     def starts(self) -> dict[int, int]:
-        """Of a fetch: where the logs of its partitions begin."""
+        """Return the log start offset of each partition in the Fetch."""
         assert isinstance(self.request, FetchRequest)
         return {
             each.partition: each.log_start_offset
@@ -70,7 +70,7 @@ class Asked:
         return [i for topic in self.request.forgotten_topics_data for i in topic.partitions]
 
     def respond(self, response: Message, *, cut_after: int | None = None) -> None:
-        """`cut_after`: the connection ends after so many bytes."""
+        """Send a response. With `cut_after`, close the connection after that many bytes."""
         key, version = self._header.api_key, self._header.api_version
         header = frame.response_header(key, version, self._header.correlation_id)
         content = framed(header + codec.encode(response, version))
@@ -79,14 +79,14 @@ class Asked:
             self._line.end()
 
     def answer(self, *partitions: PartitionData, cut_after: int | None = None) -> None:
-        """Of a fetch."""
+        """Respond to a Fetch with these partitions."""
         assert isinstance(self.request, FetchRequest)
         topic = FetchableTopicResponse(topic_id=TOPIC_ID, partitions=list(partitions))
         response = FetchResponse(session_id=SESSION, responses=[topic] if partitions else [])
         self.respond(response, cut_after=cut_after)
 
     def tell_offset(self, offset: int) -> None:
-        """To one who asked for the log's start or end."""
+        """Respond to a ListOffsets with this offset."""
         answer = ListOffsetsPartitionResponse(partition_index=0, offset=offset, timestamp=-1)
         topic = ListOffsetsTopicResponse(name="t", partitions=[answer])
         self.respond(ListOffsetsResponse(topics=[topic]))
@@ -134,7 +134,7 @@ class Line:
 
 
 class Leader:
-    """`asked` gives one request after the other."""
+    """A fake leader whose `asked` returns the requests in order."""
 
     def __init__(self) -> None:
         self._put, self._take = trio.open_memory_channel[Asked](100)

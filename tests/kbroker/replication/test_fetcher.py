@@ -1,4 +1,4 @@
-"""A follower against a leader that says what the test wants, on a simulated disk."""
+"""A real follower on a simulated disk, against a fake leader."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ class Follower(TopicLogs):
         return found
 
     async def hear(self, leader: int, leader_epoch: int, index: int = 0) -> None:
-        """Somebody else leads."""
+        """Publish a change of the partition's leader and leader epoch."""
         change = PartitionChangeRecord(topic_id=TOPIC_ID, partition_id=index, leader=leader)
         for _ in range(leader_epoch - self.of(index).leader_epoch):
             delta = self.cluster.replay(change)
@@ -76,7 +76,7 @@ async def following(
 
 
 def some(*batches: tuple[int, int, int], index: int = 0, high_watermark: int = 0) -> PartitionData:
-    """Batches of a partition: (base offset, count, epoch) each."""
+    """Build a partition's fetch result from batches given as (base offset, count, epoch)."""
     return PartitionData(
         partition_index=index, high_watermark=high_watermark, records=bytes(assigned(*batches))
     )
@@ -96,16 +96,16 @@ def failed(code: ErrorCode, index: int = 0) -> PartitionData:
 
 
 async def asked_for(rig: Follower, index: int) -> Asked:
-    """The next request that names this partition; all before it are answered with nothing."""
+    """Return the next request that names this partition. Earlier ones get empty responses."""
     while True:
         asked = await rig.leader.asked()
         if index in asked.positions:
             return asked
-        await trio.sleep(0.1)  # as a leader does that has nothing new
+        await trio.sleep(0.1)  # like a leader that has no new records
         asked.answer()
 
 
-async def test_it_appends_what_comes_and_says_where_it_is(
+async def test_a_follower_appends_fetched_batches_and_fetches_from_its_new_log_end(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     async with following() as rig:
@@ -120,10 +120,10 @@ async def test_it_appends_what_comes_and_says_where_it_is(
         assert rig.leader.connections == 1
 
 
-async def test_the_leader_learns_where_a_log_begins_that_retention_has_shortened(
+async def test_a_follower_reports_its_new_log_start_offset_after_retention(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """DeleteRecords waits for it, and consumers are sent to replicas that have what they want."""
+    """The leader needs it for DeleteRecords and for choosing a preferred read replica."""
     async with following(1, {"internal.segment.bytes": "70", "retention.bytes": "1"}) as rig:
         (await rig.leader.asked()).answer(some((0, 1, 7)))
         (await rig.leader.asked()).answer(some((1, 1, 7), high_watermark=2))
@@ -144,7 +144,7 @@ async def test_the_leader_learns_where_a_log_begins_that_retention_has_shortened
         *(ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.KAFKA_STORAGE_ERROR),
     ],
 )
-async def test_a_partition_with_an_error_waits_and_holds_up_no_other(
+async def test_a_partition_with_a_fetch_error_backs_off_without_delaying_the_others(
     autojump_clock: trio.testing.MockClock, code: ErrorCode
 ) -> None:
     async with following(2) as rig:
@@ -161,7 +161,7 @@ async def test_a_partition_with_an_error_waits_and_holds_up_no_other(
 @pytest.mark.parametrize(
     "code", [ErrorCode.FETCH_SESSION_ID_NOT_FOUND, ErrorCode.INVALID_FETCH_SESSION_EPOCH]
 )
-async def test_without_its_session_it_names_everything_again(
+async def test_a_follower_sends_a_full_fetch_after_a_fetch_session_error(
     autojump_clock: trio.testing.MockClock, code: ErrorCode
 ) -> None:
     async with following(2) as rig:
@@ -171,7 +171,7 @@ async def test_without_its_session_it_names_everything_again(
 
 
 @pytest.mark.parametrize("cut_after", [0, 3, 30, 150])
-async def test_an_answer_that_is_cut_off_is_asked_for_again(
+async def test_a_truncated_fetch_response_is_retried_on_a_new_connection(
     autojump_clock: trio.testing.MockClock, cut_after: int
 ) -> None:
     async with following() as rig:
@@ -184,7 +184,7 @@ async def test_an_answer_that_is_cut_off_is_asked_for_again(
 
 
 @pytest.mark.parametrize("at", [5, 17, 80, 300])
-async def test_a_flipped_bit_is_noticed_and_asked_for_again(
+async def test_a_corrupt_fetched_batch_is_not_appended_and_is_fetched_again(
     autojump_clock: trio.testing.MockClock, at: int
 ) -> None:
     async with following() as rig:
@@ -199,7 +199,7 @@ async def test_a_flipped_bit_is_noticed_and_asked_for_again(
         assert rig.partition.log_end_offset == 0
 
 
-async def test_what_was_asked_for_another_epoch_is_not_taken(
+async def test_a_fetch_response_from_before_a_leader_epoch_change_is_discarded(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     async with following() as rig:
@@ -215,7 +215,7 @@ async def test_what_was_asked_for_another_epoch_is_not_taken(
         assert rig.partition.log_end_offset == 0
 
 
-async def test_a_full_disk_holds_up_its_own_partition_alone(
+async def test_a_full_disk_pauses_replication_only_for_its_own_partition(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     async with following(2) as rig:
@@ -232,7 +232,7 @@ async def test_a_full_disk_holds_up_its_own_partition_alone(
         assert (await rig.leader.asked()).positions == {0: (1, 7)}
 
 
-async def test_a_disk_that_does_not_sync_holds_up_its_own_partition_alone(
+async def test_a_hanging_fsync_pauses_replication_only_for_its_own_partition(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     async with following(2, {"flush.messages": "1"}) as rig:
@@ -245,10 +245,10 @@ async def test_a_disk_that_does_not_sync_holds_up_its_own_partition_alone(
         assert (await asked_for(rig, 0)).positions[0] == (1, 7)
 
 
-async def test_no_leader_is_told_of_what_is_not_on_disk_yet(
+async def test_with_flush_messages_a_follower_does_not_acknowledge_unflushed_records(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """The next one neither. With `flush.messages` a producer relies on it."""
+    """Not even in the next leader epoch, because producers rely on it."""
     async with following(2, {"flush.messages": "1"}) as rig:
         gate = rig.disk.hold_syncs(f"/data/t-0/{0:020}.log")
         (await rig.leader.asked()).answer(some((0, 1, 7)))
@@ -262,10 +262,10 @@ async def test_no_leader_is_told_of_what_is_not_on_disk_yet(
         assert (await asked_for(rig, 0)).positions[0] == (1, 7)
 
 
-async def test_a_log_that_has_failed_is_not_followed_any_more(
+async def test_an_offline_log_is_removed_from_the_fetch_session(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """To the leader it would be a replica that has everything."""
+    """Otherwise the leader would take it for a fully caught-up replica."""
     async with following(2) as rig:
         (await rig.leader.asked()).answer(some((0, 1, 7)), some((0, 1, 7), index=1))
         asked = await rig.leader.asked()
@@ -278,10 +278,10 @@ async def test_a_log_that_has_failed_is_not_followed_any_more(
         assert (await rig.leader.asked()).positions == {}
 
 
-async def test_a_replica_that_has_led_with_a_gap_keeps_what_lies_behind_it(
+async def test_a_replica_that_led_with_a_gap_in_its_log_does_not_truncate_to_the_gap(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """It is in sync, and may lead again before it would have copied that anew."""
+    """It is in sync, and may lead again before it could copy those records again."""
     async with following() as rig:
         (await rig.leader.asked()).answer(some((0, 3, 7)))
         asked = await rig.leader.asked()
@@ -296,9 +296,7 @@ async def test_a_replica_that_has_led_with_a_gap_keeps_what_lies_behind_it(
 
 
 async def truncating(rig: Follower) -> trio.Event:
-    """Six records of epochs 5 and 6, of which the last three are being cut off. Returns what lets
-    the disk go on.
-    """
+    """Start truncating the last three of six records. Return the gate that unblocks the disk."""
     (await rig.leader.asked()).answer(some((0, 3, 5), (3, 3, 6), high_watermark=3))
     asked = await rig.leader.asked()
     for write in rig.store.offset_checkpoints():
@@ -311,10 +309,10 @@ async def truncating(rig: Follower) -> trio.Event:
 
 
 @pytest.mark.parametrize("is_spread", [False, True])
-async def test_nobody_leads_with_a_log_that_is_being_cut(
+async def test_a_replica_does_not_become_leader_until_its_truncation_has_finished(
     autojump_clock: trio.testing.MockClock, busy_threads: BusyThreads, is_spread: bool
 ) -> None:
-    """`is_spread`: the number of fetchers has changed in this moment."""
+    """With `is_spread`, the number of fetchers changes at that moment."""
     async with following() as rig:
         gate = await truncating(rig)
         if is_spread:
@@ -328,16 +326,14 @@ async def test_nobody_leads_with_a_log_that_is_being_cut(
             gate.set()
         assert rig.partition.is_leader
         assert not is_too_early
-        # A crash must not take for synced what is written there from now on.
+        # After a crash, records written there from now on must not count as synced.
         points = read_offsets(rig.disk, f"/data/{RECOVERY_POINT_CHECKPOINT}")
         assert points["t", 0] <= 3
         assert rig.partition.epoch_start == 3
 
 
 async def cut_on_a_full_disk(rig: Follower) -> Asked:
-    """The first of two partitions has to drop its last record, and no room to note that. What the
-    leader is asked next.
-    """
+    """Make the first of two partitions truncate on a full disk, and return the next request."""
     (await rig.leader.asked()).answer(some((0, 1, 5), (1, 1, 6)), some((0, 1, 7), index=1))
     asked = await rig.leader.asked()
     await let_time_pass_until(lambda: not rig.partition.flushing)
@@ -346,7 +342,7 @@ async def cut_on_a_full_disk(rig: Follower) -> Asked:
     return await rig.leader.asked()
 
 
-async def test_a_log_is_cut_to_the_end_once_there_is_room(
+async def test_a_truncation_that_hits_a_full_disk_completes_once_space_is_freed(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     async with following(2, {"flush.messages": "1"}) as rig:
@@ -367,10 +363,10 @@ async def test_a_log_is_cut_to_the_end_once_there_is_room(
         assert stored == [(5, 0), (7, 1)]
 
 
-async def test_a_cut_is_not_synced_again_after_a_sync_that_found_no_room(
+async def test_an_fsync_that_fails_with_enospc_in_a_truncation_takes_the_log_offline(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """What was written before may be lost, and a second sync would not tell."""
+    """Earlier writes may be lost, and a second fsync would not reveal that."""
     async with following(1, {"flush.messages": "1"}) as rig:
         (await rig.leader.asked()).answer(some((0, 1, 5), (1, 1, 6)))
         asked = await rig.leader.asked()
@@ -380,7 +376,7 @@ async def test_a_cut_is_not_synced_again_after_a_sync_that_found_no_room(
         await let_time_pass_until(lambda: rig.partition.offline)
 
 
-async def test_after_a_late_cut_nothing_behind_it_counts_as_synced(
+async def test_a_truncation_delayed_by_a_full_disk_still_lowers_the_recovery_point(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     async with following(1, {"flush.messages": "1"}) as rig:
@@ -400,10 +396,10 @@ async def test_after_a_late_cut_nothing_behind_it_counts_as_synced(
 
 
 @pytest.mark.parametrize("has_room", [True, False])
-async def test_whoever_leads_next_does_not_wait_for_room(
+async def test_becoming_leader_does_not_wait_for_a_truncation_stuck_on_a_full_disk(
     autojump_clock: trio.testing.MockClock, has_room: bool
 ) -> None:
-    """The publisher brings all partitions up to date, one after the other."""
+    """The publisher updates partitions one after the other, so a wait would block them all."""
     async with following(2, {"flush.messages": "1"}) as rig:
         await cut_on_a_full_disk(rig)
         if has_room:
@@ -413,7 +409,7 @@ async def test_whoever_leads_next_does_not_wait_for_room(
         assert (rig.partition.is_leader, rig.partition.offline) == (True, not has_room)
 
 
-async def test_a_log_that_is_cut_in_part_is_not_closed_as_a_whole_one(
+async def test_a_log_with_an_unfinished_truncation_goes_offline_when_the_fetchers_stop(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     async with following(2, {"flush.messages": "1"}) as rig:
@@ -422,10 +418,10 @@ async def test_a_log_that_is_cut_in_part_is_not_closed_as_a_whole_one(
     assert not rig.of(1).offline
 
 
-async def test_nobody_waits_for_what_a_leader_says_about_its_offsets(
+async def test_a_leader_change_does_not_wait_for_a_pending_list_offsets_to_the_old_leader(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    """It may be gone, which is why there is another one."""
+    """The old leader may be dead."""
     async with following() as rig:
         (await rig.leader.asked()).answer(some((0, 3, 7)))
         (await rig.leader.asked()).answer(failed(ErrorCode.OFFSET_OUT_OF_RANGE))
@@ -439,7 +435,7 @@ async def test_nobody_waits_for_what_a_leader_says_about_its_offsets(
 
 
 @pytest.mark.parametrize(("end", "start", "expected"), [(2, 0, 2), (20, 10, 10), (20, 1, 3)])
-async def test_out_of_range_it_follows_the_leaders_offsets(
+async def test_a_follower_out_of_range_truncates_or_restarts_at_the_leaders_offsets(
     autojump_clock: trio.testing.MockClock, end: int, start: int, expected: int
 ) -> None:
     async with following() as rig:

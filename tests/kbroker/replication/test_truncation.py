@@ -1,4 +1,4 @@
-"""Two logs that went different ways end as one, whatever elections made them (KIP-101, KIP-279)."""
+"""Diverged logs converge after any history of elections (KIP-101, KIP-279)."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from tests.kbroker.partitions.topic_logs import new_topic_logs
 from tests.sim.disk import SimDisk
 
 REPLICAS = 3
-ROUNDS_MAX = 10  # elections, and a round for each more than suffice
+ROUNDS_MAX = 10  # one round per election is more than enough
 
-Log = list[tuple[int, int]]  # the epoch of each record, and which of that epoch it is
+Log = list[tuple[int, int]]  # each record's epoch, and its number within that epoch
 
 
 def epochs_of(log: Log, *others: tuple[int, int]) -> LeaderEpochCache:
-    """As a replica with this log knows them; `others`: further epochs and where they start."""
+    """Build the epoch cache of this log. `others` are further (epoch, start offset) pairs."""
     epochs = LeaderEpochCache(SimDisk(random.Random(1)), "/", is_new=True)
     for offset, (epoch, _) in enumerate(log):
         epochs.assign(epoch, offset, write=False)
@@ -31,14 +31,15 @@ def epochs_of(log: Log, *others: tuple[int, int]) -> LeaderEpochCache:
 
 
 def common(one: Log, other: Log) -> int:
-    """How many records both begin with."""
+    """Return the length of the common prefix."""
     return sum(1 for _ in takewhile(lambda pair: pair[0] == pair[1], zip(one, other, strict=False)))
 
 
 @st.composite
 def histories(draw: st.DrawFn) -> list[Log]:
-    """The logs of replicas after some elections. In each a leader writes, and each of the others
-    has followed it as far as it got, or not at all.
+    """Generate the logs of the replicas after some elections.
+
+    In each epoch a leader writes, and each other replica copies part of its log, or nothing.
     """
     logs: list[Log] = [[] for _ in range(REPLICAS)]
     for epoch in range(draw(st.integers(1, ROUNDS_MAX - 2))):
@@ -53,7 +54,7 @@ def histories(draw: st.DrawFn) -> list[Log]:
 
 
 @given(histories())
-def test_a_follower_keeps_what_both_have_and_nothing_else(logs: list[Log]) -> None:
+def test_a_follower_truncates_to_exactly_its_common_prefix_with_the_leader(logs: list[Log]) -> None:
     leader, follower = logs[0], logs[1]
     epoch = ROUNDS_MAX  # in which the first of them leads from now on
     of_leader = epochs_of(leader, (epoch, len(leader)))
@@ -73,22 +74,24 @@ def test_a_follower_keeps_what_both_have_and_nothing_else(logs: list[Log]) -> No
     ("starts", "end", "answer", "expected"),
     [
         ([(1, 0), (3, 5)], 9, (3, 7), 7),  # it has more of that epoch than the leader
-        ([(1, 0), (3, 5)], 9, (3, 12), 9),  # less
-        ([(1, 0), (3, 5), (4, 7)], 9, (3, 12), 7),  # less, and others behind
-        ([(1, 0), (3, 5)], 9, (2, 4), 5),  # an epoch that it does not know: what is older stays
-        ([(3, 5)], 9, (2, 4), 4),  # it knows nothing as old
+        ([(1, 0), (3, 5)], 9, (3, 12), 9),  # it has less of that epoch
+        ([(1, 0), (3, 5), (4, 7)], 9, (3, 12), 7),  # it has less, followed by a later epoch
+        ([(1, 0), (3, 5)], 9, (2, 4), 5),  # it lacks that epoch, so older ones stay
+        ([(3, 5)], 9, (2, 4), 4),  # it has no epoch that old
         ([(3, 5)], 9, (2, 7), 5),
         ([], 9, (2, 7), 7),  # it knows no epochs
         ([], 9, (2, 12), 9),
     ],
 )
-def test_where_a_log_is_cut(
+def test_the_truncation_offset_is_the_lower_of_the_two_epoch_end_offsets(
     starts: list[tuple[int, int]], end: int, answer: tuple[int, int], expected: int
 ) -> None:
     assert truncation_offset(epochs_of([], *starts), end, *answer) == expected
 
 
-async def test_nobody_waits_for_a_cut_that_has_failed_unexpectedly() -> None:
+async def test_an_unexpected_error_in_a_truncation_wakes_waiters_and_takes_the_log_offline() -> (
+    None
+):
     def step() -> None:
         raise MemoryError
 

@@ -36,7 +36,7 @@ def refusal(call, *arguments, **fields):
     return caught.value.code
 
 
-def test_a_group_has_tasks_only_while_its_topics_are_right():
+def test_a_streams_group_gets_tasks_only_while_its_topics_exist_and_are_copartitioned():
     rig = StreamsRig(partitions=0)
     one = rig.start("one")
     assert (one.status, rig.missing) == ([StatusCode.MISSING_SOURCE_TOPICS], [])
@@ -78,14 +78,14 @@ def test_an_assignment_is_repeated_after_a_lost_response():
     assert one.send(**owning(ALL)).active_tasks is None
 
 
-def test_standbys_are_promoted_in_one_step():
+def test_standby_tasks_become_active_in_one_heartbeat_when_their_owner_leaves():
     _, one, two = pair(num_standby_replicas=1)
     assert (one.tasks, two.tasks) == (tasks([0, 1], [2, 3]), tasks([2, 3], [0, 1]))
     one.send(member_epoch=-1)
     assert two.beat().tasks == ALL
 
 
-def test_the_initial_delay_gathers_members_and_their_state():
+def test_the_first_assignment_waits_for_the_initial_delay_and_uses_task_offsets():
     rig = StreamsRig(partitions=2, initial_rebalance_delay_ms=3000)
     one = rig.start("one")
     two = rig.start("two", task_offsets=[TaskOffset(subtopology_id="0", partition=0, offset=9)])
@@ -127,7 +127,7 @@ def test_a_static_member_returns_to_a_full_group_without_a_rebalance():
 
 
 @pytest.mark.parametrize("is_leaving", [False, True])
-def test_a_shutdown_lasts_until_the_group_is_empty(is_leaving):
+def test_an_application_shutdown_request_stays_in_force_until_the_group_is_empty(is_leaving):
     rig, one, two = pair()
     one.send(shutdown_application=not is_leaving)
     one.send(member_epoch=-1, shutdown_application=is_leaving)
@@ -146,7 +146,7 @@ def test_endpoints_are_sent_to_members_that_lack_the_latest():
     assert again.partitions_by_user_endpoint is None
 
 
-def test_members_are_told_the_settings():
+def test_the_heartbeat_response_reflects_the_brokers_streams_settings():
     _, one, _ = pair(
         heartbeat_interval_ms=6000,
         task_offset_interval_ms=20_000,
@@ -190,7 +190,7 @@ def topology_of(**fields):
         topology_of(source_topics=["in"], copartition_groups=[CopartitionGroup(source_topics=[1])]),
     ],
 )
-def test_a_bad_topology_creates_nothing(topology):
+def test_an_invalid_topology_creates_no_group_or_topic(topology):
     rig = StreamsRig()
     assert refusal(rig.start, "one", topology=topology) is ErrorCode.STREAMS_INVALID_TOPOLOGY
     assert (rig.log, rig.missing, rig.listed()) == ([], [], [])
@@ -232,7 +232,7 @@ def test_an_older_epoch_commits_only_for_tasks_held_since_then():
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_no_task_is_active_twice_or_twice_in_a_process(seed):
+def test_under_random_changes_no_task_is_active_twice_or_held_twice_by_a_process(seed):
     rng, rig = random.Random(seed), StreamsRig(partitions=6, num_standby_replicas=seed % 3)
     members = [rig.start("a", process_id="a")]
     running = {}  # a member closes revoked tasks only just before its next heartbeat
