@@ -11,6 +11,7 @@ import logging
 from typing import TYPE_CHECKING
 
 from . import names
+from .checkpoints import PARTITION_METADATA
 from .closing import release_descriptors
 from .deletions import Deletions
 from .durability import Durability
@@ -133,6 +134,9 @@ def open_log(
         durability.note_names(directory)
     if is_new:
         durability.note_names(log_dir)
+    elif not clean:
+        # The process that crashed may not have synced it, and after a clean stop it is trusted.
+        durability.note_file(f"{directory}/{PARTITION_METADATA}")
     partition_directory = PartitionDirectory(
         disk,
         directory,

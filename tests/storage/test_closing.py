@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from random import Random
 
 import pytest
 
@@ -55,3 +56,16 @@ def test_a_deleted_log_is_renamed_and_removed_after_the_delete_delay() -> None:
         deletion.run(disk)
     assert not disk.exists(aside)
     assert offsets(found) == [0, 1, 2]
+
+
+@pytest.mark.parametrize("chance", range(6))
+def test_a_clean_stop_syncs_the_topic_id_that_a_killed_process_wrote(chance):
+    disk = new_disk()
+    topic_id = bytes(range(16))
+    open_at(disk).directory.assign_topic_id(topic_id)
+    disk.fsync_dir("/data")
+
+    close(open_at(disk, recovery_point=0))
+    disk.power_loss(Random(chance))
+
+    assert open_at(disk, clean=True, recovery_point=0).directory.topic_id == topic_id
