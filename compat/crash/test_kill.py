@@ -1,4 +1,4 @@
-"""The broker is killed with SIGKILL at random moments under load and started again.
+"""The broker is killed or stopped at random moments under load and started again.
 
 In the end every acknowledged record is there, in its place and in order, and an idempotent
 producer's records are there once each. A killed process leaves the page cache behind, so this asks
@@ -31,9 +31,12 @@ KILLS_CI = 5
 KILLS_FULL = 100
 ACKED_MIN = 100  # fewer would prove nothing
 RATE = 10_000  # records a second: the broker dies under load, not of it
+FLUSHED_RATE = 1_000  # nearly a request for each record
 COMMON = {"linger.ms": "2", "reconnect.backoff.max.ms": "200"}
 MODES = {
     "idempotent": {},
+    # Its topic syncs each batch, so that up to five requests are in flight.
+    "flushed": {"linger.ms": "0"},
     # One request under way, and no retries.
     "plain": {
         "enable.idempotence": "false",
@@ -43,6 +46,8 @@ MODES = {
         "message.timeout.ms": "5000",
     },
 }
+TOPIC_CONFIGS = {"flushed": {"flush_messages": "1"}}
+CLEAN_STOP_SHARE = 0.3
 
 
 @pytest.mark.parametrize(
@@ -62,11 +67,11 @@ def test_acknowledged_records_survive_kill_9(
     writers = []
     try:
         for mode, config in MODES.items():
-            create_topic(broker.bootstrap, mode, PARTITIONS)
+            create_topic(broker.bootstrap, mode, PARTITIONS, **TOPIC_CONFIGS.get(mode, {}))
             writers.append(
                 Writer(
                     *("librdkafka", broker.bootstrap, mode, PARTITIONS),
-                    rate=RATE,
+                    rate=FLUSHED_RATE if mode == "flushed" else RATE,
                     config=COMMON | config,
                 )
             )
@@ -78,19 +83,22 @@ def test_acknowledged_records_survive_kill_9(
     finally:
         for writer in writers:
             writer.kill()
-    idempotent, plain = writers
-    assert not idempotent.errors, idempotent.errors[:5]
-    check(broker, idempotent, once=True)
+    idempotent, flushed, plain = writers
+    for writer in (idempotent, flushed):
+        assert not writer.errors, writer.errors[:5]
+        check(broker, writer, once=True)
     check(broker, plain, once=False)
     broker.restart()
     check(broker, idempotent, once=True)
 
 
 def kill_under_load(broker: BrokerProcess, writers: list[Writer], rng: random.Random) -> None:
-    """Wait until acks come again, and a random time more; then kill and start."""
+    """Wait until acks come again, and a random time more; then kill or stop, and start."""
     before = [len(writer.acked) for writer in writers]
     await_that(lambda: all(len(w.acked) > n for w, n in zip(writers, before, strict=True)))
     time.sleep(rng.uniform(0, 0.6))
+    if rng.random() < CLEAN_STOP_SHARE:
+        assert broker.stop() == 0
     broker.kill()
     if rng.random() < 0.2:  # also in the midst of its start
         thread = threading.Thread(target=kill_soon, args=(broker, rng.uniform(0, 0.5)))

@@ -3,10 +3,11 @@
     python -m compat.replication.storm --minutes 10                # three nodes of this checkout
     python -m compat.replication.storm --minutes 10 --ours 1,3     # the second is Apache Kafka's
 
-Producers of Java, librdkafka and kafka-python (idempotent, acks=all) and two consumer groups work
-on a topic of three replicas, of which two have to be in sync. Meanwhile nodes are killed, stopped,
-paused and started again, once with an empty disk, they are cut off from others in one or both
-directions (on Linux, with root or user namespaces), and partitions move between nodes.
+Producers of Java, librdkafka and kafka-python (idempotent, acks=all, up to five requests in flight)
+and two consumer groups work on a topic of three replicas, of which two have to be in sync.
+Meanwhile nodes are killed, stopped (singly or all together), paused and started again, once with an
+empty disk, they are cut off from others in one or both directions (on Linux, with root or user
+namespaces), and partitions move between nodes.
 At the end nothing acknowledged may be missing, doubled, out of order or in another place,
 no committed offset may have gone back, and the replicas must be the same byte for byte. The exit
 status is 1 if it is not so. COMPAT_SEED=N in the environment repeats the order of the faults.
@@ -61,6 +62,9 @@ class Storm:
         kinds: list[Callable[[], None]] = [self.kill, self.move, self.empty, self.stop, self.pause]
         if all(node.on for node in self._cluster):
             kinds.append(self.cut)
+        if all(node.is_ours for node in self._cluster):
+            # The last node of Apache Kafka would wait minutes for a controller.
+            kinds.append(self.stop_all)
         left = self._rng.sample(kinds, len(kinds))
         while time.monotonic() < until_s:
             kind = left.pop() if left else self._rng.choice([k for k in kinds if k != self.empty])
@@ -68,7 +72,7 @@ class Storm:
             kind()
             self._load.goes_on()
             self.faults[kind.__name__] += 1
-            print(f"{kind.__name__:6}{time.monotonic() - began_s:6.1f} s", flush=True)
+            print(f"{kind.__name__:8}{time.monotonic() - began_s:6.1f} s", flush=True)
             if self._rng.random() < 0.5:  # else the next fault meets replicas that catch up
                 cluster_admin.in_sync(self._cluster)
 
@@ -80,11 +84,25 @@ class Storm:
 
     def stop(self) -> None:
         node = self._rng.choice(self._cluster)
-        status = node.stop()
-        if node.is_ours and status:
-            raise BrokerError(f"{node.name} ended with status {status}:\n{node.log_tail()}")
+        _check_status(node, node.stop())
         self._load.goes_on()
         node.start()
+
+    def stop_all(self) -> None:
+        """Stop the whole cluster and start it again. Sometimes one node hangs meanwhile."""
+        hanging = self._rng.sample(self._cluster, self._rng.randint(0, 1))
+        for node in hanging:
+            node.send(signal.SIGSTOP)
+        time.sleep(self._rng.uniform(0, 0.5))
+        for node in self._cluster:
+            node.send(signal.SIGTERM)
+        for node in sorted(self._cluster, key=lambda node: node in hanging):
+            node.send(signal.SIGCONT)
+            _check_status(node, node.wait())
+        for node in self._cluster:
+            node.begin()
+        for node in self._cluster:
+            node.ready()
 
     def pause(self) -> None:
         node = self._rng.choice(self._cluster)
@@ -128,6 +146,11 @@ class Storm:
             cluster_admin.reassign(self._cluster, self._load.topic, index, replicas)
         cluster_admin.settled(self._cluster)
         cluster_admin.elect_preferred(self._cluster)
+
+
+def _check_status(node: Node, status: int) -> None:
+    if node.is_ours and status:
+        raise BrokerError(f"{node.name} ended with status {status}:\n{node.log_tail()}")
 
 
 def run(cluster: list[Node], java_classes: Path, last_s: float, rng: random.Random) -> list[str]:

@@ -47,6 +47,7 @@ KINDS = ("stop", "unheard stop", "pause", "cut", "cut from", "cut to", "reset", 
 DISK_KINDS = ("full disk", "slow disk")
 FATAL_KINDS = ("full disk", "failed sync")  # a node may end, or fail to start, and says why
 SHARED_KINDS = ("flipped byte",)  # of nodes that fetch from each other
+CLUSTER_STOP_SHARE = 0.3  # of the seeds with several nodes
 
 
 def faults_of(seed: int, nodes: int = 1, last_s: float = STORM_S) -> Iterator[Fault]:
@@ -69,6 +70,13 @@ def faults_of(seed: int, nodes: int = 1, last_s: float = STORM_S) -> Iterator[Fa
             round(rng.choice((0.0, rng.uniform(0, 1), rng.uniform(0, 0.8 * last_s))), 3),
             rng.randint(1, nodes),
         )
+
+
+def cluster_stops_of(seed: int, nodes: int) -> Iterator[Fault]:
+    """Yield a stop of all nodes for some seeds. It may meet any of the seed's other faults."""
+    rng = Random(f"{seed} cluster stops")
+    if nodes > 1 and rng.random() < CLUSTER_STOP_SHARE:
+        yield Fault(round(rng.uniform(0, STORM_S), 3), "stop all", round(rng.uniform(0, 1), 3))
 
 
 class Losses:
@@ -125,6 +133,16 @@ async def befall(
         case "stop":
             node.stop()
             await node.ended()
+        case "stop all":
+            if rng.random() < 0.5:  # their last responses are lost
+                network.cut(there + others, clients, one_way=True)
+                await trio.sleep(rng.uniform(0, 1))
+                for each in cluster.nodes:
+                    network.reset(each.id)
+            async with trio.open_nursery() as stops:
+                for each in cluster.nodes:
+                    stops.start_soon(_stop, each, rng.choice((0.0, 0.0, rng.uniform(0, 0.3))))
+            network.heal()
         case "unheard stop":  # its last responses are lost
             network.cut(there, clients, one_way=True)
             await trio.sleep(rng.uniform(0, 1))
@@ -160,6 +178,10 @@ async def befall(
     match fault.kind:
         case "kill" | "power" | "stop" | "unheard stop":
             await started(node)
+        case "stop all":
+            async with trio.open_nursery() as starts:  # each waits for a quorum
+                for each in cluster.nodes:
+                    starts.start_soon(started, each)
         case "pause":
             node.resume()
         case "cut" | "cut from" | "cut to" | "slow":
@@ -172,6 +194,14 @@ async def befall(
             node.disk.forget_failures()
             node.kill()  # a log that has failed stays offline until a restart
             await started(node)
+
+
+async def _stop(node: Node, delay_s: float) -> None:
+    """Stop the node after a delay, unless it is starting, which may need the other nodes."""
+    await trio.sleep(delay_s)
+    if node.is_ready:
+        node.stop()
+        await node.ended()
 
 
 async def started(node: Node) -> None:

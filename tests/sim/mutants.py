@@ -60,6 +60,13 @@ class Mutant(NamedTuple):
 
 MUTANTS = [
     Mutant(
+        "a producer snapshot keeps only the last batch of each producer",
+        "storage/producer_entry.py",
+        "for batch in self.batches[:-1]:",
+        "for batch in self.batches[:0]:",
+        nodes=3,
+    ),
+    Mutant(
         "a streams task becomes active while another process still runs it",
         "kbroker/coordinators/group/streams/reconciliation.py",
         " if task not in group.active_tasks",

@@ -28,7 +28,17 @@ from .clients import (
     write_carelessly,
 )
 from .cluster import DATA
-from .faults import STORM_S, Fault, Losses, befall, faults_of, min_isr, started, syncs
+from .faults import (
+    STORM_S,
+    Fault,
+    Losses,
+    befall,
+    cluster_stops_of,
+    faults_of,
+    min_isr,
+    started,
+    syncs,
+)
 from .lulls import Lulls
 from .model import Violation
 from .replicas import Replicas
@@ -91,7 +101,7 @@ class RecordStorm(Storm):
         return kind in self.clients and self.nodes >= NODES_MIN.get(kind, 1)
 
     def _own_faults(self) -> tuple[Fault, ...]:
-        return tuple(faults_of(self.seed, self.nodes))
+        return (*faults_of(self.seed, self.nodes), *cluster_stops_of(self.seed, self.nodes))
 
     def settings_of(self, node_id: int) -> dict[str, str]:
         settings = {
