@@ -16,6 +16,7 @@ import trio
 
 from kbroker.client.cluster_state import ElectionType, elect_leaders
 from kbroker.client.errors import ClientError
+from kbroker.partitions import isr_upkeep
 from kbroker.partitions.partition import Partition
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsResponse,
@@ -30,8 +31,12 @@ if TYPE_CHECKING:
     from .cluster import SimCluster
 
 CONTROLLER = 4  # the only voter, so that elections go on while the other nodes are stalled
-# The method of `Partition` with which each moment begins.
-MOMENTS = {"marker": "append_marker", "commit": "append_local", "ISR change": "_ask"}
+# The function with which each moment begins. Its first argument is the partition.
+MOMENTS = {
+    "marker": (Partition, "append_marker"),
+    "commit": (Partition, "append_local"),
+    "ISR change": (isr_upkeep, "_ask"),
+}
 MOMENT_TIMEOUT_S = 4.0  # a fault whose moment does not come is dropped
 MARKERS_SKIPPED_MAX = 3
 ADDED_KINDS = ("kill", "stop", "pause", "reset", "slow disk")
@@ -61,9 +66,9 @@ class Moments:
     def watching(self) -> Iterator[None]:
         """Observe the partitions of all nodes, without changing what they do."""
         with pytest.MonkeyPatch.context() as patch:
-            for moment, name in MOMENTS.items():
-                observed = self._observed(moment, getattr(Partition, name))
-                patch.setattr(Partition, name, observed)
+            for moment, (owner, name) in MOMENTS.items():
+                observed = self._observed(moment, getattr(owner, name))
+                patch.setattr(owner, name, observed)
             yield
 
     def _observed(self, moment: str, method: Callable[..., object]) -> Callable[..., object]:
