@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 
 class TwoDirectories:
-    """`broker` is not started yet; the metadata log lies in the first directory."""
+    """A broker, not yet started, with two log directories. The first has the metadata log."""
 
     def __init__(self, kind: type[BrokerProcess], folder: Path, **settings: str) -> None:
         self.first, self.second = str(folder / "data"), str(folder / "second")
@@ -54,7 +54,7 @@ class TwoDirectories:
         return self.second if path == self.first else self.first
 
     def take_second_away(self) -> None:
-        """There is a file in its place: nobody can make it again."""
+        """Replace the second directory with a file, so that the broker cannot recreate it."""
         self._second.rename(self._gone)
         self._second.touch()
 
@@ -64,7 +64,7 @@ class TwoDirectories:
 
 
 def alter(raw: RawClient, path: str, topic: str, index: int) -> ErrorCode:
-    """Ask for the partition to lie there."""
+    """Request a partition's move to this directory, and return the error code."""
     wanted = AlterReplicaLogDir(
         path=path, topics=[AlterReplicaLogDirTopic(name=topic, partitions=[index])]
     )
@@ -74,7 +74,7 @@ def alter(raw: RawClient, path: str, topic: str, index: int) -> ErrorCode:
 
 
 def lies(raw: RawClient, topic: str, index: int) -> dict[str, bool]:
-    """The directories that have the partition, and whether what they have is a copy."""
+    """Return the directories that host a partition, and whether each has a future log."""
     request = DescribeLogDirsRequest(
         topics=[DescribableLogDirTopic(topic=topic, partitions=[index])]
     )
@@ -88,7 +88,7 @@ def lies(raw: RawClient, topic: str, index: int) -> dict[str, bool]:
 
 
 def leader_and_offline(raw: RawClient, topic: str, index: int) -> tuple[ErrorCode, int, list[int]]:
-    """Error, leader and offline replicas of the partition, as Metadata has them."""
+    """Return a partition's error code, leader and offline replicas from Metadata."""
     request = request_for.metadata(topic, allow_auto_topic_creation=False)
     response = raw.ask(request, 12, MetadataResponse)
     found = {each.partition_index: each for each in response.topics[0].partitions}[index]
@@ -98,7 +98,7 @@ def leader_and_offline(raw: RawClient, topic: str, index: int) -> tuple[ErrorCod
 def produce_one(
     raw: RawClient, topic: str, index: int, value: bytes = b"v"
 ) -> tuple[ErrorCode, int]:
-    """Error and offset of a record."""
+    """Produce one record and return (error code, offset)."""
     batch = build_batch([NewRecord(now_ms(), b"k", value)])
     request = request_for.produce(topic, batch, partition=index)
     response = raw.ask(request, 12, ProduceResponse)

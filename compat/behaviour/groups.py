@@ -49,7 +49,7 @@ RETRIABLE = {
 
 
 def coordinate(raw: RawClient, group: str) -> None:
-    """Wait until the group has a coordinator that answers."""
+    """Wait until the group's coordinator responds."""
     request = FindCoordinatorRequest(coordinator_keys=[group])
     read_until(
         lambda: raw.ask(request, 6, FindCoordinatorResponse).coordinators[0],
@@ -60,7 +60,7 @@ def coordinate(raw: RawClient, group: str) -> None:
 
 
 def subscription(*topics: str) -> bytes:
-    """What a consumer sends as its protocol's metadata."""
+    """Encode a consumer's subscription, as the metadata of its protocol."""
     return b"\0\0" + encode(ConsumerProtocolSubscription(topics=list(topics)), 0)
 
 
@@ -122,7 +122,7 @@ def sync(
 def heartbeat(
     raw: RawClient, group: str, generation: int, member_id: str, instance: str | None = None
 ) -> int:
-    """Its error."""
+    """Send a heartbeat and return its error code."""
     request = HeartbeatRequest(
         group_id=group, generation_id=generation, member_id=member_id, group_instance_id=instance
     )
@@ -130,7 +130,7 @@ def heartbeat(
 
 
 def leave(raw: RawClient, group: str, *members: tuple[str, str | None]) -> LeaveGroupResponse:
-    """Members are (member id, instance id)."""
+    """Send LeaveGroup for members given as (member id, instance id)."""
     identities = [MemberIdentity(member_id=m, group_instance_id=i) for m, i in members]
     return raw.ask(LeaveGroupRequest(group_id=group, members=identities), 5, LeaveGroupResponse)
 
@@ -149,7 +149,7 @@ def commit(
     leader_epoch: int = -1,
     version: int = 9,
 ) -> int:
-    """The partition's error."""
+    """Commit one offset and return the partition's error code."""
     request = request_for.commit(
         group,
         topic,
@@ -171,7 +171,7 @@ def fetch_offsets(
     *,
     require_stable: bool = False,
 ) -> OffsetFetchResponseGroup:
-    """What the group has committed: of these partitions, or of all (v9)."""
+    """Fetch a group's committed offsets, for these partitions or for all."""
     wanted = (
         None
         if topics is None
@@ -192,7 +192,7 @@ def describe_group(raw: RawClient, group: str) -> DescribedGroup:
 
 
 def stable_member(raw: RawClient, group: str, **options: str) -> JoinGroupResponse:
-    """A group of one that has its assignment."""
+    """Form a stable group of one member, and return its join response."""
     joined = join(raw, join_request(group, **options))  # type: ignore[arg-type]
     assert_none(joined.error_code)
     done = sync(raw, group, joined, {joined.member_id: b"all"}, instance=options.get("instance"))

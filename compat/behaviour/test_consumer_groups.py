@@ -93,7 +93,7 @@ def new_member(raw: RawClient, group: str, topic: str) -> Iterator[NewMember]:
 def test_a_joining_member_gets_its_assignment_by_topic_id_and_only_once(
     new_member: NewMember, everything: Partitions
 ) -> None:
-    """With epoch 0 and an id of its own; the assignment is sent again only when it changes."""
+    """The member joins with epoch 0 and its own id."""
     member = new_member("one")
     joined = member.join()
     assert joined.member_epoch > 0
@@ -109,13 +109,13 @@ def test_a_joining_member_gets_its_assignment_by_topic_id_and_only_once(
 def test_a_partition_is_revoked_before_it_is_assigned_to_another_member(
     new_member: NewMember, everything: Partitions
 ) -> None:
-    """No partition is anyone's before the one who had it says that it has not; epochs rise."""
+    """A partition moves only after its owner has acknowledged the revocation."""
     one, two = new_member("one"), new_member("two")
     one.join()
     settle(lambda: one.owned == everything, one)
     before = one.epoch
     two.join()
-    assert two.owned == frozenset()  # all are still the other's
+    assert two.owned == frozenset()  # the first member still owns all
     for _ in attempts("the first member is not asked to revoke", interval_s=0.1):
         if (asked := assigned_by(one.ask(one.epoch))) is not None:
             break
@@ -123,7 +123,7 @@ def test_a_partition_is_revoked_before_it_is_assigned_to_another_member(
         assert two.owned == frozenset()
     assert len(asked) == PARTITIONS // 2
     two.beat()
-    assert two.owned == frozenset()  # the other was told, and has not yet said that it did
+    assert two.owned == frozenset()  # the revocation is not acknowledged yet
     one.own(asked)
     settle(lambda: one.owned | two.owned == everything and one.epoch == two.epoch, one, two)
     assert len(two.owned) == PARTITIONS // 2
@@ -182,7 +182,7 @@ def test_a_static_member_that_leaves_temporarily_gets_its_assignment_back(
     first.leave(LEAVING_FOR_NOW)
     for _ in range(3):
         other.beat()
-    assert (other.owned, other.epoch) == (everything - kept, epoch)  # it is waited for
+    assert (other.owned, other.epoch) == (everything - kept, epoch)  # its partitions are reserved
     second.join()
     settle(lambda: second.owned == kept, second, other)
     first.refused(first.epoch, ErrorCode.FENCED_INSTANCE_ID)
@@ -251,8 +251,8 @@ def test_offset_commit_and_fetch_validate_the_member_epoch(
         stale = code(1, member.epoch + 1, "one", version)
         assert_error(stale, ErrorCode.STALE_MEMBER_EPOCH)
         assert_error(code(1, member.epoch, "nobody", version), ErrorCode.UNKNOWN_MEMBER_ID)
-        assert_error(code(1, -1, "", version), ErrorCode.UNKNOWN_MEMBER_ID)  # who is no member
-    # Before version 9 a client could not know what to do about it.
+        assert_error(code(1, -1, "", version), ErrorCode.UNKNOWN_MEMBER_ID)  # not a member
+    # Clients before version 9 cannot handle STALE_MEMBER_EPOCH.
     assert_error(code(1, member.epoch + 1, "one", 8), ErrorCode.UNSUPPORTED_VERSION)
 
     def fetch(epoch: int, member_id: str | None, version: int) -> tuple[int, list[int]]:
@@ -281,7 +281,7 @@ def test_offset_commit_and_fetch_validate_the_member_epoch(
 def test_the_previous_member_epoch_is_accepted_after_a_lost_response(
     new_member: NewMember, everything: Partitions
 ) -> None:
-    """If it owns no more than the answer gave it."""
+    """The member must own no more than the lost response assigned to it."""
     one, two = new_member("one"), new_member("two")
     one.join()
     settle(lambda: one.owned == everything, one)
@@ -303,7 +303,7 @@ def test_a_librdkafka_consumer_shares_partitions_with_a_raw_protocol_member(
     topic: str,
     everything: Partitions,
 ) -> None:
-    """librdkafka's own members of the new protocol, which commit and leave by themselves."""
+    """librdkafka uses the new protocol here, and commits and leaves by itself."""
     for partition in range(PARTITIONS):
         assert_none(produce(raw, topic, batch(b"v"), partition=partition).error_code)
     consumer = Consumer(
@@ -349,7 +349,7 @@ def test_a_librdkafka_consumer_shares_partitions_with_a_raw_protocol_member(
 def test_a_group_converts_from_classic_to_consumer_and_back_without_downtime(
     raw: RawClient, group: str, new_member: NewMember, topic: str
 ) -> None:
-    """The classic member stays a member throughout, and so do the group's offsets."""
+    """The classic member and the group's offsets survive both conversions."""
     classic = classic_join(raw, classic_request(group, topic))
     done = sync(raw, group, classic, {classic.member_id: classic_assignment(topic)})
     assert classic_share(done.assignment) == set(range(PARTITIONS))

@@ -44,7 +44,7 @@ SOON_S = 50.0  # on the busiest machine, and still far from LONG_MS
 
 @pytest.fixture
 def five(raw: RawClient, unique: Callable[[str], str]) -> tuple[str, bytes]:
-    """A topic with five batches of four records, and its id."""
+    """Create a topic with five batches of four records, and return its name and id."""
     name = unique("fetch")
     topic_id = make_topic(raw, name)
     for i in range(5):

@@ -48,7 +48,7 @@ def topic(raw: RawClient, unique: Callable[[str], str]) -> str:
 
 
 def committed(raw: RawClient, group: str, topic: str) -> dict[int, tuple[int, str | None, int]]:
-    """Partition -> offset, metadata, leader epoch."""
+    """Return (offset, metadata, leader epoch) by partition."""
     found = fetch_offsets(raw, group, {topic: [0, 1, 2]})
     assert_none(found.error_code)
     return {

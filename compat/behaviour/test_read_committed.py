@@ -46,7 +46,7 @@ MAX_TIMESTAMP = -3
 
 @pytest.fixture
 def topic(raw: RawClient, unique: Callable[[str], str]) -> tuple[str, bytes]:
-    """Its name and id."""
+    """Create a topic, and return its name and id."""
     name = unique("committed")
     return name, make_topic(raw, name)
 
@@ -58,18 +58,18 @@ def read(raw: RawClient, topic_id: bytes, offset: int, isolation_level: int) -> 
 
 
 def offsets(data: PartitionData) -> list[int]:
-    """Of the records, and of the markers if there are any."""
+    """Return the offsets of the fetched records, including markers."""
     return [record.offset for record in records_of(data)]
 
 
 def aborted(data: PartitionData) -> list[tuple[int, int]]:
-    """Producer ids and first offsets, by offset."""
+    """Return the aborted transactions as (producer id, first offset), sorted by offset."""
     found = [(one.producer_id, one.first_offset) for one in data.aborted_transactions or ()]
     return sorted(found, key=lambda one: one[1])
 
 
 def committed_values(data: PartitionData) -> list[bytes | None]:
-    """What a client shows that reads committed records alone."""
+    """Return the values that a read_committed consumer would deliver from a fetch."""
     to_come = aborted(data)
     hidden: set[int] = set()
     values: list[bytes | None] = []
@@ -177,11 +177,11 @@ def test_every_fetch_version_lists_the_aborted_transactions(
 def test_interleaved_transactions_expose_only_committed_records_below_the_lso(
     raw: RawClient, new_producer: NewProducer, topic: tuple[str, bytes], seed: int
 ) -> None:
-    """Three that overlap at random, and records of none: each is shown when its own is decided."""
+    """Three producers overlap at random, and non-transactional records are mixed in."""
     name, topic_id = topic
     chance = random.Random(seed)
     producers = [new_producer() for _ in range(3)]
-    log: list[bytes | None] = []  # what stands at each offset; None: a marker, or aborted
+    log: list[bytes | None] = []  # by offset; None for a marker or an aborted record
     open_at: dict[int, list[int]] = {}  # producer -> its offsets
     for step in range(40):
         which = chance.randrange(4)

@@ -61,7 +61,7 @@ def test_the_configured_group_session_timeout_bounds_are_enforced(new_broker: Ne
     )
     with RawClient(broker.host, broker.port) as raw:
         coordinate(raw, "g")
-        # No shorter: it begins with the first of the two requests.
+        # No shorter, because the session begins with the first of the two join requests.
         assert_none(join(raw, join_request("g", session_timeout_ms=5000)).error_code)
         for timeout_ms in (99, 5001):
             refused = join(raw, join_request("g", session_timeout_ms=timeout_ms))

@@ -277,7 +277,7 @@ def test_metadata_auto_creates_a_requested_topic_with_a_valid_name(
     name = unique("auto")
     request = request_for.metadata(name)
     first = raw.ask(request, 12, MetadataResponse).topics[0]
-    # Apache Kafka creates it meanwhile; to be ready at once is allowed, and better.
+    # Apache Kafka creates the topic in the background. Being ready at once is allowed too.
     allowed = {
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
         ErrorCode.LEADER_NOT_AVAILABLE,

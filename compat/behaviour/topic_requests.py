@@ -1,4 +1,4 @@
-"""The requests that the tests of behaviour share, in their shortest form."""
+"""Short forms of the requests that the behaviour tests share."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def now_ms() -> int:
 
 
 def make_topic(raw: RawClient, name: str, partitions: int = 1, **config: str) -> bytes:
-    """Create a topic, wait until it has its leaders; its id. Config keys have _ for dots."""
+    """Create a topic, wait for its leaders and return its id. Config keys have _ for dots."""
     configs = [
         CreatableTopicConfig(name=key.replace("_", "."), value=value)
         for key, value in config.items()
@@ -66,10 +66,10 @@ def make_topic(raw: RawClient, name: str, partitions: int = 1, **config: str) ->
 def await_leaders(
     raw: RawClient, name: str, partitions: int, topic_id: bytes | None = None
 ) -> None:
-    """Wait until the partitions can be used, of the topic with that id if one is given.
+    """Wait until a topic's partitions are usable. With `topic_id`, the topic must have that id.
 
-    Apache Kafka answers a CreateTopics before they have their leaders and while Metadata may still
-    show a topic of that name that was deleted, and Metadata before the leader knows that it is one.
+    Apache Kafka responds to CreateTopics before the partitions have leaders, and while Metadata may
+    still show a deleted topic of that name. Metadata may name a leader that is not ready.
     """
     for attempt in attempts(f"{name} has no leaders"):
         attempt.result = found = describe(raw, name)
@@ -81,7 +81,7 @@ def await_leaders(
 
 
 def describe(raw: RawClient, name: str) -> MetadataResponseTopic:
-    """The topic's metadata; does not create it."""
+    """Return a topic's metadata without creating the topic."""
     request = request_for.metadata(name, allow_auto_topic_creation=False)
     return raw.ask(request, 12, MetadataResponse).topics[0]
 
@@ -96,7 +96,7 @@ def produce(
     transactional_id: str | None = None,
     version: int = PRODUCE_VERSION,
 ) -> PartitionProduceResponse:
-    """Produce to one partition; its part of the answer."""
+    """Produce to one partition and return its response."""
     request = request_for.produce(
         topic, records, partition=partition, acks=acks, transactional_id=transactional_id
     )
@@ -117,7 +117,7 @@ def fetch_request(
     session: tuple[int, int] = (0, -1),
     isolation_level: int = READ_UNCOMMITTED,
 ) -> FetchRequest:
-    """`session` is its id and epoch."""
+    """Build a Fetch request for one partition. `session` is (id, epoch)."""
     return request_for.fetch(
         "",
         offset,
@@ -135,14 +135,14 @@ def fetch_request(
 
 
 def fetch(raw: RawClient, request: FetchRequest) -> PartitionData:
-    """The one partition of the answer."""
+    """Send a Fetch for one partition and return that partition's response."""
     response = raw.ask(request, FETCH_VERSION, FetchResponse)
     assert_none(response.error_code)
     return response.responses[0].partitions[0]
 
 
 def bytes_of(data: PartitionData) -> bytes:
-    """The bytes fetched."""
+    """Return the raw bytes of the fetched records."""
     if data.records is None:
         return b""
     assert isinstance(data.records, memoryview)
@@ -150,7 +150,7 @@ def bytes_of(data: PartitionData) -> bytes:
 
 
 def whole_batches(data: PartitionData) -> Iterator[memoryview]:
-    """Each batch fetched, without one that is cut off at the end."""
+    """Yield each fetched batch, except a truncated last one."""
     view = memoryview(bytes_of(data))
     while len(view) >= HEADER:
         size = BatchHeader(view).size_bytes
@@ -161,12 +161,12 @@ def whole_batches(data: PartitionData) -> Iterator[memoryview]:
 
 
 def headers_of(data: PartitionData) -> list[BatchHeader]:
-    """The headers of the batches fetched."""
+    """Return the headers of the fetched batches."""
     return [BatchHeader(one) for one in whole_batches(data)]
 
 
 def records_of(data: PartitionData) -> list[Record]:
-    """The records fetched."""
+    """Return the fetched records."""
     return [record for one in whole_batches(data) for record in records(one)]
 
 
@@ -180,7 +180,7 @@ def list_offset(
     isolation_level: int = READ_UNCOMMITTED,
     partition: int = 0,
 ) -> ListOffsetsPartitionResponse:
-    """Ask one partition's offset for a timestamp or special value."""
+    """Send ListOffsets for one partition, with a timestamp or a special value."""
     request = request_for.list_offset(
         topic,
         timestamp,

@@ -1,4 +1,4 @@
-"""Topics by the hundred: made, waited for, written to once."""
+"""Create hundreds of topics, wait for their leaders, and write to each once."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def create_topics(
     a_request: int,
     configs: Mapping[str, str] = NO_CONFIGS,
 ) -> None:
-    """Make them, so many a request, one request after the other."""
+    """Create topics in consecutive requests of `a_request` topics each."""
     own = [CreatableTopicConfig(name=key, value=value) for key, value in configs.items()]
     left = iter(topics.items())
     with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
@@ -71,7 +71,7 @@ def create_topics(
 
 
 def add_partitions(broker: BrokerProcess, name: str, count: int) -> Topics:
-    """Topics of a hundred partitions, `count` in all, and wait for their leaders."""
+    """Create `count` partitions in topics of a hundred, and wait for their leaders."""
     sizes = [TOPIC_PARTITIONS] * (count // TOPIC_PARTITIONS)
     if count % TOPIC_PARTITIONS:
         sizes.append(count % TOPIC_PARTITIONS)
@@ -96,7 +96,7 @@ def await_leaders(broker: BrokerProcess, topics: Topics) -> None:
 
 
 def produce_to_all(broker: BrokerProcess, topics: Topics) -> None:
-    """One record to each partition. A broker that says it leads and does not yet is asked again."""
+    """Produce one record to each partition, and retry where the leader is not ready yet."""
     records = batch(1, _RECORD_BYTES)
     with RawClient(broker.host, broker.port, TIMEOUT_S) as client:
         for name, count in topics.items():
@@ -107,7 +107,7 @@ def produce_to_all(broker: BrokerProcess, topics: Topics) -> None:
 
 
 def _produce(client: RawClient, topic: str, indexes: list[int], records: bytes) -> list[int]:
-    """Those that are to be asked again."""
+    """Produce to these partitions, and return those that must be retried."""
     data = [PartitionProduceData(index=index, records=records) for index in indexes]
     request = ProduceRequest(
         acks=1, timeout_ms=30_000, topic_data=[TopicProduceData(name=topic, partition_data=data)]

@@ -1,4 +1,4 @@
-"""A compacted log of a GB: how long it takes to clean it, and what others notice."""
+"""Compaction of a 1 GB log: how long it takes, and how it affects other clients."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ CONFIGS = {
 
 
 def clean(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """One log while nobody else asks for anything, and another while somebody does."""
+    """Compact one log on an idle broker, and another while a client produces and fetches."""
     _alter(broker, BROKER, "", "log.cleaner.backoff.ms", "10")
     alone, beside = (f"{TOPIC}-{name}" for name in ("alone", "beside"))
     _fill(broker, alone, sizes)
@@ -69,8 +69,9 @@ def clean(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findi
 def _cleaned(
     broker: BrokerProcess, topic: str, meanwhile: Callable[[], object]
 ) -> tuple[float, float]:
-    """Let the topic be cleaned, and wait until its files change no more. How many seconds it took,
-    and how many of the processor's.
+    """Enable a topic's compaction and wait until its files stop changing.
+
+    Return the elapsed seconds and the CPU seconds.
     """
     _alter(broker, TOPIC_RESOURCE, topic, "min.compaction.lag.ms", "0")
     began_s, before_s = time.monotonic(), cpu_s(broker.pid)
@@ -86,7 +87,7 @@ def _cleaned(
 
 
 def _files(broker: BrokerProcess, topic: str) -> dict[str, int]:
-    """The segments in use and those that the cleaner writes, with their sizes."""
+    """Return the sizes of the live segments and of those that the cleaner is writing."""
     found = {}
     for path in broker.data.glob(f"{topic}-0/*.log*"):
         if path.suffix != ".deleted":
@@ -96,7 +97,7 @@ def _files(broker: BrokerProcess, topic: str) -> dict[str, int]:
 
 
 def _fill(broker: BrokerProcess, name: str, sizes: Sizes) -> None:
-    """Each key again and again, in the same order."""
+    """Create a compacted topic, and write the same keys to it repeatedly."""
     configs = {**CONFIGS, "segment.bytes": str(max(sizes.gb // SEGMENTS, 1 << 20))}
     admin.create_topics(broker, {name: 1}, a_request=1, configs=configs)
     admin.await_leaders(broker, {name: 1})

@@ -45,13 +45,13 @@ COORDINATOR_POLL_S = 0.05
 
 
 class Member:
-    """One member on a connection of its own. What it begins, it ends later: others go on."""
+    """A member on its own connection. `begin_*` sends a request and `end_*` reads its response."""
 
     def __init__(self, broker: BrokerProcess) -> None:
         self.client = RawClient(broker.host, broker.port, timeout_s=TIMEOUT_MS / 1000)
         self.member_id = ""
         self.generation = -1
-        self.others: list[str] = []  # a leader knows all
+        self.others: list[str] = []  # all member ids, for the leader
         self._under_way = 0
 
     def introduce(self) -> None:
@@ -83,7 +83,7 @@ class Member:
         )
 
     def end_join(self) -> bool:
-        """Whether it leads."""
+        """Read the JoinGroup response, and return whether this member is the leader."""
         response = self.client.receive(self._under_way, JOIN, JoinGroupResponse)
         _check(response.error_code)
         self.generation = response.generation_id
@@ -91,7 +91,7 @@ class Member:
         return response.leader == self.member_id
 
     def begin_sync(self, partitions: int) -> None:
-        """A leader's tells who gets what of `partitions` partitions."""
+        """Send SyncGroup. The leader's request assigns `partitions` partitions."""
         self._under_way = self.client.send(
             request_for.sync(
                 GROUP,
@@ -106,7 +106,7 @@ class Member:
         )
 
     def end_sync(self) -> int:
-        """How many partitions it got."""
+        """Read the SyncGroup response, and return the number of assigned partitions."""
         response = self.client.receive(self._under_way, SYNC, SyncGroupResponse)
         _check(response.error_code)
         (count,) = struct.unpack_from(">i", response.assignment, 2 + 4 + 2 + len(TOPIC.encode()))
@@ -119,7 +119,7 @@ class Member:
         self._under_way = self.client.send(request, HEARTBEAT)
 
     def end_heartbeat(self) -> bool:
-        """Whether it is to join again."""
+        """Read the heartbeat response, and return whether the member must rejoin."""
         response = self.client.receive(self._under_way, HEARTBEAT, HeartbeatResponse)
         if response.error_code == ErrorCode.REBALANCE_IN_PROGRESS:
             return True
@@ -134,7 +134,7 @@ class Member:
 
 
 def rebalance(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """The last member joins a stable group, and a member leaves."""
+    """Time the rebalances after one member joins a stable group and after one leaves."""
     admin.create_topics(broker, {TOPIC: sizes.member_partitions}, a_request=1)
     members = [Member(broker) for _ in range(sizes.members)]
     try:
@@ -167,7 +167,7 @@ def rebalance(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> F
 
 
 def _await_rebalance(members: list[Member]) -> None:
-    """Every one of them hears of it."""
+    """Send heartbeats until every member has seen the rebalance."""
     unaware = members
     while unaware:
         for member in unaware:
@@ -176,7 +176,7 @@ def _await_rebalance(members: list[Member]) -> None:
 
 
 def _settle(members: list[Member], partitions: int) -> None:
-    """All have begun to join: bring them to their assignments."""
+    """Complete the members' pending joins, and sync their assignments."""
     leaders = [member for member in members if member.end_join()]
     assert len(leaders) == 1, f"{len(leaders)} leaders"
     assert len(leaders[0].others) == len(members), f"{len(leaders[0].others)} members"

@@ -32,7 +32,7 @@ _PRODUCER_AT = 43
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """What one connection sends over and over, and how the client checks and changes it."""
+    """The request that one connection repeats, and how the client checks and changes it."""
 
     request: bytes
     answer_bytes_min: int = 0
@@ -44,7 +44,7 @@ class Entry:
     echo_at: int = -1
 
     def packed(self) -> bytes:
-        """As the Java program reads it."""
+        """Encode the entry for the Java client."""
         checks = (self.batch_at, self.error_at, self.counter_end, self.echo_at)
         numbers = (self.answer_bytes_min, self.counter_bytes, self.counter_at, *checks)
         return struct.pack(">8i", len(self.request), *numbers) + self.request
@@ -79,7 +79,7 @@ def _append(topic: str, partition: int, records: bytes, acks: int) -> Entry:
 
 
 def appends(acks: int) -> Callable[[BrokerProcess, str, int], Iterator[Entry]]:
-    """One record a request."""
+    """Return a workload that produces one record per request."""
 
     def entries(_broker: BrokerProcess, topic: str, connections: int) -> Iterator[Entry]:
         records = batch(1, RECORD_BYTES)
@@ -90,7 +90,7 @@ def appends(acks: int) -> Callable[[BrokerProcess, str, int], Iterator[Entry]]:
 
 
 def idempotent_appends(_broker: BrokerProcess, topic: str, connections: int) -> Iterator[Entry]:
-    """Each connection is a producer of its own, which counts its batches."""
+    """Yield appends in which each connection is an idempotent producer with its own sequence."""
     records = batch(1, RECORD_BYTES)
     for number in range(connections):
         producer = struct.pack(">qhi", 1_000_000 + number, 0, -1)
@@ -114,7 +114,7 @@ def _fetch(topic: str, partition: int, offset: int, wait_ms: int) -> bytes:
 
 
 def fetches(_broker: BrokerProcess, topic: str, connections: int) -> Iterator[Entry]:
-    """Of the one record that each partition has."""
+    """Yield fetches of the single record in each partition."""
     for number in range(connections):
         yield Entry(_fetch(topic, number % PARTITIONS, 0, 0), answer_bytes_min=RECORD_BYTES)
 
@@ -146,7 +146,7 @@ def advancing_fetches(broker: BrokerProcess, topic: str, connections: int) -> It
 
 
 def woken_fetches(_broker: BrokerProcess, topic: str, connections: int) -> Iterator[Entry]:
-    """A fetch and the append that wakes it, in turn. Each pair has a partition of its own."""
+    """Yield pairs of a fetch and the append that wakes it, each pair on its own partition."""
     records = batch(1, RECORD_BYTES)
     for partition in range(connections // 2):
         request = _fetch(topic, partition, 0, WAIT_MS)
@@ -157,7 +157,7 @@ def woken_fetches(_broker: BrokerProcess, topic: str, connections: int) -> Itera
 
 
 def commits(_broker: BrokerProcess, topic: str, connections: int) -> Iterator[Entry]:
-    """Each connection commits for a group of its own, without being a member."""
+    """Yield offset commits, each connection for its own group and without joining it."""
     for number in range(connections):
         request = request_for.commit(f"bench-{number:04}", topic, {0: number})
         # Correlation id, throttle time, one topic with its name, one partition, its index.
@@ -166,7 +166,7 @@ def commits(_broker: BrokerProcess, topic: str, connections: int) -> Iterator[En
 
 
 def metadata(_broker: BrokerProcess, topic: str, connections: int) -> Iterator[Entry]:
-    """Of one topic."""
+    """Yield Metadata requests for one topic."""
     request = request_for.metadata(topic, allow_auto_topic_creation=False)
     for _ in range(connections):
         yield Entry(_framed(request, METADATA))

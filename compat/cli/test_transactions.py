@@ -37,7 +37,7 @@ VERIFICATION = "transaction.partition.verification.enable"
 
 
 def rows(table: str) -> list[dict[str, str]]:
-    """Of Apache Kafka's tables, whose cells are aligned with tabs or spaces."""
+    """Parse a table of Apache Kafka's tools, whose cells are aligned with tabs or spaces."""
     heading, *lines = [line.split() for line in table.splitlines() if line.strip()]
     return [dict(zip(heading, line, strict=False)) for line in lines]
 
@@ -75,7 +75,7 @@ def test_kbroker_and_kafkas_tool_describe_an_open_transaction_alike(
 
 
 def leave_behind(broker: Broker, topic: str, producer_id: int) -> None:
-    """A transaction that no coordinator knows of. It is old enough to hang, but not to expire."""
+    """Write a transaction that no coordinator knows, old enough to hang but not to expire."""
     an_hour_ago_ms = int((time.time() - 3600) * 1000)
     batch = build_batch(
         [NewRecord(an_hour_ago_ms, None, b"value")],

@@ -1,4 +1,4 @@
-"""Consumers that come while their group is still being loaded wait, and go on where it was."""
+"""Consumers that join while their group is loading wait, and resume at its offsets."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ def test_a_consumer_that_joins_while_its_group_loads_resumes_at_the_committed_of
     topic = create_topic(broker.bootstrap, "loaded")
     records = [Record(partition=0, value=b"%d" % number) for number in range(RECORDS)]
     clients["librdkafka"].produce(broker.bootstrap, topic, records, codec="none")
-    assert ask(broker) == ErrorCode.NONE  # which makes the topic of the offsets
+    assert ask(broker) == ErrorCode.NONE  # this creates the offsets topic
     broker.stop()
     commit_often(broker.data / "__consumer_offsets-0", topic)
     broker.start()
@@ -109,7 +109,7 @@ def test_a_consumer_that_joins_while_its_group_loads_resumes_at_the_committed_of
 
 
 def ask(broker: BrokerProcess) -> int:
-    """What an OffsetFetch is answered at once."""
+    """Send one OffsetFetch and return the group's error code."""
     from compat.behaviour.groups import coordinate
 
     with RawClient(broker.host, broker.port) as raw:
@@ -120,7 +120,7 @@ def ask(broker: BrokerProcess) -> int:
 
 
 def commit_often(directory: Path, topic: str) -> None:
-    """Write what so many commits would have left behind, into the log of a stopped broker."""
+    """Write many offset commits directly into the log of a stopped broker."""
     now_ms = time.time_ns() // 1_000_000
 
     def committed(offset: int) -> bytearray:
@@ -143,4 +143,5 @@ def commit_often(directory: Path, topic: str) -> None:
             log, memoryview(chunk), leader_epoch=-1, now_ms=now_ms, origin=Origin.REPLICATION
         )
     close(log)
-    (directory.parent / ".kafka_cleanshutdown").unlink()  # the checkpoints know nothing of it
+    # The checkpoints do not cover these records.
+    (directory.parent / ".kafka_cleanshutdown").unlink()

@@ -44,9 +44,9 @@ REFUSED = {
     *("listeners", "listener.security.protocol.map", "config.providers"),
     "max.connections.per.ip.overrides",
 }
-# Where Apache Kafka shows an exception from within, the sentence is another.
+# Apache Kafka reports an internal exception here, so the message differs.
 OWN_WORDS = {"log.cleaner.threads"}
-# An exception that Apache Kafka says in the words of another.
+# Apache Kafka wraps some ConfigExceptions in another.
 WRAPPED = re.compile(
     r"Invalid value org\.apache\.kafka\.common\.config\.ConfigException: (.*)"
     r" for configuration Invalid dynamic configuration"

@@ -34,13 +34,13 @@ if TYPE_CHECKING:
 
     from .peer import Peer, Pending
 
-# Nothing waits until these are over but what says so with one of its own.
+# Long enough never to expire. Scenarios that test expiry set their own.
 SESSION_MS = REBALANCE_MS = 120_000
 CONSUMER = "consumer"
 
 
 def subscription(*topics: str) -> bytes:
-    """ConsumerProtocolSubscription v0 of these topics, without user data."""
+    """Encode a ConsumerProtocolSubscription v0 of these topics, without user data."""
     data = b"\0\0" + len(topics).to_bytes(4, "big")
     for topic in topics:
         data += len(topic).to_bytes(2, "big") + topic.encode()
@@ -103,7 +103,7 @@ def heartbeat(
 
 
 def leave(group: str, version: int, *members: tuple[str, str | None]) -> LeaveGroupRequest:
-    """`members`: member id and instance id; one, without instance, below version 3."""
+    """Build a LeaveGroup for (member id, instance id) pairs. Before v3, it names only the first."""
     if version < 3:
         return LeaveGroupRequest(group_id=group, member_id=members[0][0])
     identities = [MemberIdentity(member_id=m, group_instance_id=i) for m, i in members]
@@ -122,7 +122,10 @@ def commit(
     leader_epoch: int = -1,
     retention_ms: int = -1,
 ) -> OffsetCommitRequest:
-    """`topics`: name, id and offsets by partition. `by` gives member id and generation."""
+    """Build an OffsetCommit from (name, id, offsets by partition) of each topic.
+
+    `by` supplies the member id and the generation.
+    """
     if by is not None:
         member_id, generation = by.id, by.generation
     return OffsetCommitRequest(
@@ -182,7 +185,7 @@ def await_group(peer: Peer, group: str) -> None:
 
 
 class Member:
-    """A member of a group, on a connection of its own. What it is told is compared."""
+    """A group member on its own connection, whose responses are compared."""
 
     def __init__(
         self,

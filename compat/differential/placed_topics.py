@@ -1,4 +1,4 @@
-"""Topics of a cluster of three, of which broker 1 is asked, and the way to the other brokers."""
+"""Topics with chosen replicas on three brokers, of which scenarios talk to broker 1."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from .topic_requests import LATEST, Topic, create_topic
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-# What broker 1 does for each partition of a topic that is placed.
+# Partition numbers, named for broker 1's role in them.
 LEADS, FOLLOWS, HAS_NONE = 0, 1, 2
 PLACED = {LEADS: [1, 2], FOLLOWS: [2, 1], HAS_NONE: [3, 2]}
 
@@ -54,10 +54,9 @@ def place(
 
 
 def await_placed(peer: Peer, name: str, placed: Mapping[int, Sequence[int]]) -> Topic:
-    """Wait until every broker knows of the topic that it is led as placed, with all in sync, and
-    serves its part.
+    """Wait until every broker sees the topic as placed and in sync, and serves its replicas.
 
-    Apache Kafka's Metadata knows of a change before the broker has made it.
+    Apache Kafka's Metadata shows a change before the broker has applied it.
     """
 
     def holds(answer: MetadataResponse) -> bool:
@@ -93,7 +92,7 @@ def _await_led(peer: Peer, name: str, partition: int) -> None:
 
 
 def _await_served(peer: Peer, name: str, partitions: list[int]) -> None:
-    """Wait until a broker has its replicas, whoever leads them."""
+    """Wait until a broker hosts its replicas, as leader or follower."""
     peer.until(
         DescribeProducersRequest(topics=[TopicRequest(name=name, partition_indexes=partitions)]),
         peer.last(DescribeProducersRequest),
@@ -104,7 +103,7 @@ def _await_served(peer: Peer, name: str, partitions: list[int]) -> None:
 
 @contextmanager
 def at(peer: Peer, node_id: int) -> Iterator[Peer]:
-    """A broker of the cluster. What it answers is not compared."""
+    """Connect to another broker of the cluster, whose responses are not compared."""
     version = peer.last(MetadataRequest)
     answer = peer.quietly(MetadataRequest(topics=[]), version, MetadataResponse)
     broker = next(one for one in answer.brokers if one.node_id == node_id)

@@ -65,7 +65,7 @@ def make_topic(peer: Peer, text: str, partitions: int = 1, **config: str) -> Top
 
 
 def create_topic(peer: Peer, topic: CreatableTopic, config: Mapping[str, str]) -> None:
-    """With this config, whose keys have _ for dots; it may not be usable yet."""
+    """Create a topic without waiting for its leaders. Config keys have _ for dots."""
     topic.configs = [
         CreatableTopicConfig(name=key.replace("_", "."), value=value)
         for key, value in config.items()
@@ -76,10 +76,10 @@ def create_topic(peer: Peer, topic: CreatableTopic, config: Mapping[str, str]) -
 
 
 def usable(peer: Peer, name: str, partitions: int) -> Topic:
-    """The topic, once all its partitions answer.
+    """Wait until all partitions of a topic are usable, and return the topic.
 
-    Apache Kafka answers CreateTopics before they have leaders, and Metadata before the leader knows
-    that it is one.
+    Apache Kafka responds to CreateTopics before the partitions have leaders, and Metadata may name
+    a leader that is not ready.
     """
     found = peer.until(
         request_for.metadata(name, allow_auto_topic_creation=False),
@@ -146,7 +146,7 @@ def produce_request(
     timeout_ms: int = 10_000,
     transactional_id: str | None = None,
 ) -> ProduceRequest:
-    """Records for partitions from `partition` on, one each."""
+    """Build a Produce request with one batch each for the partitions from `partition` on."""
     parts = [
         PartitionProduceData(index=partition + i, records=one) for i, one in enumerate(records)
     ]
@@ -162,7 +162,7 @@ def produce_request(
 
 
 def fill(peer: Peer, topic: Topic, *records: bytes, partition: int = 0) -> None:
-    """Append batches, each by a request of its own, and keep nothing."""
+    """Append batches, each in its own request, without recording the responses."""
     version = peer.last(ProduceRequest)
     for one in records:
         request = produce_request(topic, one, version=version, partition=partition)
@@ -171,7 +171,7 @@ def fill(peer: Peer, topic: Topic, *records: bytes, partition: int = 0) -> None:
 
 
 def new_producer(peer: Peer) -> int:
-    """A producer id. Apache Kafka has none right after its start."""
+    """Get a producer id, and retry: Apache Kafka has none right after its start."""
     return peer.until(
         InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000),
         peer.last(InitProducerIdRequest),

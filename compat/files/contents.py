@@ -1,7 +1,7 @@
-"""What the brokers of compat/files are given to keep, turn by turn.
+"""The data that the brokers of compat/files must keep, turn by turn.
 
-A turn is one broker's time on a data directory. Every turn adds to what the turns before have
-left and makes something of its own; `Contents` remembers what has to be found later.
+A turn is one broker's time on a data directory. Every turn adds to the data of earlier turns and
+creates some of its own. `Contents` remembers what must be found later.
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ WAIT_S = 60
 
 
 class Contents:
-    """What was made so far, and how to add to it."""
+    """The data written so far, with methods that add more."""
 
     def __init__(self, clients: list[StockClient]) -> None:
         self._clients = clients
@@ -99,7 +99,7 @@ class Contents:
         self._last = (b"", -1)  # the idempotent producer's last batch and its offset
 
     def add(self, broker: BrokerProcess, raw: RawClient) -> None:
-        """One turn's worth of everything."""
+        """Add one turn's data of every kind."""
         if self._turn == 0:
             self._make_topics(raw)
         self._codecs(broker)
@@ -132,7 +132,7 @@ class Contents:
         )
 
     def _codecs(self, broker: BrokerProcess) -> None:
-        """Every codec, written by every client, in new topics and in one that grows."""
+        """Produce with every client and codec, to new topics and to one that grows."""
         for client in self._clients:
             topic = f"{client.name}-{self._turn}"
             with self._raw(broker) as raw:
@@ -154,7 +154,7 @@ class Contents:
         return RawClient(broker.host, broker.port)
 
     def _continue_sequence(self, raw: RawClient) -> None:
-        """An idempotent producer repeats its last batch, leaves a gap, and goes on."""
+        """Make an idempotent producer repeat its last batch, try a gap, and continue."""
         if self._turn == 0:
             request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=0)
             found = read_until(
@@ -193,7 +193,7 @@ class Contents:
         )
 
     def _delete_a_topic(self, broker: BrokerProcess, raw: RawClient) -> None:
-        """Its files may be there for a while yet; clients do not see it."""
+        """Create and delete a topic. Its files may remain for a while."""
         name = f"deleted-{self._turn}"
         make_topic(raw, name, 3)
         assert_none(produce(raw, name, batch(b"x")).error_code)
@@ -202,7 +202,7 @@ class Contents:
         comes_to(lambda: describe(raw, name).error_code, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
     def _configure(self, raw: RawClient) -> None:
-        """Configurations of every kind of resource; some are taken away again."""
+        """Set and delete configs of every resource type."""
         number = str(50_000 + self._turn)
         values: dict[tuple[int, str], dict[str, str | None]] = {
             (TOPIC, "grown"): {"retention.ms": f"{number}000", "max.message.bytes": f"10{number}"},
@@ -225,7 +225,7 @@ class Contents:
             assert not answer.error_code, answer
 
     def _set_a_feature(self, raw: RawClient) -> None:
-        """The broker of even turns sets its level down, the other one up again."""
+        """Downgrade transaction.version in even turns, and upgrade it in odd ones."""
         level = 1 + self._turn % 2
         update = FeatureUpdateKey(
             feature="transaction.version",
@@ -240,7 +240,7 @@ class Contents:
         )  # Apache Kafka answers before
 
     def _commit(self, raw: RawClient) -> None:
-        """Positions with metadata and epochs; and a group that is deleted again."""
+        """Commit offsets with metadata and epochs, and create and delete a group."""
         coordinate(raw, "simple")
         coordinate(raw, "deleted")
         for partition in range(2):
@@ -261,7 +261,7 @@ class Contents:
         assert_none(raw.ask(request, 2, DeleteGroupsResponse).results[0].error_code)
 
     def _transactions(self, broker: BrokerProcess, raw: RawClient) -> None:
-        """One that is committed, one that is aborted, one that stays open."""
+        """Write a committed, an aborted and an open transaction."""
         producer = Producer(
             {
                 "bootstrap.servers": broker.bootstrap,
@@ -295,7 +295,7 @@ class Contents:
         assert list_offset(raw, "open-transaction", -1, isolation_level=1).offset < end
 
     def _newer_groups(self, raw: RawClient) -> None:
-        """Consumer groups (KIP-848) with positions, a share group and a streams group."""
+        """Create consumer groups (KIP-848) with offsets, a share group and a streams group."""
         member = str(uuid.uuid4())
         self._consume(raw, "newer", member, position=self._turn + 40)
         coordinate(raw, "upgraded")
@@ -328,7 +328,7 @@ class Contents:
     def _consume(
         self, raw: RawClient, group: str, member: str, *, position: int | None = None
     ) -> None:
-        """Be a member of a consumer group for a moment, and commit."""
+        """Join a consumer group, commit an offset, and leave."""
         coordinate(raw, group)
         request = ConsumerGroupHeartbeatRequest(
             group_id=group,
@@ -349,7 +349,7 @@ class Contents:
         assert_none(raw.ask(request, 1, ConsumerGroupHeartbeatResponse).error_code)
 
     def _compacted(self, broker: BrokerProcess, raw: RawClient) -> None:
-        """Keys again and again, and tombstones; Apache Kafka's cleaner is waited for."""
+        """Write repeated keys and tombstones, and wait for Apache Kafka's cleaner."""
         for number in range(12):
             key = b"%d" % (number % 3)
             stamp = [now_ms()]

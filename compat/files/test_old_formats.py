@@ -1,6 +1,4 @@
-"""Directories with formats 0 and 1, with a segment missing, with a damaged end: Apache Kafka and
-kbroker serve the same of them.
-"""
+"""Apache Kafka and kbroker serve the same from old format logs, even damaged ones."""
 
 from __future__ import annotations
 
@@ -79,7 +77,7 @@ STATES = [
 
 @dataclass(slots=True)
 class Served:
-    """What clients get of a topic."""
+    """The data that clients get from a topic."""
 
     start: int
     end: int
@@ -98,7 +96,7 @@ def maker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Maker]:
 
 @pytest.fixture(scope="module")
 def folders(maker: Maker, tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
-    """A directory without indexes, and one with those that Apache Kafka made, both left clean."""
+    """Provide two cleanly closed directories, without indexes and with Apache Kafka's."""
     bare = tmp_path_factory.mktemp("bare")
     broker = ApacheKafka(bare, SETTINGS)
     try:
@@ -217,7 +215,7 @@ def look(raw: RawClient, topic: str) -> Served:
 def fetched(
     raw: RawClient, topic_id: bytes, offset: int, *, partition_max_bytes: int = 1 << 20
 ) -> list[bytes]:
-    """The whole batches that a fetch brings."""
+    """Fetch and return the complete batches."""
     request = fetch_request(topic_id, offset, partition_max_bytes=partition_max_bytes)
     content = bytes_of(fetch(raw, request))
     found = []
@@ -232,7 +230,7 @@ def fetched(
 
 
 def delete_before(raw: RawClient, topic: str, offset: int) -> int:
-    """The low watermark then."""
+    """Send DeleteRecords and return the new low watermark."""
     request = request_for.delete_records(topic, offset)
     answer = raw.ask(request, 2, DeleteRecordsResponse).topics[0].partitions[0]
     assert not answer.error_code, answer
@@ -240,7 +238,7 @@ def delete_before(raw: RawClient, topic: str, offset: int) -> int:
 
 
 def read_by_java(classes: Path, broker: BrokerProcess) -> None:
-    """The stock consumer, which checks every CRC."""
+    """Read the topic with Java's consumer, which checks every CRC."""
     java = JavaClient(classes)
     try:
         with RawClient(broker.host, broker.port) as raw:
@@ -256,7 +254,7 @@ def read_by_java(classes: Path, broker: BrokerProcess) -> None:
 
 
 def dumped(file: Path) -> list[str]:
-    """As Maker.read."""
+    """Run `kbroker dump` on a file, and return its batches in the form of `Maker.read`."""
     command = [sys.executable, "-m", "kbroker", "dump", "--records", "--json", str(file)]
     done = subprocess.run(command, cwd=REPOSITORY, capture_output=True, text=True, check=True)
     found: list[str] = []

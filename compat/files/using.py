@@ -1,4 +1,4 @@
-"""Somebody who uses each broker that has a data directory in turn, and finds all that was sent."""
+"""A client that uses each broker of a data directory in turn, and checks all earlier records."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ if TYPE_CHECKING:
     from compat.clients.records import Record
 
 PARTITIONS = 2
-LATER = NAMES[NAMES.index(chosen().name) + 1 :]  # releases than the one that judges
+LATER = NAMES[NAMES.index(chosen().name) + 1 :]  # releases newer than the chosen one
 
 Records: TypeAlias = "dict[str, list[Record]]"
 
 
 def use(broker: BrokerProcess, what: str, sent: Records) -> None:
-    """All that was sent is there, and more is sent: to what there is, and to a new topic."""
+    """Check all records sent so far, and produce more to the existing topics and a new one."""
     client = Librdkafka()
     with RawClient(broker.host, broker.port) as raw:
         coordinate(raw, "group")
@@ -68,7 +68,7 @@ def levels(broker: BrokerProcess) -> dict[str, int]:
 
 
 def metadata_version_of(release: str) -> int:
-    """As Apache Kafka's own tool says."""
+    """Return a release's metadata.version, as Apache Kafka's tool reports it."""
     text = run_tool("features", "version-mapping", "--release-version", release)
     found = re.search(r"metadata\.version=(\d+)", text)
     assert found is not None, text

@@ -140,13 +140,13 @@ def test_a_broker_with_a_full_disk_serves_reads_and_resumes_writes_once_space_is
 
 
 def write(raw: RawClient, topic: str, number: int) -> int:
-    """One record with its number in front; the error code."""
+    """Produce one numbered record and return the error code."""
     value = b"%016d" % number + os.urandom(RECORD_BYTES)
     return produce(raw, topic, batch(value)).error_code
 
 
 def fill(raw: RawClient) -> int:
-    """Write until nothing more fits; how many records fit."""
+    """Produce until the disk is full, and return how many records fit."""
     for number in range(DISK_BYTES // RECORD_BYTES + 1):
         error = write(raw, TOPIC, number)
         if error:
@@ -156,7 +156,7 @@ def fill(raw: RawClient) -> int:
 
 
 def small_writes(raw: RawClient, end: int) -> int:
-    """Commit until that does not fit either, or often; the last offset that was committed."""
+    """Commit rising offsets until one fails or `end` is reached, and return the last stored."""
     for number in range(2, end):
         if commit(raw, GROUP, TOPIC, number):
             return number - 1
@@ -169,7 +169,7 @@ def committed(raw: RawClient) -> int:
 
 
 def await_room(raw: RawClient, number: int) -> None:
-    """Until the record that did not fit is written."""
+    """Retry the record that did not fit until it is written."""
     for _ in attempts("no room after it was freed", interval_s=0.2):
         if not (error := write(raw, TOPIC, number)):
             return
@@ -182,7 +182,7 @@ def create_topic(raw: RawClient, name: str) -> int:
 
 
 def read(raw: RawClient, topic_id: bytes, start: int, end: int) -> list[int]:
-    """The numbers of the records in [start, end)."""
+    """Return the numbers of the records in [start, end)."""
     numbers: list[int] = []
     while start + len(numbers) < end:
         request = fetch_request(topic_id, start + len(numbers))
@@ -195,7 +195,7 @@ def read(raw: RawClient, topic_id: bytes, start: int, end: int) -> list[int]:
 
 
 def judge_files(broker: Kbroker) -> None:
-    """Kafka's tool reads every segment to its end, and the metadata."""
+    """Check every segment and the metadata log with Kafka's dump-log."""
     logs = sorted(broker.data.glob(f"{TOPIC}-0/*.log")) + sorted(broker.data.glob("__con*/*.log"))
     output = run_tool("dump-log", "--deep-iteration", "--files", ",".join(map(str, logs)))
     assert "isvalid: true" in output

@@ -80,18 +80,18 @@ class Load:
                 await connection.close()
         except ClientError:
             return False
-        # An earlier attempt may have come through unheard.
+        # An earlier attempt may have succeeded without a response.
         code = response.topics[0].error_code
         return code in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS)
 
     async def goes_on(self) -> None:
-        """Until some more topics were created."""
+        """Wait until a few more topics are created."""
         enough = len(self.created) + 3
         while len(self.created) < enough:  # noqa: ASYNC110 - there is nobody to set an event
             await trio.sleep(0.001)
 
     def longest_pause_s(self, since_s: float) -> float:
-        """Between two topics, one after the other."""
+        """Return the longest time between two topic creations since `since_s`."""
         moments = [since_s, *(each for each in self.created.values() if each > since_s)]
         return max(after - before for before, after in pairwise(moments))
 
@@ -106,7 +106,7 @@ async def leader_of(node: Node) -> int:
 
 
 async def end_leader(cluster: list[Node], load: Load, way: str) -> float:
-    """The longest time without a new topic until the node is back, in seconds."""
+    """Disrupt the active controller, and return the longest pause in topic creation, in seconds."""
     active = cluster[await leader_of(load.through) - 1]
     load.through = next(node for node in cluster if node is not active)
     await load.goes_on()
@@ -130,7 +130,7 @@ async def end_leader(cluster: list[Node], load: Load, way: str) -> float:
 
 
 async def cut_off(active: Node, others: list[Node], way: str, load: Load) -> None:
-    """For longer than any timeout of the quorum."""
+    """Disconnect the active controller for longer than any timeout of the quorum."""
     alone, rest = hosts_of([active]), hosts_of(others)
     if way != "deaf":
         hosts.cut(alone, rest)
@@ -152,7 +152,7 @@ async def known_topics(node: Node) -> set[str]:
 
 
 async def lost_topics(cluster: list[Node], topics: set[str]) -> dict[str, list[str]]:
-    """By node, those that it does not know even after a while."""
+    """Return, by node, the topics that it still does not know after SETTLED_S."""
     missing = {}
     for node in cluster:
         deadline_s = trio.current_time() + SETTLED_S
@@ -165,7 +165,7 @@ async def lost_topics(cluster: list[Node], topics: set[str]) -> dict[str, list[s
 
 
 def disagreement(cluster: list[Node]) -> str | None:
-    """Metadata logs may end at different places, and say the same up to there."""
+    """Return a message if the metadata logs differ in their common part, or None."""
     logs = sorted((node.metadata_log for node in cluster), key=len)
     if all(longer.startswith(shorter) for shorter, longer in pairwise(logs)):
         return None
@@ -175,7 +175,7 @@ def disagreement(cluster: list[Node]) -> str | None:
 async def run(
     cluster: list[Node], times: int, ways: Sequence[str]
 ) -> tuple[Mapping[str, list[float]], list[str]]:
-    """What each way took, and what is wrong."""
+    """Disrupt controllers repeatedly, and return the pauses by kind and the problems found."""
     taken: dict[str, list[float]] = defaultdict(list)
     load = Load(cluster[0])
     async with trio.open_nursery() as nursery:

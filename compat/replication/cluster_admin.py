@@ -1,4 +1,4 @@
-"""What an administrator sees and does in a cluster of which some nodes may be down."""
+"""Admin operations on a cluster of which some nodes may be down."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def running(
     on: Sequence[Host] = (),
     python: str = sys.executable,
 ) -> Iterator[list[Node]]:
-    """A cluster whose topics have three replicas, of which two have to be in sync."""
+    """Run a cluster whose topics have three replicas and min.insync.replicas=2."""
     settings = SETTINGS | dict(settings or {})
     cluster = nodes(folder, ours=ours, count=count, settings=settings, on=on)
     try:
@@ -69,7 +69,7 @@ def bootstrap(cluster: Sequence[Node]) -> str:
 
 
 def ask(cluster: Sequence[Node], what: Callable[[Cluster], Awaitable[T]]) -> T:
-    """What a client gets that may first ask any of the nodes that run. ClientError."""
+    """Run `what` with a client of the running nodes, and return its result. Raises ClientError."""
 
     async def run() -> T:
         addresses = [(node.host, node.port) for node in cluster if node.running]
@@ -93,7 +93,7 @@ def await_state(cluster: Sequence[Node], holds: Callable[[Cluster], Awaitable[st
 
 
 def create(cluster: Sequence[Node], name: str, partitions: int, **configs: str) -> None:
-    """A topic, once all its replicas are in sync; keys have _ for Kafka's dots."""
+    """Create a topic and wait until all replicas are in sync. Config keys have _ for dots."""
     settings = {key.replace("_", "."): value for key, value in configs.items()}
     ask(cluster, lambda client: topics.create_topic(client, name, partitions, COPIES, settings))
     in_sync(cluster)
@@ -127,7 +127,7 @@ def elect_preferred(cluster: Sequence[Node]) -> None:
 
 
 def reassign(cluster: Sequence[Node], topic: str, index: int, replicas: list[int] | None) -> bool:
-    """Begin to move a partition; None: take back what is under way. Whether there was any."""
+    """Start a reassignment, or cancel one for None. Return False if there was none to cancel."""
     request = request_for.reassign(topic, {index: replicas}, timeout_ms=20_000)
 
     async def alter(client: Cluster) -> bool:

@@ -1,4 +1,4 @@
-"""What tests ask of a whole broker: batches of one record, all records, a topic's metadata."""
+"""Small requests to a running broker: produce one record, read all records, get metadata."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ if TYPE_CHECKING:
 
 
 def one(value: bytes, producer: tuple[int, int, int] = (-1, -1, -1)) -> bytes:
-    """A batch of one record."""
+    """Build a batch of one record."""
     return batch(value, key=b"key", producer=producer)
 
 
 async def values(client: Client, topic: str) -> list[bytes | None]:
-    """All of them: a fetch ends with its segment, so ask until nothing comes."""
+    """Fetch all values of a topic. A fetch ends at its segment, so repeat until it is empty."""
     found: list[bytes | None] = []
     while view := await client.fetch(topic, len(found)):
         found += [record.value for _, each in batches(view) for record in records(each)]
@@ -40,7 +40,7 @@ async def metadata(client: Client, topic: str, *, create: bool = False) -> Metad
 
 
 async def metadata_end(client: Client) -> int:
-    """Up to where the metadata log is committed."""
+    """Return the high watermark of the metadata log."""
     request = DescribeQuorumRequest(
         topics=[
             DescribeQuorumRequestTopicData(

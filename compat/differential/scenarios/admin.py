@@ -1,5 +1,5 @@
-"""What administrators ask besides: records deleted, producers, log directories, the quorum,
-elections, reassignments, resources that have configs, brokers that are gone.
+"""Other admin APIs: deleting records, producers, log directories, the quorum, elections,
+reassignments, config resources and unregistering brokers.
 """
 
 from __future__ import annotations
@@ -198,7 +198,7 @@ def reassignments(peer: Peer) -> None:
 
 @scenario(ListConfigResourcesRequest)
 def config_resources(peer: Peer) -> None:
-    """Only the scenario's own are compared."""
+    """List config resources, and compare only the scenario's own."""
     applied = Applied(peer)
     make_topic(peer, "resource")
     group = peer.name("group")

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 def fetch(
     version: int, group: str, asked: Sequence[tuple[Topic, list[int]]] | None
 ) -> OffsetFetchRequest:
-    """The offsets of these partitions, or of all."""
+    """Build an OffsetFetch for these partitions, or for all."""
     if version < 8:
         return OffsetFetchRequest(
             group_id=group,
@@ -62,7 +62,7 @@ def forget(group: str, topics: Mapping[str, list[int]]) -> OffsetDeleteRequest:
 
 @scenario(OffsetCommitRequest, OffsetFetchRequest)
 def committed(peer: Peer) -> None:
-    """With and without members, at every version; what is read back."""
+    """Commit and fetch offsets with and without members, at every version."""
     topic = make_topic(peer, "committed", 3)
     missing = Topic(peer.name("missing"), NO_SUCH_ID, 1)
     group = peer.name("committed")
@@ -176,7 +176,7 @@ def removed(peer: Peer) -> None:
 
 @scenario(ListGroupsRequest, OffsetCommitRequest)
 def listed(peer: Peer) -> None:
-    """Only the scenario's own groups are compared: others have theirs on the same broker."""
+    """List groups, and compare only the scenario's own."""
     topic = make_topic(peer, "listed")
     empty, stable = peer.name("empty"), peer.name("stable")
     await_coordinator(peer, empty, stable)
@@ -205,7 +205,7 @@ def listed(peer: Peer) -> None:
 
 @scenario(OffsetCommitRequest, OffsetFetchRequest, DeleteGroupsRequest, in_turn=True)
 def unnamed(peer: Peer) -> None:
-    """The group without a name may hold offsets. There is one only, so each side has its turn."""
+    """Use the group with the empty id. A broker has only one, so the sides take turns."""
     topic = make_topic(peer, "unnamed")
     await_coordinator(peer, "")
     version = peer.last(DeleteGroupsRequest)

@@ -1,7 +1,7 @@
-"""Everything that a member or an administrator can send, in every state of a group.
+"""Every member and admin request, in every state of a group.
 
-Dead, Empty, PreparingRebalance, CompletingRebalance, Stable; a group is brought into the state anew
-for what would change it.
+The states are Dead, Empty, PreparingRebalance, CompletingRebalance and Stable. A request that may
+change the state gets a fresh group.
 """
 
 from __future__ import annotations
@@ -56,20 +56,20 @@ NEEDED = (
 
 
 def dead(peer: Peer, one: Member, two: Member) -> None:
-    """Never heard of."""
+    """Leave the group unknown to the coordinator."""
     one.id, one.generation = "nobody", 1
     two.id, two.generation = "no one", 1
 
 
 def empty(peer: Peer, one: Member, two: Member) -> None:
-    """All have left."""
+    """Form the group, and let both members leave."""
     stable(peer, one, two)
     two.leave()
     one.leave()
 
 
 def preparing(peer: Peer, one: Member, two: Member) -> None:
-    """A second member joins, and the first has not heard of it."""
+    """Let a second member join, and keep the first from rejoining."""
     one.join()
     one.sync({one.id: b"all"})
     two.start_join()
@@ -77,7 +77,7 @@ def preparing(peer: Peer, one: Member, two: Member) -> None:
 
 
 def completing(peer: Peer, one: Member, two: Member) -> None:
-    """Both have joined, and the leader has not sent the assignment."""
+    """Let both members join, without the leader's SyncGroup."""
     one.join()
     one.sync({one.id: b"all"})
     second = two.start_join()
@@ -111,7 +111,7 @@ def _in(peer: Peer, name: str, state: str) -> tuple[Member, Member]:
 
 
 def _asked(peer: Peer, step: str, one: Member, topic: Topic) -> None:
-    """What leaves the state as it is."""
+    """Send the requests that leave the group's state unchanged."""
     group = one.group
     version = peer.last(HeartbeatRequest)
     for label, beat in (
@@ -184,7 +184,7 @@ def _asked(peer: Peer, step: str, one: Member, topic: Topic) -> None:
         ("no protocols", join(group, protocols={})),
     ):
         if label.startswith("another") and step in ("dead", "empty"):
-            continue  # is let in
+            continue  # it would be admitted
         peer.probe(f"{step}: join of {label}", refused, peer.last(JoinGroupRequest))
     peer.probe(
         f"{step}: a stranger leaves",
@@ -194,7 +194,7 @@ def _asked(peer: Peer, step: str, one: Member, topic: Topic) -> None:
 
 
 def _changed(peer: Peer, step: str, topic: Topic) -> None:
-    """What may change the state, each in a group of its own."""
+    """Send the requests that may change the state, each to a group of its own."""
     for version in peer.shared(DeleteGroupsRequest):
         one, _ = _in(peer, f"{step}-deleted-{version}", step)
         deletion = DeleteGroupsRequest(groups_names=[one.group, one.group])

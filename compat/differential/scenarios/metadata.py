@@ -40,7 +40,7 @@ def by_name(peer: Peer) -> None:
     two = make_topic(peer, "two").name
     missing = peer.name("missing")
     for version in peer.shared(MetadataRequest):
-        # Before v4 a request cannot say that topics shall not be made.
+        # Before v4, a request cannot disable auto-creation.
         quiet = version >= 4
         options = {} if quiet else {"allow_auto_topic_creation": True}
         peer.probe(f"v{version} one", named([one], **options), version)
@@ -62,7 +62,7 @@ def by_name(peer: Peer) -> None:
 
 @scenario(MetadataRequest)
 def auto_created(peer: Peer) -> None:
-    """Asked for with leave to make it; Apache Kafka says that it is not there, and makes it."""
+    """Request unknown topics with auto-creation. Apache Kafka first reports them as unknown."""
     for version in peer.shared(MetadataRequest):
         name = peer.name(f"auto-{version}")
         peer.probe(f"v{version} asked", named([name], allow_auto_topic_creation=True), version)
@@ -105,7 +105,7 @@ def by_id(peer: Peer) -> None:
 
 @scenario(DescribeTopicPartitionsRequest)
 def described(peer: Peer) -> None:
-    """Pages of partitions (KIP-966)."""
+    """Page through partitions with DescribeTopicPartitions (KIP-966)."""
     one = make_topic(peer, "paged-1", 5).name
     two = make_topic(peer, "paged-2", 3).name
     missing = peer.name("missing")

@@ -44,7 +44,7 @@ def offsets(
 
 
 def filled(peer: Peer) -> Topic:
-    """Stamps that rise, fall back and are equal; compressed and not; partition 1 is empty."""
+    """Create a topic with rising, falling and equal timestamps. Partition 1 stays empty."""
     topic = make_topic(peer, "offsets", 3)
     base = peer.now_ms - HOUR_MS
     fill(

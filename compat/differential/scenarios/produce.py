@@ -56,7 +56,7 @@ if TYPE_CHECKING:
 
 
 def with_field(data: bytes, at: int, form: str, value: int, *, crc: bool = True) -> bytes:
-    """The batch with one field of its header overwritten, and the CRC of that unless not `crc`."""
+    """Overwrite one header field of a batch, and fix its CRC if `crc`."""
     changed = bytearray(data)
     struct.pack_into(form, changed, at, value)
     if crc:
@@ -65,7 +65,7 @@ def with_field(data: bytes, at: int, form: str, value: int, *, crc: bool = True)
 
 
 def ends(peer: Peer, step: str, topic: Topic, partition: int = 0) -> None:
-    """Where the log of a partition begins and ends now."""
+    """Record a partition's earliest and latest offset."""
     parts = [
         ListOffsetsPartition(partition_index=partition, timestamp=stamp)
         for stamp in (EARLIEST, LATEST)
@@ -77,7 +77,7 @@ def ends(peer: Peer, step: str, topic: Topic, partition: int = 0) -> None:
 
 
 def read_back(peer: Peer, step: str, topic: Topic, partition: int = 0) -> None:
-    """All that a partition holds."""
+    """Record everything that a partition holds."""
     request = request_for.fetch(
         topic.name,
         0,
@@ -132,7 +132,7 @@ def versions(peer: Peer) -> None:
 
 @scenario(ProduceRequest)
 def no_acks(peer: Peer) -> None:
-    """acks=0: no answer, and the connection closes on an error."""
+    """Produce with acks=0, which gets no response, and closes the connection on an error."""
     topic = make_topic(peer, "no-acks")
     for version in peer.shared(ProduceRequest):
         peer.unanswered(produce_request(topic, batch(peer, b"a"), version=version, acks=0), version)
@@ -165,7 +165,7 @@ def codecs(peer: Peer) -> None:
 
 @scenario(ProduceRequest)
 def not_compressed(peer: Peer) -> None:
-    """Batches whose content is not what the codec in their header would have made."""
+    """Produce batches whose content does not match the codec in their header."""
     version = peer.last(ProduceRequest)
     for config in ("producer", "uncompressed", "gzip", "zstd"):
         topic = make_topic(peer, f"to-{config}", len(Codec), compression_type=config)
@@ -237,8 +237,7 @@ def bad_batches(peer: Peer) -> None:
 
 @scenario(ProduceRequest, CreateTopicsRequest)
 def decompressed(peer: Peer) -> None:
-    """A record of a compressed batch may take as much when it is read, where a release has that
-    limit."""
+    """Produce records around max.decompressed.message.bytes, in releases that have that limit."""
     version = peer.last(ProduceRequest)
     key = "max.decompressed.message.bytes"
     name = peer.name("limited")

@@ -135,7 +135,7 @@ def created(peer: Peer) -> None:
 
 @scenario(CreateTopicsRequest)
 def collisions(peer: Peer) -> None:
-    """Names with periods and underscores that metrics would mix up."""
+    """Create topics whose names collide when periods and underscores are treated alike."""
     version = peer.last(CreateTopicsRequest)
     make_topic(peer, "one.two")
     peer.probe("collides", create(new(peer.name("one_two")), dry=True), version)
@@ -234,7 +234,7 @@ def deleted_by_id(peer: Peer) -> None:
 
 @scenario(CreateTopicsRequest, DeleteTopicsRequest, MetadataRequest)
 def made_again(peer: Peer) -> None:
-    """A topic deleted and made again is another topic."""
+    """Delete and recreate a topic, which then has another id."""
     version = peer.last(MetadataRequest)
     topic = make_topic(peer, "again", 2)
     for number in range(3):

@@ -1,6 +1,4 @@
-"""Topics, partitions, replicas, resources and keys that stand twice in what administrators ask,
-with what differs between the two, and what has come of it.
-"""
+"""Duplicate topics, partitions, replicas, resources and keys in admin requests."""
 
 from __future__ import annotations
 
@@ -84,7 +82,7 @@ NO_DIRECTORY = "/no/such/directory"
 
 
 def named(peer: Peer, step: str, *topics: str) -> None:
-    """What Metadata says of topics now."""
+    """Record the current metadata of these topics."""
     request = request_for.metadata(*topics, allow_auto_topic_creation=False)
     peer.probe(step, request, peer.last(MetadataRequest))
 
@@ -201,7 +199,7 @@ def deleted(peer: Peer) -> None:
 
 @scenario(AlterConfigsRequest, DescribeConfigsRequest)
 def altered_configs(peer: Peer) -> None:
-    """A resource twice, which Apache Kafka 4.3 never answers, and a key twice."""
+    """Send a duplicate resource, to which Apache Kafka 4.3 never responds, and a duplicate key."""
     version = peer.last(AlterConfigsRequest)
     topic, other = make_topic(peer, "altered").name, make_topic(peer, "other").name
     applied = Applied(peer)
@@ -390,7 +388,7 @@ def log_dirs(peer: Peer) -> None:
 
 @scenario(MetadataRequest)
 def metadata(peer: Peer) -> None:
-    """By name and by id, which a request may not mix."""
+    """Request duplicate topics by name and by id, which a request may not mix."""
     topic, other = make_topic(peer, "named", 2), make_topic(peer, "other")
     missing = peer.name("missing")
     for version in peer.shared(MetadataRequest, first=4):

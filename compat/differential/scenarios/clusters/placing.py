@@ -1,4 +1,4 @@
-"""Where replicas are put, who leads, and how that is changed."""
+"""Replica placement, leaders, and changes to both."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def more_partitions(peer: Peer) -> None:
 
 @scenario(ElectLeadersRequest)
 def elected(peer: Peer) -> None:
-    """Who should lead does."""
+    """Request elections for partitions that are already led by their preferred replica."""
     topic = place(peer, "elected")
     for version in peer.shared(ElectLeadersRequest):
         for kind in (0, 1) if version >= 1 else (0,):

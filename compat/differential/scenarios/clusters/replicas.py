@@ -41,7 +41,7 @@ EPOCHS = (-1, 0, 1, -2)
 
 
 def filled(peer: Peer, text: str) -> Topic:
-    """Three records in each partition, which broker 1 may send to consumers where it has them."""
+    """Create a placed topic with three committed records in each partition."""
     topic = place(peer, text)
     for partition, node_id in ((LEADS, 1), (FOLLOWS, 2), (HAS_NONE, 3)):
         with at(peer, node_id) as leader:
@@ -149,7 +149,7 @@ def deleted(peer: Peer) -> None:
 
 @scenario(WriteTxnMarkersRequest)
 def ended(peer: Peer) -> None:
-    """Markers of a transaction that nobody began."""
+    """Write markers for a transaction that was never begun."""
     topic = place(peer, "ended")
     for version in peer.shared(WriteTxnMarkersRequest):
         every = WritableTxnMarkerTopic(name=topic.name, partition_indexes=list(PARTITIONS))
