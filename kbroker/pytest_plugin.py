@@ -9,12 +9,15 @@
     @pytest.mark.kafka(topics={"orders": 3}, settings={"log.retention.hours": 24})
 
 With `kafka_in_process = true` in pytest's configuration, the broker is a thread of the test's
-process; only then is the broker imported there. Nothing is started for a test without the fixture.
+process; only then is the broker imported there. Nothing is started if no test has the fixture.
+
+While a test runs, the broker of the next one starts, unless `kafka_spare = false`.
 """
 
 from __future__ import annotations
 
 import inspect
+from collections.abc import Iterator
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -24,16 +27,46 @@ import pytest
 from kbroker.local.systems import why_unsupported
 from kbroker.testing import BrokerFailed, broker, cluster
 from kbroker.testing.launcher import prepare
-from kbroker.testing.process import pass_on_logs
+from kbroker.testing.plans import make_plan
+from kbroker.testing.process import pass_on_logs, surroundings
 from kbroker.testing.report import sections
+from kbroker.testing.spares import Spares
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Iterator
+    from collections.abc import Generator
 
     from kbroker.testing import Kafka, KafkaCluster
+    from kbroker.testing.process import Surroundings
 
 IN_PROCESS = "kafka_in_process"
 RELEASE = "kafka_release"
+SPARE = "kafka_spare"
+# The function whose arguments the marker takes, by fixture.
+STARTS: dict[str, Any] = {"kafka": broker, "kafka_cluster": cluster}
+
+
+class _Series:
+    """The spare of this process, and the test that it is for."""
+
+    def __init__(self) -> None:
+        self.spares = Spares()
+        self.is_used = False  # until then, a fixture named `kafka` may be the user's own
+        self.upcoming: tuple[pytest.Item, str, Surroundings] | None = None
+
+    def prepare(self) -> None:
+        """Start the broker of the next test, if it has one."""
+        if self.upcoming is None:
+            self.spares.discard()
+            return
+        item, fixture, expected = self.upcoming
+        # A wrong marker must fail its own test, which checks it again, and not the current one.
+        with suppress(Exception, pytest.fail.Exception):
+            options = _options(item, fixture)
+            if not isinstance(options.get("topics"), Iterator):  # which can be read only once
+                self.spares.prepare(make_plan(**options), expected)
+
+
+SERIES = pytest.StashKey[_Series]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -49,9 +82,18 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "the release of Apache Kafka that the broker of the kafka fixture answers as, such as 4.3 "
         "(default: the newest that kbroker knows)",
     )
+    parser.addini(
+        SPARE,
+        "start the broker of the next test while a test runs, and let brokers exit in the "
+        "background (default: true)",
+        type="bool",
+        default=True,
+    )
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    config.stash[SERIES] = _Series()
+    config.add_cleanup(config.stash[SERIES].spares.discard)
     config.addinivalue_line(
         "markers",
         "kafka(topics=..., settings=..., port=..., nodes=...): arguments for the broker of the "
@@ -66,9 +108,21 @@ def pytest_runtestloop(session: pytest.Session) -> None:
     if options.getini(IN_PROCESS) or options.option.collectonly:
         return
     names = {name for item in session.items for name in getattr(item, "fixturenames", ())}
-    if not names.isdisjoint(("kafka", "kafka_cluster")):
+    if not names.isdisjoint(STARTS):
         with suppress(BrokerFailed):  # tests that need a broker will report it
             prepare()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item, nextitem: pytest.Item | None) -> Iterator[None]:
+    """Note which broker comes next, while no fixture has changed the environment."""
+    series = item.config.stash[SERIES]
+    series.upcoming = None
+    if nextitem is not None and (fixture := _fixture_of(nextitem)) is not None:
+        series.upcoming = (nextitem, fixture, surroundings())
+    if series.is_used and _fixture_of(item) is None:  # else this test takes its own spare first
+        series.prepare()
+    return (yield)
 
 
 @pytest.hookimpl(wrapper=True, trylast=True)
@@ -92,30 +146,47 @@ def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.Tes
 @pytest.fixture(name="kafka")
 def _kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
     """Provide a fresh broker for one test. `kafka.bootstrap` is its HOST:PORT."""
-    with broker(**_options(request, broker)) as kafka:
-        yield kafka
+    yield from _provide(request, "kafka")
 
 
 @pytest.fixture(name="kafka_cluster")
 def _kafka_cluster(request: pytest.FixtureRequest) -> Iterator[KafkaCluster]:
     """Provide a fresh cluster of three nodes for one test."""
-    with cluster(**_options(request, cluster)) as kafka:
+    yield from _provide(request, "kafka_cluster")
+
+
+def _provide(request: pytest.FixtureRequest, fixture: str) -> Iterator[Any]:
+    options = _options(request.node, fixture)
+    if not request.config.getini(SPARE):
+        with STARTS[fixture](**options) as kafka:
+            yield kafka
+        return
+    series = request.config.stash[SERIES]
+    with series.spares.run(make_plan(**options)) as kafka:
+        series.is_used = True
+        series.prepare()
         yield kafka
 
 
-def _options(request: pytest.FixtureRequest, start: Callable[..., object]) -> dict[str, Any]:
-    """Collect the arguments for `start`. The nearest marker wins, and settings are merged."""
+def _fixture_of(item: pytest.Item) -> str | None:
+    return next((name for name in getattr(item, "fixturenames", ()) if name in STARTS), None)
+
+
+def _options(item: pytest.Item, fixture: str) -> dict[str, Any]:
+    """Collect a fixture's arguments. The nearest marker wins, and settings are merged."""
     if (sentence := why_unsupported()) is not None:
         pytest.fail(sentence, pytrace=False)
-    release = request.config.getini(RELEASE)
+    release = item.config.getini(RELEASE)
     settings = {"kbroker.release": release} if release else {}
-    options: dict[str, Any] = {"in_process": request.config.getini(IN_PROCESS)}
-    known = inspect.signature(start).parameters
-    for marker in reversed(list(request.node.iter_markers("kafka"))):
+    options: dict[str, Any] = {"in_process": item.config.getini(IN_PROCESS)}
+    known = inspect.signature(STARTS[fixture]).parameters
+    if "nodes" in known:
+        options["nodes"] = known["nodes"].default
+    for marker in reversed(list(item.iter_markers("kafka"))):
         for unknown in (*marker.args, *(name for name in marker.kwargs if name not in known)):
             pytest.fail(
                 f"@pytest.mark.kafka does not take {unknown!r}. With the fixture "
-                f"{request.fixturename}, its keyword arguments are: {', '.join(known)}.",
+                f"{fixture}, its keyword arguments are: {', '.join(known)}.",
                 pytrace=False,
             )
         options |= marker.kwargs

@@ -59,8 +59,8 @@ def kbroker(python: str | None = None) -> Column:
     if python is None:
         return Column(OURS, new, _ALL, prepare)
     version = _output(python, "-c", "import sys; print(*sys.version_info[:2], sep='.')")
-    # Part of consumer-group runs in the benchmark's own process.
-    return Column(f"{OURS}-{version}", new, _ANY_BROKER - {"consumer-group"}, prepare)
+    # Part of consumer-group, and series, run under the benchmark's own Python.
+    return Column(f"{OURS}-{version}", new, _ANY_BROKER - {"consumer-group", "series"}, prepare)
 
 
 def kfake() -> Column:

@@ -396,6 +396,16 @@ ROWS = (
             ("descriptors", "500 resets: more descriptors", "files", 0),
         )
     ),
+    *(
+        Row(name=f"series.{name}", group="series", title=title, unit="ms", digits=1, **target)
+        for name, title, target in (
+            ("fixture", "setup and teardown in a series of tests", {"limit": 10}),
+            ("cluster", "the same for a cluster", {"limit": 100}),
+            ("librdkafka", "a whole test with librdkafka", {"ratio": 0.75}),
+            ("aiokafka", "a whole test with aiokafka", {"ratio": 0.75}),
+            ("kafka_python", "a whole test with kafka-python", {"ratio": 0.75}),
+        )
+    ),
 )
 GROUPS = tuple(dict.fromkeys(row.group for row in ROWS))
 

@@ -24,6 +24,7 @@ from compat.bench.findings import Findings, at
 from compat.bench.frames import batch, produce_frame
 from compat.bench.probe import produce_first
 from compat.bench.process_stats import RssOverTime, rss_bytes
+from compat.bench.series import series
 from compat.bench.share_group import share_consumers
 from compat.bench.workloads import WORKLOADS
 from compat.brokers import API_VERSIONS_V0
@@ -164,5 +165,6 @@ SCENARIOS = (
     Scenario(frozenset({"console"}), web.console, is_long=True),
     Scenario(frozenset({"registry"}), web.registry, is_long=True),
     Scenario(frozenset({"control"}), control.operations, is_long=True),
+    Scenario(frozenset({"series"}), series, starts_broker=True, is_long=True),
     Scenario(frozenset({"secure-fixture"}), tls.secure_fixture),
 )

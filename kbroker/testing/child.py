@@ -2,15 +2,17 @@
 
 The first message says what the test wants:
 
-    {"topics": [TEXT], "settings": {KEY: VALUE}, "environment": {NAME: VALUE}, "seed": PATH or null,
+    {"topics": [TEXT], "settings": {KEY: VALUE}, "environment": {NAME: VALUE}, "log_level": NUMBER,
      "place": a NodePlace or null, "directory": the test's working directory or null,
-     "log_level": NUMBER, "start_timeout_s": NUMBER, "stop_timeout_s": NUMBER}
+     "root": where the process gets its directory,
+     "start_timeout_s": NUMBER, "stop_timeout_s": NUMBER}
 
 The first response is {"pid": NUMBER}. The next one, when clients are served, is {"address": [HOST,
-PORT], "hub": a HubAddress}. Later, {} asks for the log; operations go to the hub instead.
-When the channel ends, the broker stops. The last message, also from a broker
-that did not start, is {"failed": a sentence or null, "trace": where}. Each message has, as "log",
-what was logged since the one before.
+PORT], "hub": a HubAddress}. Later, {} asks for the log; operations go to the hub instead. A broker
+that was started ahead of its test gets that test's "environment", "directory" and "log_level".
+When the channel ends, the broker stops. The last message, also from a broker that did not start,
+is {"failed": a sentence or null, "trace": where}; after it, the process only deletes its files.
+Each message has, as "log", what was logged since the one before.
 """
 
 from __future__ import annotations
@@ -64,7 +66,7 @@ def serve(channel: socket, request: Fields, directory: str) -> None:
     # If the broker hangs, a C thread prints the stacks and ends the process.
     faulthandler.dump_traceback_later(request["start_timeout_s"], exit=True, file=output)
     records = _Records()
-    logging.basicConfig(level=request["log_level"], handlers=[records])
+    logging.basicConfig(handlers=[records])
     work = _Work(channel, records, request["stop_timeout_s"], directory)
     work.send({"pid": os.getpid()})
     work.finish(*work.run(request))
@@ -87,7 +89,7 @@ class _Work:
             _move(request, self._directory)
             place = None if request["place"] is None else NodePlace(**request["place"])
             settings = settings_of(request["topics"], request["settings"], place)
-            trio.run(self._serve, settings, place, request["seed"])
+            trio.run(self._serve, settings, place)
         except BaseException as error:  # re-raised in the test's process
             sentence = has_failed(error) if self._is_up else cannot_start(error)
             is_plain = isinstance(error, UserError | BrokerStopped)
@@ -95,19 +97,17 @@ class _Work:
         return None, ""
 
     def finish(self, failed: str | None, trace: str) -> None:
-        """Remove the directory, and send the last message."""
-        shutil.rmtree(self._directory, ignore_errors=True)
+        """Send the last message, and remove the directory."""
         self.send({"failed": failed, "trace": trace})
+        shutil.rmtree(self._directory, ignore_errors=True)
 
     def send(self, message: Fields) -> None:
         # A failure report may race with the thread that sends responses.
         with self._lock, suppress(OSError):  # the test's process has exited
             self._channel.sendall(encode({**message, "log": self._records.take()}))
 
-    async def _serve(
-        self, settings: BrokerSettings, place: NodePlace | None, seed: str | None
-    ) -> None:
-        async with serving(settings, place, seed) as started:
+    async def _serve(self, settings: BrokerSettings, place: NodePlace | None) -> None:
+        async with serving(settings, place) as started:
             faulthandler.cancel_dump_traceback_later()
             self._is_up = True
             self.send({"address": (started.host, started.port), "hub": tuple(started.hub)})
@@ -123,17 +123,21 @@ class _Work:
                 os._exit(0)
 
     def _answer(self) -> None:
-        with suppress(OSError):  # like EOF: the test's process exited with unread data
-            while receive(self._channel) is not None:
+        with suppress(ConnectionError):  # like EOF: the test's process exited with unread data
+            while (message := receive(self._channel)) is not None:
+                if message:
+                    _move(message, self._directory)
                 self.send({})
         faulthandler.dump_traceback_later(self._stop_timeout_s, exit=True, file=sys.stderr)
 
 
 def _move(request: Fields, directory: str) -> None:
-    """Adopt the test's environment and working directory, which settings may refer to."""
-    os.environ.clear()
-    os.environ.update(request["environment"])
-    os.environ["TMPDIR"] = directory
+    """Adopt the test's log level, and the environment and directory that settings may name."""
+    logging.getLogger().setLevel(request["log_level"])
+    wanted = request["environment"] | {"TMPDIR": directory}
+    for name in os.environ.keys() - wanted.keys():
+        del os.environ[name]
+    os.environ.update(wanted.items() - os.environ.items())
     if request["directory"] is not None:
         os.chdir(request["directory"])
 

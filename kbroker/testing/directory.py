@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.control.hosting import HubPort
 from kbroker.control.messages import encode, receive
-from kbroker.storage.errors import StorageError
+from kbroker.storage.errors import LogDirLocked, StorageError
 from kbroker.storage.os_disk import OsDisk
 from kbroker.wire.uuids import random_uuid, uuid_text
 
@@ -51,6 +51,6 @@ def keep(channel: socket, directory: str) -> None:
 def _is_in_use(path: str) -> bool:
     try:
         OsDisk().lock(path).release()
-    except StorageError:
-        return True
+    except StorageError as error:  # the template may be removing a node's own directory
+        return isinstance(error, LogDirLocked)
     return False

@@ -188,6 +188,18 @@ class Link:
         message: Fields | None = receive(self._socket)
         return message
 
+    def is_readable(self) -> bool:
+        """Return True if a message, or the end, has arrived."""
+        try:
+            self._socket.settimeout(0)
+            try:
+                self._socket.recv(1, _socket.MSG_PEEK)
+            finally:
+                self._socket.settimeout(TIMEOUT_S)
+        except OSError as error:
+            return not isinstance(error, BlockingIOError)
+        return True
+
     def finish(self) -> None:
         """Tell the broker that no more requests follow, so that it stops."""
         with suppress(OSError):  # it has gone already

@@ -24,7 +24,7 @@ from .arguments import suggesting
 from .clients import client_settings
 from .kafka import BrokerFailed, Kafka, NodePlace, cannot_start, starting
 from .operations import Operations
-from .process import BrokerProcess, KeptDirectory
+from .process import Processes
 from .remote import Remote
 from .waits import Waits, wait_blocking
 
@@ -188,8 +188,10 @@ class KafkaCluster(Operations):
         in_process: bool,
         port: int = 0,
         secure: bool = False,
+        processes: Processes | None = None,
     ) -> None:
         """Reserve ports and a directory, starting no node. Raises BrokerFailed on failure."""
+        self._processes = processes or Processes()
         try:
             self._free = FreePorts(0 if port else nodes)
         except OSError as error:
@@ -198,7 +200,7 @@ class KafkaCluster(Operations):
             self._ports = fixed_ports(port, nodes, f"port={port}") if port else self._free.ports
             if (sentence := refusal(settings, node_keys(1, self._ports, ""))) is not None:
                 raise BrokerFailed(cannot_start(sentence))
-            self._directory = new_directory(in_process)
+            self._directory = new_directory(in_process, self._processes)
         except BaseException:
             self._free.close()
             raise
@@ -312,14 +314,14 @@ class KafkaCluster(Operations):
             from .thread import BrokerThread
 
             return BrokerThread((), self._settings, place)
-        return BrokerProcess((), self._settings, place)
+        return self._processes.broker((), self._settings, place)
 
 
-def new_directory(in_process: bool) -> _Directory:
+def new_directory(in_process: bool, processes: Processes) -> _Directory:
     """Create a temporary directory that brokers can use, even if the test fakes its files."""
     if in_process:
         # Imported here: it brings Trio, which a process with gevent's patches cannot import.
         from .thread import OwnDirectory
 
         return OwnDirectory()
-    return KeptDirectory()
+    return processes.directory()

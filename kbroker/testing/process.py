@@ -6,10 +6,11 @@ import logging
 import os
 import signal
 import threading
-from contextlib import suppress
-from typing import TYPE_CHECKING
+from contextlib import closing, suppress
+from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.control.messages import HubAddress
+from kbroker.temporary import temporary_root
 
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed, Started
 from .launcher import gone, launch, working_directory
@@ -33,22 +34,67 @@ def pass_on_logs() -> None:
         each.pass_on_log()
 
 
-def _where(temporary: str | None = None) -> Fields:
-    """Return the test's environment and working directory, optionally overriding TMPDIR."""
-    environment = dict(os.environ) | ({} if temporary is None else {"TMPDIR": temporary})
-    return {"environment": environment, "directory": working_directory()}
+class Surroundings(NamedTuple):
+    """The state of the test's process that its brokers share."""
+
+    environment: dict[str, str]
+    directory: str | None
+    log_level: int
+
+    @property
+    def temporary_root(self) -> str:
+        root = temporary_root(self.environment)
+        return root if root.startswith("/") or not root else f"{self.directory or ''}/{root}"
+
+
+def surroundings() -> Surroundings:
+    level = int(logging.getLogger("kbroker").getEffectiveLevel())
+    return Surroundings(dict(os.environ), working_directory(), level)
+
+
+class Processes:
+    """Creates the processes of one broker or cluster."""
+
+    def __init__(self, ahead: Surroundings | None = None) -> None:
+        """With `ahead`, they start before their test, and have those surroundings until `adopt`."""
+        self._ahead = ahead
+        self._brokers: list[BrokerProcess] = []  # that were started ahead
+        self.is_exit_awaited = True
+
+    def directory(self) -> KeptDirectory:
+        return KeptDirectory(self, self._ahead or surroundings())
+
+    def broker(
+        self, topics: Sequence[str], settings: Mapping[str, str], place: NodePlace | None = None
+    ) -> BrokerProcess:
+        """Return a broker that has not begun. `place` is for a node of a cluster."""
+        broker = BrokerProcess(self, self._ahead or surroundings(), topics, settings, place)
+        if self._ahead is not None:
+            self._brokers.append(broker)
+        return broker
+
+    def adopt(self, where: Surroundings) -> None:
+        """Hand the started brokers to their test. Raises BrokerFailed if one has failed."""
+        self._ahead = None
+        while self._brokers:
+            self._brokers.pop().adopt(where)
+
+    def let_go(self) -> None:
+        """From now on, wait only for a broker's last message, and not for its exit."""
+        self.is_exit_awaited = False
 
 
 class KeptDirectory:
     """A cluster's data directory, which a helper process removes however the test exits."""
 
-    def __init__(self) -> None:
+    def __init__(self, processes: Processes, where: Surroundings) -> None:
+        self._processes = processes
         self._owner = os.getpid()
         self._link = launch()
         answer = None
         try:
             with suppress(OSError):
-                self._link.send({**_where(), "is_to_keep": True})
+                self._link.send({"root": where.temporary_root, "is_to_keep": True})
                 answer = self._link.receive()
         finally:
             if answer is None or "failed" in answer:
@@ -65,8 +111,9 @@ class KeptDirectory:
         """Remove the directory once no node uses it."""
         if self._owner == os.getpid():
             self._link.finish()
-            with suppress(OSError):
-                self._link.receive()
+            if self._processes.is_exit_awaited:
+                with suppress(OSError):
+                    self._link.receive()
             self._link.close()
 
 
@@ -75,21 +122,21 @@ class BrokerProcess:
 
     def __init__(
         self,
+        processes: Processes,
+        where: Surroundings,
         topics: Sequence[str],
         settings: Mapping[str, str],
-        place: NodePlace | None = None,
-        seed: str | None = None,
+        place: NodePlace | None,
     ) -> None:
-        """`place` is for a node of a cluster, and the path of a `seed` for a single broker."""
+        self._processes = processes
         self._request = {
-            **_where(None if place is None else place.directory),
+            **where._asdict(),
+            "root": where.temporary_root if place is None else place.directory,
             "topics": list(map(_plain, topics)),
             "settings": {_plain(key): _plain(value) for key, value in settings.items()},
-            "seed": seed,
             "place": None if place is None else place._asdict() | {"hub": tuple(place.hub)},
             "start_timeout_s": START_TIMEOUT_S,
             "stop_timeout_s": STOP_TIMEOUT_S,
-            "log_level": logging.getLogger("kbroker").getEffectiveLevel(),
         }
         self._owner = os.getpid()
         self._pid = 0
@@ -102,7 +149,6 @@ class BrokerProcess:
         self._link = launch()
         try:
             self._ask(self._request)
-            self._pid = self._receive().get("pid", 0)
         except BaseException:
             self._link.close()  # the process sees it and ends
             raise
@@ -110,6 +156,7 @@ class BrokerProcess:
     def wait(self) -> Started:
         """Wait until the broker serves clients."""
         try:
+            self._await_pid()
             answer = self._receive() if self._end is None else self._end
         except BaseException:
             self._link.close()
@@ -119,6 +166,15 @@ class BrokerProcess:
         _live.append(self)
         host, port = answer["address"]
         return Started(host, port, HubAddress(*answer["hub"]))
+
+    def adopt(self, where: Surroundings) -> None:
+        """Give the running broker other surroundings. Raises BrokerFailed if it has failed."""
+        with self._lock:
+            self._ask(where._asdict())
+            self._receive()
+        if self._end is not None:
+            self.stop()
+            raise BrokerFailed("The broker was stopped by a signal.")
 
     def pass_on_log(self) -> None:
         with self._lock:
@@ -146,13 +202,17 @@ class BrokerProcess:
             return
         if self in _live:
             _live.remove(self)
-        with self._lock, suppress(BrokerFailed):
+        with self._lock, suppress(BrokerFailed), closing(self._link):
+            self._await_pid()
+            while self._end is None and self._link.is_readable():
+                self._receive()
             if self._end is None:  # else the pid may have been reused
                 with suppress(ProcessLookupError):  # it has already exited
                     _kill(self._pid, signal.SIGKILL)
-            while self._end is None:
-                self._receive()
-            self._finish()
+            if self._processes.is_exit_awaited:
+                while self._end is None:
+                    self._receive()
+                self._finish()
 
     def pause(self) -> None:
         if self in _live:
@@ -174,6 +234,10 @@ class BrokerProcess:
                 self.stop()
                 return
         self.kill()
+
+    def _await_pid(self) -> None:
+        if not self._pid and self._end is None:
+            self._pid = self._receive().get("pid", 0)
 
     def _ask(self, message: Fields) -> None:
         with suppress(OSError):  # it has exited, but its final message can still be read
@@ -199,13 +263,13 @@ class BrokerProcess:
         return message
 
     def _finish(self) -> None:
-        """Wait for the process to exit after its final message.
+        """Wait for the process to exit after its final message, unless it was let go.
 
         Raises BrokerFailed if it failed.
         """
         assert self._end is not None
         try:
-            while self._link.receive() is not None:
+            while self._processes.is_exit_awaited and self._link.receive() is not None:
                 pass
         except TimeoutError:
             raise BrokerFailed("The broker's process does not exit.") from None

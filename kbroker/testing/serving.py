@@ -9,7 +9,7 @@ import trio
 
 from kbroker.control.hosting import HubPort, cluster_node, open_hub, single_broker
 from kbroker.control.messages import HubAddress
-from kbroker.control.seed import read_seed
+from kbroker.control.seed import Seed
 from kbroker.local.cluster.layout import HOST
 
 from .kafka import Started
@@ -24,9 +24,7 @@ if TYPE_CHECKING:
 
 
 @asynccontextmanager
-async def serving(
-    settings: BrokerSettings, place: NodePlace | None, seed: str | None
-) -> AsyncIterator[Started]:
+async def serving(settings: BrokerSettings, place: NodePlace | None) -> AsyncIterator[Started]:
     """Serve clients during the block. Raises UserError, and what `Broker` raises."""
     if place is not None:
         address = HubAddress(*place.hub)
@@ -34,7 +32,7 @@ async def serving(
             yield Started(*agent.addresses[0], address)
         return
     with closing(HubPort()) as port:
-        async with open_hub(port) as hub, single_broker(hub, settings, read_seed(seed)) as agent:
+        async with open_hub(port) as hub, single_broker(hub, settings, Seed()) as agent:
             hub.services["registry"] = _start_registry
             yield Started(*agent.addresses[0], port.address)
 

@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.control.messages import encode, receive
 from kbroker.local.secure import SECURE_DIR
-from kbroker.temporary import TemporaryDirectory, temporary_root
+from kbroker.temporary import TemporaryDirectory
 
 from . import warmup
 from .child import OUTPUT, serve
@@ -147,7 +147,7 @@ class _Template:
         if SECURE_DIR in request.get("settings", ()):
             warmup.for_security()
         try:
-            directory = make_directory(request)
+            directory = TemporaryDirectory(request["root"])
         except OSError as error:
             self._refuse(asked, error)
             return None
@@ -224,12 +224,6 @@ class _Template:
 
     def _terminated(self, number: int, frame: FrameType | None) -> None:
         self._is_wanted = False
-
-
-def make_directory(request: Fields) -> TemporaryDirectory:
-    """Create a directory among the test's temporary files. Raises OSError on failure."""
-    root = os.path.join(request["directory"] or "/", temporary_root(request["environment"]))
-    return TemporaryDirectory(root)
 
 
 def _why(status: int) -> str:

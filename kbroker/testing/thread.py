@@ -34,16 +34,14 @@ class BrokerThread:
         topics: Sequence[str],
         settings: Mapping[str, str],
         place: NodePlace | None = None,
-        seed: str | None = None,
     ) -> None:
-        """`place` is for a node of a cluster, and the path of a `seed` for a single broker."""
+        """`place` is for a node of a cluster."""
         try:
             self._settings = settings_of(topics, settings, place)
         except UserError as error:
             raise BrokerFailed(cannot_start(error)) from error
         import_ahead()  # the test may later use up descriptors or replace the file system
         self._place = place
-        self._seed = seed
         self._is_up = threading.Event()
         self._started: Started | None = None
         self._error: BaseException | None = None
@@ -113,7 +111,7 @@ class BrokerThread:
         self._token = trio.lowlevel.current_trio_token()
         self._stop = trio.Event()
         with self._scope:
-            async with serving(self._settings, self._place, self._seed) as self._started:
+            async with serving(self._settings, self._place) as self._started:
                 self._is_up.set()
                 await self._stop.wait()
 

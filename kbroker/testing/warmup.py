@@ -66,7 +66,17 @@ ASKED = frozenset(
         ApiKey.SYNC_GROUP,
         ApiKey.API_VERSIONS,
         ApiKey.INIT_PRODUCER_ID,
+        ApiKey.CONSUMER_GROUP_HEARTBEAT,
+        ApiKey.ADD_PARTITIONS_TO_TXN,
+        ApiKey.END_TXN,
     }
+)
+
+# The modules in kbroker.wire.records of the records that groups and transactions write.
+COORDINATOR_RECORDS = (
+    *("offset_commit", "group_metadata", "transaction_log", "consumer_group_metadata"),
+    *("consumer_group_member_metadata", "consumer_group_current_member_assignment"),
+    *("consumer_group_target_assignment_member", "consumer_group_target_assignment_metadata"),
 )
 
 
@@ -101,7 +111,28 @@ def for_security() -> None:
 
 
 def for_clients() -> Iterator[None]:
-    """Build client codecs, newest versions first, in small steps that can run when idle."""
+    """Warm up what the first requests need, in small steps that can run when idle.
+
+    The coordinators' topics are not created ahead, because a test could see them.
+    """
+    yield from _for_requests()
+    yield from _for_coordinators()
+
+
+def _for_coordinators() -> Iterator[None]:
+    for name in COORDINATOR_RECORDS:
+        for part in (f"{name}_key", f"{name}_value"):
+            module = import_module(f"kbroker.wire.records.{part}")
+            record = getattr(module, part.title().replace("_", ""))
+            for version in range(record.MIN_VERSION, record.MAX_VERSION + 1):
+                chunk_encoder(record, version)
+            yield
+    import_module("kbroker.coordinators.group.consumer.rules")
+    yield
+
+
+def _for_requests() -> Iterator[None]:
+    """Build client codecs, newest versions first."""
     rows = [api for api in apis_of(DEFAULT) if api.key in ASKED]
     for age in range(max(api.max_version for api in rows) + 1):
         for api in rows:

@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+import os
 from typing import TYPE_CHECKING
 
 import pytest
+
+from kbroker.pytest_plugin import SERIES
+from tests.kit.waiting import comes_to
+
+from .inner import brokers_of
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -24,3 +30,12 @@ def temporary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     folder.mkdir()
     monkeypatch.setenv("TMPDIR", str(folder))
     return folder
+
+
+@pytest.fixture(autouse=True)
+def _without_other_brokers(request):
+    """End the brokers of the previous and the next test, because these tests count processes."""
+    series = request.config.stash[SERIES]
+    if series.is_used:
+        series.spares.discard()
+        comes_to(lambda: brokers_of(os.getpid()), [])

@@ -1,0 +1,73 @@
+"""The checked arguments of `broker` and `cluster`."""
+
+from __future__ import annotations
+
+import os
+import re
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kbroker.local.cluster.layout import HOST
+from kbroker.local.inputs import UserError
+from kbroker.registry import require_registry
+
+from .arguments import check_port, setting_texts, topic_texts
+from .kafka import starting
+from .launcher import check_system
+
+if TYPE_CHECKING:
+    from .arguments import Settings, Topics
+
+# Keys that name files, addresses or sources of values. A test may prepare those just before the
+# start, and use them again just after the stop.
+_OUTSIDE: Final = re.compile(
+    r"\b(dirs?|file|location|path|urls?|jaas|providers|listeners|quorum\.(voters|bootstrap))\b"
+)
+
+
+class Plan(NamedTuple):
+    """A broker or cluster to start. `nodes` is None for a single broker."""
+
+    nodes: int | None
+    topics: list[str]
+    settings: dict[str, str]
+    port: int
+    seed: str | None
+    secure: bool
+    registry: bool
+    in_process: bool
+
+    @property
+    def is_self_contained(self) -> bool:
+        """Whether its start and its stop involve nothing that belongs to the test."""
+        return not (self.in_process or self.port or any(map(_OUTSIDE.search, self.settings)))
+
+    def starts_like(self, other: Plan) -> bool:
+        """Return True if the plans differ only in what is added once the brokers run."""
+        later = {"seed": None, "registry": False} | ({} if self.nodes is None else {"topics": None})
+        return self._asdict() | later == other._asdict() | later
+
+
+def make_plan(
+    nodes: int | None = None,
+    topics: Topics = (),
+    settings: Settings | None = None,
+    *,
+    port: int = 0,
+    seed: str | os.PathLike[str] | None = None,
+    secure: bool = False,
+    registry: bool = False,
+    in_process: bool = False,
+) -> Plan:
+    """Check the arguments of `cluster`, or without `nodes` of `broker`. Raises BrokerFailed."""
+    check_system()
+    with starting():
+        topics, keys = topic_texts(topics), setting_texts(settings)
+        check_port(port)
+        if registry:
+            require_registry("registry=True")
+        if port and nodes is None:
+            if "listeners" in keys:
+                raise UserError("give either port or the setting listeners, not both.")
+            keys["listeners"] = f"PLAINTEXT://{HOST}:{port}"
+    path = None if seed is None else os.path.abspath(seed)
+    return Plan(nodes, topics, keys, port, path, secure, registry, in_process)

@@ -1,0 +1,110 @@
+"""Takes the start and the stop of brokers off the path of a series of tests.
+
+    spares.prepare(next_plan, surroundings())   # returns at once
+    ...
+    with spares.run(next_plan) as kafka: ...    # gets the spare, if it fits
+
+The work is done in other processes, so this needs no thread, and nothing of pytest.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, NamedTuple
+
+from .kafka import BrokerFailed
+from .process import Processes, surroundings
+from .starts import BrokerStart, ClusterStart
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from .kafka import Kafka
+    from .nodes import KafkaCluster
+    from .plans import Plan
+    from .process import Surroundings
+
+log = logging.getLogger("kbroker.testing")
+
+
+class _Begun(NamedTuple):
+    plan: Plan
+    root: str  # of its temporary files
+    processes: Processes
+    start: BrokerStart | ClusterStart
+
+
+class Spares:
+    """At most one broker or cluster that is started before it is asked for. For one thread."""
+
+    def __init__(self) -> None:
+        self._spare: dict[int, _Begun] = {}  # by owner, since a fork must not use its parent's
+
+    def prepare(self, plan: Plan, expected: Surroundings) -> None:
+        """Begin a spare for `plan`, unless there is one or the plan is not self-contained."""
+        spare = self._spare.get(os.getpid())
+        if spare is not None and _fits(spare, plan, expected):
+            return
+        self.discard()
+        if plan.is_self_contained:
+            # The level of the test is not known yet. It filters the records when it gets them.
+            ahead = expected._replace(log_level=logging.DEBUG)
+            with suppress(BrokerFailed):  # `run` will meet the same failure, and raise it
+                self._spare[os.getpid()] = _begin(plan, ahead, Processes(ahead))
+
+    def discard(self) -> None:
+        """End the spare, if there is one, without waiting for its exit."""
+        if (spare := self._spare.pop(os.getpid(), None)) is not None:
+            _discard(spare)
+
+    @contextmanager
+    def run(self, plan: Plan) -> Iterator[Kafka | KafkaCluster]:
+        """Run a fresh broker or cluster during the block. Raises BrokerFailed as `broker` does.
+
+        If the plan is self-contained, the processes exit and delete their files after the block.
+        """
+        here = surroundings()
+        begun = self._take(plan, here)
+        if begun is None:
+            begun = _begin(plan, here, Processes())
+            begun.start.wait()
+        with begun.start.use(plan) as kafka:
+            try:
+                yield kafka
+            finally:
+                if plan.is_self_contained:
+                    begun.processes.let_go()
+
+    def _take(self, plan: Plan, here: Surroundings) -> _Begun | None:
+        spare = self._spare.pop(os.getpid(), None)
+        if spare is None:
+            return None
+        if not _fits(spare, plan, here):
+            _discard(spare)
+            return None
+        try:
+            spare.start.wait()
+            spare.processes.adopt(here)
+        except BrokerFailed as error:
+            # An earlier test may have killed it. A failure of the plan itself happens again.
+            log.warning("replacing the broker that was started ahead of this test: %s", error)
+            _discard(spare)
+            return None
+        return spare
+
+
+def _begin(plan: Plan, where: Surroundings, processes: Processes) -> _Begun:
+    kind = BrokerStart if plan.nodes is None else ClusterStart
+    return _Begun(plan, where.temporary_root, processes, kind(plan, processes))
+
+
+def _fits(spare: _Begun, plan: Plan, where: Surroundings) -> bool:
+    return spare.plan.starts_like(plan) and spare.root == where.temporary_root
+
+
+def _discard(spare: _Begun) -> None:
+    spare.processes.let_go()
+    with suppress(BrokerFailed):  # no test has used it
+        spare.start.discard()

@@ -1,0 +1,130 @@
+"""Starts a broker or a cluster in steps, so that the first can be taken ahead of its test.
+
+Creating a start sets the brokers off, and `wait` returns when they serve clients. `use` then adds
+what is left of the plan, and stops them after its block. A start that is not used is discarded.
+"""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, closing, contextmanager
+from typing import TYPE_CHECKING
+
+from kbroker.local.secure import SECURE_DIR
+
+from .kafka import Kafka, starting
+from .nodes import KafkaCluster, new_directory
+from .remote import Remote
+from .report import reporting
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from .kafka import Started
+    from .plans import Plan
+    from .process import BrokerProcess, Processes
+    from .thread import BrokerThread
+
+
+class BrokerStart:
+    """The start of a single broker. Each step raises BrokerFailed if the broker has failed."""
+
+    def __init__(self, plan: Plan, processes: Processes) -> None:
+        self._keys = dict(plan.settings)
+        self._running: BrokerThread | BrokerProcess
+        self._started: Started
+        with ExitStack() as stack:
+            if plan.secure:
+                directory = new_directory(plan.in_process, processes)
+                stack.callback(directory.remove)
+                self._keys.setdefault(SECURE_DIR, f"{directory.path}/secure")
+            if plan.in_process:
+                # Imported here: it brings Trio, which a process with gevent's patches cannot import
+                from .thread import BrokerThread
+
+                self._running = BrokerThread(plan.topics, self._keys)
+            else:
+                self._running = processes.broker(plan.topics, self._keys)
+            self._running.begin()
+            self._stack = stack.pop_all()
+
+    def wait(self) -> None:
+        with self._stack:
+            self._started = self._running.wait()
+            self._stack = self._stack.pop_all()
+
+    def discard(self) -> None:
+        with self._stack:
+            self._running.kill()
+
+    @contextmanager
+    def use(self, plan: Plan) -> Iterator[Kafka]:
+        host, port, hub = self._started
+        with self._stack as stack:
+            stack.callback(self._running.stop)
+            remote = stack.enter_context(closing(Remote(hub)))
+            kafka = Kafka(host, port, remote, self._keys.get(SECURE_DIR))
+            if plan.seed is not None:
+                _plant(remote, plan)
+            if plan.registry:
+                _start_registry(remote, kafka)
+            with reporting(remote, kafka.bootstrap):
+                yield kafka
+
+
+class ClusterStart:
+    """The start of a cluster. Each step raises BrokerFailed if a node has failed."""
+
+    def __init__(self, plan: Plan, processes: Processes) -> None:
+        assert plan.nodes is not None
+        with starting():
+            self._cluster = KafkaCluster(
+                plan.nodes,
+                plan.settings,
+                port=plan.port,
+                secure=plan.secure,
+                in_process=plan.in_process,
+                processes=processes,
+            )
+        with self._ending_on_failure():
+            for node in self._cluster.nodes:
+                node.start(wait=False)
+
+    def wait(self) -> None:
+        with self._ending_on_failure():
+            for node in self._cluster.nodes:
+                node.wait()
+
+    def discard(self) -> None:
+        self._cluster.end()
+
+    @contextmanager
+    def use(self, plan: Plan) -> Iterator[KafkaCluster]:
+        cluster = self._cluster
+        try:
+            _plant(cluster.remote, plan)
+            if plan.registry:
+                _start_registry(cluster.remote, cluster, *cluster.nodes)
+            with reporting(cluster.remote, cluster.bootstrap):
+                yield cluster
+        finally:
+            cluster.end()
+
+    @contextmanager
+    def _ending_on_failure(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException:
+            self._cluster.end()
+            raise
+
+
+def _plant(remote: Remote, plan: Plan) -> None:
+    with starting():
+        remote.call("plant", {"topics": list(map(str.__str__, plan.topics)), "seed": plan.seed})
+
+
+def _start_registry(remote: Remote, *owners: Kafka | KafkaCluster) -> None:
+    with starting():
+        url = remote.call("start_service", {"service": "registry"})["url"]
+    for each in owners:
+        each._registry_url = url

@@ -1,0 +1,164 @@
+"""Brokers that start ahead of their test, and exit after it."""
+
+import logging
+import os
+import signal
+
+import pytest
+from confluent_kafka.admin import AdminClient
+
+from kbroker.testing.plans import make_plan
+from kbroker.testing.process import surroundings
+from kbroker.testing.spares import Spares
+from tests.kit.waiting import comes_to, read_until
+
+from .inner import Session, brokers_of
+
+
+@pytest.fixture
+def spares(temporary):
+    made = Spares()
+    yield made
+    made.discard()
+    comes_to(lambda: (brokers_of(os.getpid()), list(temporary.iterdir())), ([], []))
+
+
+def prepared(spares, plan, count=1):
+    """Prepare a spare, and return its processes."""
+    spares.prepare(plan, surroundings())
+    return read_until(lambda: brokers_of(os.getpid()), lambda pids: len(pids) == count)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("nodes", "count"), [(None, 1), (2, 3)])
+def test_a_spare_has_only_its_tests_topics_and_the_seed_as_it_is_now(
+    spares, tmp_path, nodes, count
+):
+    seed = tmp_path / "seed.jsonl"
+    plan = make_plan(nodes, ["orders"], seed=seed)
+    pids = prepared(spares, plan, count)
+    seed.write_text('{"topic": "orders", "value": "late"}\n')
+    with spares.run(plan) as kafka:
+        assert brokers_of(os.getpid()) == pids
+        assert kafka.requests() == []
+        assert [each.value for each in kafka.records("orders")] == [b"late"]
+        admin = AdminClient({"bootstrap.servers": kafka.bootstrap})
+        assert list(admin.list_topics(timeout=60).topics) == ["orders"]
+
+
+@pytest.mark.slow
+def test_a_spare_gets_the_working_directory_and_the_log_of_its_test(
+    spares, tmp_path, monkeypatch, caplog
+):
+    plan = make_plan(settings={"num.io.threads": 2})
+    (pid,) = prepared(spares, plan)
+    monkeypatch.chdir(tmp_path)
+    caplog.set_level(logging.INFO)
+    with spares.run(plan):
+        assert brokers_of(os.getpid()) == [pid]
+        assert "num.io.threads" in caplog.text
+        if os.path.exists("/proc/self/cwd"):
+            assert os.readlink(f"/proc/{pid}/cwd") == str(tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("change", ["settings", "TMPDIR"])
+def test_a_spare_that_does_not_fit_is_replaced(spares, tmp_path, monkeypatch, change):
+    (pid,) = prepared(spares, plan := make_plan())
+    if change == "TMPDIR":
+        monkeypatch.setenv("TMPDIR", str(tmp_path))
+    else:
+        plan = make_plan(settings={"num.partitions": 2})
+    with spares.run(plan):
+        read_until(lambda: brokers_of(os.getpid()), lambda pids: pids and pid not in pids)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("nodes", "count"), [(None, 1), (1, 2)])
+@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
+def test_a_spare_that_an_earlier_test_has_ended_is_replaced(spares, caplog, nodes, count, number):
+    pid = max(prepared(spares, plan := make_plan(nodes), count))
+    os.kill(pid, number)
+    read_until(lambda: brokers_of(os.getpid()), lambda pids: pid not in pids)
+    with spares.run(plan) as kafka:
+        assert kafka.groups() == {}
+    assert "replacing the broker" in caplog.text
+
+
+def test_every_key_that_names_a_file_or_an_address_rules_out_a_spare():
+    keys = ["log.dir", "log.dirs", "listeners", "config.providers", "kbroker.secure.dir"]
+    keys += ["listener.name.a.ssl.keystore.location", "sasl.oauthbearer.jwks.endpoint.url"]
+    keys += ["kbroker.pid.file", "kbroker.jaas.file", "controller.quorum.voters"]
+    assert [key for key in keys if make_plan(settings={key: "x"}).is_self_contained] == []
+    assert not make_plan(3, port=9092).is_self_contained
+    assert make_plan(settings={"log.retention.hours": 1}, secure=True).is_self_contained
+
+
+SERIES = """
+import os, signal
+import pytest
+from tests.kbroker.testing.inner import brokers_of
+from tests.kit.waiting import read_until
+
+seen = []
+
+def brokers(count):
+    return read_until(lambda: brokers_of(os.getpid()), lambda pids: len(pids) == count)
+
+def test_first(kafka):
+    seen.extend(brokers(2))
+
+@pytest.mark.kafka(topics=["orders:2"])
+def test_gets_the_spare_and_crashes(kafka):
+    kafka.wait.topic("orders", partitions=2)
+    (own,) = read_until(
+        lambda: set(brokers_of(os.getpid())) & set(seen), lambda pids: len(pids) == 1
+    )
+    os.kill(own, signal.SIGKILL)
+    read_until(lambda: brokers_of(os.getpid()), lambda pids: own not in pids)
+
+@pytest.mark.kafka(settings={"num.partitions": "x"})
+def test_cannot_start(kafka):
+    pass
+
+def test_before_a_wrong_marker(kafka):
+    pass
+
+@pytest.mark.kafka(topics=5)
+def test_wrong_marker(kafka):
+    pass
+
+def test_before_a_test_with_a_broker():
+    seen[:] = brokers(1)
+
+def test_last(kafka):
+    assert brokers(1) == seen
+"""
+
+
+@pytest.mark.slow
+def test_in_a_series_each_failure_belongs_to_its_own_test(tmp_path):
+    session = Session(tmp_path, SERIES)
+    out = session.run("-q", "-rE")
+    assert "5 passed, 3 errors" in out, out
+    assert "ERROR at teardown of test_gets_the_spare_and_crashes" in out
+    assert "ERROR at setup of test_cannot_start" in out
+    assert "ERROR at setup of test_wrong_marker" in out
+    assert session.data_directories() == []
+
+
+WITHOUT = """
+import os
+from tests.kbroker.testing.inner import brokers_of
+
+def test_first(kafka):
+    assert len(brokers_of(os.getpid())) == 1
+
+test_second = test_first
+"""
+
+
+@pytest.mark.slow
+def test_without_spares_only_the_tests_own_broker_runs(tmp_path):
+    out = Session(tmp_path, WITHOUT, "kafka_spare = false").run("-q")
+    assert "2 passed" in out, out
