@@ -77,7 +77,7 @@ import sys, trio
 from kbroker.testing import child, warmup
 
 async def start():
-    async with child.serving(child.settings_of(["t"], {}, None), None, None):
+    async with child.serving(child.settings_of(["t"], {}, None), None):
         print([name for name in set(sys.modules) - before if name.startswith("kbroker")])
 
 warmup.for_a_start()
