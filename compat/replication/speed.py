@@ -15,10 +15,8 @@ catch-up  a node comes back to a log that has grown by so many MB; beside it, a 
 from __future__ import annotations
 
 import argparse
-import shutil
 import sys
 import tempfile
-import time
 from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -33,7 +31,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from compat.quorum.nodes import Node
-    from kbroker.client.cluster import Cluster
 
 NODES: Final = 3
 RECORD_BYTES: Final = 1000
@@ -77,61 +74,9 @@ def single(cluster: list[Node], _mb: int) -> None:
     say("single, acks=all", p50_ms=at(times, 50), p99_ms=at(times, 99))
 
 
-def many(cluster: list[Node], _mb: int) -> None:
-    cluster_admin.create(cluster, "speed", MANY)
-    time.sleep(SETTLE_S)
-    before_s, began_s = cpu_of(cluster), time.monotonic()
-    time.sleep(IDLE_S)
-    used_s = cpu_of(cluster) - before_s
-    say("idle, 3,000 partitions", percent_of_a_core=100 * used_s / (time.monotonic() - began_s))
-    cluster[-1].kill()
-    killed_s = time.monotonic()
-
-    async def led_by_others(client: Cluster) -> str:
-        await client.refresh(["speed"])
-        gone = (-1, cluster[-1].id)
-        waiting = [each for each in client.topics["speed"].partitions if each.leader in gone]
-        return f"{len(waiting)} partitions without a leader" if waiting else ""
-
-    cluster_admin.await_state(cluster, led_by_others)
-    say("all of them led again after a kill", seconds=time.monotonic() - killed_s)
-
-
-def catch_up(cluster: list[Node], mb: int) -> None:
-    cluster_admin.create(cluster, "speed", 1)
-    leader = cluster_admin.partitions(cluster, "speed")[0].leader
-    away = next(node for node in cluster if node.id != leader)
-    write(cluster, "speed", mb)
-    away.stop()
-    alone = write(cluster, "speed", mb)
-    (log,) = (cluster[leader - 1].data / "speed-0").glob(f"{0:020}.log")
-    copy = away.folder / "copy"
-    began_s = time.monotonic()
-    shutil.copyfile(log, copy)
-    copy_s = (time.monotonic() - began_s) * mb / (log.stat().st_size / 1e6)
-    copy.unlink()
-    away.start()
-    began_s = time.monotonic()
-    cluster_admin.in_sync(cluster)
-    took_s = time.monotonic() - began_s
-    say("catch-up", MB_per_s=mb / took_s, MB_per_s_of_a_copy=mb / copy_s)
-    away.stop()
-    write(cluster, "speed", mb)
-    away.start()
-    beside = write(cluster, "speed", mb)
-    cluster_admin.in_sync(cluster)
-    say(
-        "producer while another catches up",
-        MB_per_s=beside.mb_per_s,
-        MB_per_s_without_it=alone.mb_per_s,
-    )
-
-
 ROWS: Final[dict[str, Callable[..., None]]] = {
     "produce": produce,
     "single": single,
-    "many": many,
-    "catch-up": catch_up,
 }
 
 
