@@ -6,14 +6,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.idempotent_producer import Producer, new_producer
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from tests.kit.batches import batch
-from tests.kit.waiting import read_until
 
 from .topic_requests import (
     EARLIEST,
-    LATEST,
     assert_error,
     assert_none,
     list_offset,
@@ -26,39 +24,8 @@ if TYPE_CHECKING:
 
     from compat.conftest import NewBroker
     from compat.raw import RawClient
-    from kbroker.wire.messages.produce import PartitionProduceResponse
 
 pytestmark = [pytest.mark.item(5)]
-
-
-def new_producer(raw: RawClient, version: int = 4) -> int:
-    """Get a new producer id."""
-    request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
-    # Apache Kafka has no producer ids yet right after its start.
-    response = read_until(
-        lambda: raw.ask(request, version, InitProducerIdResponse),
-        lambda found: found.error_code != ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
-    )
-    assert_none(response.error_code)
-    assert response.producer_epoch == 0
-    return response.producer_id
-
-
-class Producer:
-    """One producer id on one new topic."""
-
-    def __init__(self, raw: RawClient, topic: str) -> None:
-        self.raw = raw
-        self.topic = topic
-        self.producer_id = new_producer(raw)
-
-    def send(self, sequence: int, count: int = 1, epoch: int = 0) -> PartitionProduceResponse:
-        values = [b"%d" % (sequence + i) for i in range(count)]
-        records = batch(*values, producer=(self.producer_id, epoch, sequence))
-        return produce(self.raw, self.topic, records)
-
-    def end(self) -> int:
-        return list_offset(self.raw, self.topic, LATEST).offset
 
 
 @pytest.fixture

@@ -2,7 +2,7 @@
 
 import pytest
 
-from compat.behaviour.test_duplicates import Producer
+from compat.behaviour.idempotent_producer import Producer
 from compat.behaviour.topic_requests import await_leaders, make_topic
 from compat.brokers import ApacheKafka, Kbroker
 from compat.raw import RawClient

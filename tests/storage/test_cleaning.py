@@ -27,7 +27,6 @@ from kbroker.storage.dirty_part import dirty_part
 from kbroker.storage.errors import CleaningAborted, CorruptBatch, DiskFull
 from kbroker.storage.flush import flush
 from kbroker.storage.formats import header_of, records
-from kbroker.storage.log_config import LogConfig
 from kbroker.storage.origin import Origin
 from kbroker.storage.retention import delete_old_segments
 from kbroker.storage.timestamp_search import (
@@ -37,6 +36,7 @@ from kbroker.storage.timestamp_search import (
 )
 from kbroker.storage.truncation import restart, truncate_to, truncation
 from tests.sim.disk import PowerLoss
+from tests.storage.compacting import COMPACT, HOUR_MS, clean, finish, left
 from tests.storage.logs import NOW_MS, append, new_disk, open_at
 from tests.storage.old_batches import OldRecord, wrapped
 
@@ -47,35 +47,7 @@ if TYPE_CHECKING:
     from tests.sim.disk import SimDisk
 
 SEEDS = int(os.environ.get("KBROKER_CLEANING_SEEDS", "60"))
-HOUR_MS = 3_600_000
-COMPACT = LogConfig(
-    cleanup_policy=frozenset(("compact",)),
-    segment_bytes=1500,
-    index_interval_bytes=150,
-    segment_index_bytes=1200,
-    min_cleanable_dirty_ratio=0.01,
-    delete_retention_ms=HOUR_MS,
-)
 Value = tuple[int, bytes | None]  # offset, value
-
-
-def clean(disk: SimDisk, log: Log, now_ms: int, keys_bytes_max: int = 1 << 20) -> Cleaning | None:
-    part = dirty_part(log, lambda: log.first_unstable_offset(log.log_end_offset) or 1 << 60, now_ms)
-    if part is None:
-        return None
-    cleaning = Cleaning(
-        disk,
-        log,
-        start_offset=part.start_offset,
-        end_offset=part.end_offset,
-        high_watermark=log.log_end_offset,
-        now_ms=now_ms,
-        keys_bytes_max=keys_bytes_max,
-        step_bytes=300,
-        goes_on=lambda _: False,
-    )
-    finish(cleaning.steps())
-    return cleaning
 
 
 def first_six(disk: SimDisk, log: Log, goes_on: Callable[[int], bool]) -> Cleaning:
@@ -113,12 +85,6 @@ def begun(
             assert done > 10
             return
         yield disk, log, steps
-
-
-def finish(steps: Generator[Callable[[], object], None, None]) -> None:
-    with closing(steps):
-        for step in steps:
-            step()
 
 
 def committed(log: Log) -> dict[bytes, Value]:
@@ -291,11 +257,6 @@ def end(log: Log, producer_id: int, *, is_commit: bool) -> None:
         producer_id, 0, is_commit=is_commit, coordinator_epoch=0, timestamp=NOW_MS
     )
     log.append(memoryview(marker), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
-
-
-def left(log: Log) -> list[int]:
-    """Return the offsets of all records, including markers."""
-    return [record.offset for batch in log.batches(0) for record in records(batch)]
 
 
 @pytest.mark.parametrize(

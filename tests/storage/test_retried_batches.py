@@ -14,6 +14,7 @@ from kbroker.storage.truncation import (
     truncate_fully_and_start_at,
     truncate_to,
 )
+from tests.storage.compacting import COMPACT, clean, left
 from tests.storage.logs import (
     DIRECTORY,
     NOW_MS,
@@ -25,7 +26,6 @@ from tests.storage.logs import (
     open_at,
     replicate,
 )
-from tests.storage.test_cleaning import COMPACT, clean, left
 
 PRODUCER = 7
 SEQUENCES = range(6)  # a batch each, at the offset of its sequence

@@ -10,7 +10,7 @@ from kbroker.wire.messages.describe_cluster import DescribeClusterRequest
 from kbroker.wire.messages.metadata import MetadataResponse
 from tests.kbroker.broker_parts import connection, new_services
 from tests.kbroker.cluster_image import ClusterImage
-from tests.kbroker.server.test_metadata_cache import Broker, three_brokers
+from tests.kbroker.server.metadata_broker import Broker, three_brokers
 
 OWN = (1, *connection().advertised)
 

@@ -57,3 +57,10 @@ async def leader(cluster: SimCluster, through: int) -> Node:
     """Return the node of the active controller."""
     async with cluster.client(through) as client:
         return cluster.node(await leader_of(client))
+
+
+async def start(cluster, *node_ids):
+    """Start the nodes, and wait until they are ready."""
+    for node_id in node_ids:
+        cluster.node(node_id).start()
+    await cluster.ready(*node_ids)

@@ -19,7 +19,7 @@ from .replicated import (
     values_of,
     whole,
 )
-from .several import leader, settings
+from .several import leader, settings, start
 
 pytestmark = pytest.mark.slow
 
@@ -39,12 +39,6 @@ async def stop(cluster, *node_ids):
         for node_id in node_ids:
             await cluster.node(node_id).ended()
             assert not cluster.node(node_id).errors
-
-
-async def start(cluster, *node_ids):
-    for node_id in node_ids:
-        cluster.node(node_id).start()
-    await cluster.ready(*node_ids)
 
 
 @pytest.mark.parametrize("how", ["together", "one by one", "controller last", "killed"])

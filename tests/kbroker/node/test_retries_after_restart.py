@@ -19,8 +19,7 @@ from tests.sim.cluster import BEGAN_MS, PORT, SYNC_S, simulate
 from tests.sim.transactions import TRANSACTION_KEY
 
 from .replicated import TOPIC, create, create_on, led, values_of, whole
-from .several import settings
-from .test_cluster_restart import start
+from .several import settings, start
 
 pytestmark = pytest.mark.slow
 

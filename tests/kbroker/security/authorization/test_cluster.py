@@ -13,9 +13,7 @@ from kbroker.wire import codec, frame
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.envelope import EnvelopeRequest, EnvelopeResponse
 from kbroker.wire.schema import fields_of
-from tests.kbroker.node.several import brokers_of
 from tests.kbroker.security.authorization.authorizing_broker import (
-    AUTHORIZING,
     DENIED,
     LOGIN_PORT,
     acl,
@@ -24,18 +22,9 @@ from tests.kbroker.security.authorization.authorizing_broker import (
     log_in,
     set_quota,
 )
+from tests.kbroker.security.authorization.separate_controller import settings
 from tests.sim.broker import Client, ConnectionEnded
 from tests.sim.cluster import simulate
-
-
-def settings(node_id):
-    """Only the controller has an authorizer, so only a forwarded principal can be refused."""
-    keys = {**brokers_of(1)(node_id), **AUTHORIZING}
-    if node_id == 1:
-        listeners = f"CONTROLLER://node1:9093,IN://node1:{LOGIN_PORT}"
-        return {**keys, "listeners": listeners, "controller.listener.names": "CONTROLLER,IN"}
-    listeners = f"PLAINTEXT://node2:9092,IN://node2:{LOGIN_PORT}"
-    return {**keys, "listeners": listeners, "authorizer.class.name": ""}
 
 
 def test_the_controller_applies_the_clients_acls_and_quota_to_a_forwarded_request():

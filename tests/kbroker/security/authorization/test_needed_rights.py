@@ -10,13 +10,13 @@ from kbroker.security.model.acl import CLUSTER_NAME, AclResource, Permission
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 from tests.kbroker.coordinators.group.streams.streams_group import join_request
+from tests.kbroker.security.authorization.separate_controller import settings
 from tests.kit.messages import error_codes, filled
 from tests.sim.broker import Client, ConnectionEnded, Machine
 from tests.sim.cluster import simulate
 
 from .authorizing_broker import LOGIN_PORT, acl, add, create, log_in, running
 from .needed_rights import OF_A_BROKER, OF_A_CONTROLLER
-from .test_cluster import settings
 
 REFUSALS = {code for code in ErrorCode if code.name.endswith("AUTHORIZATION_FAILED")}
 TOKENS = {"delegation.token.secret.key": "secret"}

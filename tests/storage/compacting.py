@@ -1,0 +1,58 @@
+"""Compacts a log on a simulated disk, in small steps."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from typing import TYPE_CHECKING
+
+from kbroker.storage.cleaning import Cleaning
+from kbroker.storage.dirty_part import dirty_part
+from kbroker.storage.formats import records
+from kbroker.storage.log_config import LogConfig
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator
+
+    from kbroker.storage.log import Log
+    from tests.sim.disk import SimDisk
+
+HOUR_MS = 3_600_000
+
+COMPACT = LogConfig(
+    cleanup_policy=frozenset(("compact",)),
+    segment_bytes=1500,
+    index_interval_bytes=150,
+    segment_index_bytes=1200,
+    min_cleanable_dirty_ratio=0.01,
+    delete_retention_ms=HOUR_MS,
+)
+
+
+def clean(disk: SimDisk, log: Log, now_ms: int, keys_bytes_max: int = 1 << 20) -> Cleaning | None:
+    part = dirty_part(log, lambda: log.first_unstable_offset(log.log_end_offset) or 1 << 60, now_ms)
+    if part is None:
+        return None
+    cleaning = Cleaning(
+        disk,
+        log,
+        start_offset=part.start_offset,
+        end_offset=part.end_offset,
+        high_watermark=log.log_end_offset,
+        now_ms=now_ms,
+        keys_bytes_max=keys_bytes_max,
+        step_bytes=300,
+        goes_on=lambda _: False,
+    )
+    finish(cleaning.steps())
+    return cleaning
+
+
+def finish(steps: Generator[Callable[[], object], None, None]) -> None:
+    with closing(steps):
+        for step in steps:
+            step()
+
+
+def left(log: Log) -> list[int]:
+    """Return the offsets of all records, including markers."""
+    return [record.offset for batch in log.batches(0) for record in records(batch)]
