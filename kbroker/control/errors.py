@@ -33,15 +33,19 @@ BY_NAME = {each.__name__: each for each in (ControlError, InvalidArgument, WaitT
 
 def unknown(kind: str, name: str, known: Collection[str]) -> InvalidArgument:
     """Build the error for a name that is not among `known`, with a suggestion if one is close."""
+    return InvalidArgument(f"Unknown {kind} {name[:200]!r}.{suggestion(name, known)}")
+
+
+def suggestion(name: str, known: Collection[str]) -> str:
+    """Return a sentence, after a space, that suggests some of `known`. It may be empty."""
     from difflib import get_close_matches
 
     by_letters = {_letters(each): each for each in known}
-    sentence = f"Unknown {kind} {name[:200]!r}."
     for close in get_close_matches(_letters(name[:200]), by_letters, n=1):
-        return InvalidArgument(f"{sentence} Did you mean {by_letters[close]}?")
+        return f" Did you mean {by_letters[close]}?"
     if 0 < len(known) <= LISTED_MAX:
-        return InvalidArgument(f"{sentence} Use one of: {', '.join(known)}.")
-    return InvalidArgument(sentence)
+        return f" Use one of: {', '.join(known)}."
+    return ""
 
 
 def _letters(name: str) -> str:

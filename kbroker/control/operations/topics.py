@@ -8,7 +8,7 @@ from kbroker.client.cluster import Cluster
 from kbroker.client.errors import BrokerError
 from kbroker.client.topics import create_topic
 from kbroker.config import TOPIC_KEYS
-from kbroker.control.errors import InvalidArgument, unknown
+from kbroker.control.errors import InvalidArgument, suggestion
 from kbroker.control.hub import Hub
 from kbroker.control.messages import Fields
 from kbroker.control.schema import About
@@ -82,7 +82,10 @@ def _check_together(wanted: Sequence[TopicArgument]) -> None:
     for name, _, configs in wanted:
         for key in configs:
             if key not in TOPIC_KEYS:
-                raise InvalidArgument(f"Topic {name!r}: {unknown('topic config', key, TOPIC_KEYS)}")
+                raise InvalidArgument(
+                    f"Topic {name!r} could not be created: Unknown topic config name: {key[:200]}."
+                    f"{suggestion(key, TOPIC_KEYS)}"
+                )
         other = names.setdefault(name.replace(".", "_"), name)
         if other != name:
             raise InvalidArgument(f"Topics {other!r} and {name!r} collide: . and _ count as equal.")

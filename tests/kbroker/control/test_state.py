@@ -143,7 +143,7 @@ def test_seed_data_is_loaded_once_and_reset_refuses_an_existing_data_directory(t
         ('{"topic": "t", "vaule": "v"}', "Did you mean value"),
         ('{"topic": "t", "key": "k"}', 'an object with a "value"'),
         ('{"topic": "t", "partitions": 0}', "0 is not a valid number of partitions"),
-        ('{"topic": "t", "configs": {"nope": 1}}', "Unknown topic config 'nope'"),
+        ('{"topic": "t", "configs": {"nope": 1}}', "Unknown topic config name: nope"),
     ],
 )
 def test_an_invalid_seed_file_fails_the_start_with_an_explanation(tmp_path, line, sentence):
