@@ -134,11 +134,6 @@ class SnapshotFiles:
             self._disk.unlink(self.path(offset))
             self._offsets.remove(offset)
 
-    def delete_before(self, offset: int) -> None:
-        """Delete the snapshots below `offset`."""
-        for lower in self._offsets[: bisect_left(self._offsets, offset)]:
-            self.delete(lower)
-
     def release(self, offset: int) -> str | None:
         """Forget a snapshot, and return its path for the caller to delete, or None."""
         if not self._has(offset):

@@ -42,7 +42,6 @@ logger = logging.getLogger(__name__)
 
 BATCHES_RETAINED = 5
 # How long after transaction.max.timeout.ms an open transaction counts as hanging.
-LATE_TRANSACTION_BUFFER_MS = 5 * 60 * 1000
 _NEVER = INT64_MAX
 
 
@@ -238,11 +237,6 @@ class ProducerState:
         first_ongoing = next(iter(self._ongoing), _NEVER)
         return min(first_ongoing, self._unreplicated[0][0] if self._unreplicated else _NEVER)
 
-    @property
-    def first_undecided_offset(self) -> int | None:
-        """The start of the first open transaction."""
-        return next(iter(self._ongoing), None)
-
     def last_stable_offset(self, completed: CompletedTransaction) -> int:
         """Return the last stable offset after `completed` has ended."""
         for first_offset, producer_id in self._ongoing.items():
@@ -326,15 +320,6 @@ class ProducerState:
         decided = self._unreplicated
         while decided and decided[0][1] < high_watermark:
             heappop(decided)
-
-    def has_late_transaction(self, now_ms: int, transaction_timeout_max_ms: int) -> bool:
-        """Return True if the oldest open transaction has been idle beyond any timeout."""
-        producer_id = next(iter(self._ongoing.values()), None)
-        if producer_id is None:
-            return False
-        last_timestamp = self._producers[producer_id].last_timestamp
-        limit_ms = transaction_timeout_max_ms + LATE_TRANSACTION_BUFFER_MS
-        return last_timestamp > 0 and now_ms - last_timestamp > limit_ms
 
     # Producers.
 

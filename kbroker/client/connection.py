@@ -176,9 +176,6 @@ class Connection:
         payload = _encoded(request, request.API_KEY, version)
         await self._in_turn(request.API_KEY, version, payload, self._timeout_s, is_answered=False)
 
-    def serves(self, api_key: int) -> bool:
-        return api_key in self._versions
-
     async def close(self) -> None:
         self.is_open = False
         with trio.CancelScope(shield=True):

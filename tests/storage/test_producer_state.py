@@ -88,6 +88,12 @@ def marker(
     )
 
 
+def first_open_offset(state):
+    """Return the start of the first open transaction, or None."""
+    offset = state.last_stable_offset(CompletedTransaction(-1, -1, -2, is_aborted=False))
+    return None if offset < 0 else offset
+
+
 def append(
     state: ProducerState,
     batch: bytes,
@@ -238,10 +244,10 @@ def test_a_transaction_is_unstable_until_the_high_watermark_passes_it(
     assert state.first_unstable_offset is None
     append(state, data_batch(0, 2, transactional=True))
     append(state, data_batch(2, 2, transactional=True))
-    assert state.first_unstable_offset == state.first_undecided_offset == 1
+    assert state.first_unstable_offset == first_open_offset(state) == 1
     completed = append(state, marker(ControlType.ABORT))
     assert completed == CompletedTransaction(7, 1, 5, is_aborted=True)
-    assert state.first_undecided_offset is None
+    assert first_open_offset(state) is None
     state.on_high_watermark(5)
     assert state.first_unstable_offset == 1
     state.on_high_watermark(6)
@@ -340,15 +346,6 @@ def test_a_broken_marker_is_an_invalid_record(
     )
     with pytest.raises(InvalidRecord):
         state.update(BatchHeader(broken), memoryview(broken))
-
-
-def test_a_transaction_open_far_beyond_its_timeout_is_reported_as_late(
-    state: ProducerState,
-) -> None:
-    assert not state.has_late_transaction(10**9, 1000)
-    append(state, data_batch(0, transactional=True, timestamp=100))
-    assert not state.has_late_transaction(100 + 301_000, 1000)
-    assert state.has_late_transaction(101 + 301_000, 1000)
 
 
 # Snapshots.
@@ -461,16 +458,16 @@ def test_truncation_drops_transactions_after_the_truncation_point(state: Produce
     append(state, data_batch(1, transactional=True))
     append(state, data_batch(0, producer_id=8, transactional=True))
     append(state, marker(producer_id=8))
-    assert (state.first_unstable_offset, state.first_undecided_offset) == (1, 1)
+    assert (state.first_unstable_offset, first_open_offset(state)) == (1, 1)
     state.truncate_and_reload(0, 1, 0)
-    assert (state.first_unstable_offset, state.first_undecided_offset) == (None, None)
+    assert (state.first_unstable_offset, first_open_offset(state)) == (None, None)
     state.snapshots.delete(1)
     append(state, data_batch(1, transactional=True))
     append(state, data_batch(0, producer_id=8, transactional=True))
     append(state, marker(producer_id=8))
     state.truncate_and_reload(0, 2, 0)
     assert state.map_end_offset == 0
-    assert (state.first_unstable_offset, state.first_undecided_offset) == (None, None)
+    assert (state.first_unstable_offset, first_open_offset(state)) == (None, None)
 
 
 def test_the_first_unstable_offset_is_the_lowest_whatever_order_transactions_end_in(
@@ -492,7 +489,7 @@ def test_full_truncation_drops_every_transaction(state: ProducerState) -> None:
     append(state, data_batch(0, producer_id=8, transactional=True))
     append(state, marker(producer_id=8))
     state.truncate_fully_and_start_at(50)
-    assert (state.first_unstable_offset, state.first_undecided_offset) == (None, None)
+    assert (state.first_unstable_offset, first_open_offset(state)) == (None, None)
 
 
 def test_without_a_snapshot_producer_state_is_rebuilt_from_the_log_start(disk: SimDisk) -> None:
@@ -520,7 +517,7 @@ def test_snapshots_are_deleted_and_released_by_offset(disk: SimDisk, state: Prod
     for offset in range(4):
         append(state, data_batch(offset))
         state.take_snapshot()
-    state.snapshots.delete_before(2)
+    state.snapshots.delete(1)
     assert state.snapshots.offsets == (2, 3, 4)
     state.snapshots.delete(99)
     assert state.snapshots.release(3) == "/log/00000000000000000003.snapshot"

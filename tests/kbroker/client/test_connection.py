@@ -8,7 +8,14 @@ import pytest
 import trio
 
 from kbroker.client.connection import Connection
-from kbroker.client.errors import BrokerError, ClientError, Disconnected, check, is_retriable
+from kbroker.client.errors import (
+    BrokerError,
+    ClientError,
+    Disconnected,
+    Unsupported,
+    check,
+    is_retriable,
+)
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
@@ -50,8 +57,9 @@ async def test_api_versions_is_retried_with_version_0_on_an_older_broker() -> No
         return api_versions(correlation_id, 0, {ApiKey.METADATA: (0, 9)})
 
     connection = await open_to(Peer(answer))
-    assert connection.serves(ApiKey.METADATA)
-    assert not connection.serves(ApiKey.HEARTBEAT)
+    assert connection.version(ApiKey.METADATA) == 9
+    with pytest.raises(Unsupported):
+        connection.version(ApiKey.HEARTBEAT)
 
 
 async def test_a_request_that_the_broker_does_not_support_fails_with_the_api_name() -> None:
