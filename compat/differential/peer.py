@@ -115,10 +115,6 @@ class Peer:
         """Return a topic or group name that only this scenario uses."""
         return f"{self.prefix}-{text}"
 
-    def serves(self, *requests: type[Message]) -> bool:
-        """Return whether both brokers serve all of these APIs."""
-        return all(self.versions.get(request.API_KEY or 0) for request in requests)
-
     def shared(self, request: type[Message], first: int = 0, last: int = 999) -> list[int]:
         """Return the versions from `first` to `last` that both brokers serve."""
         known = self.versions.get(request.API_KEY or 0, range(0))

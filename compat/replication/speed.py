@@ -24,7 +24,6 @@ from typing import TYPE_CHECKING, Final
 from compat import apache
 from compat.bench import columns, load
 from compat.bench.findings import at
-from compat.bench.process_stats import cpu_s
 from compat.replication import cluster_admin
 
 if TYPE_CHECKING:
@@ -43,10 +42,6 @@ IDLE_S: Final = 20.0  # for which the CPU of a cluster without clients is counte
 def say(what: str, **figures: float) -> None:
     texts = [f"{name.replace('_', ' ')} {value:,.3g}" for name, value in figures.items()]
     print(f"  {what:38}{', '.join(texts)}", flush=True)
-
-
-def cpu_of(cluster: list[Node]) -> float:
-    return sum(cpu_s(node.pid) for node in cluster if node.running)
 
 
 def write(cluster: list[Node], topic: str, mb: int) -> load.Work:
