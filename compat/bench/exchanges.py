@@ -10,7 +10,6 @@ import atexit
 import functools
 import os
 import shutil
-import struct
 import subprocess
 import sys
 import tempfile
@@ -22,14 +21,8 @@ from typing import TYPE_CHECKING, Self
 from compat.bench import admin
 from compat.bench.findings import Findings
 from compat.bench.process_stats import cpu_s, jit_cpu_s, pin
-from compat.bench.workloads import FEATURE_WORKLOADS, FIND_COORDINATOR, WORKLOADS, Entry, Workload
+from compat.bench.workloads import CONNECTIONS, FEATURE_WORKLOADS, PARTITIONS, WORKLOADS, Workload
 from compat.brokers import ApacheKafka
-from compat.raw import RawClient
-from kbroker.wire.messages.find_coordinator import (
-    FindCoordinatorRequest,
-    FindCoordinatorResponse,
-)
-from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -68,19 +61,16 @@ class Client:
     def __init__(self, broker: BrokerProcess, workload: Workload, topic: str) -> None:
         """Create the topic and start the Java client."""
         self._broker = broker
-        topics = {topic: workload.partitions}
+        topics = {topic: PARTITIONS}
         admin.create_topics(broker, topics, a_request=1)
         admin.await_leaders(broker, topics)
         admin.produce_to_all(broker, topics)
-        entries = list(workload.entries(broker, topic, workload.connections))
-        if workload.needs_coordinator:
-            _await_coordinators(broker, entries)
+        entries = list(workload.entries(broker, topic, CONNECTIONS))
         with tempfile.NamedTemporaryFile(prefix="bench-", delete=False) as file:
             file.writelines(entry.packed() for entry in entries)
         self._file = Path(file.name)
         command = ["java", *FLAGS, "-cp", _classes(), PROGRAM.stem]
         command += [broker.host, str(broker.port), file.name]
-        command += ["woken"] if workload.is_woken else []
         self._process = subprocess.Popen(
             command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
@@ -187,14 +177,3 @@ def cpu_ratios(plain: BrokerProcess, other: BrokerProcess, sizes: Sizes, group: 
                 ratios.append(rates[first] / rates[second])
         found.values[f"{group}.{workload.name}"] = median(ratios)
     return found
-
-
-def _await_coordinators(broker: BrokerProcess, entries: list[Entry]) -> None:
-    """Retry each commit until it succeeds, while coordinators are elected and load."""
-    find = FindCoordinatorRequest(key="bench")  # this creates the offsets topic
-    with RawClient(broker.host, broker.port) as client:
-        client.ask(find, FIND_COORDINATOR, FindCoordinatorResponse)
-        for entry in entries:
-            for _ in attempts("a group has no coordinator", interval_s=admin.POLL_S):
-                if not struct.unpack_from(">h", client.exchange(entry.request), entry.error_at)[0]:
-                    break

@@ -156,7 +156,6 @@ SCENARIOS = (
     Scenario(frozenset({"cold"}), cold.cold, is_long=True),
     Scenario(frozenset(each.group for each in WORKLOADS), small_requests, is_long=True),
     Scenario(frozenset({"transactions"}), transactions.transactions, is_long=True),
-    Scenario(frozenset({"start-ids"}), transactions.start, is_long=True),
     Scenario(frozenset({"cleaning"}), cleaning.clean, is_long=True),
     Scenario(frozenset({"acls"}), acls.request_cost, is_long=True),
     Scenario(frozenset({"tls"}), tls.records, is_long=True),

@@ -27,7 +27,6 @@ class Sizes:
     exchanges_ms: int = 2_000  # of a round of small requests
     transactions_first: int = 500
     transactions: int = 10_000
-    ended_ids: int = 100_000  # transactional; a tenth more are open
     keys: int = 100_000  # of a compacted log
 
 
@@ -61,7 +60,6 @@ PRESETS = {
             exchanges_ms=100,
             transactions_first=50,
             transactions=200,
-            ended_ids=1_000,
             keys=1_000,
         ),
         1,

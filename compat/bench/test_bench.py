@@ -64,9 +64,8 @@ def test_every_small_request_workload_completes_requests(tmp_path: Path) -> None
     broker.start()
     try:
         for workload in WORKLOADS:
-            if workload.connections == 50:  # one of each kind
-                with Client(broker, workload, f"t-{workload.name}") as client:
-                    assert client.round(0.1).exchanges_per_s > 0
+            with Client(broker, workload, f"t-{workload.name}") as client:
+                assert client.round(0.1).exchanges_per_s > 0
     finally:
         broker.wipe()
 

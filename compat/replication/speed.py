@@ -1,15 +1,13 @@
 """What replication costs: three nodes of kbroker, and three of Apache Kafka.
 
     python -m compat.replication.speed --rows produce --mb 1000
-    python -m compat.replication.speed --of kbroker --rows many
+    python -m compat.replication.speed --of kbroker --rows single
 
 Each row has a fresh cluster with default settings, whose topics have three replicas. CPU is that of
 the three nodes together.
 
 produce   records of 1 KB with acks=all by Java's producer-perf, three times so many MB
 single    one record of 100 B at a time with acks=all, once it is warm
-many      3,000 partitions: CPU of a cluster without clients, and a node killed that leads 1,000
-catch-up  a node comes back to a log that has grown by so many MB; beside it, a copy of that file
 """
 
 from __future__ import annotations
@@ -34,9 +32,6 @@ if TYPE_CHECKING:
 NODES: Final = 3
 RECORD_BYTES: Final = 1000
 SINGLE: Final = (0, 5000, 5000)  # first, to warm up, measured
-MANY: Final = 3000
-SETTLE_S: Final = 5.0  # after the topic was created
-IDLE_S: Final = 20.0  # for which the CPU of a cluster without clients is counted
 
 
 def say(what: str, **figures: float) -> None:
