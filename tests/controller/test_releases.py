@@ -47,7 +47,7 @@ def test_a_metadata_version_is_found_by_its_name_or_by_a_release_number(
     assert metadata_level(name, DEFAULT) == level
 
 
-def test_a_release_does_not_know_the_levels_of_a_later_one() -> None:
+def test_emulating_kafka_4_3_does_not_accept_metadata_version_4_4() -> None:
     assert metadata_level("4.3", RELEASES["4.3"]) == 30
     assert metadata_level("4.4", RELEASES["4.3"]) is None
 

@@ -29,19 +29,19 @@ def advised(extra):
     return shlex.split(extras.why_missing("--it", extra, "absent").split("Install it: ")[1])
 
 
-def test_in_a_venv_its_own_pip_installs_the_libraries_and_not_kbroker():
+def test_install_advice_in_a_venv_names_its_pip_and_only_the_libraries():
     assert advised("web") == ["/my venv/bin/python", "-m", "pip", "install", "starlette>=0.40"]
 
 
-def test_in_an_environment_without_pip_uv_installs_them(monkeypatch):
+def test_install_advice_names_uv_in_an_environment_without_pip(monkeypatch):
     monkeypatch.setattr(extras, "find_spec", lambda name: None)
     assert advised("web")[:-1] == ["uv", "pip", "install", "--python", "/my venv/bin/python"]
 
 
-def test_in_an_environment_of_pipx_pipx_installs_them(tmp_path):
+def test_install_advice_names_pipx_in_a_pipx_environment(tmp_path):
     (tmp_path / "pipx_metadata.json").touch()
     assert advised("web")[:-1] == ["pipx", "runpip", tmp_path.name, "install"]
 
 
-def test_the_registry_includes_the_extra_web_and_keeps_the_installed_protobuf():
+def test_install_advice_for_the_registry_adds_the_web_extra_and_pins_protobuf():
     assert advised("registry")[4:] == ["starlette>=0.40", "avro>=1.12", "protobuf==6.*"]

@@ -28,14 +28,14 @@ def left_by_the_next_start(root):
     return set(root.iterdir())
 
 
-def test_the_next_start_removes_only_the_directory_without_an_owner(tmp_path):
+def test_a_broker_start_removes_only_temporary_directories_whose_process_is_gone(tmp_path):
     owned = TemporaryDirectory(str(tmp_path))
     abandoned(tmp_path)
     assert left_by_the_next_start(tmp_path) == {Path(owned.path)}
     owned.remove()
 
 
-def test_a_directory_stays_while_a_broker_that_was_started_by_hand_uses_it(tmp_path):
+def test_a_temporary_directory_is_not_removed_while_a_hand_started_broker_uses_it(tmp_path):
     path = abandoned(tmp_path)
     lock = OsDisk().lock(str(path / "node1"))
     assert left_by_the_next_start(tmp_path) == {path}
@@ -43,13 +43,13 @@ def test_a_directory_stays_while_a_broker_that_was_started_by_hand_uses_it(tmp_p
     assert left_by_the_next_start(tmp_path) == set()
 
 
-def test_the_directory_of_another_user_stays(tmp_path, monkeypatch):
+def test_cleanup_of_abandoned_directories_keeps_those_of_another_user(tmp_path, monkeypatch):
     path = abandoned(tmp_path)
     monkeypatch.setattr(os, "geteuid", lambda: path.stat().st_uid + 1)
     assert left_by_the_next_start(tmp_path) == {path}
 
 
-def test_links_and_directories_with_other_names_stay(tmp_path):
+def test_cleanup_of_abandoned_directories_keeps_symlinks_and_other_names(tmp_path):
     for name in ("kbroker-0123456789ab", "kbroker-secure", "kbroker-tmp-mine"):
         (tmp_path / name).mkdir()
     (tmp_path / "kbroker-secure" / "file").touch()

@@ -147,7 +147,7 @@ def test_a_restarted_follower_that_truncates_recognizes_retries():
     assert_recognizes_retries(log)
 
 
-def test_a_follower_that_began_at_the_leaders_log_start_recognizes_what_it_fetched():
+def test_a_follower_that_began_at_the_leaders_log_start_recognizes_retries():
     disk = new_disk()
     follower = open_at(disk)
     truncate_fully_and_start_at(follower, 2, NOW_MS)
@@ -183,7 +183,7 @@ def test_a_moved_log_recognizes_retries_of_batches_deleted_before_the_move(log_s
     assert_recognizes_retries(after_clean_stop(disk, copy))
 
 
-def test_an_open_transaction_keeps_its_batches_and_its_first_offset():
+def test_after_a_restart_an_open_transaction_deduplicates_retries_and_holds_the_lso():
     disk = new_disk()
     log = open_at(disk)
     for offset in SEQUENCES:
@@ -202,7 +202,7 @@ def test_an_open_transaction_keeps_its_batches_and_its_first_offset():
     assert log.first_unstable_offset(7) is None
 
 
-def test_no_snapshot_row_of_a_producer_outlives_its_last_row():
+def test_a_producer_snapshot_stamps_no_earlier_batch_later_than_the_last_batch():
     """Kafka drops expired rows singly, and would take an earlier batch for the last one."""
     log = open_at(new_disk())
     append(log, producer_id=PRODUCER, sequence=0, timestamp=NOW_MS)

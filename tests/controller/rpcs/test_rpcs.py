@@ -180,7 +180,7 @@ def test_a_request_for_another_cluster_or_topic_is_refused() -> None:
 
 
 @pytest.mark.parametrize("code", [ErrorCode.CLUSTER_AUTHORIZATION_FAILED, 9999])
-def test_a_response_with_a_non_raft_error_code_raises(code: int) -> None:
+def test_a_vote_response_with_an_error_code_unknown_to_raft_raises_request_error(code: int) -> None:
     rpc = BY_QUESTION[Vote]
     response = rpc.response_of(VoteReply(LEADER), LISTENER, 2)
     assert isinstance(response, VoteResponse)

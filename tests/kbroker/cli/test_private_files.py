@@ -31,7 +31,7 @@ def become_another_user(monkeypatch):
     monkeypatch.setattr(os, "geteuid", lambda: uid + 1)
 
 
-def test_a_nodes_configuration_replaces_a_readable_one_with_a_private_one(tmp_path):
+def test_rewriting_a_world_readable_server_properties_makes_it_private(tmp_path):
     (tmp_path / "node1").mkdir()
     (tmp_path / "node1/server.properties").touch()
     (node,) = write_nodes(str(tmp_path), [Ports(1, 2)], {"ssl.key.password": "sesame"}, [])
@@ -50,7 +50,7 @@ def test_the_metadata_files_are_private_also_when_a_snapshot_restores_them(tmp_p
     assert list(map(mode, paths)) == [0o600, 0o600, 0o644]
 
 
-def test_the_secrets_of_another_user_are_refused(tmp_path, monkeypatch):
+def test_a_secrets_file_owned_by_another_user_is_refused(tmp_path, monkeypatch):
     open_directory(str(tmp_path))
     become_another_user(monkeypatch)
     with pytest.raises(UserError, match=r"secrets\.json belongs to another user"):
@@ -68,7 +68,7 @@ def test_client_files_become_private_again_and_a_shared_directory_is_reported(tm
 
 
 @pytest.mark.parametrize("fault", [None, "owner", "mode", "directory", "pipe", "ended"])
-def test_a_hub_file_counts_only_if_it_is_private_and_its_command_runs(
+def test_the_control_file_is_ignored_unless_it_is_private_and_its_process_is_alive(
     tmp_path, monkeypatch, caplog, fault
 ):
     path = tmp_path / "hub"

@@ -20,7 +20,7 @@ PREFIXES = ("", "listener.name.in.", "listener.name.in.plain.", "listener.name.a
 
 
 @pytest.mark.parametrize("resource", ["", "1", "2"])
-def test_a_fixed_key_is_refused_with_any_prefix_and_for_any_broker(resource):
+def test_altering_a_read_only_config_is_refused_with_any_prefix_and_for_any_broker(resource):
     schema = ConfigSchema(BrokerConfig())
     for name in (prefix + key for prefix in PREFIXES for key in FIXED):
         code, message = schema.check(BROKER, resource, {name: "none"})
@@ -29,7 +29,7 @@ def test_a_fixed_key_is_refused_with_any_prefix_and_for_any_broker(resource):
         assert message.endswith(f"[{name}]")
 
 
-def test_stores_limits_and_keys_without_effect_can_still_be_set():
+def test_keystores_connection_limits_and_ignored_configs_can_be_set_dynamically():
     values = {
         "listener.name.in.ssl.keystore.location": "store",
         "listener.name.in.max.connections": "5",
@@ -46,7 +46,7 @@ def test_a_malformed_value_with_a_listener_prefix_is_refused_for_another_broker(
 
 
 @pytest.mark.parametrize("resource", ["", "1"])
-def test_stored_values_of_fixed_keys_are_ignored_with_one_warning(resource, caplog):
+def test_stored_dynamic_values_of_read_only_configs_are_ignored_with_one_warning(resource, caplog):
     fixed = {prefix + key: "sesame" for prefix in PREFIXES for key in FIXED}
     config = BrokerConfig()
     configs = DynamicConfigs(config, {(BROKER, resource): fixed | {"log.retention.ms": "5"}})

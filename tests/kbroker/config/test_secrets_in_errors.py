@@ -33,7 +33,9 @@ MISTAKES = {
 
 @pytest.mark.parametrize("plugin", ["", "metric.reporters=com.acme.Reporter\n"])
 @pytest.mark.parametrize("mistake", MISTAKES)
-def test_a_mistake_is_reported_without_the_secret(tmp_path, caplog, mistake, plugin):
+def test_an_error_in_server_properties_is_reported_without_the_secret(
+    tmp_path, caplog, mistake, plugin
+):
     path = tmp_path / "server.properties"
     path.write_text(plugin + MISTAKES[mistake])
     try:

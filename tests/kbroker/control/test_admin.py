@@ -18,7 +18,7 @@ def test_configs_of_topics_and_groups_are_set_and_removed(kafka, clients):
 
 
 @pytest.mark.kafka(topics=["t"])
-def test_wrong_arguments_are_explained_and_change_nothing(kafka):
+def test_invalid_config_acl_user_and_quota_calls_are_explained_and_change_nothing(kafka):
     before = kafka.configs.get(topic="t")
     for call, sentence in [
         (lambda: kafka.configs.set({"retension.ms": 1}, topic="t"), "mean retention.ms"),

@@ -140,7 +140,7 @@ def states(kafka):
     return [each.state for each in kafka.status().nodes]
 
 
-def test_the_cluster_ends_pauses_and_starts_nodes_by_their_ids(kafka):
+def test_a_test_cluster_kills_pauses_and_restarts_nodes_by_id(kafka):
     kafka.kill(2)
     kafka.kill(2)
     kafka.pause(3)
@@ -159,7 +159,7 @@ def test_the_cluster_ends_pauses_and_starts_nodes_by_their_ids(kafka):
 
 
 @pytest.mark.kafka(settings={"share.coordinator.state.topic.num.partitions": 3})
-def test_share_state_requests_between_nodes_are_neither_hit_nor_journaled(kafka):
+def test_share_state_requests_between_nodes_skip_fault_rules_and_the_request_journal(kafka):
     api = "InitializeShareGroupState"
     spared = kafka.faults.add(api=api, delay=0)
     internal = kafka.faults.add(api=api, delay=0, internal=True)

@@ -256,7 +256,9 @@ def test_an_invalid_fault_rule_is_rejected_with_an_explanation_and_has_no_effect
         ("Produce", "INVALID_RECORD"),
     ],
 )
-def test_a_rule_for_a_transactional_id_spares_the_other_ids(kafka, clients, api, error):
+def test_a_fault_rule_for_one_transactional_id_does_not_affect_other_ids(
+    kafka, clients, api, error
+):
     def commit(name):
         producer = clients.producer(transactional_id=name)
         producer.init_transactions(TIMEOUT_S)

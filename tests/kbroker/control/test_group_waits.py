@@ -50,7 +50,9 @@ def test_a_group_is_not_stable_while_a_member_revokes_partitions(kafka, clients,
 
 @pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-def test_a_consumer_with_latest_reads_all_that_is_written_after_the_wait(kafka, clients, protocol):
+def test_a_consumer_with_latest_reads_all_that_is_written_after_wait_reading(
+    kafka, clients, protocol
+):
     options = {"auto_offset_reset": "latest", **PROTOCOLS[protocol]}
     clients.consume("other", "t", **options)  # it has the same client id, and fetches first
     kafka.wait.reading("other")
@@ -99,7 +101,7 @@ def test_a_share_group_is_not_stable_until_each_member_has_its_latest_assignment
     assert counts(kafka) == [2, 2]
 
 
-def test_a_streams_group_is_neither_stable_nor_reading_before_its_members_are(kafka):
+def test_waits_for_a_streams_group_time_out_until_its_members_reconcile_and_fetch(kafka):
     ask(kafka, FindCoordinatorRequest(coordinator_keys=["g"]))
     ask(kafka, join_request("one", topology=stateful()))
     kafka.wait.group("g", members=1, timeout=0)

@@ -77,7 +77,7 @@ def test_the_report_of_a_failed_test_has_the_last_errors_and_the_groups(tmp_path
 
 
 @pytest.mark.kafka(topics=["t"], settings={"offsets.topic.num.partitions": 1})
-def test_the_report_leaves_out_the_error_with_which_each_member_gets_its_id(kafka, clients):
+def test_the_pytest_failure_report_omits_member_id_required_errors(kafka, clients):
     clients.consume("g", "t")
     kafka.wait.group("g", members=1)
     assert kafka.requests(api="JoinGroup")[0].errors == ["MEMBER_ID_REQUIRED"]

@@ -37,7 +37,7 @@ def test_producing_to_a_misspelt_topic_causes_one_warning(kafka):
     assert values(kafka, "ordres") == [b"a", b"b"]
 
 
-def test_names_of_a_series_or_with_a_suffix_are_not_taken_for_misspellings():
+def test_numbered_or_suffixed_topic_names_are_not_reported_as_misspellings():
     others = ["payments", "orders-1", "topic-a"]
     assert [similar_name(each, others) for each in ("payment", "Payments")] == ["payments"] * 2
     assert {similar_name(each, others) for each in ("payments-dlq", "orders-2", "topic-b")} == {

@@ -171,7 +171,7 @@ async def test_slow_readers_yield_to_other_tasks(
 @pytest.mark.parametrize(
     ("read_s", "groups"), [(0, [HELD_MAX, 2]), (0.4 * TURN_S, [3] * (HELD_MAX // 3 + 1))]
 )
-async def test_responses_are_flushed_in_bounded_groups_and_before_yielding(
+async def test_responses_to_many_ready_connections_are_sent_in_groups_of_bounded_size(
     read_s, groups, nursery, mock_clock
 ):
     events = []

@@ -132,7 +132,7 @@ def test_a_reset_that_partly_fails_keeps_the_offsets_that_it_confirmed():
     run(story)
 
 
-def test_the_request_of_a_failed_reset_cannot_undo_the_next_reset():
+def test_a_late_request_of_a_failed_share_offset_reset_cannot_undo_the_next_reset():
     async def story(cluster):
         async with groups_on(cluster, "g", topic=[[1]], state=[[2, 1, 3]]) as (group,):
             assert await reset(group, [0], 1) == []
@@ -176,7 +176,7 @@ def test_dead_letters_and_the_lag_do_not_wait_for_a_replaced_leader():
     run(story)
 
 
-def test_latest_is_not_taken_from_the_trailing_high_watermark_of_a_new_leader():
+def test_a_share_group_with_latest_ignores_the_stale_high_watermark_of_a_new_leader():
     async def story(cluster):
         async with groups_on(cluster, "g", topic=[[2, 1, 3]], state=[[1]]) as (group,):
             await group.join({"share.auto.offset.reset": "latest"})

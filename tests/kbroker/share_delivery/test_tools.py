@@ -107,7 +107,7 @@ def test_the_groups_command_describes_resets_and_deletes_a_share_group(served, c
     assert not served.groups()
 
 
-def test_by_duration_skips_the_records_that_the_clock_made_too_old(served):
+def test_a_share_group_with_by_duration_skips_records_aged_by_advancing_the_clock(served):
     async def story(session):
         await ShareGroup(session.caller, None).configure(
             {"share.auto.offset.reset": "by_duration:PT1H"}

@@ -31,7 +31,7 @@ def prepared(spares, plan, count=1):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "count"), [(None, 1), (2, 3)])
-def test_a_spare_has_only_its_tests_topics_and_the_seed_as_it_is_now(
+def test_a_prestarted_broker_has_only_its_tests_topics_and_the_current_seed_file(
     spares, tmp_path, nodes, count
 ):
     seed = tmp_path / "seed.jsonl"
@@ -47,7 +47,7 @@ def test_a_spare_has_only_its_tests_topics_and_the_seed_as_it_is_now(
 
 
 @pytest.mark.slow
-def test_a_spare_gets_the_working_directory_and_the_log_of_its_test(
+def test_a_prestarted_broker_uses_the_working_directory_and_logging_of_its_test(
     spares, tmp_path, monkeypatch, caplog
 ):
     plan = make_plan(settings={"num.io.threads": 2})
@@ -63,7 +63,9 @@ def test_a_spare_gets_the_working_directory_and_the_log_of_its_test(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("change", ["settings", "TMPDIR"])
-def test_a_spare_that_does_not_fit_is_replaced(spares, tmp_path, monkeypatch, change):
+def test_a_prestarted_broker_with_other_settings_or_tmpdir_is_replaced(
+    spares, tmp_path, monkeypatch, change
+):
     (pid,) = prepared(spares, plan := make_plan())
     if change == "TMPDIR":
         monkeypatch.setenv("TMPDIR", str(tmp_path))
@@ -76,7 +78,9 @@ def test_a_spare_that_does_not_fit_is_replaced(spares, tmp_path, monkeypatch, ch
 @pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "count"), [(None, 1), (1, 2)])
 @pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
-def test_a_spare_that_an_earlier_test_has_ended_is_replaced(spares, caplog, nodes, count, number):
+def test_a_prestarted_broker_that_was_killed_before_its_test_is_replaced(
+    spares, caplog, nodes, count, number
+):
     pid = max(prepared(spares, plan := make_plan(nodes), count))
     os.kill(pid, number)
     read_until(lambda: brokers_of(os.getpid()), lambda pids: pid not in pids)
@@ -85,7 +89,7 @@ def test_a_spare_that_an_earlier_test_has_ended_is_replaced(spares, caplog, node
     assert "replacing the broker" in caplog.text
 
 
-def test_every_key_that_names_a_file_or_an_address_rules_out_a_spare():
+def test_no_broker_is_prestarted_if_a_config_names_a_file_or_an_address():
     keys = ["log.dir", "log.dirs", "listeners", "config.providers", "kbroker.secure.dir"]
     keys += ["listener.name.a.ssl.keystore.location", "sasl.oauthbearer.jwks.endpoint.url"]
     keys += ["kbroker.pid.file", "kbroker.jaas.file", "controller.quorum.voters"]
@@ -137,7 +141,7 @@ def test_last(kafka):
 
 
 @pytest.mark.slow
-def test_in_a_series_each_failure_belongs_to_its_own_test(tmp_path):
+def test_with_prestarted_brokers_each_failure_is_reported_for_its_own_test(tmp_path):
     session = Session(tmp_path, SERIES)
     out = session.run("-q", "-rE")
     assert "5 passed, 3 errors" in out, out
@@ -159,6 +163,6 @@ test_second = test_first
 
 
 @pytest.mark.slow
-def test_without_spares_only_the_tests_own_broker_runs(tmp_path):
+def test_with_prestarting_off_only_the_tests_own_broker_runs(tmp_path):
     out = Session(tmp_path, WITHOUT, "kafka_spare = false").run("-q")
     assert "2 passed" in out, out

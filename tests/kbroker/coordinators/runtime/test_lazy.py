@@ -38,7 +38,7 @@ async def test_a_coordinator_elected_after_startup_runs_and_loads_large_partitio
     assert calls == ["create", "start", "begin_large_loads", "on_elected", "shutdown"]
 
 
-async def test_a_coordinator_created_early_waits_for_each_step_of_startup(nursery):
+async def test_a_coordinator_created_before_the_broker_runs_starts_only_when_it_runs(nursery):
     lazy, calls = recording()
     lazy.on_resigned(0)
     assert calls == ["create", "on_resigned"]

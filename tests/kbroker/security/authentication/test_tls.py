@@ -166,7 +166,7 @@ async def test_a_certificate_is_replaced_without_a_restart(autojump_clock, tmp_p
         assert await rig.name(trust) == "ANONYMOUS"
 
 
-async def test_a_reload_changes_only_the_stores_even_if_other_keys_are_stored(
+async def test_a_tls_reload_changes_the_keystores_but_not_ssl_client_auth(
     autojump_clock, monkeypatch, caplog
 ):
     async def assert_certificate_is_required(rig):

@@ -32,7 +32,7 @@ USUAL = {
 }
 
 
-def test_every_api_that_is_served_has_a_row():
+def test_the_table_of_required_acls_covers_every_served_api():
     assert {row.api for row in OF_A_BROKER} == {api.name for api in APIS}
     assert {row.api for row in OF_A_CONTROLLER} == {api.name for api in CONTROLLER_APIS}
 
