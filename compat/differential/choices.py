@@ -239,7 +239,7 @@ CHOICES: tuple[Choice, ...] = (
 )
 
 
-# In short; docs/differences.md says more under the same names.
+# In short. docs/differences.md says more, in the row marked `<!-- choice: NAME -->`.
 REASONS = {
     "tasks are kept": "A lost response or a static rejoin costs a streams member no tasks.",
     "a node alone": "A node's own controller is reached within the process.",

@@ -184,5 +184,5 @@ def test_reading_a_file_that_is_not_a_recording_raises(tmp_path: Path, data: byt
 def test_every_intended_difference_from_kafka_is_documented() -> None:
     names = {choice.name for choice in CHOICES}
     assert names == REASONS.keys()
-    documented = set(re.findall(r"^- \*\*(.*?)\.\*\*", DIFFERENCES.read_text(), re.MULTILINE))
-    assert names <= documented
+    documented = set(re.findall(r"<!-- choice: (.*?) -->", DIFFERENCES.read_text()))
+    assert names == documented
