@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from kbroker.requests.api import Api
+
 ROOT = Path(__file__).resolve().parent.parent
 
 
@@ -23,12 +25,19 @@ def api_table() -> str:
     newest_first = list(RELEASES.values())[::-1]
     names = [f"versions in {release.name}" for release in newest_first]
     rows = [f"| API | key | {' | '.join(names)} |", "|---|---|" + "---|" * len(names)]
-    served = [{api.key: api.versions for api in apis_of(release)} for release in newest_first]
+    served = [{api.key: _versions(api) for api in apis_of(release)} for release in newest_first]
     for api in APIS:
         hidden = "" if api.is_advertised else " (not advertised)"
         versions = (each.get(api.key, "none") for each in served)
         rows.append(f"| {api.name}{hidden} | {int(api.key)} | {' | '.join(versions)} |")
     return "\n".join(rows)
+
+
+def _versions(api: Api) -> str:
+    """Describe the served versions, and the advertised ones if they differ."""
+    if api.advertised_min_version == api.min_version:
+        return api.versions
+    return f"{api.min_version}-{api.max_version} (advertised as {api.versions})"
 
 
 def replaced(document: str, name: str, content: str) -> str:

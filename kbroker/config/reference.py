@@ -36,6 +36,15 @@ def reference() -> str:
         "Apache Kafka does not have these keys. They are set in the properties file, in the "
         "environment or with `--set`, as all others.",
         _table("BROKER", OWN_KEYS, "while running", _scope),
+        "## Keys without effect",
+        "These keys are validated and shown as in Apache Kafka, but change nothing here.",
+        "\n".join(
+            (
+                _without_effect("Topics", "TOPIC", TOPIC_KEYS),
+                _without_effect("Groups", "GROUP", GROUP_KEYS),
+                _without_effect("Brokers", "BROKER", BROKER_KEYS),
+            )
+        ),
         "## Keys of older Kafkas",
         "These keys are accepted without effect, and a warning names them at the start: "
         + ", ".join(_code(name) for name in sorted(FORMER_KEYS))
@@ -56,16 +65,26 @@ def _table(
     ]
     for name in sorted(keys):
         key = keys[name]
+        if not key.doc:
+            continue
         cells = (
             f"`{name}`" + (" (internal)" if key.internal else "") + _since(resource, name),
             key.type.name.lower(),
             _default(key),
             _code(key.validator.text) if key.validator is not None else "",
             shown_last(key),
-            key.doc or "none",
+            key.doc,
         )
         rows.append("| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |")
     return "\n".join(rows)
+
+
+def _without_effect(
+    title: str, resource: ConfiguredResource, keys: Mapping[str, Key[Value]]
+) -> str:
+    """Render the keys that `_table` leaves out as one item of a list."""
+    names = (_code(name) + _since(resource, name) for name in sorted(keys) if not keys[name].doc)
+    return f"- **{title}:** {', '.join(names)}."
 
 
 def _since(resource: ConfiguredResource, name: str) -> str:
