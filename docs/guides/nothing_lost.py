@@ -128,7 +128,7 @@ with cluster(nodes=3, settings={"replica.lag.time.max.ms": "1000"}) as kafka:
         admin.create_topics({topic: spec})
     print(f"{'1000 records, and the leader dies':<50} confirmed  lost")
 
-    # acks="all", retries and idempotence are the defaults of today's clients.
+    # acks="all", retries and idempotence are the defaults of kafka-python 3, not of all clients.
     producer = KafkaProducer(bootstrap_servers=kafka.bootstrap)
     confirmed = write(producer, "safe", at_half=lambda: kill_leader("safe"))
     assert tell("with all four settings", confirmed, "safe") == 0
