@@ -145,7 +145,7 @@ def test_a_failed_mmap_leaves_the_file_size_unchanged(tmp_path: Path, size: int)
         assert bytes(view[:3]) == b"abc"
 
 
-def test_modification_times_are_read_and_set_in_milliseconds(tmp_path: Path) -> None:
+def test_the_disk_reads_and_sets_a_files_modification_time_in_milliseconds(tmp_path: Path) -> None:
     path = tmp_path / "f"
     path.write_bytes(b"x")
     os.utime(path, ns=(0, 1_700_000_000_123_999_900))

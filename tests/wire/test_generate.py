@@ -72,7 +72,7 @@ def test_a_request_and_its_response_share_a_module() -> None:
     assert (request.ids, request.class_, request.part.error_code) == ([], "", 127)
 
 
-def test_a_duplicate_struct_name_is_prefixed_with_its_message_name() -> None:
+def test_the_code_generator_prefixes_a_struct_name_that_two_messages_share() -> None:
     scope = load(run([REQUEST, RESPONSE])["messages/small.py"])
     assert type(scope["SmallRequest"]().part) is scope["SmallRequestPart"]
     assert type(scope["SmallResponse"]().part) is scope["SmallResponsePart"]

@@ -75,7 +75,7 @@ async def test_delete_records_succeeds_for_the_other_partitions_if_one_fails() -
 
 
 @pytest.mark.parametrize("names", [("t", "nope", "nor this"), ("nope", "t", "nor this")])
-async def test_moving_replicas_succeeds_for_the_other_partitions_if_some_exhaust_their_retries(
+async def test_a_move_between_log_directories_reports_unknown_partitions_and_moves_the_rest(
     names: tuple[str, ...], autojump_clock: MockClock
 ) -> None:
     async with cluster_of(TopicSpec("t")) as (cluster, _):

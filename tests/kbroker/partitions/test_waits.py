@@ -10,7 +10,7 @@ import trio
 from kbroker.partitions.commit_queue import CommitQueue, Wait
 from kbroker.partitions.deletion import delete_records
 from kbroker.partitions.following import append_fetched
-from kbroker.partitions.isr_upkeep import note_follower_fetch
+from kbroker.partitions.isr_upkeep import check_followers, isr_decided, note_follower_fetch
 from kbroker.partitions.partition import ACKS_LEADER
 from kbroker.storage.builder import build_marker
 from kbroker.storage.errors import InvalidRecord
@@ -122,3 +122,33 @@ async def test_a_follower_rejects_batches_with_a_newer_leader_epoch_than_its_fet
         append_fetched(partition, assigned((1, 1, EPOCH + 2)), 1, 0, NOW_MS)
     append_fetched(partition, assigned((1, 1, EPOCH + 1)), 1, 0, NOW_MS)
     assert partition.log_end_offset == 2
+
+
+async def test_a_followers_high_watermark_does_not_pass_its_own_log_end_offset(partition):
+    elect(partition, 2, EPOCH + 1)
+    append_fetched(partition, assigned((1, 1, EPOCH + 1)), 9, 0, NOW_MS)
+    assert (partition.high_watermark, partition.log_end_offset) == (2, 2)
+
+
+async def test_a_write_completes_when_the_controller_removes_a_lagging_follower_from_the_isr(
+    partition,
+):
+    wait = partition.append_local(batch(b"x"), NOW_MS)
+    flush(partition.log)
+    partition.flushed(partition.log_end_offset)
+    keeper = partition.isr_keeper
+    keeper.time_ms += keeper.lag_ms_max() + 1
+    check_followers(partition)
+    ((_, change),) = keeper.asked
+    assert (change.broker_ids, wait.outcome) == ([1], None)
+    isr_decided(partition, change, [1], EPOCH, change.partition_epoch + 1)
+    assert wait.outcome is ErrorCode.NONE
+
+
+async def test_delete_records_completes_once_the_replica_that_it_waits_for_is_fenced(partition):
+    wait = delete_records(partition, 1)
+    check_followers(partition)
+    assert wait.outcome is None
+    partition.isr_keeper.epochs.clear()
+    check_followers(partition)
+    assert wait.outcome is ErrorCode.NONE
