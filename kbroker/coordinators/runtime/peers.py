@@ -34,7 +34,7 @@ class Peers(Protocol):
 
 @contextmanager
 def until_replaced(peers: Peers, is_replaced: Callable[[], bool]) -> Iterator[trio.CancelScope]:
-    """Cancel the block when a change of the metadata makes `is_replaced()` true.
+    """Cancel the block when `is_replaced()` is true, at once or after a change of the metadata.
 
     A frozen broker keeps its connections open. Work for it must not wait for the request timeout
     once another broker has taken over.
@@ -45,4 +45,5 @@ def until_replaced(peers: Peers, is_replaced: Callable[[], bool]) -> Iterator[tr
             scope.cancel()
 
     with trio.CancelScope() as scope, peers.watching(check):
+        check()  # the caller may have chosen the broker in an earlier pass of the event loop
         yield scope
