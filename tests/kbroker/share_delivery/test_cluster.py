@@ -2,12 +2,13 @@
 
 from contextlib import AsyncExitStack, asynccontextmanager
 
+import pytest
 import trio
 
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE
 from kbroker.coordinators.share.apis import INITIALIZE, SUMMARY
 from kbroker.wire.codes import ResourceType
-from kbroker.wire.errors import ErrorCode
+from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import alter_share_group_offsets as alter
 from kbroker.wire.messages import describe_share_group_offsets as describe
 from kbroker.wire.messages.initialize_share_group_state import PartitionData
@@ -57,6 +58,14 @@ async def groups_on(cluster, *names, topic, state):
             ShareGroup(await stack.enter_async_context(calling(cluster, 1)), connect, name)
             for name in names
         ]
+
+
+async def join_with_queue(cluster, group, replicas):
+    """Create the queue "dlq.t" on `replicas`, and join the group with it."""
+    await create_on(cluster, replicas, name="dlq.t")
+    key = "errors.deadletterqueue."
+    await group.configure({key + "group.enable": "true"}, ResourceType.TOPIC, "dlq.t")
+    await group.join({key + "topic.name": "dlq.t"})
 
 
 async def reset(group, indexes, offset):
@@ -154,10 +163,7 @@ def test_dead_letters_and_the_lag_do_not_wait_for_a_replaced_leader():
     async def story(cluster):
         async with groups_on(cluster, "g", "h", topic=[[1, 3], [2, 3]], state=[[1]]) as groups:
             group, observed = groups
-            await create_on(cluster, [2, 3, 1], name="dlq.t")
-            key = "errors.deadletterqueue."
-            await group.configure({key + "group.enable": "true"}, ResourceType.TOPIC, "dlq.t")
-            await group.join({key + "topic.name": "dlq.t"})
+            await join_with_queue(cluster, group, [2, 3, 1])
             await produce(cluster, 1, b"v")
             await produce(cluster, 2, b"v", b"v", index=1)
             assert await reset(observed, [1], 0) == []
@@ -172,6 +178,25 @@ def test_dead_letters_and_the_lag_do_not_wait_for_a_replaced_leader():
                 assert await group.lag() == 0
             async with calling(cluster, 3) as leader:
                 assert await leader.fetch("dlq.t", 0)
+
+    run(story)
+
+
+@pytest.mark.slow
+def test_a_rejection_that_is_stored_only_after_an_outage_still_becomes_a_dead_letter():
+    async def story(cluster):
+        async with groups_on(cluster, "g", topic=[[1]], state=[[2]]) as (group,):
+            await join_with_queue(cluster, group, [1])
+            await produce(cluster, 1, b"v")
+            session = await group.session()
+            await session.fetch()
+            cluster.node(2).pause()
+            with pytest.raises(RequestError, match="COORDINATOR_NOT_AVAILABLE"):
+                await session.acknowledge((0, 0, REJECT))
+            assert await group.records("dlq.t") == []
+            cluster.node(2).resume()
+            await trio.sleep(PROMPT_S)
+            assert (len(await group.records("dlq.t")), await group.lag()) == (1, 0)
 
     run(story)
 
