@@ -27,6 +27,8 @@ FLUSH_TIMEOUT_S = 60
 # kafka-python 3.0.13 never asks its bootstrap servers again (KIP-899). If it has heard of only one
 # broker, since the others were fenced, it waits for that one. So it has to hear soon of the others.
 METADATA_AGE_MS_MAX = 500
+# Its default of 30 s would outlast a restart of the whole cluster by far. This is Java's default.
+RECONNECT_BACKOFF_MS_MAX = 1000
 
 
 class Sender(Protocol):
@@ -159,7 +161,9 @@ class KafkaPython:
         self._sent = 0
         self._settled = 0  # updated by the client's own thread
         self._producer = KafkaProducer(
-            bootstrap_servers=bootstrap.split(","), metadata_max_age_ms=METADATA_AGE_MS_MAX
+            bootstrap_servers=bootstrap.split(","),
+            metadata_max_age_ms=METADATA_AGE_MS_MAX,
+            reconnect_backoff_max_ms=RECONNECT_BACKOFF_MS_MAX,
         )
 
     @property
