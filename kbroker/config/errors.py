@@ -9,6 +9,8 @@ _SECRET = (
     r"(?s)-----BEGIN.*?(?:-----END[ A-Z]*+-*+|\Z)"
     r"|(?i:(?<![\w.-])[\w.-]*?(?:password|secret|secret\.key|jaas\.config)\s*+=).+"
 )
+# In a value, but not in a sentence, any separator of a properties file may follow the secret's key.
+_SECRET_LINE = r"(?si)(\.(?:password|secret\.key|keystore\.key|jaas\.config|scram\.users))[=:\s].+"
 
 
 def without_secrets(text: str) -> str:
@@ -25,4 +27,5 @@ class ConfigError(ValueError):
 
 def invalid_value(name: str, shown: str, reason: str) -> ConfigError:
     """Build an error worded like Kafka's ConfigException(name, value, message)."""
-    return ConfigError(f"Invalid value {without_secrets(shown)} for configuration {name}: {reason}")
+    shown = re.sub(_SECRET_LINE, r"\1 [hidden]", without_secrets(shown))
+    return ConfigError(f"Invalid value {shown} for configuration {name}: {reason}")

@@ -16,6 +16,7 @@ from .broker import BROKER_KEYS, OWN_KEYS, is_broker_key
 from .errors import ConfigError, invalid_value
 from .keys.quotas import QUOTA_KEYS
 from .likeness import meant, nearest
+from .values import ConfigType
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -37,7 +38,10 @@ _PLUGIN_CLASSES = (
     *("ssl.engine.factory.class",),
 )
 # A JAAS entry on several lines without backslashes turns its `user_NAME` options into keys.
-_SECRETS = ("user_", "scram", "password", "secret", "jaas", "token", "credential", "key")
+_SECRETS = (
+    *("user_", "user.info", "scram", "passw", "pwd", "secret", "jaas", "token", "credential"),
+    *("key",),
+)
 
 
 def is_known(name: str) -> bool:
@@ -58,8 +62,23 @@ def _shown_value(name: str, text: str, near: tuple[str, ...]) -> str:
     return "[hidden]" if any(part in words for part in _SECRETS) else text
 
 
+def _stray_names(config: BrokerConfig) -> set[str]:
+    """Return the unknown keys that may be a part of a secret, and so must not be shown."""
+    stray, is_secret_missing = set(), False
+    for name, text in config.static.items():
+        if not is_known(name) and (
+            (is_secret_missing and not nearest(name)) or _is_stray(name, text)
+        ):
+            stray.add(name)
+        key = config.find_key(name)
+        is_secret_missing = not text and key is not None and key.type is ConfigType.PASSWORD
+    return stray
+
+
 def _is_stray(name: str, text: str) -> bool:
-    """Return True if an unknown key may be a line of the value above it, and so a secret."""
+    """Return True if an unknown key looks like a line of a value, or lacks "=" before a secret."""
+    if not text and re.search(r"\.(password|secret\.key).", name):
+        return True
     if name in CLIENT_KEYS or re.fullmatch(r"[a-z0-9_-]+(\.[a-z0-9_-]+)+", name):
         return False
     # Base64 may end in "=", which separates it from an empty value.
@@ -70,7 +89,7 @@ def check_names(config: BrokerConfig) -> None:
     """Raise ConfigError for a mistaken key, with its value and the most similar valid key."""
     has_plugins = any(config.value(name) != BROKER_KEYS[name].default for name in _PLUGIN_CLASSES)
     has_broken_pem = "-----END" in config.static
-    place = "the first line"
+    place, stray = "the first line", _stray_names(config)
     for name, text in config.static.items():
         if is_known(name):
             place = f"a line after {name}"
@@ -78,7 +97,7 @@ def check_names(config: BrokerConfig) -> None:
         near = nearest(name)
         if not near and (is_of_plugin(name) or (has_plugins and not has_broken_pem)):
             continue
-        if _is_stray(name, text):
+        if name in stray:
             raise ConfigError(
                 f"Invalid configuration: {place} sets no known key. It is not shown, since it may "
                 "be a secret. If a value has several lines, end all but the last with a backslash."
@@ -104,5 +123,5 @@ def _ignored(config: BrokerConfig) -> Iterator[tuple[str, list[str]]]:
     later = [name for name in unknown if is_broker_key(name)]
     yield f"keys of Kafka releases after {config.release.name}", later
     others = [name for name in unknown if name not in FORMER_KEYS and not is_broker_key(name)]
-    hidden = {name for name in others if _is_stray(name, config.static[name])}
+    hidden = _stray_names(config)
     yield "keys of plugins", ["[hidden]" if name in hidden else name for name in others]

@@ -27,6 +27,14 @@ MISTAKES = {
     "JAAS user": f'{JAAS}\nuser_alice="sesame";',
     "stray backslash": "num.partitions=3\\\nssl.key.password=open sesame",
     "stray backslash in listeners": "listeners=A://:1\\\ndelegation.token.secret.key=sesame",
+    "stray backslash before a colon": "num.partitions=3\\\nssl.key.password: sesame",
+    "stray backslash before a blank": "num.partitions=3\\\nssl.key.password sesame",
+    "stray backslash before a key": "num.partitions=3\\\nssl.keystore.key=MIIESESAME",
+    "two words below their key": "ssl.key.password=\nsesame sesame",
+    "dotted password below its key": "ssl.key.password=\nopen.sesame",
+    "missing equals sign": "ssl.key.passwordsesame",
+    "abbreviated password": "ssl.truststore.pwd=sesame",
+    "login of a registry client": "basic.auth.user.info=alice:sesame",
     "malformed escape": "ssl.key.password=\\usesame",
 }
 
@@ -49,8 +57,9 @@ def test_an_error_in_server_properties_is_reported_without_the_secret(
 
 
 @pytest.mark.parametrize("plugin", [{}, {"metric.reporters": "com.acme.Reporter"}])
-def test_the_error_for_a_pasted_pem_names_its_key_and_the_remedy(tmp_path, plugin):
-    (tmp_path / "file").write_text(f"ssl.keystore.key={PEM}")
+@pytest.mark.parametrize("gap", ["", "\n"])
+def test_the_error_for_a_pasted_pem_names_its_key_and_the_remedy(tmp_path, plugin, gap):
+    (tmp_path / "file").write_text(f"ssl.keystore.key={gap}{PEM}")
     with pytest.raises(ConfigError, match=r"after ssl\.keystore\.key .* backslash"):
         check_names(BrokerConfig(plugin | load_properties(str(tmp_path / "file"))))
 
