@@ -173,6 +173,10 @@ def _entries(content: bytes) -> list[Any]:
 
 def _signing_key(entry: Any) -> tuple[jwt.PyJWK, tuple[str, ...]] | None:
     """Return an entry's key with its algorithms, or None if it must not verify signatures."""
+    if not isinstance(entry, dict):
+        return None
+    # Some providers write null for a member that is not set, and Kafka reads it that way.
+    entry = {name: value for name, value in entry.items() if value is not None}
     try:
         possible = _ALGORITHMS.get(entry["kty"], ())
         algorithms = tuple(each for each in possible if entry.get("alg", each) == each)

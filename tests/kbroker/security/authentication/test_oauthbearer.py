@@ -154,6 +154,8 @@ async def test_unusable_entries_of_a_jwks_do_not_stop_a_rotation(tmp_path):
         (2048, {}, True),
         (1024, {}, False),
         (2048, {"key_ops": ["encrypt"]}, False),
+        (2048, {"key_ops": ["wrapKey"]}, False),
+        (2048, {"key_ops": None, "use": None, "alg": None}, True),
         (2048, {"use": "enc"}, False),
     ],
 )
