@@ -110,6 +110,23 @@ def test_a_user_at_a_terminal_is_asked_before_a_group_without_offsets_is_moved(
     assert (f"{name}-wide" in terminal.run("topics", "list")) is (status == 0)
 
 
+def test_a_script_whose_output_is_a_terminal_but_whose_input_is_not_is_not_asked(
+    terminal, monkeypatch
+):
+    terminal.run("topics", "create", "unasked:1")
+    words = ["spread", "unasked", "unasked-wide", "--partitions=2", "--group=unasked", "--commit"]
+    keyboard, screen = pty.openpty()
+    with (
+        open(keyboard, "rb"),
+        open(screen, "w") as out,
+        open(os.devnull) as stdin,
+        monkeypatch.context() as patch,
+    ):
+        patch.setattr(sys, "stdin", stdin)
+        patch.setattr(sys, "stdout", out)
+        assert main(words) == 0
+
+
 def test_a_resumed_run_must_have_the_options_of_the_first(terminal):
     terminal.run("topics", "create", "resumed:1")
     terminal.run("produce", "resumed", "--key=k", typed="a\n")
