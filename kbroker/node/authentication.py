@@ -115,8 +115,7 @@ class NodeAuthentication:
             trial.update_dynamic(config.dynamic_defaults, values)
         for name in self._with_store_keys([*values, *previous]):
             server, _ = self._load_stores(trial, name)
-            if server is not None and (current := self.listeners[name].tls) is not None:
-                current.check_replacement(server)
+            self._check_replacement(name, server)
 
     def on_metadata(self, delta: ImageDelta) -> None:
         """Reload the stores whose keys were set, even to the same value: the file may be new.
@@ -153,8 +152,16 @@ class NodeAuthentication:
             server.check_client(client)
         return server, client
 
+    def _check_replacement(self, name: str, server: TlsServer | None) -> None:
+        if server is not None and (current := self.listeners[name].tls) is not None:
+            current.check_replacement(server)
+
     def _use_stores(self, name: str) -> None:
-        server, client = self._load_stores(self._config, name)
+        config = self._config
+        server, client = self._load_stores(config, name)
+        # A controller stores values without asking this node. The node's own file needs no check.
+        if name in self._with_store_keys([*config.dynamic_defaults, *config.dynamic]):
+            self._check_replacement(name, server)
         if server is not None:
             self.listeners[name].tls = server
         if client is not None:

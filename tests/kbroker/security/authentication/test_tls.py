@@ -166,6 +166,32 @@ async def test_a_certificate_is_replaced_without_a_restart(autojump_clock, tmp_p
         assert await rig.name(trust) == "ANONYMOUS"
 
 
+@pytest.mark.parametrize(
+    ("subject", "host", "waiver"),
+    [("CN=other", "broker", "ssl.allow.dn.changes"), ("CN=broker", "b", "ssl.allow.san.changes")],
+)
+async def test_a_certificate_that_only_a_controller_accepted_is_checked_before_it_is_used(
+    autojump_clock, monkeypatch, caplog, tmp_path, subject, host, waiver
+):
+    first, second, key = tmp_path / "first", tmp_path / "second", "ssl.keystore.location"
+    first.write_text(CA.issue("CN=broker", ["broker"]))
+    second.write_text(OTHER_CA.issue(subject, [host]))
+    # A request to a controller's listener does not pass through the broker's check.
+    monkeypatch.setattr(
+        "kbroker.node.authentication.NodeAuthentication.check_update", lambda *_: None
+    )
+    settings = NO_INLINE_KEY | {key: str(first)}
+    async with running("SSL", settings) as rig:
+        assert await set_key(await rig.open(), key, second) is None
+        assert f"{waiver} is false" in caplog.text
+        assert await rig.name() == "ANONYMOUS"
+    async with running("SSL", settings, rig.machine) as rig:
+        assert await rig.name() == "ANONYMOUS"
+    async with running("SSL", settings | {waiver: "true"}, rig.machine) as rig:
+        with pytest.raises(AuthenticationFailed, match="not trusted"):
+            await rig.open()
+
+
 async def test_a_tls_reload_changes_the_keystores_but_not_ssl_client_auth(
     autojump_clock, monkeypatch, caplog
 ):
