@@ -5,8 +5,10 @@ from collections.abc import Sequence
 from typing import Annotated, Final
 
 from kbroker.client.cluster import Cluster, TopicPartition
+from kbroker.client.errors import BrokerError
 from kbroker.client.producer import Producer
 from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
+from kbroker.client.topics import create_topic
 from kbroker.clock import SystemClock
 from kbroker.control.errors import ControlError, InvalidArgument
 from kbroker.control.hub import Hub
@@ -14,6 +16,7 @@ from kbroker.control.messages import Fields
 from kbroker.control.schema import About
 from kbroker.control.seed import parse_given
 from kbroker.local.records import GivenRecord, record_fields
+from kbroker.wire.errors import ErrorCode
 
 from .parameters import OnlyPartition, Topic
 from .topics import create_all, similar_name, warning
@@ -45,6 +48,7 @@ async def produce(
         if not await cluster.has_topic(topic):
             await cluster.refresh(None)
             similar = similar_name(topic, cluster.topics)
+            await _check_new_partitions(cluster, topic, given)
         await write_records(cluster, topic, given)
     if similar is None:
         return {}
@@ -103,6 +107,20 @@ async def partitions_of(cluster: Cluster, topic: str, only: int | None) -> list[
 def _check_partition(topic: str, partition: int | None, count: int) -> None:
     if partition is not None and partition >= count:
         raise InvalidArgument(f"Topic {topic!r} has no partition {partition}: it has {count}.")
+
+
+async def _check_new_partitions(
+    cluster: Cluster, topic: str, records: Sequence[GivenRecord]
+) -> None:
+    """Raise InvalidArgument, before a topic is created, if it would lack a record's partition."""
+    if highest := max((each.partition or 0 for each in records), default=0):
+        try:
+            planned = await create_topic(cluster, topic, None, None, {}, validate_only=True)
+        except BrokerError as error:
+            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:  # a client may have been first
+                raise
+        else:
+            _check_partition(topic, highest, planned.partitions)
 
 
 async def _check_served(

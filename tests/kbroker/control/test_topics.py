@@ -43,3 +43,9 @@ def test_numbered_or_suffixed_topic_names_are_not_reported_as_misspellings():
     assert {similar_name(each, others) for each in ("payments-dlq", "orders-2", "topic-b")} == {
         None
     }
+
+
+def test_producing_to_a_partition_that_a_new_topic_would_lack_creates_nothing(kafka):
+    with pytest.raises(InvalidArgument, match="has no partition 1"):
+        kafka.produce("fresh", [b"a"], partition=1)
+    assert missing(kafka.wait.topic, "fresh") == "there is no topic fresh."
