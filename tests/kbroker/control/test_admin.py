@@ -1,7 +1,12 @@
 """The operations on configs, ACLs, users and quotas."""
 
-import pytest
+from contextlib import nullcontext
+from functools import partial
 
+import pytest
+import trio
+
+from kbroker.control.hub import Hub, Node
 from kbroker.testing import InvalidArgument, Quota, broker, cluster
 
 from .clients import Clients, send
@@ -66,3 +71,16 @@ def test_a_new_user_can_write_only_while_an_acl_allows_it(start):
         users = kafka.users.list()
         kafka.users.remove("carol")
         assert set(users) - set(kafka.users.list()) == {"carol"}
+
+
+async def test_a_change_returns_only_when_a_slow_node_knows_it(autojump_clock, monkeypatch):
+    async def status(learnt_s, name, arguments):
+        offset = int(trio.current_time() >= learnt_s)
+        return {"state": "running", "ports": [], "metadata_offset": offset}
+
+    hub = Hub()
+    hub.nodes = {1: Node(1, partial(status, 0)), 2: Node(2, partial(status, 5))}
+    monkeypatch.setattr(hub, "client", nullcontext)
+    async with hub.changing_metadata():
+        pass
+    assert trio.current_time() >= 5

@@ -7,6 +7,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.control.rules import REQUEST, RULES_MAX, Rule, Rules
 from kbroker.control.targets import Filter
 from kbroker.storage.builder import NewRecord, build_batch
@@ -275,3 +276,10 @@ def test_a_fault_rule_for_one_transactional_id_does_not_affect_other_ids(
     assert kafka.requests(api=api, transactional_id="other", failed=False)
     with pytest.raises(InvalidArgument, match="Fetch requests name no transactional_id"):
         kafka.faults.add(api="Fetch", transactional_id="mine", delay=0)
+
+
+@pytest.mark.slow
+def test_an_internal_rule_spares_the_launcher(kafka, clients):
+    rule = kafka.faults.add(api="Metadata", delay=0, internal=True)
+    clients.producer(client_id=LAUNCHER_CLIENT_ID).list_topics(timeout=TIMEOUT_S)
+    assert (rule.hits, kafka.requests()) == (0, [])
