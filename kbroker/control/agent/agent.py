@@ -24,7 +24,7 @@ from .exchange import exchange
 from .files import read_files, was_used, write_files
 from .leadership import coordinator_epochs, why_unsettled
 from .network import ControlledNetwork
-from .readers import loaded_share_partitions
+from .readers import loaded_share_partitions, matched_topics
 from .tap import Tap
 
 if TYPE_CHECKING:
@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from kbroker.node.settings import BrokerSettings
 
     from .files import Files
+    from .members import Assigned
 
 # A producer that outlives a reset must not share its id with a new one, or the broker would drop
 # the batches of one as duplicates of the other's. So each reset begins a new range of ids.
@@ -299,8 +300,11 @@ class Agent:
     async def do_readers(self, topics: list[str]) -> list[tuple[Any, ...]]:
         return list(map(tuple, self._tap.readers.find(self._serving.services, topics)))
 
-    async def do_assigned(self) -> dict[tuple[str, str], float | None]:
+    async def do_assigned(self) -> Assigned:
         return self._tap.members.assigned(self._serving.services)
+
+    async def do_matched_topics(self, group: str) -> list[str] | None:
+        return matched_topics(self._serving, group)
 
     async def do_share_partitions(self, group: str) -> list[tuple[str, int]]:
         return loaded_share_partitions(self._serving.services, group)

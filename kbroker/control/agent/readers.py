@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
     from kbroker.control.targets import TopicName
     from kbroker.network.connection_info import ConnectionInfo
+    from kbroker.node.assembly import Parts
     from kbroker.requests.services import RequestContext, Services
     from kbroker.wire.messages.fetch import FetchRequest
 
@@ -102,3 +103,20 @@ def loaded_share_partitions(services: Services, group_id: str) -> list[tuple[str
         for each in (shares.delivery.partitions() if shares else ())
         if each.key.group_id == group_id and each.is_loaded and each.error is None
     ]
+
+
+def matched_topics(parts: Parts, group_id: str) -> list[str] | None:
+    """Return the topics that a group's regular expressions were resolved to, with its ACLs.
+
+    Returns None if that was before the newest topic came, or the group is not coordinated here.
+    """
+    from kbroker.coordinators.group.consumer.group import ConsumerGroup  # not needed for a start
+
+    newest = next(reversed(parts.controller.image.topics_by_id), None)
+    for partition in parts.groups.get().runtime.loaded_partitions():
+        group = partition.shard.modern.groups.get(group_id)
+        if isinstance(group, ConsumerGroup):
+            scans = map(group.regex_scans.get, group.subscribed_regexes)
+            if all(each is not None and each.newest_topic_id == newest for each in scans):
+                return [name for each in group.resolved_regexes.values() for name in each.topics]
+    return None

@@ -1,5 +1,6 @@
 """Waits for groups: their members, their readiness to read, and their lag."""
 
+import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Annotated
 
@@ -8,11 +9,14 @@ from kbroker.client.groups import (
     DESCRIBED_TYPES,
     SHARE_TYPE,
     GroupDescription,
+    GroupMember,
+    StreamsMember,
     describe_group,
     find_groups,
     list_groups,
 )
 from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
+from kbroker.client.transactions import list_transactions
 from kbroker.control.agent.readers import Reading
 from kbroker.control.hub import Hub, ask_all
 from kbroker.control.schema import About
@@ -44,7 +48,7 @@ async def for_group(
             return None if members == 0 and lag is None else f"there is no group {group}"
         return (
             _why_other_count(found, members)
-            or (await _why_unstable(cluster, found) if needs_stable else None)
+            or (await _why_unstable(hub, cluster, found) if needs_stable else None)
             or (None if lag is None else await _lag_beyond(hub, cluster, found, lag))
         )
 
@@ -68,8 +72,7 @@ async def for_reading(
             return f"there is no group {group}"
         return (
             _why_other_count(found, members)
-            or await _why_unstable(cluster, found)
-            or _why_unowned(found, await _matching(cluster, found.patterns))
+            or await _why_unstable(hub, cluster, found)
             or await _why_not_reading(hub, cluster, found)
         )
 
@@ -90,7 +93,7 @@ def _why_other_count(group: GroupDescription, members: int | None) -> str | None
     return f"{group.group_id} has too many members, {count} instead of {members}"
 
 
-async def _why_unstable(cluster: Cluster, group: GroupDescription) -> str | None:
+async def _why_unstable(hub: Source, cluster: Cluster, group: GroupDescription) -> str | None:
     name = group.group_id
     if group.state != "Stable":
         return f"{name} is {group.state}, not Stable"
@@ -101,7 +104,8 @@ async def _why_unstable(cluster: Cluster, group: GroupDescription) -> str | None
     # A group is Stable between the two rounds of a cooperative rebalance too, and until it notices
     # a new topic or partition.
     await cluster.refresh(group.topics)
-    return _why_unowned(group, (cluster.topics[t] for t in group.topics if t in cluster.topics))
+    named = [cluster.topics[each] for each in group.topics if each in cluster.topics]
+    return _why_unowned(group, [*named, *await _matching(hub, cluster, group)])
 
 
 def _why_unowned(group: GroupDescription, topics: Iterable[Topic]) -> str | None:
@@ -117,12 +121,17 @@ def _owned(group: GroupDescription) -> set[TopicPartition]:
     return {where for member in group.members for where in member.partitions}
 
 
-async def _matching(cluster: Cluster, expressions: Sequence[str]) -> list[Topic]:
+async def _matching(hub: Source, cluster: Cluster, group: GroupDescription) -> list[Topic]:
     """Return the topics that the regular expressions of a group's subscriptions match."""
-    if not expressions:
+    # Only the coordinator knows which of them the members may describe, and so will ever get.
+    if not (group.patterns and isinstance(hub, Hub)):
         return []
-    patterns = [Pattern(each) for each in expressions]
+    await hub.spread_metadata()
     await cluster.refresh(None)
+    of_nodes = await ask_all(await hub.running(), "matched_topics", group=group.group_id)
+    if (matched := of_nodes.get(group.coordinator)) is not None:
+        return [cluster.topics[each] for each in matched if each in cluster.topics]
+    patterns = [Pattern(each) for each in group.patterns]
     return [
         topic
         for topic in cluster.topics.values()
@@ -174,11 +183,18 @@ async def _owners(
     for found in groups:
         for member in found.members:
             key = (found.group_id, member.member_id)
-            time_s = assigned.get(found.coordinator, {}).get(key, 0.0)
-            if time_s is not None or found is group:
+            taken = assigned.get(found.coordinator, {}).get(key, (0.0, None))
+            if taken is not None or found is group:
+                time_s = math.inf if taken is None else _taken_over_s(member, *taken)
                 for where in member.partitions:
-                    owners.setdefault((*where, member.client_id), []).append(time_s or 0.0)
+                    owners.setdefault((*where, member.client_id), []).append(time_s)
     return owners
+
+
+def _taken_over_s(member: GroupMember, time_s: float, size: int | None) -> float:
+    """Return infinity while a member has acknowledged less than the coordinator has given it."""
+    given = member.active_tasks if isinstance(member, StreamsMember) else member.partitions
+    return math.inf if size is not None and size < len(given) else time_s
 
 
 def _has_fetch_for_each(assigned_s: Sequence[float], fetched_s: Sequence[float]) -> bool:
@@ -204,6 +220,8 @@ async def _lag_beyond(
     for each in group.partitions:
         where = (each.topic, each.partition)
         positions[where] = max(positions[where], each.committed or 0)
+    if reason := await _why_undecided(cluster, partitions):
+        return reason
     ends = await offsets_for(cluster, dict.fromkeys(partitions, END), Isolation.READ_COMMITTED)
     if group.type == SHARE_TYPE:
         lags = {where: max(ends[where] - at, 0) for where, at in positions.items()}
@@ -218,6 +236,16 @@ async def _lag_beyond(
         return None
     cause = await _why_skipped(hub, group, behind)
     return f"{group.group_id} has a lag of {offsets_behind}, more than {lag}{cause}"
+
+
+async def _why_undecided(cluster: Cluster, partitions: Iterable[TopicPartition]) -> str | None:
+    """Find a transaction that has ended for its producer, but may still hide records here."""
+    wanted = dict.fromkeys(partitions, END)
+    stable = await offsets_for(cluster, wanted, Isolation.READ_COMMITTED)
+    if stable != await offsets_for(cluster, wanted):
+        for each in await list_transactions(cluster, states=["PrepareCommit", "PrepareAbort"]):
+            return f"the markers of transaction {each.transactional_id} are not written yet"
+    return None
 
 
 async def _why_skipped(

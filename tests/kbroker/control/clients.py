@@ -46,10 +46,12 @@ class Clients(ExitStack):
         return self.config(group_id=group, **defaults | options)
 
     @contextmanager
-    def consuming(self, group, topic, on_revoke=lambda *_: None, **options):
+    def consuming(
+        self, group, topic, on_revoke=lambda *_: None, on_assign=lambda *_: None, **options
+    ):
         """Poll in a thread during the block, and collect the values in the list that is yielded."""
         consumer = Consumer(self.consumer_config(group, **options))
-        consumer.subscribe([topic], on_revoke=on_revoke)
+        consumer.subscribe([topic], on_assign=on_assign, on_revoke=on_revoke)
         values, stop = [], threading.Event()
 
         def poll():

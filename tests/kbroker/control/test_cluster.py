@@ -190,6 +190,11 @@ def test_the_clock_aborts_a_transaction_whose_coordinator_was_just_killed(kafka,
 
 def test_waits_do_not_believe_metadata_that_still_lists_a_dead_node(kafka):
     leader = kafka.wait.leader("t")
+    follower = leader % 3 + 1
+    kafka.pause(follower)
+    assert missing(kafka.wait.isr, "t", 0)
+    kafka.resume(follower)
+    kafka.wait.isr("t")
     kafka.kill(leader)
     assert missing(kafka.wait.isr, "t")
     assert kafka.wait.leader("t") != leader
@@ -215,3 +220,19 @@ def test_operations_name_a_lost_majority_instead_of_waiting_for_it(kafka):
         with pytest.raises(ControlError, match=sentence):
             call()
     assert kafka.status().advanced == 0
+
+
+@pytest.mark.kafka(settings={"transaction.state.log.num.partitions": 1})
+def test_the_lag_includes_a_committed_transaction_whose_markers_are_on_their_way(kafka, clients):
+    seen = clients.consume("g", "t")
+    kafka.wait.reading("g")
+    producer = clients.producer(transactional_id="x")
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    for index in range(3):  # two of them are not on the coordinator's node
+        assert send(producer, "t", b"v", partition=index) is None
+    kafka.wait.group("g", lag=0, timeout=0)  # an open transaction does not count
+    kafka.faults.add(api="WriteTxnMarkers", delay=1, internal=True)
+    producer.commit_transaction(TIMEOUT_S)
+    kafka.wait.group("g", lag=0)
+    assert len(seen) == 3

@@ -3,7 +3,10 @@
 import threading
 
 import pytest
+from confluent_kafka import Consumer, TopicPartition
 
+from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tests.kbroker.coordinators.group.streams.streams_group import join_request, stateful
@@ -75,6 +78,79 @@ def test_the_timeout_for_the_lag_says_that_the_consumer_has_skipped_records(kafk
     reason = missing(kafka.wait.group, "g", lag=0)
     assert "began to read t-2 at offset 1" in reason
     assert "auto.offset.reset=latest" in reason
+
+
+@pytest.mark.slow
+def test_fetches_of_the_previous_owner_do_not_count_for_a_new_member(kafka, clients):
+    assigning, may_finish = threading.Event(), threading.Event()
+
+    def on_assign(_, partitions):
+        if partitions:
+            assigning.set()
+            may_finish.wait(TIMEOUT_S)
+
+    options = {"group_protocol": "consumer", "fetch_wait_max_ms": 5}
+    clients.consume("g", "t", **options)
+    kafka.wait.reading("g")
+    # So the first member fetches after the second has joined, and before it gives partitions up.
+    with kafka.faults.add(api="ConsumerGroupHeartbeat", delay=0.1):
+        clients.consume("g", "t", on_assign=on_assign, **options)
+        clients.callback(may_finish.set)
+        assert assigning.wait(TIMEOUT_S)
+    kafka.wait.group("g", members=2)
+    assert "does not fetch" in missing(kafka.wait.reading, "g")
+    may_finish.set()
+    kafka.wait.reading("g", members=2)
+
+
+@pytest.mark.slow
+def test_a_fetch_that_is_out_of_range_or_whose_connection_is_closed_does_not_count(kafka, clients):
+    committer = Consumer(clients.consumer_config("g"))
+    clients.callback(committer.close)
+    offsets = [TopicPartition("t", index, 0 if index else 99) for index in range(4)]
+    committer.commit(offsets=offsets, asynchronous=False)
+    with kafka.faults.add(api="ListOffsets", error="NOT_LEADER_OR_FOLLOWER"):
+        clients.consume("g", "t", client_id="kbroker")  # as that of `ask`
+        until(lambda: kafka.requests(api="Fetch", failed=True))
+        assert missing(kafka.wait.reading, "g") == "kbroker in g does not fetch t-0 yet."
+        topic = FetchTopic(topic="t", partitions=[FetchPartition(partition_max_bytes=1000)])
+        ask(kafka, FetchRequest(topics=[topic]), version=12)
+        assert missing(kafka.wait.reading, "g") == "kbroker in g does not fetch t-0 yet."
+    kafka.wait.reading("g")
+
+
+def join_with_expression(kafka, expression):
+    ask(kafka, FindCoordinatorRequest(coordinator_keys=["g"]))
+    request = ConsumerGroupHeartbeatRequest(
+        group_id="g",
+        member_id="m",
+        rebalance_timeout_ms=60_000,
+        topic_partitions=[],
+        subscribed_topic_regex=expression,
+    )
+    epoch = ask(kafka, request).member_epoch  # the first assignment comes with the next heartbeat
+    request = ConsumerGroupHeartbeatRequest(group_id="g", member_id="m", member_epoch=epoch)
+    assert not ask(kafka, request).error_code
+
+
+def test_a_group_is_not_stable_before_it_owns_a_new_topic_of_its_expression(kafka):
+    join_with_expression(kafka, "t.*")
+    kafka.wait.group("g", members=1, timeout=0)
+    kafka.create_topics(["t2"])
+    assert missing(kafka.wait.group, "g", members=1) == "no member of g owns t2-0."
+
+
+@pytest.mark.kafka(
+    settings={
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": True,
+    }
+)
+def test_a_group_is_stable_without_a_matching_topic_that_it_may_not_describe(kafka):
+    kafka.acls.add("*", ["all"], topic="log", deny=True)
+    join_with_expression(kafka, "t|log")
+    kafka.wait.group("g", members=1, timeout=0)
+    assert counts(kafka) == [4]
 
 
 def share_heartbeat(kafka, member, epoch=0):
