@@ -217,6 +217,8 @@ class Queue:
                 max_records=rng.randint(1, LOCKS_MAX // 2),
                 share_acquire_mode=rng.randrange(2),
             )
+        if not ranges:
+            self._check_windows()
         verdicts = {}
         for first, last, deliveries in ranges:
             for offset in range(first, last + 1):
@@ -246,7 +248,7 @@ class Queue:
                 is_deleted = offset < self._log_start()
                 await trio.sleep(1)
                 await self._acknowledge(session, leadership, (offset, offset, RENEW))
-                if is_deleted or self._scene.finish.is_set():
+                if (is_deleted and rng.random() < 0.5) or self._scene.finish.is_set():
                     break
             self._processed.add(offset)
             await self._acknowledge(session, leadership, (offset, offset, REJECT))
@@ -268,6 +270,16 @@ class Queue:
             raise
         if runs[0][2] == ACCEPT and runs[0][0] >= self._log_start():
             self.progress_s = trio.current_time()
+
+    def _check_windows(self) -> None:
+        """Look for a window that finished records keep full. A later deletion would hide it."""
+        for node in self._scene.cluster.nodes:
+            service = node._parts and node._parts.services.shares.started
+            for each in service.delivery.partitions() if service else ():
+                window = each.window
+                is_stale = each.is_settled and window.first_unfinished() > window.start_offset
+                if is_stale and window.room(each.settings) <= 0:
+                    raise Violation(f"{each.replica} delivers nothing behind finished records")
 
     def _log_start(self) -> int:
         """Return the highest log start offset that a replica has had."""

@@ -228,8 +228,9 @@ def _crash(cut: str, call: int, is_power_lost: bool) -> bool:
 def test_restarting_a_log_after_a_clean_stop_logs_no_warning(caplog):
     disk = new_disk()
     log = open_at(disk)
-    fill(log, 3)
+    fill(log, 30)
+    assert len(base_offsets(log)) > 1
     close(log)
-    log = open_at(disk, clean=True, recovery_point=3)
-    truncate_fully_and_start_at(log, 10, NOW_MS)
-    assert (log.log_start_offset, log.log_end_offset, caplog.messages) == (10, 10, [])
+    log = open_at(disk, clean=True, recovery_point=30)
+    truncate_fully_and_start_at(log, 40, NOW_MS)
+    assert (log.log_start_offset, log.log_end_offset, caplog.messages) == (40, 40, [])
