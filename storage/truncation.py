@@ -89,7 +89,6 @@ def restart(
     """Yield the steps of `truncate_fully_and_start_at`. Raises DiskError on failure."""
     if log.offline_error is not None:
         raise log.offline_error
-    log.is_tail_known = True  # the tail is about to go, and must not be checked once it has
     log.begin_cut()
     for segment in reversed(list(log.segments)):
         discard_segment(log, segment, now_ms)
@@ -100,6 +99,7 @@ def restart(
     log.log_start_offset = offset if log_start_offset is None else log_start_offset
     log.log_end_offset = offset
     log.cleaned_to = None
+    log.is_tail_known = True
     if had_epochs:
         yield log.epochs.begin_write()
     yield partial(_sync, log.directory.sync)

@@ -60,6 +60,46 @@ class Mutant(NamedTuple):
 
 MUTANTS = [
     Mutant(
+        "a share window stays full after its only unfinished record is deleted",
+        "kbroker/share_delivery/partition.py",
+        "if not (self.window.unsaved or self._running_save):",
+        "if False:",
+        nodes=4,
+        storm="share",
+    ),
+    Mutant(
+        "a share partition forgets its locks when a reassignment keeps the leader",
+        "kbroker/share_delivery/partition.py",
+        "self.replica.leadership is not self._leadership",
+        "self.replica.leader_epoch != self.leader_epoch",
+        nodes=4,
+        storm="share",
+    ),
+    Mutant(
+        "share state waits for a silent coordinator that is replaced",
+        "kbroker/node/broker_channel.py",
+        "                on_change()\n",
+        "                pass\n",
+        nodes=4,
+        storm="share",
+    ),
+    Mutant(
+        "a share reset that partly fails is undone for the partitions that confirmed it",
+        "kbroker/share_delivery/group_state.py",
+        "if each not in failed]",
+        "if not failed]",
+        nodes=4,
+        storm="share",
+    ),
+    Mutant(
+        "a share partition forgets the locked records that the log start passes",
+        "kbroker/share_delivery/partition.py",
+        "self.window.skip_deleted(",
+        "self.window.advance(",
+        nodes=4,
+        storm="share",
+    ),
+    Mutant(
         "a producer snapshot keeps only the last batch of each producer",
         "storage/producer_entry.py",
         "for batch in self.batches[:-1]:",
@@ -71,7 +111,7 @@ MUTANTS = [
         "kbroker/coordinators/group/streams/reconciliation.py",
         " if task not in group.active_tasks",
         "",
-        nodes=3,
+        nodes=4,
         storm="streams",
     ),
     Mutant(
@@ -79,7 +119,7 @@ MUTANTS = [
         "kbroker/coordinators/group/streams/group.py",
         "value.active_tasks + value.active_tasks_pending_revocation",
         "value.active_tasks",
-        nodes=3,
+        nodes=4,
         storm="streams",
     ),
     Mutant(
@@ -87,7 +127,7 @@ MUTANTS = [
         "kbroker/share_delivery/window.py",
         "self.extend(first - 1)",
         "self.advance(first)",
-        nodes=3,
+        nodes=4,
         storm="share",
     ),
     Mutant(
@@ -95,7 +135,7 @@ MUTANTS = [
         "kbroker/share_delivery/partition.py",
         "return self._next_save",
         "return None",
-        nodes=3,
+        nodes=4,
         storm="share",
     ),
     Mutant(
@@ -103,7 +143,7 @@ MUTANTS = [
         "kbroker/coordinators/share/shard.py",
         "state.apply(update)",
         "pass",
-        nodes=3,
+        nodes=4,
         storm="share",
     ),
     Mutant(
@@ -111,7 +151,7 @@ MUTANTS = [
         "kbroker/coordinators/group/consumer/group.py",
         "(*value.assigned_partitions, *value.partitions_pending_revocation)",
         "value.assigned_partitions",
-        nodes=3,
+        nodes=4,
         storm="consumers",
     ),
     Mutant(
@@ -119,7 +159,7 @@ MUTANTS = [
         "kbroker/coordinators/group/shard.py",
         "        self.modern.on_loaded(now)\n",
         "",
-        nodes=3,
+        nodes=4,
         storm="consumers",
     ),
     Mutant(
@@ -127,7 +167,7 @@ MUTANTS = [
         "kbroker/coordinators/group/shard.py",
         "        self.modern.on_loaded(now)\n",
         "        self.modern.on_loaded(now)\n        self.offsets._groups.clear()\n",
-        nodes=3,
+        nodes=4,
         storm="consumers",
     ),
     Mutant(
@@ -349,6 +389,35 @@ MUTANTS = [
 
 # These are left to a quick deterministic test, whose path is the `scenario`.
 OF_DIRECTED_TESTS = [
+    Mutant(
+        "share state is pruned before the snapshot that replaces it is committed",
+        "kbroker/coordinators/share/coordinator.py",
+        "if await self._runtime.wait_committed(partition, partition.last_written):",
+        "if False:",
+        scenario="tests/kbroker/share_delivery/test_cluster.py",
+    ),
+    Mutant(
+        "a share group takes `latest` from a new leader's trailing high watermark",
+        "kbroker/share_delivery/partition.py",
+        "while self.replica.is_behind:",
+        "while False:",
+        scenario="tests/kbroker/share_delivery/test_cluster.py",
+    ),
+    Mutant(
+        "revoking a standby task starts no rebalance timer",
+        "kbroker/coordinators/group/streams/rules.py",
+        " or current.standby_tasks_pending_revocation:",
+        ":",
+        scenario="tests/kbroker/coordinators/group/streams/test_rules.py",
+    ),
+    Mutant(
+        "a cleanly closed log that begins anew warns about lost records",
+        "storage/truncation.py",
+        "    producers = log.producers  # loaded while the segment is there\n"
+        "    log.segments.remove(segment)\n",
+        "    log.segments.remove(segment)\n    producers = log.producers\n",
+        scenario="tests/storage/test_truncation.py",
+    ),
     Mutant(
         "a streams group does not repeat an assignment whose response was lost",
         "kbroker/coordinators/group/streams/heartbeat.py",

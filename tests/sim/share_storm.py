@@ -31,14 +31,16 @@ from tests.kit import request_for
 
 from .clients import ANSWER_S, MAY_PASS, Producer, Scene, TryAgain
 from .cluster import BEGAN_MS
-from .group_storm import PROMPT_S, RETENTION, GroupScene, GroupStorm, call
+from .group_storm import RETENTION, GroupScene, GroupStorm, call
 from .model import Violation
 from .replicas import segments_of
 from .share_session import ACCEPT, REJECT, RELEASE, RENEW, ShareSession
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
+    from collections.abc import Awaitable, Callable, Iterator
     from random import Random
+
+    from kbroker.share_delivery.partition import SharePartition
 
     from .faults import Losses
 
@@ -252,9 +254,8 @@ class Queue:
                     break
             self._processed.add(offset)
             await self._acknowledge(session, leadership, (offset, offset, REJECT))
-            deadline_s = trio.current_time() + 2 * PROMPT_S
             while is_held and self._has_led(leadership) and not self._has_dead_letter(offset):
-                if trio.current_time() > deadline_s:
+                if all(each.is_settled for each in self._share_partitions()):
                     raise Violation(f"{self.name}@{offset} was rejected, and has no dead letter")
                 await trio.sleep(PAUSE_S)
 
@@ -273,13 +274,18 @@ class Queue:
 
     def _check_windows(self) -> None:
         """Look for a window that finished records keep full. A later deletion would hide it."""
+        for each in self._share_partitions():
+            window = each.window
+            is_stale = each.is_settled and window.first_unfinished() > window.start_offset
+            if is_stale and window.room(each.settings) <= 0:
+                raise Violation(f"{self.name} delivers nothing behind finished records")
+
+    def _share_partitions(self) -> Iterator[SharePartition]:
         for node in self._scene.cluster.nodes:
             service = node._parts and node._parts.services.shares.started
             for each in service.delivery.partitions() if service else ():
-                window = each.window
-                is_stale = each.is_settled and window.first_unfinished() > window.start_offset
-                if is_stale and window.room(each.settings) <= 0:
-                    raise Violation(f"{each.replica} delivers nothing behind finished records")
+                if (each.key.group_id, each.key.partition) == (GROUP, self._where[1]):
+                    yield each
 
     def _log_start(self) -> int:
         """Return the highest log start offset that a replica has had."""
@@ -293,7 +299,7 @@ class Queue:
             all(dict(record.headers)[name] == b"%d" % value for name, value in wanted.items())
             for node in self._scene.cluster.nodes
             for replica in node.partitions
-            if replica.topic == DEAD_LETTERS and replica.is_leader
+            if replica.topic == DEAD_LETTERS
             for content in segments_of(node, replica)
             for _, batch in formats.batches(memoryview(bytes(content)), partial_tail=True)
             for record in formats.records(batch)
