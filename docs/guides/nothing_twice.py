@@ -117,7 +117,7 @@ with cluster(nodes=1, topics=["warm-up:1", "careless:1", "payments:1", "receipts
     write("careless", kafka.nodes[0], enable_idempotence=False)
     assert tell("enable_idempotence=False", count("careless")) > PAYMENTS
     write("payments", kafka.nodes[0])
-    assert tell("enable_idempotence=True, the default", count("payments")) == PAYMENTS
+    assert tell("enable_idempotence=True", count("payments")) == PAYMENTS
 
     print()
     print(f"{'300 payments, and the consumer dies once':<44} paid")
