@@ -16,7 +16,6 @@ from kbroker.client.groups import (
     list_groups,
 )
 from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
-from kbroker.client.transactions import list_transactions
 from kbroker.control.agent.readers import Reading
 from kbroker.control.hub import Hub, ask_all
 from kbroker.control.schema import About
@@ -24,7 +23,7 @@ from kbroker.patterns import Pattern
 from kbroker.text import count_text
 
 from .parameters import Group, Seconds
-from .records import partitions_of
+from .records import partitions_of, why_undecided
 from .waits import TIMEOUT_S, Source, wait_for
 
 
@@ -220,7 +219,7 @@ async def _lag_beyond(
     for each in group.partitions:
         where = (each.topic, each.partition)
         positions[where] = max(positions[where], each.committed or 0)
-    if reason := await _why_undecided(cluster, partitions):
+    if reason := await why_undecided(cluster, partitions):
         return reason
     ends = await offsets_for(cluster, dict.fromkeys(partitions, END), Isolation.READ_COMMITTED)
     if group.type == SHARE_TYPE:
@@ -236,16 +235,6 @@ async def _lag_beyond(
         return None
     cause = await _why_skipped(hub, group, behind)
     return f"{group.group_id} has a lag of {offsets_behind}, more than {lag}{cause}"
-
-
-async def _why_undecided(cluster: Cluster, partitions: Iterable[TopicPartition]) -> str | None:
-    """Find a transaction that has ended for its producer, but may still hide records here."""
-    wanted = dict.fromkeys(partitions, END)
-    stable = await offsets_for(cluster, wanted, Isolation.READ_COMMITTED)
-    if stable != await offsets_for(cluster, wanted):
-        for each in await list_transactions(cluster, states=["PrepareCommit", "PrepareAbort"]):
-            return f"the markers of transaction {each.transactional_id} are not written yet"
-    return None
 
 
 async def _why_skipped(

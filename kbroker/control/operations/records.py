@@ -1,7 +1,8 @@
 """Writes and reads records."""
 
 import random
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from typing import Annotated, Final
 
 from kbroker.client.cluster import Cluster, TopicPartition
@@ -9,9 +10,10 @@ from kbroker.client.errors import BrokerError
 from kbroker.client.producer import Producer
 from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
 from kbroker.client.topics import create_topic
+from kbroker.client.transactions import list_transactions
 from kbroker.clock import SystemClock
-from kbroker.control.errors import ControlError, InvalidArgument
-from kbroker.control.hub import Hub
+from kbroker.control.errors import ControlError, InvalidArgument, WaitTimeout
+from kbroker.control.hub import Hub, wait_until
 from kbroker.control.messages import Fields
 from kbroker.control.schema import About
 from kbroker.control.seed import parse_given
@@ -21,6 +23,7 @@ from kbroker.wire.errors import ErrorCode
 from .parameters import OnlyPartition, Topic
 from .topics import create_all, similar_name, warning
 
+MARKERS_WAIT_S: Final = 5.0
 READ_BYTES_MAX: Final = 256 << 20
 RECORD_BYTES: Final = 256  # what a record counts for besides its key and value
 
@@ -68,6 +71,8 @@ async def read(
     async with hub.client() as cluster:
         partitions = await partitions_of(cluster, topic, partition)
         await _check_served(hub, cluster, topic, {partition}, is_write=False)
+        if not uncommitted:
+            await _wait_for_markers(hub, topic, partition)
         starts = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
         ends = await offsets_for(cluster, dict.fromkeys(partitions, END), isolation)
         for where in partitions:
@@ -102,6 +107,24 @@ async def partitions_of(cluster: Cluster, topic: str, only: int | None) -> list[
     count = len((await cluster.topic(topic, needs_leaders=False)).partitions)
     _check_partition(topic, only, count)
     return [(topic, index) for index in range(count) if only in (None, index)]
+
+
+async def why_undecided(cluster: Cluster, partitions: Iterable[TopicPartition]) -> str | None:
+    """Find a transaction that has ended for its producer, but may still hide records here."""
+    wanted = dict.fromkeys(partitions, END)
+    stable = await offsets_for(cluster, wanted, Isolation.READ_COMMITTED)
+    if stable != await offsets_for(cluster, wanted):
+        for each in await list_transactions(cluster, states=["PrepareCommit", "PrepareAbort"]):
+            return f"the markers of transaction {each.transactional_id} are not written yet"
+    return None
+
+
+async def _wait_for_markers(hub: Hub, topic: str, partition: int | None) -> None:
+    """Give the markers of ended transactions time to arrive. A fault may keep them away."""
+    with suppress(WaitTimeout):
+        async with hub.client() as cluster:  # of its own, since a timeout interrupts a request
+            partitions = await partitions_of(cluster, topic, partition)
+            await wait_until(lambda: why_undecided(cluster, partitions), MARKERS_WAIT_S)
 
 
 def _check_partition(topic: str, partition: int | None, count: int) -> None:

@@ -223,16 +223,23 @@ def test_operations_name_a_lost_majority_instead_of_waiting_for_it(kafka):
 
 
 @pytest.mark.kafka(settings={"transaction.state.log.num.partitions": 1})
-def test_the_lag_includes_a_committed_transaction_whose_markers_are_on_their_way(kafka, clients):
+def test_lag_and_records_include_a_transaction_whose_markers_are_on_their_way(kafka, clients):
     seen = clients.consume("g", "t")
     kafka.wait.reading("g")
     producer = clients.producer(transactional_id="x")
     producer.init_transactions(TIMEOUT_S)
-    producer.begin_transaction()
-    for index in range(3):  # two of them are not on the coordinator's node
-        assert send(producer, "t", b"v", partition=index) is None
+    kafka.faults.add(api="WriteTxnMarkers", delay=0.7, internal=True)
+
+    def write():
+        producer.begin_transaction()
+        for index in range(3):  # two of them are not on the coordinator's node
+            assert send(producer, "t", b"v", partition=index) is None
+
+    write()
     kafka.wait.group("g", lag=0, timeout=0)  # an open transaction does not count
-    kafka.faults.add(api="WriteTxnMarkers", delay=1, internal=True)
     producer.commit_transaction(TIMEOUT_S)
     kafka.wait.group("g", lag=0)
     assert len(seen) == 3
+    write()
+    producer.commit_transaction(TIMEOUT_S)
+    assert len(kafka.records("t")) == 6
