@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka.admin import AdminClient
 
 from kbroker.testing.plans import make_plan
-from kbroker.testing.process import surroundings
+from kbroker.testing.process import Processes, surroundings
 from kbroker.testing.spares import Spares
 from tests.kit.waiting import comes_to, read_until
 
@@ -96,6 +96,18 @@ def test_no_broker_is_prestarted_if_a_config_names_a_file_or_an_address():
     assert [key for key in keys if make_plan(settings={key: "x"}).is_self_contained] == []
     assert not make_plan(3, port=9092).is_self_contained
     assert make_plan(settings={"log.retention.hours": 1}, secure=True).is_self_contained
+
+
+@pytest.mark.slow
+def test_the_exit_of_a_broker_that_uses_its_tests_files_is_awaited(spares, tmp_path, monkeypatch):
+    let_go = []  # an exit that is not awaited is usually quick too, so nothing else would show it
+    monkeypatch.setattr(Processes, "let_go", lambda self: let_go.append(self))
+    with spares.run(make_plan(settings={"log.dirs": tmp_path / "data"})):
+        pass
+    assert let_go == []
+    with spares.run(make_plan()):
+        pass
+    assert len(let_go) == 1
 
 
 SERIES = """
