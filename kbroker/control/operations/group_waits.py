@@ -26,6 +26,8 @@ from .parameters import Group, Seconds
 from .records import partitions_of, why_undecided
 from .waits import TIMEOUT_S, Source, wait_for
 
+CLASSIC_REBALANCING = ("PreparingRebalance", "CompletingRebalance")
+
 
 async def for_group(
     hub: Source,
@@ -149,7 +151,17 @@ async def _why_not_reading(hub: Hub, cluster: Cluster, group: GroupDescription) 
         return None
     # A Fetch names no group, only a client id, and many consumers keep their library's default. So
     # every owner of a partition with that id, in any group, must have a connection that fetches it.
-    owners = await _owners(hub, cluster, group)
+    others = await _other_groups(cluster, group)
+    client_ids = {member.client_id for member in group.members}
+    for other in others:
+        # Between JoinGroup and SyncGroup its members own nothing that we can see, but may fetch.
+        if other.state in CLASSIC_REBALANCING:
+            for client_id in sorted(client_ids & {each.client_id for each in other.members}):
+                return (
+                    f"{other.group_id} rebalances, and its fetches with the client id {client_id} "
+                    f"look like those of {name}"
+                )
+    owners = await _owners(hub, group, others)
     topics = list(dict.fromkeys(topic for topic, _ in sorted(owned)))
     fetched: dict[tuple[str, int, str], list[float]] = {}
     for each in await _readings(hub, topics):
@@ -168,18 +180,23 @@ async def _why_not_reading(hub: Hub, cluster: Cluster, group: GroupDescription) 
     return None
 
 
+async def _other_groups(cluster: Cluster, group: GroupDescription) -> list[GroupDescription]:
+    """Describe the other groups whose members send Fetch requests."""
+    return [
+        await describe_group(cluster, each)
+        for each in await list_groups(cluster)
+        if each.group_id != group.group_id and each.state != "Empty"
+        if each.type in DESCRIBED_TYPES and each.type != SHARE_TYPE
+    ]
+
+
 async def _owners(
-    hub: Hub, cluster: Cluster, group: GroupDescription
+    hub: Hub, group: GroupDescription, others: Iterable[GroupDescription]
 ) -> dict[tuple[str, int, str], list[float]]:
     """Return when the owners in all groups got each partition, by partition and client id."""
-    groups = [group]
-    for each in await list_groups(cluster):
-        is_other = each.group_id != group.group_id and each.state != "Empty"
-        if is_other and each.type in DESCRIBED_TYPES and each.type != SHARE_TYPE:
-            groups.append(await describe_group(cluster, each))
     assigned = await ask_all(await hub.running(), "assigned")
     owners: dict[tuple[str, int, str], list[float]] = {}
-    for found in groups:
+    for found in (group, *others):
         for member in found.members:
             key = (found.group_id, member.member_id)
             taken = assigned.get(found.coordinator, {}).get(key, (0.0, None))

@@ -68,6 +68,25 @@ def test_a_consumer_with_latest_reads_all_that_is_written_after_wait_reading(
 
 
 @pytest.mark.slow
+def test_fetches_of_a_rebalancing_group_with_the_same_client_id_do_not_count(kafka, clients):
+    options = {"auto_offset_reset": "latest", **PROTOCOLS["cooperative"]}
+    clients.consume("other", "t", **options)
+    kafka.wait.reading("other")
+    with (
+        kafka.faults.add(api="OffsetFetch", group="g", error="COORDINATOR_LOAD_IN_PROGRESS"),
+        kafka.faults.add(api="SyncGroup", group="other", error="REBALANCE_IN_PROGRESS"),
+    ):
+        clients.consume("g", "t", **options)
+        kafka.wait.group("g", members=1)
+        clients.consume("other", "in", **options)  # its first member goes on fetching
+        until(lambda: kafka.groups()["other"].state != "Stable")
+        assert missing(kafka.wait.reading, "g") == (
+            "other rebalances, and its fetches with the client id rdkafka look like those of g."
+        )
+    kafka.wait.reading("g")
+
+
+@pytest.mark.slow
 def test_the_timeout_for_the_lag_says_that_the_consumer_has_skipped_records(kafka, clients):
     with kafka.faults.add(api="ListOffsets", error="NOT_LEADER_OR_FOLLOWER"):
         clients.consume("g", "t", auto_offset_reset="latest")
