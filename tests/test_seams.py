@@ -45,6 +45,7 @@ SEAMS = {
     "kbroker/handlers/join_group.py": {"socket"},  # only formats an address, as below
     "kbroker/node/broker.py": {"random", "os.getpid"},  # the latter for kbroker.pid.file
     "kbroker/server/overrides.py": {"socket"},
+    "kbroker/temporary.py": {"os.urandom"},  # names a real directory, so it must not be predictable
     "kbroker/server/readiness.py": {"select", "selectors"},  # for transports with a descriptor
     "kbroker/network/local_hosts.py": {"socket"},  # only for listeners on every interface
     "kbroker/network/transport.py": {"socket"},

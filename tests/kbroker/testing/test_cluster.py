@@ -112,7 +112,7 @@ def test_another_controller_is_elected_when_the_active_one_is_paused(is_thread: 
 def test_a_cluster_that_cannot_start_says_why(is_thread: bool, temporary: Path) -> None:
     for topics, settings, sentence in (
         (["t:x"], {}, "t:x: 'x' is not a valid number of partitions"),
-        (["t:1:nope=1"], {}, "Unknown topic config .nope."),
+        (["t:1:nope=1"], {}, "Unknown topic config name: nope"),
         ([], {"num.partitions": "x"}, "Invalid value x for configuration num.partitions"),
     ):
         with (
