@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -21,19 +21,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.coordinators.group.share.group import PartitionId
+    from kbroker.network.connection_info import ConnectionInfo
 
     from .acknowledgements import Acknowledgement
     from .host import ShareHost
     from .partition import Save
     from .sessions import Session
-
-
-class Connection(Protocol):
-    """The connection of a member, whose end closes the member's session."""
-
-    connection_id: str
-
-    def when_lost(self, name: str, action: Callable[[], object]) -> None: ...
 
 
 class ShareExchange:
@@ -83,7 +76,7 @@ class ShareExchange:
     async def fetch(
         self,
         request: share_fetch.ShareFetchRequest,
-        connection: Connection,
+        connection: ConnectionInfo,
         bytes_max: int,
         stopping: trio.Event,
     ) -> share_fetch.ShareFetchResponse:
@@ -119,7 +112,7 @@ class ShareExchange:
         )
 
     def _fetch_session(
-        self, request: share_fetch.ShareFetchRequest, connection: Connection
+        self, request: share_fetch.ShareFetchRequest, connection: ConnectionInfo
     ) -> Session:
         delivery = self._delivery
         if self._epoch != OPEN_EPOCH:
