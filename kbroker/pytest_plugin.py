@@ -70,6 +70,25 @@ SERIES = pytest.StashKey[_Series]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
+    group = parser.getgroup("kafka", "the brokers of the kafka and kafka_cluster fixtures")
+    group.addoption(
+        "--kafka-check",
+        action="store_true",
+        help="fail tests whose Kafka clients lose, repeat or reorder records by a mistake",
+    )
+    group.addoption(
+        "--kafka-allow",
+        action="append",
+        default=[],
+        metavar="RULE[:topic=TOPIC][:group=GROUP]",
+        help="accept these findings of the check; can be repeated",
+    )
+    group.addoption(
+        "--kafka-chaos",
+        type=int,
+        metavar="SEED",
+        help="let the brokers provoke what Apache Kafka does only rarely",
+    )
     parser.addini(
         IN_PROCESS,
         "run the broker of the kafka fixture as a thread of the test's process (default: "
@@ -173,12 +192,17 @@ def _fixture_of(item: pytest.Item) -> str | None:
 
 
 def _options(item: pytest.Item, fixture: str) -> dict[str, Any]:
-    """Collect a fixture's arguments. The nearest marker wins, and settings are merged."""
+    """Collect a fixture's arguments. The nearest marker wins, but settings and `allow` add up."""
     if (sentence := why_unsupported()) is not None:
         pytest.fail(sentence, pytrace=False)
     release = item.config.getini(RELEASE)
     settings = {"kbroker.release": release} if release else {}
-    options: dict[str, Any] = {"in_process": item.config.getini(IN_PROCESS)}
+    options: dict[str, Any] = {
+        "in_process": item.config.getini(IN_PROCESS),
+        "check": item.config.getoption("kafka_check"),
+        "chaos": item.config.getoption("kafka_chaos"),
+    }
+    allow = list(item.config.getoption("kafka_allow"))
     known = inspect.signature(STARTS[fixture]).parameters
     if "nodes" in known:
         options["nodes"] = known["nodes"].default
@@ -191,4 +215,8 @@ def _options(item: pytest.Item, fixture: str) -> dict[str, Any]:
             )
         options |= marker.kwargs
         settings |= marker.kwargs.get("settings") or {}
-    return options | {"settings": settings}
+        more = marker.kwargs.get("allow", ())
+        if not isinstance(more, list | tuple):
+            pytest.fail(f"@pytest.mark.kafka: allow={more!r} is not a list.", pytrace=False)
+        allow += more
+    return options | {"settings": settings, "allow": allow}

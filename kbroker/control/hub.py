@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import trio
 
@@ -71,6 +71,14 @@ class Snapshot:
     size_bytes: int
 
 
+class Modes(NamedTuple):
+    """The keys kbroker.check, kbroker.check.allow and kbroker.chaos, which nodes bring along."""
+
+    check: bool = False
+    allow: tuple[str, ...] = ()
+    chaos: int | None = None
+
+
 class Hub:
     """One for a broker or a cluster."""
 
@@ -82,6 +90,7 @@ class Hub:
         self.nodes: dict[int, Node] = {}
         # What `kbroker.testing` can start beside the hub, by name. Each returns its URL.
         self.services: dict[str, Callable[[Hub], Awaitable[str]]] = {}
+        self.modes = Modes()
         self.rules = Rules()
         self.clock = Clock()
         self.snapshots: dict[str, Snapshot] = {}
@@ -100,10 +109,18 @@ class Hub:
             rule = self.rules.by_id.get(arguments["rule"])
             return (False, False) if rule is None else (rule.take(), rule.is_active)
         node_id = arguments["node"]
+        if not self.nodes:
+            self._take_modes(Modes(*arguments.get("modes", ())))
         node = self.nodes.setdefault(node_id, Node(node_id))
         node.call, node.is_frozen = call, False
         self.nodes = dict(sorted(self.nodes.items()))
         return self._state_for(node)
+
+    def _take_modes(self, modes: Modes) -> None:
+        """Switch on what the first node asks for. All nodes of a hub have the same keys."""
+        self.modes = modes
+        if modes.check or modes.chaos is not None:
+            self._hooks["has_tap"] = True
 
     def select(self, node_id: int | None) -> list[Node]:
         """Return one node, or all for None. Raises InvalidArgument if there is no such node."""

@@ -27,7 +27,7 @@ from .starts import BrokerStart, ClusterStart
 
 if TYPE_CHECKING:
     import os
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
     from .arguments import Settings, Topics
 
@@ -65,6 +65,9 @@ def broker(
     secure: bool = False,
     registry: bool = False,
     in_process: bool = False,
+    check: bool = False,
+    allow: Sequence[str] = (),
+    chaos: int | None = None,
 ) -> Iterator[Kafka]:
     """Run a fresh broker, on a free port unless `port` is given.
 
@@ -73,6 +76,8 @@ def broker(
     messages are logged in the test's process: at once with `in_process`, else after each phase.
     With `secure`, clients need TLS and a login: see `Kafka.client_settings`.
     With `registry`, a schema registry runs at `Kafka.registry_url`.
+    With `check`, the mistakes of clients that `allow` does not name raise CheckFailed at the end
+    of the block. With the seed `chaos`, the broker provokes what Apache Kafka does only rarely.
 
     Raises BrokerFailed if it cannot start, and at the end of the block if it has failed.
     """
@@ -85,6 +90,9 @@ def broker(
         secure=secure,
         registry=registry,
         in_process=in_process,
+        check=check,
+        allow=allow,
+        chaos=chaos,
     )
     start = BrokerStart(plan, Processes())
     start.wait()
@@ -103,6 +111,9 @@ def cluster(
     secure: bool = False,
     registry: bool = False,
     in_process: bool = False,
+    check: bool = False,
+    allow: Sequence[str] = (),
+    chaos: int | None = None,
 ) -> Iterator[KafkaCluster]:
     """Run a fresh cluster, each node of which is broker and controller. See `broker`.
 
@@ -121,6 +132,9 @@ def cluster(
         secure=secure,
         registry=registry,
         in_process=in_process,
+        check=check,
+        allow=allow,
+        chaos=chaos,
     )
     start = ClusterStart(plan, Processes())
     start.wait()

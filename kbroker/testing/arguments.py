@@ -38,6 +38,22 @@ def setting_texts(settings: Settings | None) -> dict[str, str]:
     return {key: setting_text(key, value) for key, value in (settings or {}).items()}
 
 
+def mode_keys(check: bool, allow: Sequence[str], chaos: int | None) -> dict[str, str]:
+    """Return the keys that these arguments stand for. Raises UserError for a wrong type."""
+    if type(check) is not bool:
+        raise UserError(f"check={check!r} is not True or False.")
+    if not isinstance(allow, list | tuple) or not all(isinstance(each, str) for each in allow):
+        raise UserError(f"allow={allow!r} is not a list such as ['stored-twice', 'topic=audit'].")
+    if chaos is not None and type(chaos) is not int:
+        raise UserError(f"chaos={chaos!r} is not a seed. Use a whole number, such as 7.")
+    keys = {
+        "kbroker.check": "true" if check else "",
+        "kbroker.check.allow": ",".join(allow),
+        "kbroker.chaos": "" if chaos is None else str(chaos),
+    }
+    return {key: value for key, value in keys.items() if value}
+
+
 def check_port(port: int) -> None:
     """Raise UserError unless `port` is a port number or 0."""
     if type(port) is not int or not 0 <= port <= PORT_MAX:

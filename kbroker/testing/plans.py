@@ -10,11 +10,13 @@ from kbroker.local.cluster.layout import HOST
 from kbroker.local.inputs import UserError
 from kbroker.registry import require_registry
 
-from .arguments import check_port, setting_texts, topic_texts
+from .arguments import check_port, mode_keys, setting_texts, topic_texts
 from .kafka import starting
 from .launcher import check_system
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from .arguments import Settings, Topics
 
 # Keys that name files, addresses or sources of values. A test may prepare those just before the
@@ -57,11 +59,15 @@ def make_plan(
     secure: bool = False,
     registry: bool = False,
     in_process: bool = False,
+    check: bool = False,
+    allow: Sequence[str] = (),
+    chaos: int | None = None,
 ) -> Plan:
     """Check the arguments of `cluster`, or without `nodes` of `broker`. Raises BrokerFailed."""
     check_system()
     with starting():
         topics, keys = topic_texts(topics), setting_texts(settings)
+        keys |= mode_keys(check, allow, chaos)
         check_port(port)
         if registry:
             require_registry("registry=True")

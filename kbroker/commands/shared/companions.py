@@ -5,19 +5,23 @@ Without those options, nothing more is imported and the broker runs as it is.
 
 from __future__ import annotations
 
+import argparse
 import os
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from kbroker.control import TOKEN_VARIABLE
 
 if TYPE_CHECKING:
-    import argparse
     from collections.abc import Mapping, Sequence
     from contextlib import AbstractAsyncContextManager
 
     from kbroker.local.cluster.layout import Ports
     from kbroker.local.cluster.running import Task
     from kbroker.node.settings import BrokerSettings
+
+    from .hosted import Hosted
+
+ALLOW_KEY: Final = "kbroker.check.allow"
 
 
 class Serving(Protocol):
@@ -61,6 +65,41 @@ def add_companion_options(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="create the topics and records in this file of JSON lines at the start",
     )
+    # These three are short for --set, so that they reach the nodes of a cluster like any key.
+    as_key: dict[str, Any] = {"dest": "set", "default": argparse.SUPPRESS}
+    parser.add_argument(
+        "--check",
+        action="append_const",
+        const="kbroker.check=true",
+        help="report the mistakes by which clients lose, repeat or reorder records",
+        **as_key,
+    )
+    parser.add_argument(
+        "--allow",
+        action=_Allow,
+        metavar="RULE[:topic=TOPIC][:group=GROUP]",
+        help="accept these findings of --check; also topic=TOPIC or group=GROUP alone; can be "
+        "repeated",
+        **as_key,
+    )
+    parser.add_argument(
+        "--chaos",
+        action="append",
+        type="kbroker.chaos={}".format,
+        metavar="SEED",
+        help="provoke what Apache Kafka does only rarely, such as lost responses and extra "
+        "rebalances, as chosen by this number",
+        **as_key,
+    )
+
+
+class _Allow(argparse.Action):
+    """Adds an item to the list that the last --set or --allow gave to ALLOW_KEY."""
+
+    def __call__(self, _: Any, namespace: Any, value: Any, option_string: Any = None) -> None:
+        earlier = [each for each in namespace.set if each.startswith(f"{ALLOW_KEY}=")]
+        merged = f"{earlier[-1]},{value}" if earlier else f"{ALLOW_KEY}={value}"
+        namespace.set = [*namespace.set, merged]
 
 
 class Companions:
@@ -69,12 +108,17 @@ class Companions:
     def __init__(self, arguments: argparse.Namespace) -> None:
         """Check the options and read the seed. Raises UserError."""
         self.environment: dict[str, str] = {}  # where programs find the services, once they run
-        self._hosted = None
+        self._arguments = arguments
+        self._hosted: Hosted | None = None
         options = ("control", "console", "registry", "metrics", "seed")
         if any(getattr(arguments, each) is not None for each in options):
+            self._host()
+
+    def _host(self) -> None:
+        if self._hosted is None:
             from .hosted import Hosted
 
-            self._hosted = Hosted(arguments, self.environment)
+            self._hosted = Hosted(self._arguments, self.environment)
 
     @property
     def console_url(self) -> str | None:
@@ -89,9 +133,12 @@ class Companions:
         """Serve clients during the block. Raises UserError, and what `Broker` raises."""
         from kbroker.node.broker import Broker
 
+        config = settings.config
+        hub_file = config.kbroker_control_file
+        if hub_file is None and (config.kbroker_check or config.kbroker_chaos is not None):
+            self._host()
         if self._hosted is not None:
             return self._hosted.broker(settings)
-        hub_file = settings.config.kbroker_control_file
         if hub_file is not None and os.path.exists(hub_file):
             from kbroker.control.hosting import cluster_node
 
@@ -108,5 +155,8 @@ class Companions:
         """Run a cluster as `kbroker.local.cluster.running.run_cluster` does."""
         from kbroker.local.cluster.running import run_cluster
 
+        is_checked = settings.get("kbroker.check", "").strip().lower() == "true"
+        if is_checked or "kbroker.chaos" in settings:
+            self._host()
         run = run_cluster if self._hosted is None else self._hosted.run_cluster
         return run(ports, settings, task, **options)

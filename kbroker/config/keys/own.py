@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kbroker.config.errors import invalid_value
-from kbroker.config.key import BOOLEAN, INT, LIST, PASSWORD, STRING, Key, Keyed, Strings
+from kbroker.config.key import BOOLEAN, INT, LIST, LONG, PASSWORD, STRING, Key, Keyed, Strings
 from kbroker.config.validators import at_least, rule
 from kbroker.config.values import Value, shown_in_error
 from kbroker.releases.release import DEFAULT, NAMES, UnknownRelease, find_release
@@ -15,6 +15,24 @@ def _known_release(name: str, value: Value) -> None:
         find_release(str(value))
     except UnknownRelease as error:
         raise invalid_value(name, shown_in_error(value), str(error)) from None
+
+
+@rule("rules, topic=TOPIC or group=GROUP")
+def _allowances(name: str, value: Value) -> None:
+    if value and isinstance(value, tuple):
+        from kbroker.check.names import parse_allowance
+
+        for each in value:
+            try:
+                parse_allowance(each)
+            except ValueError as error:
+                raise invalid_value(name, shown_in_error(each), str(error)) from None
+
+
+@rule("[0,...]")
+def _seed(name: str, value: Value) -> None:
+    if isinstance(value, int) and value < 0:
+        raise invalid_value(name, shown_in_error(value), "Value must be at least 0")
 
 
 class OwnKeys(Keyed):
@@ -33,6 +51,29 @@ class OwnKeys(Keyed):
         False,
         doc="Whether every record of a produced batch is validated, as Apache Kafka does. This "
         "finds broken clients, and costs throughput.",
+    )
+    kbroker_check = Key(
+        "kbroker.check",
+        BOOLEAN,
+        False,
+        doc="Whether the requests of clients are checked for mistakes that lose, repeat or reorder "
+        "records. For tests only.",
+    )
+    kbroker_check_allow = Key[Strings](
+        "kbroker.check.allow",
+        LIST,
+        (),
+        _allowances,
+        doc="The findings that kbroker.check accepts, each as RULE, topic=TOPIC, group=GROUP, or "
+        "several of these joined by colons.",
+    )
+    kbroker_chaos = Key[int | None](
+        "kbroker.chaos",
+        LONG,
+        None,
+        _seed,
+        doc="The seed from which the broker provokes what Apache Kafka does only rarely, such as "
+        "lost responses and extra rebalances. For tests only.",
     )
     kbroker_streams_missing_topics_interval_ms = Key(
         "kbroker.streams.missing.topics.interval.ms",

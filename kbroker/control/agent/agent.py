@@ -87,7 +87,9 @@ class Agent:
             stack.callback(self._network.close)
             is_own = self._find_directories(stack)
             self._is_new = not any(map(was_used, self._log_dirs))
-            joined = {"node": self._node_id}
+            config = self._settings.config
+            modes = (config.kbroker_check, config.kbroker_check_allow, config.kbroker_chaos)
+            joined = {"node": self._node_id, "modes": modes}
             await self.do_set_state(await self._call_hub("join", joined))
             async with plain_nursery() as self._nursery:
                 await self.do_start()
