@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 from contextlib import closing
 from functools import partial
@@ -12,6 +13,7 @@ import trio
 from kbroker.web import CONSOLE_TOKEN_VARIABLE, require_extra
 
 from .shared.decoding import add_decode, decoder_from
+from .shared.http_options import add_allowed_hosts, listen_address, with_host_variables
 from .shared.remote import add_bootstrap, open_cluster, run_client
 
 if TYPE_CHECKING:
@@ -25,32 +27,35 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--listen",
         default="0",
         metavar="[HOST:]PORT",
-        help="the loopback address of the console (default: a free port); the token in the "
+        help="the address of the console (default: a free port on loopback); the token in the "
         f"printed URL is ${CONSOLE_TOKEN_VARIABLE} or random",
     )
+    add_allowed_hosts(parser)
 
 
 def run(arguments: argparse.Namespace) -> int:
     require_extra("kbroker console")
-    run_client(partial(_serve, arguments))
+    run_client(partial(_serve, with_host_variables(arguments, os.environ)))
     return 0
 
 
 async def _serve(arguments: argparse.Namespace) -> None:
     from kbroker.web.console.app import Console, console_app, console_url
     from kbroker.web.guards import token_from
-    from kbroker.web.server import WebServer, loopback_address
+    from kbroker.web.server import WebServer
 
     token = token_from(CONSOLE_TOKEN_VARIABLE)
     decoder = decoder_from(arguments)
     decode = None if decoder is None else decoder.decode_in_thread
     console = Console(partial(open_cluster, arguments), decode=decode)
-    with closing(WebServer(*loopback_address(arguments.listen, "--listen"))) as server:
+    host, port = listen_address(arguments.listen, "--listen")
+    host = host or arguments.http_host
+    with closing(WebServer(host, port, arguments.allowed_hosts or "")) as server:
         async with console.connect():
             pass  # a wrong address or password is reported in the terminal
         with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
             async with trio.open_nursery() as nursery:
-                await nursery.start(server.serve, console_app(console, token))
+                await nursery.start(server.serve, console_app(console, token, server.hosts))
                 print(f"ready: {console_url(server.url, token)}", flush=True)
                 await anext(signals)
                 nursery.cancel_scope.cancel()

@@ -34,6 +34,7 @@ from kbroker.storage.os_disk import OsDisk
 
 from .shared.arguments import at_least, parse_settings
 from .shared.companions import Companions, Serving, add_companion_options
+from .shared.http_options import with_service_variables
 from .shared.listening import chosen_address, move_listener
 from .shared.local import add_broker_options, start_logging
 from .shared.secure import add_secure, print_login_hint, secure_setting
@@ -81,6 +82,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
+    return _run(with_service_variables(arguments, os.environ))
+
+
+def _run(arguments: argparse.Namespace) -> int:
     start_logging(logging.INFO)
     raise_limit()
     settings, companions = _settings(arguments), Companions(arguments)
@@ -128,10 +133,13 @@ def _run_broker(settings: BrokerSettings, companions: Companions) -> int:
 
 
 def serve_file(config: str) -> int:
-    """Run `kbroker serve --config FILE` in this process and return its exit status."""
+    """Run `kbroker serve --config FILE` in this process and return its exit status.
+
+    The variables of HTTP services are ignored: all nodes of a cluster would inherit the same ports.
+    """
     parser = argparse.ArgumentParser()
     add_arguments(parser)
-    return run(parser.parse_args(["--config", config]))
+    return _run(parser.parse_args(["--config", config]))
 
 
 async def _keep(broker: Serving) -> None:

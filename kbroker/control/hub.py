@@ -199,6 +199,18 @@ class Hub:
         if sentence := await self.lost_majority():
             raise ControlError(sentence)
 
+    async def check_whole(self, operation: str) -> None:
+        """Raise ControlError if this is the hub of a single broker that belongs to a cluster."""
+        if self.connect_other is None:
+            return
+        (node,) = self.nodes.values()
+        if others := await node.ask("other_nodes"):
+            raise ControlError(
+                f"{operation} needs control of all nodes, but this process has only node "
+                f"{node.id}, and not {', '.join(map(str, others))}. Start the nodes together with "
+                "kbroker cluster start --control."
+            )
+
     async def wait_for_leaders(self) -> int:
         """Wait until other nodes have taken over from those that are away.
 

@@ -71,4 +71,10 @@ def broker_settings(
     except ConfigError as error:
         raise UserError(str(error)) from error
     specs = tuple(TopicSpec(*parse_topic(text)) for text in topics)
-    return BrokerSettings(config=config, data_dir=data_dir, cluster_id=cluster_id, topics=specs)
+    return BrokerSettings(
+        config=config,
+        data_dir=data_dir,
+        cluster_id=cluster_id,
+        topics=specs,
+        is_secure=SECURE_DIR in settings,
+    )

@@ -28,3 +28,4 @@ class BrokerSettings:
     data_dir: str | None = None
     cluster_id: str | None = None  # for a new directory; None: random
     topics: tuple[TopicSpec, ...] = ()
+    is_secure: bool = False  # started with --secure

@@ -8,7 +8,7 @@ from functools import lru_cache
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from typing import TYPE_CHECKING, Final
-from urllib.parse import quote, urlsplit
+from urllib.parse import quote, unquote_to_bytes, urlsplit
 
 import trio
 
@@ -16,6 +16,7 @@ from kbroker.local.inputs import UserError
 
 from .errors import RegistryError
 from .formats import CACHED_MAX, parse
+from .login import LOGIN_VARIABLE, basic_credentials, configured_login
 from .schema import SCHEMA_BYTES_MAX, compact_json, schema_from
 
 if TYPE_CHECKING:
@@ -51,15 +52,21 @@ class Decoder:
     """Decodes with the schemas of the registry at a URL."""
 
     def __init__(self, url: str) -> None:
-        """Raise UserError unless `url` is an HTTP or HTTPS URL without a login."""
-        wrong = UserError("The registry's URL must be http[s]://HOST[:PORT], without a login.")
+        """Use the login in `url`, or else the configured one. Raises UserError."""
+        wrong = UserError("The registry's URL must be http[s]://[USER:PASSWORD@]HOST[:PORT].")
         try:
-            self._url = urlsplit(url)
-            self._address = self._url.hostname or "", self._url.port
+            parts = urlsplit(url)
+            self._address = parts.hostname or "", parts.port
         except ValueError:
             raise wrong from None
-        if self._url.scheme not in ("http", "https") or not self._address[0] or self._url.username:
+        # An @ after the host means that a password has an unescaped / ? or #.
+        is_cut = "@" in parts.path + parts.query + parts.fragment and ":" in parts.netloc
+        if parts.scheme not in ("http", "https") or not self._address[0] or is_cut:
             raise wrong
+        given, _, address = parts.netloc.rpartition("@")
+        self._url = parts._replace(netloc=address)  # messages show it
+        login = unquote_to_bytes(given) or configured_login()
+        self._headers = {"Authorization": f"Basic {basic_credentials(login)}"} if login else {}
         self._find = lru_cache(CACHED_MAX)(self._fetch)
 
     def decode(self, content: bytes) -> str | None:
@@ -83,8 +90,10 @@ class Decoder:
         problem = f"Cannot use the registry at {self._url.geturl()}"
         try:
             with closing(connect(*self._address, timeout=TIMEOUT_S)) as connection:
-                connection.request("GET", self._url.path.rstrip("/") + path)
+                connection.request("GET", self._url.path.rstrip("/") + path, None, self._headers)
                 with connection.getresponse() as response:
+                    if response.status == HTTPStatus.UNAUTHORIZED:
+                        raise ValueError(f"it needs the right USER:PASSWORD in {LOGIN_VARIABLE}")
                     fields = json.loads(response.read(RESPONSE_BYTES_MAX))
         except (OSError, HTTPException, ValueError) as error:
             raise Unreachable(f"{problem}: {error}.") from error

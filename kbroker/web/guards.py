@@ -1,7 +1,7 @@
-"""Refuses requests that do not come from a local program with the token, or that are too large.
+"""Refuses requests without the right credentials, from other sites, or that are too large.
 
-A web page can make a browser send requests to loopback. The check of Origin stops that, and the
-check of Host stops a page whose own name resolves to loopback (DNS rebinding).
+A web page can make a browser send requests to any address. The check of Origin stops that, and the
+check of Host stops a page whose own name resolves to that address (DNS rebinding).
 """
 
 from __future__ import annotations
@@ -11,7 +11,6 @@ import os
 import re
 import secrets
 from http import HTTPStatus
-from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -19,6 +18,8 @@ from starlette.requests import ClientDisconnect, Request
 from starlette.responses import JSONResponse
 
 from kbroker.local.inputs import UserError
+
+from .hosts import Hosts
 
 if TYPE_CHECKING:
     from starlette.datastructures import Headers
@@ -28,14 +29,7 @@ if TYPE_CHECKING:
 BODY_BYTES_MAX: Final = 16 << 20
 BODY_TIMEOUT_S: Final = 60.0
 REQUESTS_MAX: Final = 128  # in progress at a time
-_HOST: Final = re.compile(r"(?:\[([^]]+)]|([^:]+))(?::\d+)?")
-
-
-def is_loopback(host: str) -> bool:
-    try:
-        return host.lower() == "localhost" or ip_address(host).is_loopback
-    except ValueError:
-        return False
+LOOPBACK: Final = Hosts()
 
 
 def token_from(variable: str) -> str:
@@ -59,18 +53,21 @@ def error_response(status: HTTPStatus, message: str, kind: str | None = None) ->
 class Guarded:
     """An ASGI application that passes on only the HTTP requests that all guards accept."""
 
+    scheme = "Bearer"
+    unauthorized = "The token is missing or wrong. Send it as 'Authorization: Bearer TOKEN'."
+
     def __init__(
         self,
         app: ASGIApp,
         token: str | None,
         *,
-        is_local: bool = True,
+        hosts: Hosts | None = LOOPBACK,
         body_bytes_max: int = BODY_BYTES_MAX,
     ) -> None:
-        """Require `token` unless it is None, and a loopback Host if the server `is_local`."""
+        """Require `token` and one of `hosts`, each unless it is None."""
         self._app = app
         self._token = token
-        self._is_local = is_local
+        self._hosts = hosts
         self._body_bytes_max = body_bytes_max
         self._in_progress = 0
 
@@ -92,25 +89,31 @@ class Guarded:
         finally:
             self._in_progress -= 1
 
+    def refuse(self, status: HTTPStatus, message: str) -> Response:
+        return error_response(status, message)
+
     def _check(self, headers: Headers) -> Response | None:
         host = headers.get("host", "")
-        parsed = _HOST.fullmatch(host)
-        if self._is_local and (parsed is None or not is_loopback(parsed[1] or parsed[2])):
-            return error_response(HTTPStatus.FORBIDDEN, "The Host must be a loopback address.")
-        if headers.get("origin") not in (None, f"http://{host}"):
-            return error_response(HTTPStatus.FORBIDDEN, "Requests from other origins are refused.")
-        if self._token is not None and not _has_token(headers, self._token):
-            sentence = "The token is missing or wrong. Send it as 'Authorization: Bearer TOKEN'."
-            return error_response(HTTPStatus.UNAUTHORIZED, sentence)
+        if self._hosts is not None and not self._hosts.accepts(host):
+            usual = "a loopback address" if self._hosts.is_local else "an IP address or one word"
+            sentence = f"The Host must be {usual}. Add other names with --allowed-hosts."
+            return self.refuse(HTTPStatus.FORBIDDEN, sentence)
+        origins = [None, f"http://{host}"]
+        if self._hosts is not None and self._hosts.is_configured(host):
+            origins.append(f"https://{host}")  # through a proxy that ends TLS
+        if headers.get("origin") not in origins:
+            return self.refuse(HTTPStatus.FORBIDDEN, "Requests from other origins are refused.")
+        if self._token is not None and not _has_token(headers, self.scheme, self._token):
+            return self.refuse(HTTPStatus.UNAUTHORIZED, self.unauthorized)
         if self._in_progress >= REQUESTS_MAX:
             sentence = f"{REQUESTS_MAX} requests are in progress already."
-            return error_response(HTTPStatus.SERVICE_UNAVAILABLE, sentence)
+            return self.refuse(HTTPStatus.SERVICE_UNAVAILABLE, sentence)
         return None
 
 
-def _has_token(headers: Headers, token: str) -> bool:
-    scheme, _, given = headers.get("authorization", "").partition(" ")
-    return scheme.lower() == "bearer" and hmac.compare_digest(given.encode(), token.encode())
+def _has_token(headers: Headers, scheme: str, token: str) -> bool:
+    kind, _, given = headers.get("authorization", "").partition(" ")
+    return kind.lower() == scheme.lower() and hmac.compare_digest(given.encode(), token.encode())
 
 
 async def _read_body(request: Request, bytes_max: int) -> bytes | Response:

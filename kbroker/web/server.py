@@ -12,9 +12,9 @@ from hypercorn.config import Config
 from hypercorn.trio import serve
 
 from kbroker.local.cluster.layout import HOST, dialled_host
-from kbroker.local.inputs import UserError, address_text, parse_address
+from kbroker.local.inputs import UserError, address_text
 
-from .guards import is_loopback
+from .hosts import Hosts, is_loopback, parse_names
 
 if TYPE_CHECKING:
     from starlette.types import ASGIApp
@@ -23,33 +23,26 @@ if TYPE_CHECKING:
 KEEP_ALIVE_S: Final = 120
 
 
-def listen_address(text: str, option: str) -> tuple[str, int]:
-    """Parse [HOST:]PORT, where the host defaults to loopback. Raises UserError."""
-    host, port = parse_address(text if ":" in text else f":{text}", option)
-    return host or HOST, port
-
-
-def loopback_address(text: str, option: str) -> tuple[str, int]:
-    """Parse [HOST:]PORT. Raises UserError unless the host is a loopback address."""
-    host, port = listen_address(text, option)
-    if not is_loopback(host):
-        raise UserError(f"{option} {text}: only a loopback address, such as {HOST}, is allowed.")
-    return host, port
-
-
 class WebServer:
     """An address that is taken at once, so that a busy port is noticed before a broker starts."""
 
-    def __init__(self, host: str, port: int) -> None:
-        """Port 0 takes a free one. Raises UserError."""
+    def __init__(self, host: str, port: int, allowed_hosts: str = "") -> None:
+        """Bind to loopback if the host is empty, and to a free port for 0. Raises UserError."""
+        host = host or HOST
+        names = parse_names(allowed_hosts)
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        has_both = host == "::" and socket.has_dualstack_ipv6()
         try:
-            self._socket = socket.create_server((host, port), family=family)
+            self._socket = socket.create_server(
+                (host, port), family=family, dualstack_ipv6=has_both
+            )
         except OSError as error:
             reason = os.strerror(error.errno) if error.errno and error.errno > 0 else error.strerror
             raise UserError(f"Cannot listen on {address_text(host, port)}: {reason}.") from error
-        host, port = self._socket.getsockname()[:2]
-        self.url = f"http://{address_text(dialled_host(host), port)}"
+        bound, port = self._socket.getsockname()[:2]
+        is_local = is_loopback(bound)
+        self.hosts = Hosts(is_local, names if is_loopback(host) else (*names, host.lower()))
+        self.url = f"http://{address_text(dialled_host(bound), port)}"
 
     def close(self) -> None:
         self._socket.close()

@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from kbroker.control import TOKEN_VARIABLE
 
+from .http_options import DEFAULT_PORTS, add_allowed_hosts
+
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from contextlib import AbstractAsyncContextManager
@@ -35,31 +37,31 @@ class Serving(Protocol):
 def add_companion_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--control",
-        metavar="HOST:PORT",
+        metavar="[HOST:]PORT",
         help="serve the test operations (faults, clock, waits, snapshots) over HTTP at this "
-        f"loopback address; port 0 picks a free port; the token is ${TOKEN_VARIABLE} or random",
+        f"address; port 0 picks a free port; the token is ${TOKEN_VARIABLE} or random",
     )
     parser.add_argument(
         "--console",
         nargs="?",
         const="0",
-        metavar="HOST:PORT",
-        help="serve the web console at this loopback address (default: a free port), and print "
-        "its URL",
+        metavar="[HOST:]PORT",
+        help="serve the web console at this address (default: a free port), and print its URL",
     )
     parser.add_argument(
         "--registry",
         nargs="?",
-        const="8081",
-        metavar="HOST:PORT",
-        help="serve a schema registry at this loopback address (default: port 8081); port 0 picks "
-        "a free port",
+        const=str(DEFAULT_PORTS["registry"]),
+        metavar="[HOST:]PORT",
+        help="serve a schema registry at this address (default: port %(const)s); port 0 picks a "
+        "free port",
     )
     parser.add_argument(
         "--metrics",
-        metavar="HOST:PORT",
+        metavar="[HOST:]PORT",
         help="serve /metrics for Prometheus, /health and /ready at this address",
     )
+    add_allowed_hosts(parser)
     parser.add_argument(
         "--seed",
         metavar="FILE",
@@ -110,7 +112,7 @@ class Companions:
         self.environment: dict[str, str] = {}  # where programs find the services, once they run
         self._arguments = arguments
         self._hosted: Hosted | None = None
-        options = ("control", "console", "registry", "metrics", "seed")
+        options = (*DEFAULT_PORTS, "seed")
         if any(getattr(arguments, each) is not None for each in options):
             self._host()
 

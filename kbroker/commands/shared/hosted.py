@@ -12,6 +12,8 @@ from kbroker.control import TOKEN_VARIABLE, URL_VARIABLE
 from kbroker.control.hosting import HubPort, open_hub, plant, single_broker
 from kbroker.control.link import plain_nursery
 from kbroker.control.seed import read_seed
+from kbroker.local.inputs import UserError
+from kbroker.local.secure import SECURE_DIR
 from kbroker.registry import REGISTRY_URL_VARIABLE, require_registry
 from kbroker.web import (
     CONSOLE_TOKEN_VARIABLE,
@@ -20,6 +22,7 @@ from kbroker.web import (
     require_extra,
 )
 
+from .http_options import listen_address
 from .hub_file import HUB_FILE_KEY, write_hub_file
 
 if TYPE_CHECKING:
@@ -52,40 +55,54 @@ class Hosted:
         self._decode: Decode | None = None
         self.console_url: str | None = None
 
-    def _bind_services(self, stack: ExitStack) -> Services:
+    def _bind(self, stack: ExitStack, service: str) -> WebServer:
+        from kbroker.web.server import WebServer
+
+        given = self._arguments
+        host, port = listen_address(getattr(given, service), f"--{service}")
+        server = WebServer(host or given.http_host or "", port, given.allowed_hosts or "")
+        return stack.enter_context(closing(server))
+
+    def _bind_services(self, stack: ExitStack, *, is_secure: bool) -> Services:
         """Take the addresses of all HTTP services that are asked for. Raises UserError."""
         services: Services = []
         if self._arguments.control is not None:
-            require_extra("--control")
-            from kbroker.web.control import control_app
-            from kbroker.web.guards import Guarded, token_from
-            from kbroker.web.server import WebServer, loopback_address
-
-            token = token_from(TOKEN_VARIABLE)
-            address = loopback_address(self._arguments.control, "--control")
-            server = stack.enter_context(closing(WebServer(*address)))
-            self._environment |= {URL_VARIABLE: server.url, TOKEN_VARIABLE: token}
-            services.append((server, lambda hub: Guarded(control_app(hub), token)))
+            services += self._bind_control(stack)
         if self._arguments.registry is not None:  # before the console, which decodes with it
-            services += self._bind_registry(stack)
+            services += self._bind_registry(stack, is_secure=is_secure)
         if self._arguments.console is not None:
             services += self._bind_console(stack)
         return services
 
-    def _bind_registry(self, stack: ExitStack) -> Services:
+    def _bind_control(self, stack: ExitStack) -> Services:
+        require_extra("--control")
+        from kbroker.web.control import control_app
+        from kbroker.web.guards import Guarded, token_from
+
+        token = token_from(TOKEN_VARIABLE)
+        server = self._bind(stack, "control")
+        self._environment |= {URL_VARIABLE: server.url, TOKEN_VARIABLE: token}
+        return [(server, lambda hub: Guarded(control_app(hub), token, hosts=server.hosts))]
+
+    def _bind_registry(self, stack: ExitStack, *, is_secure: bool) -> Services:
         require_registry("--registry")
         from kbroker.registry.api.app import registry_app
         from kbroker.registry.decoding import decode_stored
+        from kbroker.registry.login import LOGIN_VARIABLE, configured_login
         from kbroker.registry.store import Store
-        from kbroker.web.server import WebServer, loopback_address
 
         def create_app(hub: Hub) -> ASGIApp:
             store = Store(hub)
             self._decode = partial(decode_stored, store)
-            return registry_app(store)
+            return registry_app(store, server.hosts, login)
 
-        address = loopback_address(self._arguments.registry, "--registry")
-        server = stack.enter_context(closing(WebServer(*address)))
+        login = configured_login()
+        server = self._bind(stack, "registry")
+        if is_secure and login is None and not server.hosts.is_local:
+            raise UserError(
+                "The registry of a secure broker needs a login unless it listens on loopback. "
+                f"Set {LOGIN_VARIABLE} to USER:PASSWORD."
+            )
         self._environment[REGISTRY_URL_VARIABLE] = server.url
         return [(server, create_app)]
 
@@ -93,15 +110,13 @@ class Hosted:
         require_extra("--console")
         from kbroker.web.console.app import Console, console_app, console_url
         from kbroker.web.guards import token_from
-        from kbroker.web.server import WebServer, loopback_address
 
         def create_app(hub: Hub) -> ASGIApp:
             control = None if self._arguments.control is None else hub
-            return console_app(Console(hub.client, control, self._decode), token)
+            return console_app(Console(hub.client, control, self._decode), token, server.hosts)
 
         token = token_from(CONSOLE_TOKEN_VARIABLE)
-        address = loopback_address(self._arguments.console, "--console")
-        server = stack.enter_context(closing(WebServer(*address)))
+        server = self._bind(stack, "console")
         self.console_url = self._environment[CONSOLE_URL_VARIABLE] = console_url(server.url, token)
         return [(server, create_app)]
 
@@ -109,16 +124,15 @@ class Hosted:
         if self._arguments.metrics is None:
             return []
         require_extra("--metrics", "prometheus_client")
-        from kbroker.web.guards import Guarded, is_loopback
+        from kbroker.web.guards import Guarded
         from kbroker.web.metrics import metrics_app
-        from kbroker.web.server import WebServer, listen_address
 
         def create_app(hub: Hub) -> ASGIApp:
-            app = metrics_app(hub, self._started)
-            return Guarded(app, None, is_local=is_loopback(host), body_bytes_max=0)
+            # Prometheus sends whatever name its service discovery has found.
+            hosts = server.hosts if server.hosts.is_local else None
+            return Guarded(metrics_app(hub, self._started), None, hosts=hosts, body_bytes_max=0)
 
-        host, port = listen_address(self._arguments.metrics, "--metrics")
-        server = stack.enter_context(closing(WebServer(host, port)))
+        server = self._bind(stack, "metrics")
         self._environment[METRICS_URL_VARIABLE] = f"{server.url}/metrics"
         return [(server, create_app)]
 
@@ -135,7 +149,7 @@ class Hosted:
     @asynccontextmanager
     async def broker(self, settings: BrokerSettings) -> AsyncIterator[Agent]:
         with ExitStack() as stack:
-            services = self._bind_services(stack)
+            services = self._bind_services(stack, is_secure=settings.is_secure)
             async with (
                 self._hub(None, self._bind_metrics(stack)) as hub,
                 single_broker(hub, settings, self._seed) as agent,
@@ -170,7 +184,7 @@ class Hosted:
                 return await task(*arguments)
 
         with ExitStack() as stack:
-            services = self._bind_services(stack)
+            services = self._bind_services(stack, is_secure=SECURE_DIR in settings)
             metrics = self._bind_metrics(stack)
             port = stack.enter_context(closing(HubPort()))
             path = write_hub_file(stack, port.address, options.get("directory") is None)

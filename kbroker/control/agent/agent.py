@@ -47,6 +47,10 @@ PRODUCER_IDS_A_RESET: Final = 1_000_000_000
 FORMATTED_BYTES_MAX: Final = 64 << 20
 
 
+def _live_brokers(parts: Parts) -> set[int]:
+    return {each.broker_id for each in parts.controller.image.brokers.values() if not each.fenced}
+
+
 class _Run:
     """One life of the broker."""
 
@@ -72,6 +76,7 @@ class Agent:
         self._tap = Tap(self._network, self._take)
         self._state: Fields = {"version": -1}
         self._log_dirs: list[str] = []
+        self._other_brokers: set[int] = set()  # as last seen
         self._is_new = False
         self._formatted: Files | None = None  # the data before the first run wrote anything
         self._run: _Run | None = None
@@ -142,6 +147,7 @@ class Agent:
             for scope in self._exchanges:
                 scope.cancel()
             if self._parts is not None:
+                self._other_brokers = _live_brokers(self._parts)
                 self._parts.store.release_files()
             self._disk.release_locks()
             self._run = self._parts = self._metrics = None
@@ -244,6 +250,15 @@ class Agent:
             "address": broker_address(controller.image, listener, self._node_id),
             "metadata_offset": controller.applied_offset,
         }
+
+    async def do_other_nodes(self) -> list[int]:
+        """Return the ids of the other voters and of the other live brokers."""
+        found = {
+            int(each.partition("@")[0]) for each in self._settings.config.controller_quorum_voters
+        }
+        if self._parts is not None:
+            self._other_brokers = _live_brokers(self._parts)
+        return sorted((found | self._other_brokers) - {self._node_id})
 
     async def do_exchange(self, frame: bytes, address: tuple[str, int]) -> bytes:
         """Serve a Kafka request, which must not outlive the run of the broker that took it."""

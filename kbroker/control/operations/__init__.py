@@ -81,6 +81,11 @@ OPERATIONS: Final = {
     "restore": Operation(state.restore, is_exclusive=True),
     "delete_snapshot": Operation(state.delete_snapshot, is_exclusive=True),
 }
+# On one node of a cluster these would have half an effect, or set its data apart from the others'.
+_OF_ALL_NODES: Final = (
+    *("reset", "snapshot", "restore", "clock.advance", "compact", "faults.isolate"),
+    *("move_leader", "move_coordinator", "wait.reading"),
+)
 
 
 async def perform(hub: Hub, name: str, arguments: Fields) -> Fields:
@@ -89,6 +94,8 @@ async def perform(hub: Hub, name: str, arguments: Fields) -> Fields:
         raise unknown("operation", name, OPERATIONS)
     operation = OPERATIONS[name]
     given = operation.checked(arguments)
+    if name in _OF_ALL_NODES:
+        await hub.check_whole(name)
     try:
         if operation.is_exclusive:
             return await _exclusively(hub, operation, given)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from http import HTTPStatus
 from typing import TYPE_CHECKING, Final, TypeAlias
 from urllib.parse import unquote
 
@@ -12,8 +13,9 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from kbroker.registry.errors import RegistryError, unsupported
+from kbroker.registry.login import basic_credentials
 from kbroker.registry.schema import SCHEMA_BYTES_MAX, TYPES
-from kbroker.web.guards import Guarded
+from kbroker.web.guards import LOOPBACK, Guarded
 
 from . import deletion, reads, registration, settings
 from .call import Call
@@ -24,6 +26,7 @@ if TYPE_CHECKING:
 
     from kbroker.registry.state import Record, State
     from kbroker.registry.store import Store
+    from kbroker.web.hosts import Hosts
 
 Methods: TypeAlias = dict[str, Callable[[Call], object]]
 
@@ -69,8 +72,21 @@ ROUTES: Final[dict[str, Methods]] = {
 }
 
 
-def registry_app(store: Store) -> ASGIApp:
-    """Create the application. It needs no token, since stock clients send none."""
+class _Guarded(Guarded):
+    """Guards that ask for a login, and refuse in the form that Confluent's clients can read."""
+
+    scheme = "Basic"
+    unauthorized = "The login is missing or wrong. Send it with HTTP Basic authentication."
+
+    def refuse(self, status: HTTPStatus, message: str) -> Response:
+        response = _error(status, status, message)
+        if status is HTTPStatus.UNAUTHORIZED:
+            response.headers["WWW-Authenticate"] = 'Basic realm="Schema Registry"'
+        return response
+
+
+def registry_app(store: Store, hosts: Hosts = LOOPBACK, login: bytes | None = None) -> ASGIApp:
+    """Create the application, which is open to all unless it has a `login`."""
 
     async def respond(request: Request) -> Response:
         try:
@@ -79,7 +95,8 @@ def registry_app(store: Store) -> ASGIApp:
             return _error(error.status, error.code, str(error))
 
     route = Route("/{path:path}", respond, methods=["GET", "POST", "PUT", "DELETE"])
-    return Guarded(Starlette(routes=[route]), None, body_bytes_max=BODY_BYTES_MAX)
+    token = None if login is None else basic_credentials(login)
+    return _Guarded(Starlette(routes=[route]), token, hosts=hosts, body_bytes_max=BODY_BYTES_MAX)
 
 
 def find_route(raw_path: str) -> tuple[Methods, dict[str, str]]:

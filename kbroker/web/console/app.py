@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster
     from kbroker.control.hub import Hub
     from kbroker.control.messages import Fields
+    from kbroker.web.hosts import Hosts
 
     from .context import Decode
 
@@ -105,7 +106,7 @@ class Console:
         )
 
 
-def console_app(console: Console, token: str) -> ASGIApp:
+def console_app(console: Console, token: str, hosts: Hosts) -> ASGIApp:
     """Create the application, with its guards."""
 
     async def call(request: Request) -> Response:
@@ -118,8 +119,8 @@ def console_app(console: Console, token: str) -> ASGIApp:
             return error_response(HTTPStatus.CONFLICT, str(error))
         return Response(json.dumps(result, default=bytes_json), media_type="application/json")
 
-    api = Guarded(Router([Route("/api/{name}", call, methods=["POST"])]), token)
-    static = Guarded(Router(_static_routes()), None, body_bytes_max=0)
+    api = Guarded(Router([Route("/api/{name}", call, methods=["POST"])]), token, hosts=hosts)
+    static = Guarded(Router(_static_routes()), None, hosts=hosts, body_bytes_max=0)
 
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
         async def send_with_headers(message: Message) -> None:

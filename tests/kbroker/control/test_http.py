@@ -13,9 +13,7 @@ import pytest
 from kbroker.cli import main
 from kbroker.control import TOKEN_VARIABLE, URL_VARIABLE
 from kbroker.control.operations import OPERATIONS
-from kbroker.local.inputs import UserError
 from kbroker.web.guards import BODY_BYTES_MAX
-from kbroker.web.server import loopback_address
 from tests.kbroker.web.serving import KBROKER, SMALL, started
 from tests.kit.waiting import until
 
@@ -139,9 +137,7 @@ def test_the_control_and_wait_commands_operate_a_served_broker(served, kbroker, 
     assert f"{URL_VARIABLE} is not set" in kbroker("control reset", status=1)
 
 
-def test_a_control_address_that_is_in_use_or_not_loopback_is_refused(kbroker):
-    with pytest.raises(UserError, match="only a loopback address"):
-        loopback_address("0.0.0.0:1", "--control")
+def test_a_control_address_that_is_in_use_is_refused(kbroker):
     with socket.create_server(("127.0.0.1", 0)) as taken:
         line = f"serve --listen 127.0.0.1:0 --control {taken.getsockname()[1]}"
         assert "Address already in use" in kbroker(line, status=1)

@@ -1,6 +1,7 @@
 """Starts commands that serve HTTP, and sends them requests."""
 
 import json
+import os
 import subprocess
 import sys
 from contextlib import closing, contextmanager
@@ -16,9 +17,11 @@ SMALL = "--set=offsets.topic.num.partitions=1"
 
 
 @contextmanager
-def started(*words, ready="KAFKA_BOOTSTRAP_SERVERS"):
+def started(*words, ready="KAFKA_BOOTSTRAP_SERVERS", **environment):
     """Run a command until the end of the block, and yield the variables that it announces."""
-    with subprocess.Popen([*KBROKER, *words], stdout=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(
+        [*KBROKER, *words], stdout=subprocess.PIPE, text=True, env=os.environ | environment
+    ) as process:
         try:
             variables = {}
             while not (line := process.stdout.readline().strip()).startswith("ready: "):
