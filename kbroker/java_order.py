@@ -31,13 +31,14 @@ def topic_partition_hash(topic: str, partition: int) -> int:
     return (31 * (31 + partition) + string_hash(topic)) & _INT_MASK
 
 
-def hash_map_order(keys: Collection[K], hash_of: Callable[[K], int]) -> list[K]:
+def hash_map_order(keys: Collection[K], hash_of: Callable[[K], int], capacity: int = 16) -> list[K]:
     """Sort keys, given in insertion order, into the iteration order of a Java HashMap.
 
-    This order decides where Kafka breaks a tie by taking the first key found.
+    This order decides where Kafka breaks a tie by taking the first key found. `capacity` is the
+    argument of the map's constructor.
     """
-    table_size = 16
-    while len(keys) > table_size * 3 // 4:
+    table_size = 1
+    while table_size < capacity or len(keys) > table_size * 3 // 4:
         table_size *= 2
 
     def bucket(key: K) -> int:

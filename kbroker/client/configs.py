@@ -77,10 +77,11 @@ async def describe_configs(
     *,
     documentation: bool = False,
     node_id: int | None = None,
+    by_name: bool = True,
 ) -> dict[Resource, list[Config]]:
-    """Return every key of each resource, sorted by name. `node_id` chooses the broker to ask.
+    """Return every key of each resource, sorted if `by_name`, else in the broker's order.
 
-    Raises ClientError if a resource does not exist.
+    `node_id` chooses the broker to ask. Raises ClientError if a resource does not exist.
     """
     by_node: dict[int | None, list[Resource]] = {}
     for resource in resources:
@@ -109,7 +110,9 @@ async def describe_configs(
                     f"{resource_text(resource)}: the broker's answer does not include it."
                 )
             check(result.error_code, resource_text(resource), result.error_message)
-            found[resource] = sorted(map(_config, result.configs), key=lambda config: config.name)
+            found[resource] = list(map(_config, result.configs))
+            if by_name:
+                found[resource].sort(key=lambda config: config.name)
     return found
 
 

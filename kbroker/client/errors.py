@@ -29,8 +29,8 @@ class BrokerError(ClientError):
     """A broker responded with an error code."""
 
     def __init__(self, what: str, code: ErrorCode, message: str | None = None) -> None:
-        reason = (message or code.message or code.name).rstrip(".")
-        super().__init__(f"{what}: {reason} ({code.name}).")
+        self.reason = message or code.message or code.name
+        super().__init__(f"{what}: {self.reason.rstrip('.')} ({code.name}).")
         self.code = code
 
 

@@ -23,6 +23,7 @@ from kbroker.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsRequest,
     DescribeTopicPartitionsRequestCursor,
     DescribeTopicPartitionsResponse,
+    DescribeTopicPartitionsResponsePartition,
     TopicRequest,
 )
 from kbroker.wire.messages.list_offsets import (
@@ -178,7 +179,15 @@ async def eligible_leaders(
 
     These are outside the ISR, but have all acknowledged records.
     """
-    found: dict[TopicPartition, list[int]] = {}
+    described = await describe_partitions(cluster, partitions)
+    return {name: each.eligible_leader_replicas or [] for name, each in described.items()}
+
+
+async def describe_partitions(
+    cluster: Cluster, partitions: Collection[TopicPartition]
+) -> dict[TopicPartition, DescribeTopicPartitionsResponsePartition]:
+    """Describe the partitions with DescribeTopicPartitions, or return {} if it is unsupported."""
+    found: dict[TopicPartition, DescribeTopicPartitionsResponsePartition] = {}
     left = set(partitions)
     topics = [TopicRequest(name=name) for name in sorted({topic for topic, _ in partitions})]
     while left:
@@ -192,7 +201,7 @@ async def eligible_leaders(
         except Unsupported:
             return {}
         told = {
-            (described.name or "", each.partition_index): each.eligible_leader_replicas or []
+            (described.name or "", each.partition_index): each
             for described in response.topics
             for each in described.partitions
         }

@@ -6,11 +6,13 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_partitions import (
+    CreatePartitionsAssignment,
     CreatePartitionsRequest,
     CreatePartitionsResponse,
     CreatePartitionsTopic,
 )
 from kbroker.wire.messages.create_topics import (
+    CreatableReplicaAssignment,
     CreatableTopic,
     CreatableTopicConfig,
     CreateTopicsRequest,
@@ -28,7 +30,7 @@ from .errors import ClientError, check
 from .outcomes import Outcomes
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
     from .cluster import Cluster, TopicPartition
 
@@ -52,8 +54,12 @@ async def create_topic(
     configs: Mapping[str, str],
     *,
     validate_only: bool = False,
+    assignment: Sequence[list[int]] = (),
 ) -> CreatedTopic:
-    """Create a topic; None means the broker's default. Raises BrokerError if refused."""
+    """Create a topic; None means the broker's default. Raises BrokerError if refused.
+
+    `assignment` has the replicas of each partition, in place of the two numbers.
+    """
 
     async def create() -> CreatedTopic:
         response = await cluster.ask_any(
@@ -65,6 +71,10 @@ async def create_topic(
                         name=name,
                         num_partitions=partitions or BROKER_DEFAULT,
                         replication_factor=replication_factor or BROKER_DEFAULT,
+                        assignments=[
+                            CreatableReplicaAssignment(partition_index=index, broker_ids=replicas)
+                            for index, replicas in enumerate(assignment)
+                        ],
                         configs=[CreatableTopicConfig(name=k, value=v) for k, v in configs.items()],
                     )
                 ],
@@ -98,13 +108,21 @@ async def delete_topic(cluster: Cluster, name: str) -> None:
     await cluster.retry(delete)
 
 
-async def add_partitions(cluster: Cluster, name: str, count: int) -> None:
-    """Grow the topic to `count` partitions. Raises BrokerError if the broker refuses."""
+async def add_partitions(
+    cluster: Cluster, name: str, count: int, assignment: Sequence[list[int]] | None = None
+) -> None:
+    """Grow the topic to `count` partitions. Raises BrokerError if the broker refuses.
+
+    `assignment` has the replicas of each new partition.
+    """
+    assignments = None
+    if assignment is not None:
+        assignments = [CreatePartitionsAssignment(broker_ids=replicas) for replicas in assignment]
 
     async def add() -> None:
         response = await cluster.ask_any(
             CreatePartitionsRequest(
-                topics=[CreatePartitionsTopic(name=name, count=count, assignments=None)],
+                topics=[CreatePartitionsTopic(name=name, count=count, assignments=assignments)],
                 timeout_ms=TIMEOUT_MS,
             ),
             CreatePartitionsResponse,

@@ -9,7 +9,7 @@ from __future__ import annotations
 import logging
 import random
 import time
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.commands.shared.configuration import add_configuration, configured_keys
 from kbroker.commands.shared.levels import named_level, parse_levels
@@ -37,6 +37,14 @@ if TYPE_CHECKING:
     from kbroker.controller.features import FeatureLevels
     from kbroker.releases.release import Release
     from kbroker.wire.message import Message
+
+
+class Formatted(NamedTuple):
+    """The directories that were new, the metadata directory, and the name of metadata.version."""
+
+    paths: list[str]
+    metadata_path: str
+    version: str
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -94,6 +102,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(arguments: argparse.Namespace) -> int:
     start_logging(logging.WARNING)
+    formatted = format_directories(arguments)
+    if not formatted.paths:
+        print("All of the log directories are formatted already.")
+    for path in formatted.paths:
+        what = "the metadata directory" if path == formatted.metadata_path else "the data directory"
+        print(f"Formatted {what} {path} with metadata.version {formatted.version}.")
+    return 0
+
+
+def format_directories(arguments: argparse.Namespace) -> Formatted:
+    """Format the new directories as the options say. Raises UserError if that fails."""
     keys, _ = configured_keys(arguments)
     if arguments.data is not None:
         keys["log.dirs"] = arguments.data
@@ -120,14 +139,8 @@ def run(arguments: argparse.Namespace) -> int:
         raise UserError(str(error)) from error
     except StorageError as error:
         raise UserError(f"{error}.") from error
-    if not formatted:
-        print("All of the log directories are formatted already.")
-    level = features[METADATA_VERSION]
-    name = config.release.metadata_level_names[level]
-    for path in formatted:
-        what = "the metadata directory" if path == paths.metadata else "the data directory"
-        print(f"Formatted {what} {path} with metadata.version {name}.")
-    return 0
+    version = config.release.metadata_level_names[features[METADATA_VERSION]]
+    return Formatted(formatted, paths.metadata, version)
 
 
 def _credentials(entries: list[str], metadata_version: int) -> list[Message]:

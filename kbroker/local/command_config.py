@@ -10,6 +10,8 @@ from kbroker.network.transport import open_stream
 from .inputs import UserError
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from kbroker.client.connection import Connect
 
 
@@ -18,18 +20,38 @@ def connect_with(path: str | None) -> Connect:
 
     Raises UserError if the file cannot be read or has invalid settings.
     """
-    if path is None:
-        return open_stream
+    return open_stream if path is None else connect_as(read_client_properties(path), path)
+
+
+def read_client_properties(path: str) -> dict[str, str]:
+    """Read a client's file and resolve its config providers. Raises UserError if that fails."""
+    from kbroker.config import ConfigError
+    from kbroker.config.properties import load_properties
+    from kbroker.config.providers import resolve
+
+    try:
+        return resolve(load_properties(path), os.environ)
+    except ConfigError as error:
+        raise _naming(path, error) from error
+
+
+def connect_as(properties: Mapping[str, str], source: str) -> Connect:
+    """Return a `Connect` with these TLS and SASL settings.
+
+    Raises UserError, which names their `source`, if they are invalid.
+    """
     from kbroker.client.security import secured
     from kbroker.clock import SystemClock
     from kbroker.config import ConfigError
     from kbroker.config.image_secrets import java_option_settings
-    from kbroker.config.properties import load_properties
-    from kbroker.config.providers import resolve
     from kbroker.security.authentication.sides import client_security
 
     try:
-        properties = java_option_settings(os.environ) | resolve(load_properties(path), os.environ)
-        return secured(open_stream, client_security(properties, SystemClock()))
+        settings = {**java_option_settings(os.environ), **properties}
+        return secured(open_stream, client_security(settings, SystemClock()))
     except ConfigError as error:
-        raise UserError(str(error) if path in str(error) else f"{path}: {error}") from error
+        raise _naming(source, error) from error
+
+
+def _naming(source: str, error: Exception) -> UserError:
+    return UserError(str(error) if source in str(error) else f"{source}: {error}")

@@ -62,13 +62,18 @@ def _as_utf8(word: str) -> str:
 def open_cluster(arguments: argparse.Namespace) -> AbstractAsyncContextManager[Cluster]:
     """Connect to the cluster behind --bootstrap. Raises UserError for an invalid address."""
     text = arguments.bootstrap or os.environ.get(BOOTSTRAP_VARIABLE) or BOOTSTRAP_DEFAULT
-    # Like Kafka's Java client, ignore a listener name such as PLAINTEXT_HOST://.
-    entries = [each.strip().rpartition("://")[2] for each in text.strip(", ").split(",")]
-    addresses = [parse_address(each, "--bootstrap") for each in entries]
+    addresses = parse_bootstrap(text, "--bootstrap")
     path = arguments.command_config
     if path is None:
         path = os.environ.get(COMMAND_CONFIG_VARIABLE) or None
     return connect(addresses, connect_with(path))
+
+
+def parse_bootstrap(text: str, option: str) -> list[tuple[str, int]]:
+    """Parse addresses that are separated by commas. Raises UserError if one is invalid."""
+    # Like Kafka's Java client, ignore a listener name such as PLAINTEXT_HOST://.
+    entries = [each.strip().rpartition("://")[2] for each in text.strip(", ").split(",")]
+    return [parse_address(each, option) for each in entries]
 
 
 def with_cluster(arguments: argparse.Namespace, task: Callable[[Cluster], Awaitable[T]]) -> T:
