@@ -40,11 +40,14 @@ def token_from(variable: str) -> str:
     return token
 
 
-def error_response(status: HTTPStatus, message: str, kind: str | None = None) -> Response:
+def error_response(
+    status: HTTPStatus, message: str, kind: str | None = None, **more: int
+) -> Response:
     """Build the JSON response for an error. `kind` defaults to the name of the status."""
     content = {
         "error": kind or status.phrase.replace(" ", ""),
         "message": message.encode(errors="backslashreplace").decode(),
+        **more,
     }
     headers = {"WWW-Authenticate": "Bearer"} if status is HTTPStatus.UNAUTHORIZED else None
     return JSONResponse(content, status, headers)

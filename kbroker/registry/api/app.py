@@ -15,7 +15,7 @@ from starlette.routing import Route
 from kbroker.registry.errors import RegistryError, unsupported
 from kbroker.registry.login import basic_credentials
 from kbroker.registry.schema import SCHEMA_BYTES_MAX, TYPES
-from kbroker.web.guards import LOOPBACK, Guarded
+from kbroker.web.guards import LOOPBACK, Guarded, error_response
 
 from . import deletion, reads, registration, settings
 from .call import Call
@@ -79,7 +79,7 @@ class _Guarded(Guarded):
     unauthorized = "The login is missing or wrong. Send it with HTTP Basic authentication."
 
     def refuse(self, status: HTTPStatus, message: str) -> Response:
-        response = _error(status, status, message)
+        response = error_response(status, message, error_code=status)
         if status is HTTPStatus.UNAUTHORIZED:
             response.headers["WWW-Authenticate"] = 'Basic realm="Schema Registry"'
         return response
