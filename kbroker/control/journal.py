@@ -41,6 +41,9 @@ class Journal:
     def add(self, entry: Fields) -> None:
         self._by_api[entry["api"]].append(entry)
 
+    def newest(self, api: str) -> Fields:
+        return self._by_api[api][-1]
+
     def find(self, wanted: Filter, failed: bool | None) -> list[Fields]:
         """Return the entries that match, in no particular order."""
         return [

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from kbroker.node.assembly import Parts
     from kbroker.requests.api import Api, Result
     from kbroker.requests.services import RequestContext
-    from kbroker.server.dispatch import Handler
+    from kbroker.server.dispatch import Handler, Intercept
 
     from .network import ControlledNetwork
 
@@ -52,6 +52,8 @@ class Tap:
         self.readers = Readers(network)
         self.rules: dict[int, Rule] = {}
         self.is_refusing = False
+        # Wraps the interception of each API, for the checker.
+        self.around: Callable[[Api, Intercept], Intercept] | None = None
         self._network = network
         self._take = take
         self._resumed: trio.Event | None = None  # None unless the broker is paused
@@ -67,7 +69,8 @@ class Tap:
         self.members = Members(self._network)
         self.readers = Readers(self._network)
         for api in apis_of(parts.services.config.release):
-            parts.dispatcher.intercept(api.key, partial(self._intercept, api, topic_name))
+            hook: Intercept = partial(self._intercept, api, topic_name)
+            parts.dispatcher.intercept(api.key, self.around(api, hook) if self.around else hook)
 
     def set_paused(self, is_paused: bool) -> None:
         if is_paused:
