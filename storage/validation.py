@@ -115,6 +115,8 @@ def prepare(
         verify_crc(view)  # raises
     count = header.record_count
     if header.last_offset_delta != count - 1 or count <= 0:
+        if origin is Origin.GAP:
+            return Prepared(view, header, NO_TIMESTAMP, False)
         raise _wrong_count(header)
     if is_client:
         if attributes & (CONTROL_MASK | TRANSACTIONAL_MASK) or header.producer_id >= 0:

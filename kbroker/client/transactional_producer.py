@@ -161,10 +161,12 @@ class TransactionalProducer(Producer):
     async def _write_round(self) -> None:
         missing = sorted(self._batches.keys() - self._added)
         if missing:
-            await self._add_partitions(missing)
+            await self.add_partitions(missing)
         await super()._write_round()
 
-    async def _add_partitions(self, partitions: list[int]) -> None:
+    async def add_partitions(self, partitions: list[int]) -> None:
+        """Add partitions to the transaction, which then get its marker. Raises ClientError."""
+
         async def add(coordinator: int) -> int:
             request = AddPartitionsToTxnRequest(
                 v3_and_below_transactional_id=self._id,

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 
     from kbroker.node.settings import BrokerSettings
 
+    from .link import Call
     from .messages import Fields
     from .seed import Seed
 
@@ -60,7 +61,7 @@ class HubPort:
         self._connections += 1
         try:
             if self._connections <= CONNECTIONS_MAX and await self._knows_secret(stream):
-                await link.run(partial(_serve_call, hub, link))
+                await link.run(partial(_serve_call, hub, link.call))
         finally:
             self._connections -= 1
             for node in hub.nodes.values():
@@ -90,7 +91,7 @@ async def single_broker(hub: Hub, settings: BrokerSettings, seed: Seed) -> Async
     """Run the only broker of a hub in this event loop. Raises what `Broker` raises."""
 
     async def call_hub(name: str, arguments: Fields) -> Any:
-        return await hub.serve_agent(agent.handle, name, arguments)
+        return await _serve_call(hub, agent.handle, name, arguments)
 
     agent: Agent = Agent(settings, call_hub, is_temporary=False)
     hub.connect_other = agent.connect_to_broker
@@ -133,11 +134,11 @@ async def plant(hub: Hub, seed: Seed) -> None:
         raise ControlError(str(error)) from error
 
 
-async def _serve_call(hub: Hub, link: Link, name: str, arguments: Fields) -> Any:
+async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> Any:
     """Serve an operation, or one of the calls that only agents and `kbroker.testing` make."""
     match name:
-        case "join" | "take":
-            return await hub.serve_agent(link.call, name, arguments)
+        case "join" | "take" | "hold":
+            return await hub.serve_agent(caller, name, arguments)
         case "plant":
             return await _plant_file(hub, **arguments)
         case "start_service":

@@ -104,10 +104,16 @@ class Hub:
         self._version = 0
 
     async def serve_agent(self, call: Call, name: str, arguments: Fields) -> Any:
-        """Serve "join" or "take" for the agent that `call` leads to."""
+        """Serve "join", "take" or "hold" for the agent that `call` leads to."""
         if name == "take":
             rule = self.rules.by_id.get(arguments["rule"])
-            return (False, False) if rule is None else (rule.take(), rule.is_active)
+            if rule is None:
+                return 0, False
+            return rule.hits if rule.take() else 0, rule.is_active
+        if name == "hold":
+            if rule := self.rules.by_id.get(arguments["rule"]):
+                await rule.wait_released(arguments["hit"])
+            return None
         node_id = arguments["node"]
         if not self.nodes:
             self._take_modes(Modes(*arguments.get("modes", ())))

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import random
+import shlex
 from typing import TYPE_CHECKING, Final, NamedTuple
+
+import trio
 
 from .errors import ControlError, InvalidArgument
 from .targets import Filter
@@ -18,6 +21,26 @@ REFUSE_CONNECTIONS: Final = "refuse_connections"
 FILL_DISK: Final = "fill_disk"
 ISOLATE: Final = "isolate"
 
+# The APIs whose requests come from a member of a group.
+OF_MEMBERS: Final = (
+    "JoinGroup",
+    "SyncGroup",
+    "Heartbeat",
+    "ConsumerGroupHeartbeat",
+    "ShareGroupHeartbeat",
+    "StreamsGroupHeartbeat",
+    "OffsetCommit",
+    "TxnOffsetCommit",
+)
+# The fields of `Target` that decide which node serves a request of each API.
+MOVED_BY: Final[dict[str, tuple[str, ...]]] = {
+    **dict.fromkeys(("Produce", "Fetch", "ListOffsets"), ("topic", "partition")),
+    **dict.fromkeys((*OF_MEMBERS, "OffsetFetch"), ("group",)),
+    **dict.fromkeys(
+        ("InitProducerId", "AddPartitionsToTxn", "AddOffsetsToTxn", "EndTxn"), ("transactional_id",)
+    ),
+}
+
 
 class Effect(NamedTuple):
     """What a rule does to a request that it hits."""
@@ -26,6 +49,11 @@ class Effect(NamedTuple):
     delay: float | None = None
     no_response: bool = False
     disconnect: str | None = None
+    after: bool = False  # the error comes after the request was carried out
+    hold: bool = False
+    max_bytes: int | None = None
+    evict: bool = False
+    move: bool = False
 
 
 class Rule(NamedTuple):
@@ -51,7 +79,7 @@ class CountedRule:
     """A rule with its hits, and the limits on them."""
 
     def __init__(
-        self, rule_id: int, rule: Rule, count: int | None, probability: float, seed: int
+        self, rule_id: int, rule: Rule, count: int | None, probability: float, seed: int, skip: int
     ) -> None:
         self.id = rule_id
         self.rule = rule
@@ -59,19 +87,68 @@ class CountedRule:
         self.is_active = True
         self._count = count
         self._probability = probability
+        self._seed = seed
         self._rng = random.Random(seed)
+        self._skip = skip
+        self._skipped = 0
+        self._released = 0  # the hits up to this one are no longer held
+        self._release = trio.Event()
+
+    @property
+    def held(self) -> int:
+        """The number of requests that wait for `release`."""
+        return self.hits - self._released if self.rule.effect.hold else 0
 
     def take(self) -> bool:
         """Decide whether a matching request is hit, and count it if so."""
+        if self._skipped < self._skip:
+            self._skipped += 1
+            return False
         if not self.is_active or self._rng.random() >= self._probability:
             return False
         self.hits += 1
         self.is_active = self.hits != self._count
         return True
 
+    def release(self) -> None:
+        """Let the requests go on that the rule holds now."""
+        self._released = self.hits
+        self._release.set()
+        self._release = trio.Event()
+
+    async def wait_released(self, hit: int) -> None:
+        """Wait until the request may go on that was the rule's hit with this number."""
+        while self._released < hit:
+            await self._release.wait()
+
+    def remove(self) -> None:
+        self.is_active = False
+        self.release()
+
     def fields(self) -> Fields:
         state = {"id": self.id, "hits": self.hits, "active": self.is_active}
-        return state | self.rule.fields() | {"count": self._count, "probability": self._probability}
+        limits = {"skip": self._skip, "count": self._count, "probability": self._probability}
+        return state | self.rule.fields() | limits
+
+    def command(self) -> str:
+        """Return the words after `kbroker control` that add the same rule."""
+        rule = self.rule
+        if rule.kind == ISOLATE:
+            return f"faults isolate {rule.filter.node}"
+        options = rule.filter._asdict() | rule.effect._asdict()
+        options |= {"skip": self._skip or None, "count": self._count, "internal": rule.internal}
+        if self._probability < 1:
+            options |= {"probability": self._probability, "seed": self._seed}
+        words = ["faults", "add" if rule.kind == REQUEST else rule.kind.replace("_", "-")]
+        for name, value in options.items():
+            option = f"--{name.replace('_', '-')}"
+            if value is True:
+                words.append(option)
+            elif str(value).startswith("-"):  # as a word of its own, it would be an option
+                words.append(f"{option}={value}")
+            elif value is not None and value is not False:
+                words += [option, str(value)]
+        return shlex.join(words)
 
 
 class Rules:
@@ -82,16 +159,22 @@ class Rules:
         self._last_id = 0
 
     def add(
-        self, rule: Rule, count: int | None = None, probability: float = 1.0, seed: int = 0
+        self,
+        rule: Rule,
+        count: int | None = None,
+        probability: float = 1.0,
+        seed: int = 0,
+        skip: int = 0,
     ) -> CountedRule:
         """Add a rule. Raises ControlError if RULES_MAX rules are active."""
         if len(self.by_id) == RULES_MAX:
-            inactive = next((each for each in self.by_id.values() if not each.is_active), None)
+            ended = (each for each in self.by_id.values() if not (each.is_active or each.held))
+            inactive = next(ended, None)
             if inactive is None:
                 raise ControlError(f"There are {RULES_MAX} active rules already. Remove some.")
             del self.by_id[inactive.id]
         self._last_id += 1
-        self.by_id[self._last_id] = CountedRule(self._last_id, rule, count, probability, seed)
+        self.by_id[self._last_id] = CountedRule(self._last_id, rule, count, probability, seed, skip)
         return self.by_id[self._last_id]
 
     def get(self, rule_id: int) -> CountedRule:
@@ -105,4 +188,4 @@ class Rules:
 
     def clear(self) -> None:
         for each in self.by_id.values():
-            each.is_active = False
+            each.remove()

@@ -41,6 +41,10 @@ class Rule(Fault):
         """The number of requests that it has hit, on all nodes together."""
         return int(self._remote.call("faults.get", {"rule": self.id})["hits"])
 
+    def release(self) -> None:
+        """Let the requests go on that the rule holds now."""
+        self._remote.call("faults.release", {"rule": self.id})
+
 
 class Faults:
     """Adds faults. Without `node`, they apply to all nodes."""
@@ -63,6 +67,12 @@ class Faults:
         delay: Duration | None = None,
         no_response: bool = False,
         disconnect: Literal["before", "after"] | None = None,
+        after: bool = False,
+        hold: bool = False,
+        max_bytes: int | None = None,
+        evict: bool = False,
+        move: bool = False,
+        skip: int = 0,
         count: int | None = None,
         probability: float = 1.0,
         seed: int = 0,
@@ -70,9 +80,11 @@ class Faults:
     ) -> Rule:
         """Make the requests fail that match all of the first seven arguments.
 
-        Give one of `error`, `no_response` and `disconnect` (before or after the work), or a
-        `delay`, or both. The rule ends after `count` hits, and hits a request with `probability`.
-        It spares requests from other brokers unless `internal` is set.
+        Give at most one of `error` (with `after`, the work is done all the same), `no_response`
+        and `disconnect` (before or after the work). Before that, the rule can `delay` or `hold` the
+        request, `evict` its sender, `move` its leader or coordinator, or limit a Fetch to
+        `max_bytes`. It lets `skip` requests pass, then hits each with `probability`, and ends after
+        `count` hits. It spares requests from other brokers unless `internal` is set.
         """
         return Rule(self._remote, self._remote.call("faults.add", given(locals()))["id"])
 

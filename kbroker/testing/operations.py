@@ -108,7 +108,11 @@ class Operations:
         *,
         partition: int | None = None,
     ) -> None:
-        """Write records: each a value, or a dict of value, key, headers, partition, timestamp."""
+        """Write records: each a value, or a dict of value, key, headers, partition, timestamp.
+
+        `{"gap": 3}` skips offsets, and `{"transaction": "abort", "records": [...]}` writes records
+        in a transaction that is aborted, or with "commit" committed.
+        """
         if isinstance(records, str | bytes | Mapping):
             raise InvalidArgument(f"records must be a list. Use [{records!r:.100}].")
         records = [dict(each) if isinstance(each, Mapping) else each for each in records]
@@ -152,6 +156,21 @@ class Operations:
         `member` is a member id, a group.instance.id or a client.id.
         """
         return list(self._remote.call("evict", given(locals()))["members"])
+
+    @suggesting
+    def redeliver(
+        self,
+        group: str,
+        *,
+        records: int | None = None,
+        topic: str | None = None,
+        partition: int | None = None,
+    ) -> None:
+        """Deliver again what a group has committed, or the last `records` of each partition.
+
+        Its members are evicted, and read from the earlier offsets when they have rejoined.
+        """
+        self._remote.call("redeliver", given(locals()))
 
     def status(self) -> Status:
         """Return the states of the nodes, the snapshots, and how far the clock is advanced."""

@@ -11,7 +11,7 @@ import trio
 from kbroker.config import BrokerConfig
 from kbroker.config.listeners import inter_broker_listener
 from kbroker.control.errors import ControlError
-from kbroker.control.link import LinkClosed, plain_nursery
+from kbroker.control.link import plain_nursery
 from kbroker.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST, Rule
 from kbroker.control.targets import Filter
 from kbroker.node.addresses import broker_address
@@ -22,6 +22,7 @@ from . import ageing
 from .disk import ControlledDisk
 from .exchange import exchange
 from .files import read_files, was_used, write_files
+from .gaps import append_gap
 from .leadership import coordinator_epochs, why_unsettled
 from .network import ControlledNetwork
 from .readers import loaded_share_partitions, matched_topics
@@ -73,7 +74,7 @@ class Agent:
         self._call_hub = call_hub
         self._disk = ControlledDisk(is_temporary=is_temporary)
         self._network = ControlledNetwork(socket_network(settings.config))
-        self._tap = Tap(self._network, self._take)
+        self._tap = Tap(self._network, call_hub)
         self._state: Fields = {"version": -1}
         self._log_dirs: list[str] = []
         self._other_brokers: set[int] = set()  # as last seen
@@ -184,15 +185,6 @@ class Agent:
         if self._parts is not None:
             ageing.set_clock(self._parts, state["clock"])
             self._parts.services.producer_ids.base = state["resets"] * PRODUCER_IDS_A_RESET
-
-    async def _take(self, rule_id: int) -> bool:
-        try:
-            is_hit, is_active = await self._call_hub("take", {"rule": rule_id})
-        except LinkClosed:  # the rules end with their hub
-            is_hit = is_active = False
-        if not is_active:
-            self._tap.rules.pop(rule_id, None)
-        return bool(is_hit)
 
     async def do_set_state(self, state: Fields) -> None:
         """Take over the rules and the clock, unless a newer state has overtaken this one."""
@@ -337,6 +329,9 @@ class Agent:
 
     async def do_age_logs(self) -> None:
         await ageing.age_logs(self._serving)
+
+    async def do_append_gap(self, topic: str, partition: int, offsets: int) -> int:
+        return append_gap(self._serving.services, topic, partition, offsets)
 
     async def do_compact(self, topic: str) -> None:
         await ageing.compact(self._serving, topic)

@@ -68,6 +68,10 @@ class Refusals:
         self._is_by_topic |= is_by_topic
         self.served = [each for each in self.served if each not in self._errors]
 
+    async def carry_out(self, targets: list[Target], proceed: Handler) -> None:
+        """Serve parts and drop their response. Raises what the handler raises."""
+        await _completed(proceed(select(self._request, set(targets), self._topic_name), self._ctx))
+
     async def respond(self, api: Api, proceed: Handler) -> Message | None:
         """Build the response. Raises CloseConnection if it cannot carry an error (acks=0)."""
         request, ctx = self._request, self._ctx

@@ -13,6 +13,7 @@ import trio
 from kbroker.apis import apis_of
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
 from kbroker.control.journal import ITEMS_MAX, Journal, body_of, note_errors
+from kbroker.control.link import LinkClosed
 from kbroker.control.targets import targets_of
 from kbroker.requests.later import Later
 from kbroker.requests.services import CloseConnection
@@ -22,6 +23,7 @@ from kbroker.wire.message import Message
 from kbroker.wire.messages.fetch import FetchRequest
 from kbroker.wire.messages.produce import ProduceRequest
 
+from .interludes import evict_sender, move_away, until_stopping
 from .members import Members
 from .readers import Readers
 from .refusals import Refusals
@@ -29,6 +31,7 @@ from .refusals import Refusals
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
 
+    from kbroker.control.link import Call
     from kbroker.control.messages import Fields
     from kbroker.control.rules import Rule
     from kbroker.control.targets import TopicName
@@ -45,8 +48,7 @@ GONE_POLL_S: Final = 0.5
 class Tap:
     """One for all runs of a broker."""
 
-    def __init__(self, network: ControlledNetwork, take: Callable[[int], Awaitable[bool]]) -> None:
-        """`take(id)` asks the hub whether a rule hits the request that matches it."""
+    def __init__(self, network: ControlledNetwork, call_hub: Call) -> None:
         self.journal = Journal()
         self.members = Members(network)
         self.readers = Readers(network)
@@ -55,7 +57,7 @@ class Tap:
         # Wraps the interception of each API, for the checker.
         self.around: Callable[[Api, Intercept], Intercept] | None = None
         self._network = network
-        self._take = take
+        self._call_hub = call_hub
         self._resumed: trio.Event | None = None  # None unless the broker is paused
 
     def install(self, parts: Parts) -> None:
@@ -139,29 +141,76 @@ class Tap:
     ) -> Message | None:
         """Apply the rules in order. A part that one of them refuses is not offered to the next."""
         await self._wait_resumed()
-        for rule_id, (_, wanted, effect, _) in rules:
-            targets = wanted.among(refusals.served)
-            if not targets or not await self._take(rule_id):
-                continue
-            entry["faults"].append(rule_id)
-            if effect.delay:
-                self.members.disturb(ctx.connection)
-                await trio.sleep(effect.delay)
-            if effect.error is not None:
-                is_by_topic = wanted.topic is not None or wanted.partition is not None
-                refusals.add(targets, ErrorCode[effect.error], is_by_topic=is_by_topic)
-                self.members.disturb(ctx.connection)
-            if effect.no_response:
-                entry["outcome"] = "no_response"
-                await self._wait_gone(ctx)
-            if effect.disconnect == "after":
-                try:
-                    await refusals.respond(api, proceed)
-                except RequestError as error:
-                    entry["errors"].append(error.code.name)
-            if effect.no_response or effect.disconnect:
-                self._disconnect(ctx)
+        for rule_id, rule in rules:
+            if rule.filter.among(refusals.served) and (hit := await self._take(rule_id)):
+                entry["faults"].append(rule_id)
+                await self._precede(rule_id, hit, rule, refusals, request, ctx)
+                await self._fail(api, rule, refusals, entry, proceed, ctx)
         return await refusals.respond(api, proceed)
+
+    async def _take(self, rule_id: int) -> int:
+        """Ask the hub whether a rule hits. Return the number of the hit, or 0."""
+        try:
+            hit, is_active = await self._call_hub("take", {"rule": rule_id})
+        except LinkClosed:  # the rules end with their hub
+            hit, is_active = 0, False
+        if not is_active:
+            self.rules.pop(rule_id, None)
+        return int(hit)
+
+    async def _precede(
+        self,
+        rule_id: int,
+        hit: int,
+        rule: Rule,
+        refusals: Refusals,
+        request: Message,
+        ctx: RequestContext,
+    ) -> None:
+        """Apply the effects that come before the request is served or refused."""
+        effect = rule.effect
+        if effect.delay:
+            self.members.disturb(ctx.connection)
+            await trio.sleep(effect.delay)
+        if effect.hold:
+            self.members.disturb(ctx.connection)
+            await until_stopping(ctx, self._call_hub, "hold", {"rule": rule_id, "hit": hit})
+        if effect.evict:
+            await evict_sender(self._call_hub, request, ctx)
+        if effect.move:
+            assert rule.filter.api is not None
+            first, *_ = rule.filter.among(refusals.served)
+            await move_away(self._call_hub, rule.filter.api, first, ctx)
+        if effect.max_bytes is not None and isinstance(request, FetchRequest):
+            request.max_bytes = min(request.max_bytes, effect.max_bytes)
+
+    async def _fail(
+        self,
+        api: Api,
+        rule: Rule,
+        refusals: Refusals,
+        entry: Fields,
+        proceed: Handler,
+        ctx: RequestContext,
+    ) -> None:
+        """Refuse the matching parts, or raise CloseConnection, if the rule says so."""
+        wanted, effect = rule.filter, rule.effect
+        if effect.error is not None:
+            targets = wanted.among(refusals.served)
+            if effect.after:
+                with _noting_refusal(entry):
+                    await refusals.carry_out(targets, proceed)
+            is_by_topic = wanted.topic is not None or wanted.partition is not None
+            refusals.add(targets, ErrorCode[effect.error], is_by_topic=is_by_topic)
+            self.members.disturb(ctx.connection)
+        if effect.no_response:
+            entry["outcome"] = "no_response"
+            await self._wait_gone(ctx)
+        if effect.disconnect == "after":
+            with _noting_refusal(entry):
+                await refusals.respond(api, proceed)
+        if effect.no_response or effect.disconnect:
+            self._disconnect(ctx)
 
     async def _wait_resumed(self) -> None:
         while self._resumed is not None:
@@ -202,6 +251,15 @@ def _entry(api: Api, request: Message, ctx: RequestContext, topic_name: TopicNam
         "body": body_of(request),
         "targets": [tuple(each) for each in targets_of(request, topic_name)[:ITEMS_MAX]],
     }
+
+
+@contextmanager
+def _noting_refusal(entry: Fields) -> Iterator[None]:
+    """Journal the error of a response that the client will not get."""
+    try:
+        yield
+    except RequestError as error:
+        entry["errors"].append(error.code.name)
 
 
 @contextmanager

@@ -10,6 +10,7 @@ from kbroker.client.groups import (
     SHARE_TYPE,
     STREAMS_TYPE,
     GroupListing,
+    GroupMember,
     describe_group,
     find_group,
     list_groups,
@@ -57,24 +58,37 @@ async def evict(
         if not members:
             raise InvalidArgument(f"Group {group!r} has no members.")
         evicted = [
-            MemberIdentity(member_id=each.member_id, group_instance_id=each.instance_id)
+            each
             for each in members
             if member in (None, each.member_id, each.instance_id, each.client_id)
         ]
         if not evicted:
             raise unknown("member", member or "", [each.client_id for each in members])
-        if listing.type in (SHARE_TYPE, STREAMS_TYPE):
-            return await _evict_by_heartbeat(cluster, listing, [each.member_id for each in evicted])
-        request = LeaveGroupRequest(group_id=group, members=evicted)
-        response = await cluster.ask(await cluster.coordinator(group), request, LeaveGroupResponse)
+        await remove_members(cluster, listing, evicted)
+    return {"members": [each.member_id for each in evicted]}
+
+
+async def remove_members(
+    cluster: Cluster, listing: GroupListing, members: list[GroupMember]
+) -> None:
+    """Remove members from a group of any type. Raises ClientError."""
+    if listing.type in (SHARE_TYPE, STREAMS_TYPE):
+        await _evict_by_heartbeat(cluster, listing, [each.member_id for each in members])
+        return
+    group = listing.group_id
+    identities = [
+        MemberIdentity(member_id=each.member_id, group_instance_id=each.instance_id)
+        for each in members
+    ]
+    request = LeaveGroupRequest(group_id=group, members=identities)
+    response = await cluster.ask(await cluster.coordinator(group), request, LeaveGroupResponse)
     for code in (response.error_code, *(each.error_code for each in response.members)):
         check(code, f"Cannot evict members of group {group!r}")
-    return {"members": [each.member_id for each in evicted]}
 
 
 async def _evict_by_heartbeat(
     cluster: Cluster, listing: GroupListing, member_ids: list[str]
-) -> Fields:
+) -> None:
     """Leave in the name of each member. LeaveGroup does not apply to share and streams groups."""
     group = listing.group_id
     coordinator = await cluster.coordinator(group)
@@ -90,4 +104,3 @@ async def _evict_by_heartbeat(
             )
         )
         check(response.error_code, f"Cannot evict members of group {group!r}")
-    return {"members": member_ids}

@@ -1,23 +1,26 @@
 """Writes and reads records."""
 
+import os
 import random
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Annotated, Final
 
 from kbroker.client.cluster import Cluster, TopicPartition
-from kbroker.client.errors import BrokerError
+from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.producer import Producer
 from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
 from kbroker.client.topics import create_topic
+from kbroker.client.transactional_producer import TransactionalProducer
 from kbroker.client.transactions import list_transactions
 from kbroker.clock import SystemClock
 from kbroker.control.errors import ControlError, InvalidArgument, WaitTimeout
-from kbroker.control.hub import Hub, wait_until
+from kbroker.control.hub import SETTLE_S, Hub, wait_until
 from kbroker.control.messages import Fields
 from kbroker.control.schema import About
-from kbroker.control.seed import parse_given
+from kbroker.control.seed import Entry, Gap, Transaction, named_partitions, parse_entry
 from kbroker.local.records import GivenRecord, record_fields
+from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
 
 from .parameters import OnlyPartition, Topic
@@ -35,6 +38,7 @@ async def produce(
         list[object],
         About(
             "each a value, or an object with value and perhaps key, headers, partition, timestamp"
+            '; or {"gap": OFFSETS}, or {"transaction": "commit" or "abort", "records": [...]}'
         ),
     ],
     partition: Annotated[int | None, About("the partition of records that name none")] = None,
@@ -43,16 +47,15 @@ async def produce(
 
     Returns `warnings` if that creates a topic whose name is close to that of another.
     """
-    given = [parse_given(each, f"Record {number}") for number, each in enumerate(records, 1)]
-    given = [r if r.partition is not None else r._replace(partition=partition) for r in given]
+    given = [parse_entry(each, f"Record {n}", partition) for n, each in enumerate(records, 1)]
     async with hub.client() as cluster:
-        await _check_served(hub, cluster, topic, {r.partition for r in given}, is_write=True)
+        await _check_served(hub, cluster, topic, {*named_partitions(given)}, is_write=True)
         similar = None
         if not await cluster.has_topic(topic):
             await cluster.refresh(None)
             similar = similar_name(topic, cluster.topics)
             await _check_new_partitions(cluster, topic, given)
-        await write_records(cluster, topic, given)
+        await _write_entries(hub, cluster, topic, given)
     if similar is None:
         return {}
     return warning([f"produce has created the topic {topic!r}. Did you mean {similar!r}?"])
@@ -99,7 +102,7 @@ async def plant_seed(hub: Hub) -> None:
         for topic, records in hub.seed.records.items():
             partitions = await partitions_of(cluster, topic, None)
             if not any((await offsets_for(cluster, dict.fromkeys(partitions, END))).values()):
-                await write_records(cluster, topic, records)
+                await _write_entries(hub, cluster, topic, records)
 
 
 async def partitions_of(cluster: Cluster, topic: str, only: int | None) -> list[TopicPartition]:
@@ -132,11 +135,9 @@ def _check_partition(topic: str, partition: int | None, count: int) -> None:
         raise InvalidArgument(f"Topic {topic!r} has no partition {partition}: it has {count}.")
 
 
-async def _check_new_partitions(
-    cluster: Cluster, topic: str, records: Sequence[GivenRecord]
-) -> None:
+async def _check_new_partitions(cluster: Cluster, topic: str, records: Sequence[Entry]) -> None:
     """Raise InvalidArgument, before a topic is created, if it would lack a record's partition."""
-    if highest := max((each.partition or 0 for each in records), default=0):
+    if highest := max((each or 0 for each in named_partitions(records)), default=0):
         try:
             planned = await create_topic(cluster, topic, None, None, {}, validate_only=True)
         except BrokerError as error:
@@ -169,6 +170,66 @@ async def write_records(cluster: Cluster, topic: str, records: Sequence[GivenRec
     # Seeded, so that records without a key go to the same partitions in every run.
     producer = Producer(cluster, topic, random.Random(0))
     await producer.start()
+    await _send(producer, topic, records)
+
+
+async def _write_entries(hub: Hub, cluster: Cluster, topic: str, entries: Sequence[Entry]) -> None:
+    """Write records, gaps and transactions, so that their offsets follow their order."""
+    count = len((await cluster.topic(topic, create=True, needs_leaders=False)).partitions)
+    for each in named_partitions(entries):
+        _check_partition(topic, each, count)
+    records: list[GivenRecord] = []
+    for entry in entries:
+        if isinstance(entry, GivenRecord):
+            records.append(entry)
+            continue
+        if records:
+            await write_records(cluster, topic, records)
+            records = []
+        if isinstance(entry, Gap):
+            await _write_gap(hub, cluster, topic, entry)
+        else:
+            await _write_transaction(cluster, topic, entry)
+    if records:
+        await write_records(cluster, topic, records)
+
+
+async def _write_gap(hub: Hub, cluster: Cluster, topic: str, gap: Gap) -> None:
+    where = (topic, gap.partition)
+    await offsets_for(cluster, {where: END})  # waits for the leader
+    (leader,) = hub.select(cluster.leader(*where))
+    end = await leader.ask("append_gap", topic=topic, partition=gap.partition, offsets=gap.offsets)
+
+    async def missing() -> str | None:
+        is_committed = (await offsets_for(cluster, {where: END}))[where] >= end
+        return None if is_committed else f"the replicas of {topic}-{gap.partition} lack the gap"
+
+    await wait_until(missing, SETTLE_S)
+
+
+async def _write_transaction(cluster: Cluster, topic: str, transaction: Transaction) -> None:
+    # An id of its own, so that two calls at once do not fence each other.
+    name = f"kbroker-{os.urandom(8).hex()}"
+    producer = TransactionalProducer(cluster, topic, name, random.Random(0), codec=Codec.NONE)
+    await producer.start()
+    try:
+        if not transaction.records:
+            await producer.add_partitions([transaction.partition])
+        await _send(producer, topic, transaction.records)
+    except ClientError:
+        await producer.abort()  # or it would hide later records until it times out
+        raise
+    await (producer.commit() if transaction.is_committed else producer.abort())
+
+    async def missing() -> str | None:
+        ending = await list_transactions(cluster, states=["PrepareCommit", "PrepareAbort"])
+        is_ending = any(each.transactional_id == name for each in ending)
+        return "the markers of the transaction are not written yet" if is_ending else None
+
+    await wait_until(missing, SETTLE_S)
+
+
+async def _send(producer: Producer, topic: str, records: Sequence[GivenRecord]) -> None:
     now_ms = SystemClock().wall_ms()
     for each in records:
         _check_partition(topic, each.partition, producer.partition_count)

@@ -14,7 +14,7 @@ from kbroker.testing.operations import Operations
 from kbroker.web.control import control_app
 from kbroker.web.openapi import describe
 
-OF_RULES = {"faults.get": "hits", "faults.remove": "remove"}
+OF_RULES = {"faults.get": "hits", "faults.remove": "remove", "faults.release": "release"}
 OWN_PARAMETERS = {(KafkaCluster, "start"): "topics", (KafkaNode, "start"): "wait"}
 
 
