@@ -41,8 +41,12 @@ def with_test_defaults(settings: Mapping[str, str]) -> dict[str, str]:
     """Return the user's settings over DEFAULTS.
 
     A key whose minimum the user sets keeps Kafka's default, because ours could be below it.
+    So does the limit on timestamps, if the broker is to be strict.
     """
     bounded = {key.replace(".min.", ".") for key in settings}
+    is_strict = settings.get("kbroker.strict", "").strip().lower() == "true"
+    if is_strict or settings.get("kbroker.chaos"):
+        bounded.add("log.message.timestamp.after.max.ms")
     return {key: value for key, value in DEFAULTS.items() if key not in bounded} | dict(settings)
 
 

@@ -197,7 +197,12 @@ def _request_path(
 ) -> tuple[Services, Dispatcher]:
     """Create the services that handlers use, and the dispatcher that calls the handlers."""
     config, controller = configs.broker, node.controller
-    apis, authorizer = with_authorizer(apis_of(config.release), config, controller)
+    apis = apis_of(config.release)
+    if config.is_strict:
+        from .strictness import with_first_errors
+
+        apis = with_first_errors(apis)
+    apis, authorizer = with_authorizer(apis, config, controller)
     services = Services(
         node_id=config.node_id,
         cluster_id=node.cluster_id,

@@ -52,6 +52,14 @@ class OwnKeys(Keyed):
         doc="Whether every record of a produced batch is validated, as Apache Kafka does. This "
         "finds broken clients, and costs throughput.",
     )
+    kbroker_strict = Key(
+        "kbroker.strict",
+        BOOLEAN,
+        False,
+        doc="Whether the conveniences are off that can hide a client's bugs: a new topic is "
+        "unknown at first, coordinators load first, and every record is validated. kbroker.chaos "
+        "implies it.",
+    )
     kbroker_check = Key(
         "kbroker.check",
         BOOLEAN,
@@ -137,3 +145,7 @@ class OwnKeys(Keyed):
         doc="SCRAM credentials that the broker sets at each start, written as for "
         "`kbroker format --add-scram` and separated by commas.",
     )
+
+    @property
+    def is_strict(self) -> bool:
+        return self.kbroker_strict or self.kbroker_chaos is not None
