@@ -28,6 +28,25 @@ PIECE_BYTES: Final = 64 * 1024
 # In one call, so that other connections get their turn.
 PIECES_MAX: Final = 4
 _NOTHING: Final = memoryview(b"")
+_LARGER_KEY: Final = "create a key with RSA-2048 or P-256"
+_STRONGER_DIGEST: Final = "sign the certificate with SHA-256"
+# By OpenSSL's verification code or reason.
+_FIXES: Final[dict[object, str]] = {
+    7: "add the CA that signed it to the trust store, with key identifiers if two share a name",
+    10: "renew it, or the CA that has expired",
+    18: "add it to the trust store, or give it another subject than its CA has",
+    20: "add its CA to the trust store",
+    26: "its key usage must allow signatures, and its extended key usage this side of TLS",
+    66: _LARGER_KEY,
+    67: _LARGER_KEY,
+    68: _STRONGER_DIGEST,
+    76: "TLS 1.3 has no DSA, so have a CA with an RSA or EC key sign it",
+    79: "its issuer needs basicConstraints with CA:TRUE",
+    "EE_KEY_TOO_SMALL": _LARGER_KEY,
+    "CA_KEY_TOO_SMALL": _LARGER_KEY,
+    "NO_SUITABLE_SIGNATURE_ALGORITHM": "use an RSA or EC certificate that is signed with SHA-256",
+    "CA_MD_TOO_WEAK": _STRONGER_DIGEST,
+}
 
 
 class TlsTransport:
@@ -179,7 +198,12 @@ class TlsTransport:
 
 
 def describe_tls_error(error: OSError) -> str:
-    """Return OpenSSL's reason in words, without its error numbers and source lines."""
+    """Return OpenSSL's reason in words, without error numbers, and the fix if one is known."""
+    fix = _FIXES.get(getattr(error, "verify_code", None) or getattr(error, "reason", None))
+    return f"{_reason_text(error)}; {fix}" if fix else _reason_text(error)
+
+
+def _reason_text(error: OSError) -> str:
     if isinstance(error, ssl.SSLCertVerificationError):
         return f"the certificate is not trusted ({error.verify_message.rstrip('.')})"
     reason: str | None = getattr(error, "reason", None)

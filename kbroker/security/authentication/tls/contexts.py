@@ -1,7 +1,7 @@
 """Builds `ssl` contexts from Kafka's `ssl.*` keys. Every failure is a ConfigError.
 
-The contexts are bare ones. Those of `ssl.create_default_context` refuse certificates that Kafka
-accepts, such as a CA without a key usage.
+With a trust store, peers are verified by Java's rules (`trust`). Without one, or where `openssl`
+cannot extend a context, OpenSSL's rules hold, though not the strict ones of Python's defaults.
 """
 
 from __future__ import annotations
@@ -13,22 +13,30 @@ import secrets
 import ssl
 import tempfile
 from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import (
     BestAvailableEncryption,
     Encoding,
     PrivateFormat,
 )
 
+from kbroker.clock import SystemClock
 from kbroker.config import BrokerConfig as Keys
 from kbroker.network.tls import describe_tls_error
 
+from . import strength
+from .openssl import Context
 from .stores import load_identities, load_trusted
+from .trust import Reason, TrustStore, Untrusted, check_purpose, has_constraints
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from kbroker.config.key import Key
     from kbroker.security.authentication.settings import SecuritySettings
 
     from .stores import Identity
@@ -46,6 +54,12 @@ _CLIENT_AUTH: Final = {
     "requested": ssl.CERT_OPTIONAL,
     "required": ssl.CERT_REQUIRED,
 }
+# Java's clients refuse a handshake message of over 32 KiB.
+AUTHORITY_BYTES_MAX: Final = 30_000
+_UNREADABLE: Final = (
+    *(ValueError, UnsupportedAlgorithm, x509.InvalidVersion),
+    *(x509.DuplicateExtension, x509.UnsupportedGeneralNameType),
+)
 _DEFAULT_ENGINE: Final = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"
 
 log = logging.getLogger("kbroker.authentication")
@@ -55,7 +69,10 @@ def server_context(
     settings: SecuritySettings, identities: list[Identity], client_auth: str
 ) -> ssl.SSLContext:
     """Return the context of a listener. `client_auth` is a value of `ssl.client.auth`."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    if all(strength.has_dsa_key(each.chain[0]) for each in identities):
+        reason = "a listener cannot use a DSA key; create one with RSA-2048 or P-256"
+        raise settings.error(_key_source(settings), reason)
+    context = Context(ssl.PROTOCOL_TLS_SERVER)
     context.verify_mode = _CLIENT_AUTH[client_auth]
     context.num_tickets = 0  # connections live long, so tickets cost more than they save
     _configure(context, settings, identities)
@@ -67,35 +84,99 @@ def client_context(settings: SecuritySettings) -> ssl.SSLContext:
     key = Keys.ssl_endpoint_identification_algorithm
     if settings[key].lower() not in ("https", ""):
         raise settings.error(key, "it must be https, or empty to skip the check of host names")
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context = Context(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = bool(settings[key])
     _configure(context, settings, load_identities(settings))
     return context
 
 
-def _configure(
-    context: ssl.SSLContext, settings: SecuritySettings, identities: list[Identity]
-) -> None:
+def _configure(context: Context, settings: SecuritySettings, identities: list[Identity]) -> None:
     settings.class_name(Keys.ssl_engine_factory_class, _DEFAULT_ENGINE)
     context.options |= ssl.OP_NO_RENEGOTIATION
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # Java trusts more than roots
     versions = _set_suites(context, settings, _enabled_versions(settings))
     context.minimum_version, context.maximum_version = min(versions), max(versions)
     if trusted := load_trusted(settings):
-        context.load_verify_locations(
-            cadata=b"".join(each.public_bytes(Encoding.DER) for each in trusted)
-        )
+        _trust(context, settings, trusted)
     elif context.verify_mode != ssl.CERT_NONE:
         context.set_default_verify_paths()
+    # OpenSSL completes a chain from the trust store, so it may send those certificates too.
+    sent = (each for identity in identities for each in (*identity.chain, *trusted))
+    if context.is_extended and any(map(strength.is_weak, sent)):
+        context.allow_weak_own_certificates()
     # OpenSSL keeps the last key of each algorithm, and the first of the store is to win.
     for identity in reversed(identities):
         try:
+            _check_strength(identity.chain)
             _use_identity(context, identity)
-        except OSError as error:
-            inline = Keys.ssl_keystore_key
-            key = inline if settings[inline] else Keys.ssl_keystore_location
-            reason = f"the key and certificate cannot be used: {describe_tls_error(error)}"
-            raise settings.error(key, reason) from error
+        except (OSError, *_UNREADABLE) as error:
+            reason = describe_tls_error(error) if isinstance(error, OSError) else error
+            sentence = f"the key and certificate cannot be used: {reason}"
+            raise settings.error(_key_source(settings), sentence) from error
+
+
+def _key_source(settings: SecuritySettings) -> Key[str | None]:
+    inline = Keys.ssl_keystore_key
+    return inline if settings[inline] else Keys.ssl_keystore_location
+
+
+def _trust(context: Context, settings: SecuritySettings, trusted: list[x509.Certificate]) -> None:
+    encoded = [each.public_bytes(Encoding.DER) for each in trusted]
+    context.load_verify_locations(cadata=b"".join(encoded))
+    if not context.is_extended or context.verify_mode == ssl.CERT_NONE:
+        return
+    is_server = context.protocol == ssl.PROTOCOL_TLS_CLIENT  # the peer is
+    may_encipher = is_server and any(each["kea"] == "kx-rsa" for each in context.get_ciphers())
+    try:
+        store = TrustStore(trusted)
+    except _UNREADABLE:
+        log.warning("A trusted certificate has a malformed name, so OpenSSL's rules apply.")
+        return
+    context.verify_with(partial(_verify, store, is_server=is_server, may_encipher=may_encipher))
+    if is_server:
+        return
+    named = {each.subject.public_bytes(): der for each, der in zip(trusted, encoded, strict=True)}
+    if sum(len(name) + 2 for name in named) <= AUTHORITY_BYTES_MAX:
+        context.name_authorities(named.values())
+    else:
+        log.warning(
+            "%s has too many CAs to name them, so a client with several keys may pick a wrong one.",
+            settings.name(Keys.ssl_truststore_location),
+        )
+
+
+def _verify(
+    store: TrustStore, encoded: list[bytes], version: int, *, is_server: bool, may_encipher: bool
+) -> bool:
+    """Return True if a peer's chain is trusted, or False if OpenSSL must decide.
+
+    Raises Untrusted if Java would refuse it.
+    """
+    now_s = SystemClock().wall_ms() / 1000  # as for OpenSSL, not a clock that a test has moved
+    try:
+        chain = list(map(x509.load_der_x509_certificate, encoded))
+        path = store.find_path(chain, now_s)
+        check_purpose(chain[0], is_server=is_server, may_encipher=may_encipher)
+        if version != ssl.TLSVersion.TLSv1_2 and any(map(strength.has_dsa_key, path[1:])):
+            raise Untrusted(Reason.UNSUPPORTED_SIGNATURE)
+        if has_constraints(path):
+            return False
+        strength.warn_if_weak(path)
+        if now_s > path[-1].not_valid_after_utc.timestamp():
+            strength.warn_once(path[-1], "is in the trust store and has expired")
+    except _UNREADABLE:  # `cryptography` is stricter about encodings than Java and OpenSSL
+        return False
+    return True
+
+
+def _check_strength(chain: list[x509.Certificate]) -> None:
+    """Raise ValueError for a chain of our own that no peer should accept. Warn of a weak one."""
+    leaf = chain[0]
+    if strength.has_broken_key(leaf):
+        raise ValueError("the key is too small; create one with RSA-2048 or P-256")
+    if strength.has_broken_signature(leaf) and leaf.subject != leaf.issuer:
+        raise ValueError("the signature's digest is too weak or unknown; sign it with SHA-256")
+    strength.warn_if_weak(chain)
 
 
 def _enabled_versions(settings: SecuritySettings) -> list[ssl.TLSVersion]:

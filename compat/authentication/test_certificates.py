@@ -1,0 +1,101 @@
+"""Holds kbroker's verdicts on certificates to Java's, in handshakes between the two."""
+
+from __future__ import annotations
+
+import shutil
+import socket
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from kbroker.config import ConfigError
+from kbroker.security.authentication.settings import SecuritySettings
+from kbroker.security.authentication.tls.contexts import client_context
+from kbroker.security.authentication.tls.server import TlsServer
+from tests.kbroker.security.authentication import certificates as matrix
+
+VERSIONS = ["TLSv1.2", "TLSv1.3"]
+
+
+@pytest.fixture(scope="module")
+def java():
+    if shutil.which("java") is None:
+        pytest.skip("Java is not installed")
+    source = Path(__file__).with_name("Handshakes.java")
+    command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", source]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen(command, text=True, bufsize=1, **pipes) as process:
+        yield process
+
+
+def stores(directory, chains, trusted):
+    directory.mkdir()
+    (directory / "trusted").write_text(matrix.pem(trusted))
+    for number, chain in enumerate(filter(None, chains)):
+        (directory / f"key{number}").write_text(chain[0].key_pem)
+        (directory / f"chain{number}").write_text(matrix.pem(chain))
+    return directory
+
+
+def against_java(java, version, host, server, client):
+    """Return "ok" or the failure. One side is Java's directory, the other kbroker's stores."""
+    is_server = isinstance(client, Path)
+    chain, trusted = server if is_server else client
+    texts = matrix.settings(chain, trusted, version)
+    settings = SecuritySettings(texts | {"ssl.client.auth": "required" if trusted else "none"})
+    try:
+        context = TlsServer(settings, "SSL").context if is_server else client_context(settings)
+    except ConfigError as error:
+        return str(error)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(60)
+        ends = ("-", client) if is_server else (server, "-")
+        print(version, host, listener.getsockname()[1], *ends, sep="\t", file=java.stdin)
+        plain, _ = listener.accept()
+    plain.settimeout(30)
+    plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    side = {"server_side": True} if is_server else {"server_hostname": host}
+    try:
+        with plain, context.wrap_socket(plain, **side) as secured:
+            secured.sendall(b"\1")
+            ours = "ok" if secured.recv(1) == b"\1" else "closed"
+    except OSError as error:
+        ours = str(error)
+    theirs = java.stdout.readline().strip()
+    return ours if ours == theirs else f"{ours} / {theirs}"
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.parametrize("role", ["server", "client"])
+@pytest.mark.parametrize("name", matrix.CASES)
+def test_kbroker_on_either_side_gives_the_verdict_of_java(java, tmp_path, name, role, version):
+    case = matrix.CASES[name]()
+    server, client = matrix.sides(case, role)
+    java_server = stores(tmp_path / "server", server[:1], server[1])
+    java_client = stores(tmp_path / "client", client[:1], client[1])
+    print(version, case.host, 0, java_server, java_client, sep="\t", file=java.stdin)
+    verdicts = {
+        "Java": java.stdout.readline().strip(),
+        "server": against_java(java, version, case.host, server, java_client),
+        "client": against_java(java, version, case.host, java_server, client),
+    }
+    expected = dict.fromkeys(verdicts, matrix.is_accepted(name, role, version))
+    if name in matrix.STRICTER:
+        expected |= {"Java": True, role: True}
+    if name == "a trusted leaf without its CA" and role == "client":
+        expected |= {"Java": False, "server": False}  # Java sends no key whose CA is not named
+    if name == "a trusted MD5 leaf" and (role, version) != ("client", "TLSv1.2"):
+        expected[role] = False  # OpenSSL does not send it to Java, which lists no MD5
+    assert {side: text == "ok" for side, text in verdicts.items()} == expected, verdicts
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+@pytest.mark.parametrize("trusted", [0, 1])
+def test_a_java_client_with_two_keys_picks_the_one_of_the_listeners_ca(
+    java, tmp_path, trusted, version
+):
+    cases = [matrix.direct(matrix.ca(name)) for name in ("First", "Second")]
+    server, client = matrix.sides(cases[trusted], "client")
+    directory = stores(tmp_path / "client", [each.chain for each in cases], client[1])
+    assert against_java(java, version, matrix.HOST, server, directory) == "ok"
