@@ -28,6 +28,7 @@ COMMANDS = {
     "stop": "stop the broker or the cluster that runs in a data directory",
     "wait": "wait for a condition, such as a broker that is ready",
     "control": "inject faults, advance the clock and take snapshots of a broker for tests",
+    "host": "start brokers on request, for the test libraries of Java, Go and Node",
     "console": "serve a web console for any Kafka",
     "topics": "create, list, describe, alter and delete topics; show offsets and delete records",
     "configs": "show and change the configuration of topics, brokers and groups",
@@ -44,7 +45,7 @@ COMMANDS = {
     "dump": "show the contents of segment files, indexes, snapshots and checkpoints",
 }
 # These run a broker or lock its files, which needs a POSIX system.
-LOCAL_COMMANDS = (["serve"], ["format"], ["run"], ["stop"], ["cluster", "start"])
+LOCAL_COMMANDS = (["serve"], ["format"], ["run"], ["stop"], ["host"], ["cluster", "start"])
 
 ERROR_STATUS = 1
 # The statuses that a shell reports for a command killed by a signal.

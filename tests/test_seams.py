@@ -20,6 +20,7 @@ FOLDERS = ("kbroker", "wire", "storage", "controller")
 NOT_SIMULATED = (
     "kbroker/commands/",
     "kbroker/control/",
+    "kbroker/host/",
     "kbroker/local/",
     "kbroker/registry/",
     "kbroker/web/",

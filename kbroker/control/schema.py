@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, Union, get_args, get_orig
 from .errors import InvalidArgument, unknown
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
+    from collections.abc import Callable
 
     from .messages import Fields
 
@@ -33,11 +33,16 @@ _NAMES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class About:
-    """The help of a parameter, and its range if it is a number."""
+    """The help of a parameter, and its range if it is a number.
+
+    `shape` describes items of the type `object`, in the terms of `results.py`.
+    """
 
     text: str
     minimum: float = 0
     maximum: float = 2**63 - 1
+    is_duration: bool = False
+    shape: object = Any
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,7 +69,7 @@ class Parameter:
                 raise InvalidArgument(f"{self.name} must be at most {self.about.maximum}.")
             if not value >= self.about.minimum:  # NaN too
                 raise InvalidArgument(f"{self.name} must be at least {self.about.minimum}.")
-        elif isinstance(value, dict):
+        elif isinstance(value, dict) and self.item is not object:
             for key, each in value.items():
                 replace(self, name=f"Each key of {self.name}", kind=str).check(key)
                 replace(self, name=key, kind=self.item).check(each)
@@ -77,10 +82,14 @@ class Operation:
     """A function that takes the hub and keyword arguments, and returns plain fields or None."""
 
     def __init__(
-        self, function: Callable[..., Awaitable[Fields | None]], *, is_exclusive: bool = False
+        self, function: Callable[..., Any], result: object = None, *, is_exclusive: bool = False
     ) -> None:
-        """Exclusive operations run one at a time, and to their end even if the caller leaves."""
+        """Wrap a function. `result` is the class in `results.py` that describes its result.
+
+        Exclusive operations run one at a time, and to their end even if the caller leaves.
+        """
         self.function = function
+        self.result = result
         self.is_exclusive = is_exclusive
         self.description = inspect.getdoc(function) or ""
         self.summary = self.description.partition("\n")[0]

@@ -9,7 +9,8 @@ from kbroker.control.errors import unknown
 from kbroker.local.secure import SECRETS_FILE, USERS
 from kbroker.local.secure.clients import login_settings
 
-_BOOTSTRAP_KEYS = {
+# The key of the address, by kind of client.
+CLIENTS = {
     "librdkafka": "bootstrap.servers",
     "kafka-python": "bootstrap_servers",
     "java": "bootstrap.servers",
@@ -20,13 +21,18 @@ def client_settings(
     bootstrap: str, secure_dir: str | None, client: str, user: str
 ) -> dict[str, str]:
     """Return a client's settings. Raises InvalidArgument for an unknown client or user."""
-    if client not in _BOOTSTRAP_KEYS:
-        raise unknown("client", client, _BOOTSTRAP_KEYS)
+    if client not in CLIENTS:
+        raise unknown("client", client, CLIENTS)
     if user not in USERS:
         raise unknown("user", user, USERS)
-    settings = {_BOOTSTRAP_KEYS[client]: bootstrap}
+    settings = {CLIENTS[client]: bootstrap}
     if secure_dir is not None:
-        with FileIO(f"{secure_dir}/{SECRETS_FILE}") as file:
-            password = json.load(file)["passwords"][user]
-        settings |= login_settings(secure_dir, user, password)[client]
+        settings |= login_settings(secure_dir, user, passwords(secure_dir)[user])[client]
     return settings
+
+
+def passwords(secure_dir: str) -> dict[str, str]:
+    """Read the passwords of a secure broker, by user."""
+    with FileIO(f"{secure_dir}/{SECRETS_FILE}") as file:
+        found: dict[str, str] = json.load(file)["passwords"]
+    return found

@@ -220,14 +220,15 @@ def _the_template(*, is_gone: bool = False) -> _Template:
     """Return the template, starting one if needed or `is_gone`. Raises BrokerFailed on failure."""
     with _LOCK:
         if is_gone:
-            _end_template()
+            end_all()
         if not _templates:
             _templates.append(_Template())
-            atexit.register(_end_template)
+            atexit.register(end_all)
         return _templates[0]
 
 
-def _end_template() -> None:
-    atexit.unregister(_end_template)
+def end_all() -> None:
+    """End the template and its brokers, and wait until their files are gone."""
+    atexit.unregister(end_all)
     while _templates:
         _templates.pop().end()

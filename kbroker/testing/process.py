@@ -28,10 +28,11 @@ _plain = str.__str__  # a message cannot hold a subclass, such as a StrEnum
 _live: list[BrokerProcess] = []
 
 
-def pass_on_logs() -> None:
-    """Forward the brokers' pending log records to this process's loggers."""
+def pass_on_logs(hub: HubAddress | None = None) -> None:
+    """Forward the pending log records of a hub's brokers, or of all, to this process's loggers."""
     for each in list(_live):
-        each.pass_on_log()
+        if hub in (None, each.hub):
+            each.pass_on_log()
 
 
 class Surroundings(NamedTuple):
@@ -140,6 +141,7 @@ class BrokerProcess:
         }
         self._owner = os.getpid()
         self._pid = 0
+        self.hub: HubAddress | None = None
         self._is_paused = False
         self._lock = threading.Lock()
         self._end: Fields | None = None  # the process's final message
@@ -165,7 +167,8 @@ class BrokerProcess:
             self._finish()
         _live.append(self)
         host, port = answer["address"]
-        return Started(host, port, HubAddress(*answer["hub"]))
+        self.hub = HubAddress(*answer["hub"])
+        return Started(host, port, self.hub)
 
     def adopt(self, where: Surroundings) -> None:
         """Give the running broker other surroundings. Raises BrokerFailed if it has failed."""

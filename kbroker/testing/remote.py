@@ -23,7 +23,7 @@ class Remote:
     """The way to one hub."""
 
     def __init__(self, address: HubAddress) -> None:
-        self._address = address
+        self.address = address
         self._idle: dict[int, list[_socket.socket]] = {}  # by the process that opened them
         self._is_closed = False
 
@@ -64,8 +64,8 @@ class Remote:
             socket.settimeout(limit_s)
             if is_new:
                 socket.setsockopt(_socket.IPPROTO_TCP, _socket.TCP_NODELAY, 1)
-                socket.connect((HOST, self._address.port))
-                socket.sendall(self._address.secret.encode())
+                socket.connect((HOST, self.address.port))
+                socket.sendall(self.address.secret.encode())
             socket.sendall(request)
             response: Message | None = receive(socket)
             if response is None:

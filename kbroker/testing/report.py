@@ -36,14 +36,19 @@ def reporting(remote: Remote, bootstrap: str) -> Iterator[None]:
 def sections() -> Iterator[tuple[str, str]]:
     """Yield a title and a text for each broker or cluster that has something to report."""
     for remote, bootstrap in list(_running.items()):
-        lines: list[str] = []
-        try:
-            lines += _errors(remote)
-            lines += _groups(remote)
-        except ControlError as error:
-            lines.append(f"The state of the groups is not known. {error}")
-        if lines:
+        if lines := report_lines(remote):
             yield f"Kafka at {bootstrap}", "\n".join(lines)
+
+
+def report_lines(remote: Remote) -> list[str]:
+    """Describe the last errors and the groups of one broker or cluster."""
+    lines: list[str] = []
+    try:
+        lines += _errors(remote)
+        lines += _groups(remote)
+    except ControlError as error:
+        lines.append(f"The state of the groups is not known. {error}")
+    return lines
 
 
 def _errors(remote: Remote) -> list[str]:

@@ -37,7 +37,10 @@ class _Begun(NamedTuple):
 
 
 class Spares:
-    """At most one broker or cluster that is started before it is asked for. For one thread."""
+    """At most one broker or cluster that is started before it is asked for.
+
+    Any thread may call `run`, but only one at a time may call `prepare` or `discard`.
+    """
 
     def __init__(self) -> None:
         self._spare: dict[int, _Begun] = {}  # by owner, since a fork must not use its parent's

@@ -4,22 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from kbroker.control.json_schemas import Schemas
 from kbroker.control.schema import http_path
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.control.messages import Fields
-    from kbroker.control.schema import Operation, Parameter
+    from kbroker.control.schema import Operation
 
-_TYPES: Final = {
-    str: "string",
-    int: "integer",
-    float: "number",
-    bool: "boolean",
-    list: "array",
-    dict: "object",
-}
 _ERRORS: Final = {
     "400": "The arguments are wrong. Nothing has changed.",
     "401": "The token is missing or wrong.",
@@ -36,51 +29,34 @@ def describe(operations: Mapping[str, Operation]) -> Fields:
         "properties": {"error": {"type": "string"}, "message": {"type": "string"}},
         "required": ["error", "message"],
     }
+    schemas = Schemas()
+    paths = {
+        http_path(name): {"post": _post(name, each, schemas)} for name, each in operations.items()
+    }
     return {
         "openapi": "3.1.0",
         "info": {"title": "kbroker control", "version": "1"},
         "security": [{"token": []}],
-        "paths": {
-            http_path(name): {"post": _post(name, each)} for name, each in operations.items()
-        },
+        "paths": paths,
         "components": {
             "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
             "responses": {code: _json(error, description=text) for code, text in _ERRORS.items()},
+            "schemas": schemas.named,
         },
     }
 
 
-def _post(name: str, operation: Operation) -> Fields:
-    required = [each.name for each in operation.parameters.values() if each.is_required]
-    arguments = {
-        "type": "object",
-        "properties": {each.name: _schema(each) for each in operation.parameters.values()},
-        "required": required,
-        "additionalProperties": False,
-    }
+def _post(name: str, operation: Operation, schemas: Schemas) -> Fields:
+    arguments = schemas.of_arguments(operation)
+    result = {"type": "object"} if operation.result is None else schemas.of(operation.result)
     errors = {code: {"$ref": f"#/components/responses/{code}"} for code in _ERRORS}
     return {
         "operationId": name.replace(".", "_"),
         "summary": operation.summary,
         "description": operation.description,
-        "requestBody": _json(arguments, required=bool(required)),
-        "responses": {"200": _json({"type": "object"}, description="Done."), **errors},
+        "requestBody": _json(arguments, required=bool(arguments["required"])),
+        "responses": {"200": _json(result, description="Done."), **errors},
     }
-
-
-def _schema(parameter: Parameter) -> Fields:
-    about = parameter.about
-    schema: Fields = {"type": _TYPES[parameter.kind], "description": about.text}
-    if parameter.kind in (int, float):
-        schema |= {"minimum": about.minimum, "maximum": about.maximum}
-    if parameter.kind in (list, dict):
-        item = {} if parameter.item is object else {"type": _TYPES[parameter.item]}
-        schema["items" if parameter.kind is list else "additionalProperties"] = item
-    if parameter.choices:
-        schema["enum"] = parameter.choices
-    if parameter.default is not None:
-        schema["default"] = parameter.default
-    return schema
 
 
 def _json(schema: Fields, **fields: object) -> Fields:

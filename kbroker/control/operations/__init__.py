@@ -1,6 +1,7 @@
 """The table of operations. Python, HTTP and the command line all go through `perform`.
 
 To add one, write its function, add a row here, and add a typed method in `testing/operations.py`.
+`python packaging/generator` then adds it to the libraries for Java, Go and Node.
 The modules of this package evaluate their annotations, because `schema.py` reads them.
 """
 
@@ -9,6 +10,7 @@ from typing import Final
 import trio
 
 from kbroker.client.errors import ClientError
+from kbroker.control import results
 from kbroker.control.errors import ControlError, unknown
 from kbroker.control.hub import Hub
 from kbroker.control.messages import Fields
@@ -34,53 +36,53 @@ from . import (
 )
 
 OPERATIONS: Final = {
-    "create_topics": Operation(topics.create),
-    "produce": Operation(records.produce),
-    "records": Operation(records.read),
-    "requests": Operation(requests.find),
-    "groups": Operation(groups.describe),
-    "evict": Operation(groups.evict),
+    "create_topics": Operation(topics.create, results.Warnings),
+    "produce": Operation(records.produce, results.Warnings),
+    "records": Operation(records.read, results.Records),
+    "requests": Operation(requests.find, results.Requests),
+    "groups": Operation(groups.describe, results.Groups),
+    "evict": Operation(groups.evict, results.Evicted),
     "redeliver": Operation(redelivery.redeliver, is_exclusive=True),
-    "configs.get": Operation(configs.get),
+    "configs.get": Operation(configs.get, results.ConfigValues),
     "configs.set": Operation(configs.change),
     "configs.remove": Operation(configs.remove),
-    "acls.list": Operation(acls.list_all),
+    "acls.list": Operation(acls.list_all, results.AclList),
     "acls.add": Operation(acls.add),
-    "acls.remove": Operation(acls.remove),
-    "users.list": Operation(users.list_all),
+    "acls.remove": Operation(acls.remove, results.AclList),
+    "users.list": Operation(users.list_all, results.UserList),
     "users.set": Operation(users.change),
     "users.remove": Operation(users.remove),
-    "quotas.list": Operation(quotas.list_all),
+    "quotas.list": Operation(quotas.list_all, results.QuotaList),
     "quotas.set": Operation(quotas.change),
     "quotas.remove": Operation(quotas.remove),
-    "faults.add": Operation(faults.add),
-    "faults.refuse_connections": Operation(faults.refuse_connections),
-    "faults.fill_disk": Operation(faults.fill_disk),
-    "faults.isolate": Operation(faults.isolate),
-    "faults.get": Operation(faults.get),
-    "faults.list": Operation(faults.list_active),
+    "faults.add": Operation(faults.add, results.RuleState),
+    "faults.refuse_connections": Operation(faults.refuse_connections, results.RuleState),
+    "faults.fill_disk": Operation(faults.fill_disk, results.RuleState),
+    "faults.isolate": Operation(faults.isolate, results.RuleState),
+    "faults.get": Operation(faults.get, results.RuleState),
+    "faults.list": Operation(faults.list_active, results.RuleList),
     "faults.release": Operation(faults.release),
     "faults.remove": Operation(faults.remove),
     "faults.clear": Operation(faults.clear),
-    "status": Operation(nodes.status),
+    "status": Operation(nodes.status, results.Status),
     "stop": Operation(nodes.stop, is_exclusive=True),
     "kill": Operation(nodes.kill, is_exclusive=True),
     "start": Operation(nodes.start, is_exclusive=True),
     "pause": Operation(nodes.pause),
     "resume": Operation(nodes.resume),
-    "move_leader": Operation(leaders.move_leader, is_exclusive=True),
-    "move_coordinator": Operation(leaders.move_coordinator, is_exclusive=True),
-    "clock.advance": Operation(clock.advance, is_exclusive=True),
+    "move_leader": Operation(leaders.move_leader, results.Leader, is_exclusive=True),
+    "move_coordinator": Operation(leaders.move_coordinator, results.Leader, is_exclusive=True),
+    "clock.advance": Operation(clock.advance, results.Advanced, is_exclusive=True),
     "compact": Operation(clock.compact, is_exclusive=True),
     "wait.topic": Operation(waits.for_topic),
-    "wait.leader": Operation(waits.for_leader),
+    "wait.leader": Operation(waits.for_leader, results.Leader),
     "wait.isr": Operation(waits.for_isr),
     "wait.group": Operation(group_waits.for_group),
     "wait.reading": Operation(group_waits.for_reading),
     "wait.offset": Operation(waits.for_offset),
     "wait.hits": Operation(waits.for_hits),
     "reset": Operation(state.reset, is_exclusive=True),
-    "snapshot": Operation(state.take_snapshot, is_exclusive=True),
+    "snapshot": Operation(state.take_snapshot, results.Snapshot, is_exclusive=True),
     "restore": Operation(state.restore, is_exclusive=True),
     "delete_snapshot": Operation(state.delete_snapshot, is_exclusive=True),
 }

@@ -16,7 +16,8 @@ MOVES_MAX: Final = 100
 
 
 async def advance(
-    hub: Hub, seconds: Annotated[float, About("how far to advance", maximum=STEP_MAX_S)]
+    hub: Hub,
+    seconds: Annotated[float, About("how far to advance", maximum=STEP_MAX_S, is_duration=True)],
 ) -> Fields:
     """Advance the brokers' clock, and wait until the work that became due is done.
 

@@ -46,7 +46,9 @@ async def add(
     client_id: OnlyClient = None,
     transactional_id: OnlyTransaction = None,
     error: Annotated[str | None, About("respond with this error, such as NOT_COORDINATOR")] = None,
-    delay: Annotated[float | None, About("wait so many seconds first", 0, WAIT_MAX_S)] = None,
+    delay: Annotated[
+        float | None, About("wait so many seconds first", 0, WAIT_MAX_S, is_duration=True)
+    ] = None,
     no_response: Annotated[bool, About("neither carry out the request nor respond")] = False,
     disconnect: Annotated[
         Literal["before", "after"] | None, About("close the connection before or after the work")

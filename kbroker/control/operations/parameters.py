@@ -12,7 +12,9 @@ WAIT_MAX_S: Final = 3600
 Topic: TypeAlias = Annotated[str, About("the name of the topic")]
 Group: TypeAlias = Annotated[str, About("the id of the group")]
 RuleId: TypeAlias = Annotated[int, About("the id of the rule")]
-Seconds: TypeAlias = Annotated[float, About("how many seconds to wait", maximum=WAIT_MAX_S)]
+Seconds: TypeAlias = Annotated[
+    float, About("how many seconds to wait", maximum=WAIT_MAX_S, is_duration=True)
+]
 
 OnlyApi: TypeAlias = Annotated[str | None, About("only this API, such as Produce")]
 OnlyNode: TypeAlias = Annotated[int | None, About("only the node with this id")]

@@ -17,6 +17,7 @@ from kbroker.clock import SystemClock
 from kbroker.control.errors import ControlError, InvalidArgument, WaitTimeout
 from kbroker.control.hub import SETTLE_S, Hub, wait_until
 from kbroker.control.messages import Fields
+from kbroker.control.results import NewGap, NewRecord, NewTransaction
 from kbroker.control.schema import About
 from kbroker.control.seed import Entry, Gap, Transaction, named_partitions, parse_entry
 from kbroker.local.records import GivenRecord, record_fields
@@ -38,7 +39,8 @@ async def produce(
         list[object],
         About(
             "each a value, or an object with value and perhaps key, headers, partition, timestamp"
-            '; or {"gap": OFFSETS}, or {"transaction": "commit" or "abort", "records": [...]}'
+            '; or {"gap": OFFSETS}, or {"transaction": "commit" or "abort", "records": [...]}',
+            shape=NewRecord | NewGap | NewTransaction | bytes | None,
         ),
     ],
     partition: Annotated[int | None, About("the partition of records that name none")] = None,

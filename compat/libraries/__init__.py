@@ -1,0 +1,1 @@
+"""The archive and the libraries for Java, Go and Node, used from built files as users do."""

@@ -1,0 +1,261 @@
+"""The shapes of the operations' results as JSON, for the OpenAPI description and the libraries.
+
+A TypedDict is an object, a NamedTuple is an array, and `bytes` is a string or {"base64": "..."}.
+Each class's name and docstring appear in the libraries for Java, Go and Node.
+"""
+
+from typing import Annotated, Any, Literal, NamedTuple, NotRequired, TypeAlias, TypedDict
+
+Long: TypeAlias = Annotated[int, "int64"]  # a plain `int` has 32 bits
+Seconds: TypeAlias = Annotated[float, "seconds"]
+
+
+class Warnings(TypedDict):
+    """Doubts about an operation that has succeeded."""
+
+    warnings: NotRequired[list[str]]
+
+
+class Header(NamedTuple):
+    """A header of a record."""
+
+    name: str
+    value: bytes | None
+
+
+class NewRecord(TypedDict):
+    """A record to write. The timestamp is in milliseconds since the Unix epoch."""
+
+    value: bytes | None
+    key: NotRequired[bytes | None]
+    headers: NotRequired[list[Header] | dict[str, bytes | None] | None]
+    partition: NotRequired[int | None]
+    timestamp: NotRequired[Long | None]
+
+
+class NewGap(TypedDict):
+    """Offsets to leave without records, as compaction does."""
+
+    gap: int
+    partition: NotRequired[int | None]
+
+
+class NewTransaction(TypedDict):
+    """Records to write in one transaction, and its outcome."""
+
+    transaction: Literal["commit", "abort"]
+    records: NotRequired[list[NewRecord | bytes | None]]
+    partition: NotRequired[int | None]
+
+
+class StoredRecord(TypedDict):
+    """A record in a topic. The timestamp is in milliseconds since the Unix epoch."""
+
+    topic: str
+    partition: int
+    offset: Long
+    timestamp: Long
+    timestamp_type: str
+    key: bytes | None
+    value: bytes | None
+    headers: list[Header]
+
+
+class Records(TypedDict):
+    """The records of a topic, ordered by partition and offset."""
+
+    records: list[StoredRecord]
+
+
+class Request(TypedDict):
+    """A request of a client. The time of its arrival is in seconds since the Unix epoch."""
+
+    time: float
+    node: int
+    api: str
+    version: int
+    client_id: str | None
+    principal: str
+    groups: list[str]
+    topics: list[str]
+    outcome: Literal["pending", "done", "disconnected", "no_response"]
+    errors: list[str]
+    faults: list[int]
+    body: dict[str, Any]
+
+
+class Requests(TypedDict):
+    """Recent requests, oldest first."""
+
+    requests: list[Request]
+
+
+class AssignedPartition(NamedTuple):
+    """A partition that a member reads."""
+
+    topic: str
+    partition: int
+
+
+class Member(TypedDict):
+    """A member of a group. The process id and the tasks are those of a streams group."""
+
+    member_id: str
+    instance_id: str | None
+    client_id: str
+    host: str
+    partitions: list[AssignedPartition]
+    process_id: NotRequired[str]
+    active_tasks: NotRequired[list[str]]
+    standby_tasks: NotRequired[list[str]]
+
+
+class PartitionLag(TypedDict):
+    """A group's committed offset in a partition, the end offset, and their difference."""
+
+    topic: str
+    partition: int
+    committed: Long | None
+    end: Long | None
+    lag: Long | None
+
+
+class Group(TypedDict):
+    """A group, its members, and its partitions that have a commit or an owner."""
+
+    group_id: str
+    state: str
+    type: str
+    coordinator: int
+    assignor: str
+    members: list[Member]
+    partitions: list[PartitionLag]
+    topics: list[str]
+    patterns: list[str]
+    is_reconciled: bool
+
+
+class Groups(TypedDict):
+    """All groups."""
+
+    groups: list[Group]
+
+
+class Evicted(TypedDict):
+    """The ids of the members that were removed."""
+
+    members: list[str]
+
+
+class ConfigValues(TypedDict):
+    """The configuration of a topic or a group."""
+
+    configs: dict[str, str | None]
+
+
+class Acl(TypedDict):
+    """An ACL, with names in lower case, such as topic, literal, read and allow."""
+
+    resource_type: str
+    resource_name: str
+    pattern_type: str
+    principal: str
+    host: str
+    operation: str
+    permission: str
+
+
+class AclList(TypedDict):
+    """Sorted ACLs."""
+
+    acls: list[Acl]
+
+
+class UserList(TypedDict):
+    """The names of the SCRAM users."""
+
+    users: list[str]
+
+
+class Quota(TypedDict):
+    """The limits of a user, a client id, a pair of them, or an IP address."""
+
+    user: str | None
+    client_id: str | None
+    ip: str | None
+    limits: dict[str, float]
+
+
+class QuotaList(TypedDict):
+    """All quotas."""
+
+    quotas: list[Quota]
+
+
+class RuleState(TypedDict):
+    """A fault rule, with the number of requests that it has hit so far."""
+
+    id: int
+    hits: int
+    active: bool
+    kind: str
+    internal: bool
+    api: str | None
+    node: int | None
+    topic: str | None
+    partition: int | None
+    group: str | None
+    client_id: str | None
+    transactional_id: str | None
+    error: str | None
+    delay: Seconds | None
+    no_response: bool
+    disconnect: str | None
+    after: bool
+    hold: bool
+    max_bytes: Long | None
+    evict: bool
+    move: bool
+    skip: Long
+    count: Long | None
+    probability: float
+
+
+class RuleList(TypedDict):
+    """The active fault rules."""
+
+    rules: list[RuleState]
+
+
+class NodeStatus(TypedDict):
+    """A node's state. It has no address while it is stopped."""
+
+    id: int
+    state: Literal["running", "starting", "stopped", "paused", "isolated"]
+    address: str | None
+
+
+class Status(TypedDict):
+    """The nodes, the names of the snapshots, and how far the clock was advanced."""
+
+    nodes: list[NodeStatus]
+    snapshots: list[str]
+    advanced: Seconds
+
+
+class Leader(TypedDict):
+    """The node that leads or coordinates."""
+
+    node: int
+
+
+class Advanced(TypedDict):
+    """How far the clock is advanced in all."""
+
+    advanced: Seconds
+
+
+class Snapshot(TypedDict):
+    """The name of a new snapshot."""
+
+    snapshot: str
