@@ -9,20 +9,20 @@ from __future__ import annotations
 import signal
 import sys
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import trio
 
 from kbroker.commands.serve import serve_file
-from kbroker.commands.shared.arguments import at_least
 from kbroker.commands.shared.companions import Companions, add_companion_options
 from kbroker.commands.shared.configuration import add_configuration, configured_keys
-from kbroker.commands.shared.listening import add_listening, cluster_ports
 from kbroker.commands.shared.local import add_broker_options
 from kbroker.commands.shared.secure import add_secure, print_login_hint, secure_setting
 from kbroker.commands.shared.service import add_detach, run_service
 from kbroker.commands.shared.standard_streams import OutputError
 from kbroker.local.inputs import UserError, parse_topic
+
+from .shape import Shape, add_shape
 
 if TYPE_CHECKING:
     import argparse
@@ -30,24 +30,14 @@ if TYPE_CHECKING:
 
     from kbroker.local.cluster.processes import NodeProcess
 
-NODES_DEFAULT: Final = 3
-PORT_DEFAULT: Final = 9092
-
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "--nodes",
-        type=at_least(1),
-        metavar="N",
-        default=NODES_DEFAULT,
-        help=f"how many nodes, each of them broker and controller (default: {NODES_DEFAULT})",
-    )
+    add_shape(parser)
     parser.add_argument(
         "--data",
         metavar="DIR",
         help="keep the files of node 1 in DIR/node1, and so on (default: a temporary directory)",
     )
-    add_listening(parser, PORT_DEFAULT)
     parser.add_argument(
         "--rack",
         metavar="R1,R2,...",
@@ -61,6 +51,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(arguments: argparse.Namespace) -> int:
+    shape = Shape(arguments)
     companions = Companions(arguments)
     topics = [parse_topic(text) for text in arguments.topic]
     racks = [] if arguments.rack is None else arguments.rack.split(",")
@@ -70,13 +61,14 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.release is not None:
         settings["kbroker.release"] = arguments.release
     settings |= secure_setting(arguments)
+    settings |= shape.keys(settings)
     print_login_hint(settings)
     stopping = [signal.SIGTERM, signal.SIGINT]
     if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # nohup ignores it
         stopping.append(signal.SIGHUP)
 
     def service() -> int:
-        with cluster_ports(arguments, PORT_DEFAULT) as ports:
+        with shape.ports(settings) as ports:
             status = companions.run_cluster(
                 ports,
                 settings,

@@ -20,7 +20,7 @@ from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
 from kbroker.text import count_text
 
-from .layout import PID_FILE, cluster_keys, node_keys, refusal
+from .layout import PID_FILE, cluster_keys, node_ids, node_keys, refusal
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -73,16 +73,16 @@ def write_nodes(
     login = command_config(settings[SECURE_DIR]) if SECURE_DIR in settings else None
     nodes = [
         NodeFiles(node_id, f"{directory}/node{node_id}", each, login)
-        for node_id, each in enumerate(ports, 1)
+        for node_id, each in zip(node_ids(ports), ports, strict=True)
     ]
     for node in nodes:
         _check_free(node)
-    for node in nodes:
+    for position, node in enumerate(nodes):
         keys = node_keys(node.id, ports, node.data) | {PID_FILE: node.pid}
         if (sentence := refusal(settings, keys)) is not None:
             raise UserError(sentence)
         if racks:
-            keys["broker.rack"] = racks[(node.id - 1) % len(racks)]
+            keys["broker.rack"] = racks[position % len(racks)]
         text = _HEADER + properties_text({**cluster_keys(len(ports)), **settings, **keys})
         try:
             OsDisk().make_dir(node.directory)
@@ -115,10 +115,10 @@ def _check_free(node: NodeFiles) -> None:
             raise UserError(f"Node {node.id} cannot start: {error}.") from error
 
 
-def cluster_id_of(directory: str, nodes: int) -> str | None:
+def cluster_id_of(directory: str, ids: Sequence[int]) -> str | None:
     """Return the id of the cluster in `directory`, or None if there is none.
 
-    Raises UserError if that cluster has a different number of nodes.
+    Raises UserError if that cluster has other nodes than those with these ids.
     """
     try:
         names = os.listdir(directory)
@@ -139,12 +139,20 @@ def cluster_id_of(directory: str, nodes: int) -> str | None:
         if not voters:
             unsized = cluster_id  # release 0.1.0 could leave an empty server.properties
             continue
-        count = len(voters.split(","))
-        if count != nodes:
+        stored = [each.partition("@")[0].strip() for each in voters.split(",")]
+        count = len(stored)
+        is_default = stored == [str(each) for each in range(1, count + 1)]
+        option = f"--nodes {count}" if is_default else f"--node-ids {','.join(stored)}"
+        if count != len(ids):
             raise UserError(
                 f"{directory} holds a cluster of {count_text(count, 'node')}, and their "
                 "number cannot change "
-                f"yet. Use --nodes {count}, or another directory."
+                f"yet. Use {option}, or another directory."
+            )
+        if set(stored) != set(map(str, ids)):
+            raise UserError(
+                f"The nodes in {directory} have other ids, which cannot change. "
+                f"Use --node-ids {','.join(stored)}, or another directory."
             )
         return cluster_id
     return unsized

@@ -34,6 +34,10 @@ class Ports(NamedTuple):
     clients: int
     controllers: int
     host: str = HOST
+    id: int | None = None  # by default its position, from 1
+    # Entries as in the keys of these names. If given, one of the listeners is at `host`:`clients`.
+    listeners: str = ""
+    advertised: str = ""
 
     @property
     def client_address(self) -> tuple[str, int]:
@@ -54,21 +58,24 @@ def dialled_host(host: str) -> str:
     return HOST if host in ("", "0.0.0.0", "::") else host
 
 
-def node_keys(node_id: int, ports: Sequence[Ports], data: str) -> dict[str, str]:
-    """Return the settings specific to one node, with `data` as its log directory.
+def node_ids(ports: Sequence[Ports]) -> list[int]:
+    return [position if each.id is None else each.id for position, each in enumerate(ports, 1)]
 
-    Node ids count from 1, in the order of `ports`.
-    """
-    own = ports[node_id - 1]
-    clients = address_text(own.host, own.clients)
-    voters = (f"{i}@{HOST}:{each.controllers}" for i, each in enumerate(ports, 1))
+
+def node_keys(node_id: int, ports: Sequence[Ports], data: str) -> dict[str, str]:
+    """Return the settings specific to one node, with `data` as its log directory."""
+    by_id = dict(zip(node_ids(ports), ports, strict=True))
+    own = by_id[node_id]
+    clients = own.listeners or f"PLAINTEXT://{address_text(own.host, own.clients)}"
+    voters = (f"{i}@{HOST}:{each.controllers}" for i, each in by_id.items())
     return {
         "process.roles": ROLES,
         "node.id": str(node_id),
-        "listeners": f"PLAINTEXT://{clients},{LISTENER}://{HOST}:{own.controllers}",
+        "listeners": f"{clients},{LISTENER}://{HOST}:{own.controllers}",
         "controller.listener.names": LISTENER,
         "controller.quorum.voters": ",".join(voters),
         "log.dirs": data,
+        **({"advertised.listeners": own.advertised} if own.advertised else {}),
     }
 
 
@@ -108,14 +115,18 @@ class FreePorts:
     def __init__(self, nodes: int) -> None:
         self._sockets: list[_socket.socket] = []
         try:
-            self.ports = [Ports(self._take(), self._take()) for _ in range(nodes)]
+            self.ports = [Ports(self.take(), self.take()) for _ in range(nodes)]
         except OSError:
             self.close()
             raise
+        self.release_unless_shared()
+
+    def release_unless_shared(self) -> None:
         if sys.platform != "linux":
             self.close()
 
-    def _take(self) -> int:
+    def take(self) -> int:
+        """Reserve one more port. Call `release_unless_shared` before a node listens on it."""
         taken = _socket.socket(_socket.AF_INET, _socket.SOCK_STREAM)
         self._sockets.append(taken)
         taken.setsockopt(_socket.SOL_SOCKET, _socket.SO_REUSEADDR, 1)

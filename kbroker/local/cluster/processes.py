@@ -134,7 +134,9 @@ def launch(nodes: Sequence[NodeFiles], cluster_id: str) -> list[NodeProcess] | N
     except OSError as error:
         for each in launched:
             each.end(signal.SIGKILL)
-        raise UserError(f"Cannot start node {len(launched) + 1}: {error.strerror}.") from error
+        raise UserError(
+            f"Cannot start node {nodes[len(launched)].id}: {error.strerror}."
+        ) from error
     return launched
 
 

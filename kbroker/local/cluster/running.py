@@ -16,6 +16,7 @@ from kbroker.node.broker import leaves
 from kbroker.wire.uuids import random_uuid, uuid_text
 
 from .files import NodeFiles, cluster_id_of, write_nodes
+from .layout import node_ids
 from .processes import HELD_BACK, become, launch
 from .topics import create_topics
 from .watch import Watch
@@ -56,7 +57,7 @@ def run_cluster(
         temporary = make_temporary_directory()
         path = temporary.path
     try:
-        cluster_id = cluster_id_of(path, len(ports)) or uuid_text(
+        cluster_id = cluster_id_of(path, node_ids(ports)) or uuid_text(
             random_uuid(random.SystemRandom())
         )
         launched = launch(write_nodes(path, ports, settings, racks), cluster_id)

@@ -244,4 +244,4 @@ def test_a_cluster_with_an_emptied_configuration_keeps_its_id(tmp_path):
     (tmp_path / "node1/data").mkdir(parents=True)
     (tmp_path / "node1/data/meta.properties").write_text("cluster.id=mine\n")
     (tmp_path / "node1/server.properties").touch()
-    assert cluster_id_of(str(tmp_path), 3) == "mine"
+    assert cluster_id_of(str(tmp_path), [1, 2, 3]) == "mine"
