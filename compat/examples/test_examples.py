@@ -31,8 +31,6 @@ def install(tmp_path_factory):
     ("folder", "command", "passed"),
     [
         pytest.param("pytest", "pytest", "1 passed", id="pytest"),
-        pytest.param("node", f"npm install && {RUN} npm test", "pass 1", id="node"),
-        pytest.param("go", f"go mod tidy && {RUN} go test -v", "--- PASS", id="go"),
         pytest.param("junit", f"{RUN} mvn -B -ntp test", "Tests run: 1, Failures: 0", id="junit"),
     ],
 )

@@ -2,4 +2,9 @@ module example.com/orders
 
 go 1.26.0
 
-require github.com/twmb/franz-go v1.22.3
+require (
+	github.com/twmb/franz-go v1.22.3
+	kbroker.test/kbroker v0.0.0
+)
+
+replace kbroker.test/kbroker => ../../../packaging/go

@@ -1,38 +1,56 @@
-// Run with: npm install && kbroker run --control 127.0.0.1:0 --topic orders -- npm test
-const assert = require("node:assert/strict");
-const { test } = require("node:test");
-const { Kafka, logLevel } = require("kafkajs");
+// Run with: npm install && npm test
+// The program kbroker must be on the PATH, or in KBROKER_PROGRAM.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Kafka, logLevel } from "kafkajs";
+import { startBroker } from "kbroker";
 
-async function control(operation, fields = {}) {
-  const response = await fetch(`${process.env.KBROKER_CONTROL_URL}/v1/${operation}`, {
-    method: "POST",
-    headers: { Authorization: `Bearer ${process.env.KBROKER_CONTROL_TOKEN}` },
-    body: JSON.stringify(fields),
-  });
-  const result = await response.json();
-  if (!response.ok) throw new Error(result.message);
-  return result;
+function client(kafka, user) {
+  return new Kafka({ ...kafka.clientSettings("kafkajs", user), logLevel: logLevel.NOTHING });
 }
 
-test("the consumer catches up although a fetch fails", async () => {
-  await control("reset");
-  const rule = await control("faults/add", { api: "Fetch", error: "NOT_LEADER_OR_FOLLOWER", count: 1 });
+async function order(kafka, user) {
+  const producer = client(kafka, user).producer();
+  await producer.connect();
+  try {
+    await producer.send({ topic: "orders", messages: [{ value: "tea" }] });
+  } finally {
+    await producer.disconnect();
+  }
+}
 
-  const brokers = process.env.KAFKA_BOOTSTRAP_SERVERS.split(",");
-  const kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING });
-  const consumer = kafka.consumer({ groupId: "billing", maxWaitTimeInMs: 100 });
+test("billing catches up although a fetch fails", async (t) => {
+  const kafka = await startBroker(t, { topics: ["orders"] });
+  const rule = await kafka.faults.add({ api: "Fetch", error: "NOT_LEADER_OR_FOLLOWER", count: 1 });
+  const consumer = client(kafka).consumer({ groupId: "billing", maxWaitTimeInMs: 100 });
+  t.after(() => consumer.disconnect());
   const seen = [];
   await consumer.connect();
-  try {
-    await consumer.subscribe({ topic: "orders" });
-    await consumer.run({ eachMessage: async ({ message }) => seen.push(String(message.value)) });
-    await control("wait/reading", { group: "billing" }); // or it may begin behind the records
-    await control("produce", { topic: "orders", records: ["a", "b"] });
-    await control("wait/group", { group: "billing", lag: 0 });
-  } finally {
-    await consumer.disconnect();
-  }
+  await consumer.subscribe({ topic: "orders" });
+  await consumer.run({ eachMessage: async ({ message }) => seen.push(String(message.value)) });
+
+  await kafka.wait.reading("billing"); // or it may begin behind the records
+  await kafka.produce("orders", ["a", "b"]);
+  await kafka.wait.group("billing", { lag: 0 });
 
   assert.deepEqual(seen, ["a", "b"]);
-  assert.equal((await control("faults/get", { rule: rule.id })).hits, 1);
+  assert.equal(await rule.hits(), 1);
+});
+
+test("orders expire after a week", async (t) => {
+  const kafka = await startBroker(t, { topics: ["orders"] });
+  await order(kafka);
+  assert.equal((await kafka.records("orders")).length, 1);
+
+  await kafka.clock.advance("8d");
+
+  assert.deepEqual(await kafka.records("orders"), []);
+});
+
+test("a user may order only with an ACL", async (t) => {
+  const kafka = await startBroker(t, { topics: ["orders"], secure: true });
+  await kafka.acls.add("alice", ["write"], { topic: "orders" });
+
+  await order(kafka, "alice");
+  await assert.rejects(order(kafka, "bob"), /Not authorized/);
 });

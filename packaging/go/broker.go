@@ -1,0 +1,177 @@
+// Package kbroker gives each test a fresh Kafka broker or cluster, with faults, waits and a clock.
+//
+//	kafka := kbroker.Start(t, kbroker.Topics("orders:3"))
+//	client, err := kgo.NewClient(kgo.SeedBrokers(kafka.Addresses()...))
+//
+// The brokers are processes of the program kbroker. They end, and their data is deleted, at the
+// latest when the test binary ends. All methods are safe for concurrent use. If a context ends, the
+// method returns its error at once, but the operation may still be carried out.
+package kbroker
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"log"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// patience bounds the requests for which the caller gives no context.
+const patience = 2 * time.Minute
+
+// Broker is a running broker or cluster.
+type Broker struct {
+	host    *host
+	started started
+	roots   *x509.CertPool
+	test    atomic.Pointer[testing.TB] // takes the warnings while it runs
+	closing sync.Once
+	closed  atomic.Bool
+}
+
+type started struct {
+	Broker    int    `json:"broker"`
+	Bootstrap string `json:"bootstrap"`
+	Nodes     []struct {
+		ID        int    `json:"id"`
+		Bootstrap string `json:"bootstrap"`
+	} `json:"nodes"`
+	RegistryURL string `json:"registry_url"`
+	Login       *struct {
+		CAFile    string            `json:"ca_file"`
+		Mechanism string            `json:"mechanism"`
+		Passwords map[string]string `json:"passwords"`
+	} `json:"login"`
+	ClientSettings map[string]map[string]map[string]string `json:"client_settings"`
+}
+
+// Start starts a broker that is closed when the test and its subtests end. The test fails if the
+// broker cannot start, or has failed by then. A failed test logs the broker's [Broker.Report].
+func Start(t testing.TB, options ...Option) *Broker {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	b, err := New(ctx, options...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.test.Store(&t)
+	t.Cleanup(func() {
+		t.Helper()
+		if err := b.Close(); err != nil {
+			t.Error(err)
+		}
+		b.test.Store(nil)
+	})
+	b.ReportOnFailure(t)
+	return b
+}
+
+// New starts a broker that the caller closes, for example in TestMain.
+func New(ctx context.Context, options ...Option) (*Broker, error) {
+	params := with(fields{}, options)
+	program, _ := params["program"].(string)
+	delete(params, "program")
+	if seed, ok := params["seed"].(string); ok {
+		// The host stays in the directory in which the first test has started it.
+		path, err := filepath.Abs(seed)
+		if err != nil {
+			return nil, err
+		}
+		params["seed"] = path
+	}
+	h, err := hostFor(program)
+	if err != nil {
+		return nil, err
+	}
+	arrival, err := h.send(ctx, "start", params)
+	if err != nil {
+		return nil, err
+	}
+	result, err := h.receive(ctx, arrival)
+	if err != nil {
+		if err == ctx.Err() {
+			go closeAbandoned(h, arrival)
+		}
+		return nil, err
+	}
+	return newBroker(h, result)
+}
+
+func newBroker(h *host, result fields) (*Broker, error) {
+	described, err := decode[started](result)
+	if err != nil {
+		return nil, err
+	}
+	b := &Broker{host: h, started: described}
+	if described.Login != nil {
+		if b.roots, err = readRoots(described.Login.CAFile); err != nil {
+			return nil, errors.Join(err, b.Close())
+		}
+	}
+	return b, nil
+}
+
+// closeAbandoned stops a broker whose start nobody waits for any more, nor for its errors.
+func closeAbandoned(h *host, arrival <-chan response) {
+	if result, err := h.receive(context.Background(), arrival); err == nil {
+		h.request(context.Background(), "stop", fields{"broker": result["broker"]})
+	}
+}
+
+// Close ends the broker and deletes its data. It returns an error if the broker has failed.
+// Later calls do nothing.
+func (b *Broker) Close() (err error) {
+	b.closing.Do(func() {
+		b.closed.Store(true)
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		var text string
+		if text, err = b.text(ctx, "stop"); text != "" {
+			b.log("%s", text)
+		}
+	})
+	return err
+}
+
+// Report describes the last errors, the groups and the log. It is "" if there is nothing to say.
+func (b *Broker) Report(ctx context.Context) (string, error) {
+	return b.text(ctx, "report")
+}
+
+// ReportOnFailure logs the [Broker.Report] at the end of a test, if the test has failed.
+// [Start] does that itself. Call it in tests that share a broker.
+func (b *Broker) ReportOnFailure(t testing.TB) {
+	t.Helper()
+	t.Cleanup(func() {
+		t.Helper()
+		if !t.Failed() || b.closed.Load() {
+			return
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		if text, err := b.Report(ctx); err != nil {
+			t.Logf("There is no report of the broker. %v", err)
+		} else if text != "" {
+			t.Log(text)
+		}
+	})
+}
+
+func (b *Broker) text(ctx context.Context, method string) (string, error) {
+	result, err := b.host.request(ctx, method, fields{"broker": b.started.Broker})
+	text, _ := result["text"].(string)
+	return text, err
+}
+
+func (b *Broker) log(format string, values ...any) {
+	if t := b.test.Load(); t != nil {
+		(*t).Logf(format, values...)
+	} else {
+		log.Printf(format, values...)
+	}
+}

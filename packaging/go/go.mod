@@ -1,0 +1,3 @@
+module kbroker.test/kbroker
+
+go 1.21

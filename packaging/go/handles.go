@@ -1,0 +1,60 @@
+package kbroker
+
+import "context"
+
+// Rule is a fault that has been added.
+type Rule struct {
+	ID     int
+	broker *Broker
+}
+
+// Hits returns the number of requests that the rule has hit so far, on all nodes together.
+func (r *Rule) Hits(ctx context.Context) (int, error) {
+	state, err := r.broker.Faults().Get(ctx, r.ID)
+	return state.Hits, err
+}
+
+// Remove ends the fault.
+func (r *Rule) Remove(ctx context.Context) error {
+	return r.broker.Faults().Remove(ctx, r.ID)
+}
+
+// Node is one node of a cluster. It keeps its address and its data across restarts.
+type Node struct {
+	ID        int
+	Bootstrap string // HOST:PORT
+	broker    *Broker
+}
+
+// Nodes returns the nodes, ordered by id. Those of a cluster count from 1.
+func (b *Broker) Nodes() []Node {
+	nodes := make([]Node, len(b.started.Nodes))
+	for i, each := range b.started.Nodes {
+		nodes[i] = Node{each.ID, each.Bootstrap, b}
+	}
+	return nodes
+}
+
+// Stop shuts the node down cleanly.
+func (n Node) Stop(ctx context.Context) error { return n.broker.Stop(ctx, WithNode(n.ID)) }
+
+// Kill crashes the node.
+func (n Node) Kill(ctx context.Context) error { return n.broker.Kill(ctx, WithNode(n.ID)) }
+
+// Start starts the node again after Stop or Kill.
+func (n Node) Start(ctx context.Context) error { return n.broker.Start(ctx, WithNode(n.ID)) }
+
+// Pause makes the node hang.
+func (n Node) Pause(ctx context.Context) error { return n.broker.Pause(ctx, WithNode(n.ID)) }
+
+// Resume lets the node continue after Pause.
+func (n Node) Resume(ctx context.Context) error { return n.broker.Resume(ctx, WithNode(n.ID)) }
+
+// Values returns records with these values and no keys, for [Broker.Produce].
+func Values[T ~string | ~[]byte](values ...T) []NewRecord {
+	records := make([]NewRecord, len(values))
+	for i, value := range values {
+		records[i].Value = []byte(value)
+	}
+	return records
+}

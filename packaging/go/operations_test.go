@@ -1,0 +1,150 @@
+package kbroker_test
+
+// These tests run against the real program: that of KBROKER_PROGRAM, or of the PATH.
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"math"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"kbroker.test/kbroker"
+)
+
+func TestRecordsKeepTheirBytesNilsAndZeros(t *testing.T) {
+	t.Parallel()
+	kafka := kbroker.Start(t, kbroker.Topics("orders:2"))
+	binary, large := []byte{0xff, 0, 0xfe}, strings.Repeat("é", 200_000)
+	partition, timestamp := 0, int64(1<<53+1)
+	headers := []kbroker.Header{{Name: "trace", Value: binary}, {Name: "none"}}
+	full := kbroker.NewRecord{Key: binary, Headers: headers, Partition: &partition, Timestamp: &timestamp}
+	check(kafka.Produce(ctx, "orders", append(kbroker.Values(large, ""), full), kbroker.WithPartition(1)))
+
+	equal(t, must(kafka.Records(ctx, "orders", kbroker.WithPartition(0))), []kbroker.StoredRecord{
+		{Topic: "orders", Key: binary, Headers: headers, Timestamp: timestamp, TimestampType: "CreateTime"},
+	})
+	others := must(kafka.Records(ctx, "orders", kbroker.WithPartition(1)))
+	equal(t, [][]byte{others[0].Value, others[1].Value, others[1].Key}, [][]byte{[]byte(large), {}, nil})
+	equal(t, others[1].Offset, 1)
+}
+
+func TestARuleCountsItsHitsUntilItIsRemoved(t *testing.T) {
+	t.Parallel()
+	kafka := kbroker.Start(t)
+	rule := must(kafka.Faults().Add(ctx, kbroker.WithAPI("ApiVersions"), kbroker.WithError("INVALID_REQUEST"),
+		kbroker.WithDelay(20*time.Millisecond), kbroker.WithProbability(1)))
+	waited := make(chan error)
+	go func() { waited <- kafka.Wait().Hits(ctx, rule.ID, kbroker.WithHits(2)) }()
+	equal(t, must(rule.Hits(ctx)), 0)
+	state := must(kafka.Faults().Get(ctx, rule.ID))
+	equal(t, []any{*state.Delay, state.Probability, state.Partition}, []any{20 * time.Millisecond, 1.0, (*int)(nil)})
+	equal(t, []int{apiVersions(kafka.Bootstrap()), apiVersions(kafka.Bootstrap())}, []int{42, 42})
+	check(<-waited)
+	equal(t, must(rule.Hits(ctx)), 2)
+	check(rule.Remove(ctx))
+	equal(t, apiVersions(kafka.Bootstrap()), 0)
+	equal(t, len(must(kafka.Requests(ctx, kbroker.WithFailed(false)))), 1)
+}
+
+func TestTheClockTakesAndReturnsDurations(t *testing.T) {
+	t.Parallel()
+	kafka := kbroker.Start(t)
+	equal(t, must(kafka.Clock().Advance(ctx, 1500*time.Millisecond)), 1500*time.Millisecond)
+	for i := 0; i < 3; i++ {
+		must(kafka.Clock().Advance(ctx, 99*365*24*time.Hour))
+	}
+	equal(t, must(kafka.Status(ctx)).Advanced > 290*365*24*time.Hour, true)
+}
+
+func TestEachFailureHasItsKind(t *testing.T) {
+	t.Parallel()
+	kafka := kbroker.Start(t)
+	timedOut := kafka.Wait().Topic(ctx, "none", kbroker.WithTimeout(10*time.Millisecond))
+	fails(t, timedOut, kbroker.ErrWaitTimeout, "none")
+	fails(t, timedOut, kbroker.ErrControl)
+	equal(t, errors.Is(timedOut, kbroker.ErrInvalidArgument), false)
+	fails(t, errorOf(kafka.Records(ctx, "none")), kbroker.ErrControl, "none")
+	misspelt := errorOf(kafka.Faults().Add(ctx, kbroker.WithAPI("Prodce"), kbroker.WithNoResponse(true)))
+	fails(t, misspelt, kbroker.ErrInvalidArgument, "Did you mean Produce")
+	fails(t, misspelt, kbroker.ErrControl)
+	fails(t, errorOf(kafka.Faults().Add(ctx, kbroker.WithProbability(math.NaN()))), kbroker.ErrInvalidArgument, "NaN")
+	fails(t, kafka.Produce(ctx, "a", kbroker.Values(make([]byte, 13<<20))), kbroker.ErrInvalidArgument, "16 MiB")
+	fails(t, errorOf(kafka.Credentials("admin")), kbroker.ErrInvalidArgument, "kbroker.Secure()")
+	fails(t, errorOf(kafka.ClientSettings("sarama", "admin")), kbroker.ErrInvalidArgument, "librdkafka")
+	wrong := kbroker.Settings(map[string]string{"num.partitions": "x"})
+	fails(t, errorOf(kbroker.New(ctx, wrong)), kbroker.ErrBrokerFailed, "num.partitions")
+	equal(t, kafka.TLSConfig(), nil)
+	equal(t, kafka.RegistryURL(), "")
+}
+
+func TestAnEndedContextEndsAWaitAndBeginsNoOperation(t *testing.T) {
+	t.Parallel()
+	kafka := kbroker.Start(t)
+	short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
+	defer cancel()
+	fails(t, kafka.Wait().Topic(short, "late"), context.DeadlineExceeded)
+	for i := 0; i < 20; i++ {
+		fails(t, errorOf(kafka.Faults().FillDisk(short)), context.DeadlineExceeded)
+	}
+	check(kafka.CreateTopics(ctx, []string{"late"})) // the response to the wait arrives after all
+	equal(t, len(must(kafka.Faults().List(ctx))), 0)
+}
+
+func TestRepeatedOptionsAddUpAndASeedIsRelativeToTheTest(t *testing.T) {
+	kbroker.Start(t) // starts the host in the present directory
+	defer os.Chdir(must(os.Getwd()))
+	check(os.Chdir(t.TempDir()))
+	check(os.WriteFile("seed.jsonl", []byte(`{"topic": "prices", "value": "2.50"}`), 0o644))
+	kafka := kbroker.Start(t, kbroker.Seed("seed.jsonl"), kbroker.Topics("a"), kbroker.Topics("b"), kbroker.Registry(),
+		kbroker.Release("4.3"), kbroker.Settings(map[string]string{"log.retention.ms": "1", "message.max.bytes": "9000"}),
+		kbroker.Settings(map[string]string{"log.retention.ms": "77000"}))
+	equal(t, string(must(kafka.Records(ctx, "prices"))[0].Value), "2.50")
+	for _, topic := range []string{"a", "b"} {
+		configs := must(kafka.Configs().Get(ctx, kbroker.WithTopic(topic)))
+		equal(t, []string{configs["retention.ms"], configs["max.message.bytes"]}, []string{"77000", "9000"})
+	}
+	contains(t, kafka.RegistryURL(), "http://")
+}
+
+func TestASecureBrokerGivesACertificateAndTheLoginOfEachUser(t *testing.T) {
+	t.Parallel()
+	kafka := kbroker.Start(t, kbroker.Secure())
+	check(must(tls.Dial("tcp", kafka.Bootstrap(), kafka.TLSConfig())).Close())
+	equal(t, kafka.TLSConfig().InsecureSkipVerify, false)
+	clear(must(kafka.ClientSettings("librdkafka", "alice"))) // only the caller's copy
+	password := must(kafka.ClientSettings("librdkafka", "alice"))["sasl.password"]
+	want := kbroker.Credentials{Mechanism: "SCRAM-SHA-256", User: "alice", Password: password}
+	equal(t, must(kafka.Credentials("alice")), want)
+	fails(t, errorOf(kafka.Credentials("carol")), kbroker.ErrInvalidArgument, "admin, alice, bob")
+}
+
+func TestTheHandleOfANodeActsOnThatNodeAlone(t *testing.T) {
+	t.Parallel()
+	kafka := kbroker.Start(t, kbroker.Nodes(3))
+	node := kafka.Nodes()[1]
+	equal(t, node.Bootstrap, kafka.Addresses()[1])
+	check(node.Kill(ctx))
+	nodes := must(kafka.Status(ctx)).Nodes
+	equal(t, []string{nodes[0].State, nodes[1].State, nodes[2].State}, []string{"running", "stopped", "running"})
+}
+
+func TestOnlyAFailedTestLogsTheReportAndEachClosesItsBroker(t *testing.T) {
+	t.Parallel()
+	for _, failed := range []bool{false, true} {
+		var kafka *kbroker.Broker
+		output := record(t, func(r *recorder) {
+			kafka = kbroker.Start(r, kbroker.Topics("orders"))
+			check(kafka.CreateTopics(ctx, []string{"orders:2"}))
+			must(kafka.Faults().Add(ctx, kbroker.WithAPI("ApiVersions"), kbroker.WithError("INVALID_REQUEST")))
+			apiVersions(kafka.Bootstrap())
+			r.failed = failed
+		}).output.String()
+		contains(t, output, "warning", "orders")
+		equal(t, strings.Contains(output, "INVALID_REQUEST (fault rule 1)"), failed)
+		fails(t, kafka.Reset(ctx), kbroker.ErrInvalidArgument, "not running")
+	}
+}

@@ -1,0 +1,114 @@
+// Starts brokers, and ties them to tests. index.d.ts describes the functions.
+"use strict";
+
+const path = require("node:path");
+const { Broker } = require("./broker.js");
+const { encodeFields } = require("./codec.js");
+const { BrokerFailed, ControlError, HostFailed, InvalidArgument, KBrokerError, WaitTimeout } = require("./errors.js");
+const { START_OPTIONS } = require("./generated/table.js");
+const { hostFor, request } = require("./host.js");
+const { findProgram } = require("./program.js");
+
+/** @param {any[]} values a test's context, options, or both */
+async function startBroker(...values) {
+  const test = isTest(values[0]) ? values.shift() : undefined;
+  if (values.length > 1) throw new InvalidArgument("startBroker takes the arguments (test?, options?).");
+  const fields = { ...START_OPTIONS, program: "string" };
+  const { program, ...params } = encodeFields(values[0] ?? {}, fields, "the options");
+  if (program != null && typeof program !== "string") throw new InvalidArgument("program must be a string.");
+  // The host stays in the directory in which the first test has started it.
+  if (typeof params.seed === "string") params.seed = path.resolve(params.seed);
+  const host = hostFor(findProgram(program ?? undefined));
+  const kafka = new Broker(host, await request(host, "start", params), (text) => show(test, text));
+  if (test) {
+    // Vitest runs hooks last to first. node:test runs them first to last, so ours adds another:
+    // the report, and the test's own hooks that disconnect its clients, must still find the broker.
+    if (test.onTestFinished) test.onTestFinished(() => kafka.close());
+    else test.after(() => test.after(() => kafka.close()));
+    reportOnFailure(test, kafka);
+  }
+  return kafka;
+}
+
+/** @param {any[]} values perhaps options, and a function */
+async function withBroker(...values) {
+  const body = values.pop();
+  if (typeof body !== "function") throw new InvalidArgument("withBroker takes the arguments (options?, function).");
+  const kafka = await startBroker(...values);
+  let result;
+  try {
+    result = await body(kafka);
+  } catch (error) {
+    const report = await reportOrExcuse(kafka);
+    const failure = await kafka.close().then(() => "", String);
+    annotate(error, [report, failure].filter(Boolean).join("\n"));
+    throw error;
+  }
+  await kafka.close();
+  return result;
+}
+
+/**
+ * @param {any} test
+ * @param {{report(): Promise<string>}} kafka
+ */
+function reportOnFailure(test, kafka) {
+  if (!isTest(test)) throw new InvalidArgument("reportOnFailure takes the context of a test of node:test or Vitest.");
+  if (test.onTestFinished) {
+    test.onTestFinished(async () => {
+      const { state, errors } = test.task.result;
+      if (state === "fail") annotate(errors?.[0], await reportOrExcuse(kafka));
+    });
+  } else {
+    test.after(async () => {
+      if (!test.passed) show(test, await reportOrExcuse(kafka));
+    });
+  }
+}
+
+/** @param {any} value */
+function isTest(value) {
+  return typeof (value?.onTestFinished ?? value?.after) === "function";
+}
+
+/** @param {{report(): Promise<string>}} kafka */
+function reportOrExcuse(kafka) {
+  return kafka.report().catch((error) => `There is no report of the broker. ${error.message}`);
+}
+
+/**
+ * @param {any} test
+ * @param {string} text
+ */
+function show(test, text) {
+  if (!text) return;
+  if (test?.diagnostic) for (const line of text.split("\n")) test.diagnostic(line);
+  else process.stderr.write(`${text}\n`);
+}
+
+/**
+ * Add text to an error. Some runners print its message, and others its stack, which repeats that.
+ * @param {any} error
+ * @param {string} text
+ */
+function annotate(error, text) {
+  if (!text) return;
+  const { message, stack } = error ?? {};
+  const longer = `${message}\n\n${text}`;
+  if (typeof message !== "string" || !Reflect.set(error, "message", longer)) return show(undefined, text);
+  if (typeof stack !== "string") return;
+  const isRepeated = message !== "" && stack.includes(message);
+  Reflect.set(error, "stack", isRepeated ? stack.replace(message, () => longer) : `${stack}\n\n${text}`);
+}
+
+module.exports = {
+  startBroker,
+  withBroker,
+  reportOnFailure,
+  KBrokerError,
+  ControlError,
+  InvalidArgument,
+  WaitTimeout,
+  BrokerFailed,
+  HostFailed,
+};

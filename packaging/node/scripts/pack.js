@@ -1,0 +1,55 @@
+// Writes npm's packages to a folder: the library, and the archive for this platform.
+//
+//   node packaging/node/scripts/pack.js DIR    # after packaging/archive/build DIR
+"use strict";
+
+const { execFileSync } = require("node:child_process");
+const fs = require("node:fs");
+const os = require("node:os");
+const path = require("node:path");
+const { VERSION } = require("../lib/generated/table.js");
+const { PLATFORM_PACKAGE } = require("../lib/program.js");
+
+/**
+ * Copy a tree, with copies in place of symbolic links, which npm would leave out.
+ * @param {string} source
+ * @param {string} target
+ */
+function copy(source, target) {
+  if (!fs.statSync(source).isDirectory()) return fs.copyFileSync(source, target);
+  fs.mkdirSync(target);
+  for (const name of fs.readdirSync(source)) copy(path.join(source, name), path.join(target, name));
+}
+
+/**
+ * @param {string} source
+ * @param {string} folder
+ */
+function pack(source, folder) {
+  execFileSync("npm", ["pack", "--loglevel=error", "--pack-destination", folder], { cwd: source, stdio: "inherit" });
+}
+
+const [given, ...others] = process.argv.slice(2);
+if (!given || others.length > 0 || !fs.existsSync(path.join(given, "kbroker", "kbroker"))) {
+  console.error("Usage: node pack.js DIR, after packaging/archive/build DIR has written DIR/kbroker/kbroker");
+  process.exit(2);
+}
+const folder = path.resolve(given);
+const staging = fs.mkdtempSync(path.join(os.tmpdir(), "kbroker-npm-"));
+try {
+  copy(path.join(folder, "kbroker"), path.join(staging, "kbroker"));
+  const manifest = {
+    name: PLATFORM_PACKAGE,
+    version: VERSION,
+    description: "The program kbroker, with its own interpreter",
+    private: true,
+    os: [process.platform],
+    cpu: [process.arch],
+    preferUnplugged: true,
+  };
+  fs.writeFileSync(path.join(staging, "package.json"), JSON.stringify(manifest, null, 2));
+  pack(path.join(__dirname, ".."), folder);
+  pack(staging, folder);
+} finally {
+  fs.rmSync(staging, { recursive: true });
+}
