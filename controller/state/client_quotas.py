@@ -125,7 +125,9 @@ def _changes(entity: Entity, ops: list[OpData], kept: KeptRecords) -> Iterable[M
     parts = [
         client_quota_record.EntityData(entity_type=kind, entity_name=name) for kind, name in entity
     ]
-    for op in ops:
+    # Kafka describes this key before producer_byte_rate if both are set at once, and otherwise
+    # in the order in which they were set.
+    for op in sorted(ops, key=lambda op: op.key != "request_percentage"):
         current = kept.quotas.get((entity, op.key))
         if op.remove:
             if current is not None:

@@ -13,6 +13,7 @@ import logging
 import os
 import signal
 import sys
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import trio
@@ -25,6 +26,7 @@ from kbroker.local.cluster.layout import HOST
 from kbroker.local.inputs import UserError, address_text, parse_address
 from kbroker.local.late_imports import reserve_for_imports
 from kbroker.local.settings import broker_settings, listener
+from kbroker.local.wurstmeister import topics_from
 from kbroker.node.broker import leaves
 from kbroker.node.errors import BrokerStopped
 from kbroker.node.log_paths import log_paths
@@ -161,6 +163,10 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
     is_advertised_anew = arguments.advertise is not None or "advertised.listeners" in options
     if environment.listeners is not None and not is_advertised_anew:
         keys.setdefault("listeners", environment.listeners)
+    if "zookeeper.connect" in keys:
+        from kbroker.local.zookeeper import with_listeners
+
+        keys = with_listeners(keys)
     if arguments.port is not None and (address := chosen_address(arguments)) is not None:
         keys = move_listener(keys, *address)
     elif arguments.listen is not None or "listeners" not in keys:
@@ -172,13 +178,14 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
         keys["advertised.listeners"] = listener(*parse_address(arguments.advertise, "--advertise"))
     if arguments.data is not None:
         keys["log.dirs"] = arguments.data
-    return broker_settings(
+    settings = broker_settings(
         keys | secure_setting(arguments),
         arguments.data,
         arguments.topic,
         cluster_id=cluster_id_from(os.environ),
         release=arguments.release,
     )
+    return replace(settings, topics=settings.topics + topics_from(os.environ))
 
 
 async def _serve(settings: BrokerSettings, companions: Companions) -> None:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.security.model.principal import Principal
+from kbroker.security.model.principal import ANONYMOUS, Principal
 
 from .errors import ConfigError, invalid_value
+from .listeners import controller_listeners
 
 if TYPE_CHECKING:
     from .broker import BrokerConfig
@@ -19,6 +20,8 @@ ALLOW_WITHOUT_ACL: Final = "allow.everyone.if.no.acl.found"
 class AuthorizerSettings(NamedTuple):
     super_users: frozenset[str]
     allows_without_acl: bool
+    # False for a ZooKeeper setup that is open by default: its nodes are not super users.
+    waits_for_acls: bool = True
 
 
 def authorizer_settings(config: BrokerConfig) -> AuthorizerSettings | None:
@@ -32,6 +35,8 @@ def authorizer_settings(config: BrokerConfig) -> AuthorizerSettings | None:
             f"{STANDARD_AUTHORIZER}."
         )
     text = config.static.get(SUPER_USERS, "")
+    if any("\n" in each.strip() for each in text.split(";")):
+        raise invalid_value(SUPER_USERS, text, "Put a semicolon between the users")
     try:
         users = [str(Principal.parse(each.strip())) for each in text.split(";") if each.strip()]
     except ValueError as error:
@@ -39,4 +44,25 @@ def authorizer_settings(config: BrokerConfig) -> AuthorizerSettings | None:
     allows = config.static.get(ALLOW_WITHOUT_ACL, "").strip().lower()
     if allows not in ("true", "false", ""):
         raise invalid_value(ALLOW_WITHOUT_ACL, allows, "Expected value to be either true or false")
-    return AuthorizerSettings(frozenset(users), allows == "true")
+    is_open = allows == "true"
+    return AuthorizerSettings(
+        frozenset(users), is_open, not (is_open and "zookeeper.connect" in config.static)
+    )
+
+
+def why_nodes_are_denied(config: BrokerConfig) -> str | None:
+    """Return a sentence if this controller would deny the requests that elect a leader."""
+    settings = authorizer_settings(config)
+    if settings is None or not settings.waits_for_acls or str(ANONYMOUS) in settings.super_users:
+        return None
+    for each in controller_listeners(config) if len(config.controller_quorum_voters) > 1 else ():
+        if each.name != config.controller_listener_names[0]:
+            continue
+        client_auth = config.for_listener(each.name, type(config).ssl_client_auth)
+        if each.protocol == "PLAINTEXT" or (each.protocol == "SSL" and client_auth == "none"):
+            return (
+                f"the authorizer denies the other nodes, so no controller can be elected: listener "
+                f"{each.name} does not authenticate them, and {ANONYMOUS} is not in {SUPER_USERS}. "
+                "Add it there, or give the listener a login"
+            )
+    return None

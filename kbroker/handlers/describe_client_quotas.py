@@ -14,6 +14,7 @@ from kbroker.controller.quota_entities import (
     MATCH_DEFAULT,
     MATCH_EXACT,
 )
+from kbroker.java_order import hash_map_order, string_hash
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_client_quotas import (
     ComponentData,
@@ -38,13 +39,14 @@ def handle(
     for (entity, key), record in ctx.services.image.kept.quotas.items():
         if _is_selected(dict(entity), request):
             values.setdefault(entity, []).append(ValueData(key=key, value=record.value))
+    # Clients' tests rely on the order of Kafka's maps, which are as small as their content allows.
     return DescribeClientQuotasResponse(
         entries=[
             EntryData(
                 entity=[EntityData(entity_type=kind, entity_name=name) for kind, name in entity],
-                values=found,
+                values=hash_map_order(values[entity], lambda each: string_hash(each.key), 1),
             )
-            for entity, found in values.items()
+            for entity in hash_map_order(values, _entity_hash, 1)
         ]
     )
 
@@ -53,6 +55,11 @@ def refuse(
     request: DescribeClientQuotasRequest, version: int, code: ErrorCode, message: str | None
 ) -> DescribeClientQuotasResponse:
     return DescribeClientQuotasResponse(error_code=code, error_message=message, entries=None)
+
+
+def _entity_hash(entity: tuple[tuple[str, str | None], ...]) -> int:
+    """Compute ClientQuotaEntity.hashCode."""
+    return 31 + sum(string_hash(kind) ^ string_hash(name or "") for kind, name in entity)
 
 
 def _is_selected(entity: Mapping[str, str | None], request: DescribeClientQuotasRequest) -> bool:

@@ -6,6 +6,7 @@ import os
 from typing import TYPE_CHECKING
 
 from kbroker.config import BrokerConfig, ConfigError
+from kbroker.config.listener_texts import without_empty_entries
 from kbroker.config.providers import resolve
 from kbroker.node.settings import BrokerSettings, TopicSpec
 
@@ -66,7 +67,11 @@ def broker_settings(
     """Build the settings, with `release` from --as. Raises UserError if one is invalid."""
     own = {} if release is None else {"kbroker.release": release}
     try:
-        keys = {**resolve(settings, os.environ), **own}
+        keys = without_empty_entries({**resolve(settings, os.environ), **own})
+        if "zookeeper.connect" in keys:
+            from .zookeeper import without_zookeeper
+
+            keys = without_zookeeper(keys)
         if SECURE_DIR in keys:
             from .secure.keys import secure_keys
 

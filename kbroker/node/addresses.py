@@ -17,6 +17,7 @@ from .errors import StartupError
 
 if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
+    from kbroker.config.listeners import Endpoint
     from kbroker.controller.image import MetadataImage
     from kbroker.server.binding import BoundListeners
 
@@ -34,12 +35,18 @@ def listeners(config: BrokerConfig) -> list[ListenerSettings]:
                 each.port,
                 (advertised[each.name].host, advertised[each.name].port)
                 if each.name in advertised
-                else None,
+                else _by_name(each),
             )
             for each in client_listeners(config)
         ]
     except ConfigError as error:
         raise StartupError(str(error)) from error
+
+
+def _by_name(listener: Endpoint) -> tuple[str, int] | None:
+    """Return the address of a listener with a host name, which Kafka advertises as it is."""
+    is_name = ":" not in listener.host and listener.host.strip("0123456789.")
+    return (listener.host, listener.port) if is_name else None
 
 
 def controller_listener_settings(config: BrokerConfig) -> list[ListenerSettings]:

@@ -23,5 +23,7 @@ def with_authorizer(
     from kbroker.security.authorization.authorizer import Authorizer
     from kbroker.security.authorization.rules.call import guarded
 
-    authorizer = Authorizer(controller.image, settings, lambda: controller.has_loaded)
+    authorizer = Authorizer(
+        controller.image, settings, lambda: controller.has_loaded or not settings.waits_for_acls
+    )
     return tuple(guarded(api, authorizer) for api in apis), authorizer

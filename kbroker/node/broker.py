@@ -24,7 +24,7 @@ from kbroker.clock import SystemClock
 from kbroker.config import ConfigError
 from kbroker.config.listeners import secure_listeners
 from kbroker.config.names import check_names, notice
-from kbroker.config.roles import BROKER
+from kbroker.config.roles import BROKER, meets_others
 from kbroker.controller.features import UnsupportedLevel
 from kbroker.network.transport import SocketNetwork
 from kbroker.server.binding import BoundListeners
@@ -40,7 +40,7 @@ from .log_paths import LogPaths, log_paths
 from .opening import Node, open_node
 from .quorum import controller_endpoints
 from .registration import DirectoryNotTold, registration_request
-from .topics import creatable, create_topic
+from .topics import creatable, create_topic, create_when_possible
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Iterator, Mapping
@@ -310,7 +310,7 @@ class Broker:
         await state.start(parts.replicas.isr_changes.run)
         await state.start(parts.replicas.fetchers.run)
         parts.store.set_strays_aside(partial(_has_replica, controller.image, self._config.node_id))
-        await self._create_topics(parts)
+        await self._create_topics(parts, state)
         if users := self._config.kbroker_scram_users:
             from .users import set_users
 
@@ -354,8 +354,12 @@ class Broker:
             with trio.CancelScope(shield=True):
                 await node.close(epoch)
 
-    async def _create_topics(self, parts: Parts) -> None:
+    async def _create_topics(self, parts: Parts, nursery: trio.Nursery) -> None:
         for spec in self._settings.topics:
+            if spec.replicas is not None:
+                is_alone = not meets_others(self._config)
+                await nursery.start(create_when_possible, parts.member.channel, spec, is_alone)
+                continue
             try:
                 await create_topic(parts.member.channel, creatable(spec))
             except RequestError as error:

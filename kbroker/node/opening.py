@@ -11,6 +11,7 @@ import logging
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from kbroker.config.authorizer import why_nodes_are_denied
 from kbroker.config.environment import IMAGE_CLUSTER_ID
 from kbroker.config.roles import meets_others
 from kbroker.config.schema import ConfigSchema
@@ -302,6 +303,10 @@ def _open_controller(
         ),
         now_ms=now_ms,
     )
+    if sentence := why_nodes_are_denied(config):
+        if not metadata_log.end_offset:
+            raise ValueError(sentence)
+        log.warning("%s", sentence)  # it can still follow a leader that the others elect
     peers = None
     if meets_others(config):
         from .peers import Peers

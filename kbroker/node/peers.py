@@ -168,6 +168,14 @@ class Peers:
                 "%s:%d belongs to another cluster than this node, whose cluster id is %s",
                 *(*ask.to, self._cluster_id),
             )
+        elif (
+            isinstance(error, RequestError) and error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED
+        ):
+            log.error(
+                "the authorizer of %s:%d denies this node. Add its principal to super.users on all "
+                "nodes; without a login or a certificate that is User:ANONYMOUS",
+                *ask.to,
+            )
         else:
             log.info("%s of %s:%d: %s", type(ask.message).__name__, *ask.to, error)
 

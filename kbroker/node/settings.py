@@ -18,6 +18,8 @@ class TopicSpec:
     name: str
     partitions: int | None = None  # None: num.partitions
     configs: Mapping[str, str] = field(default_factory=dict)
+    # If set, the broker serves even if it cannot create the topic yet. -1: the default.
+    replicas: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

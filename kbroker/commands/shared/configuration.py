@@ -11,6 +11,7 @@ from kbroker.config.environment import read_environment
 from kbroker.config.properties import load_properties
 from kbroker.local.cluster.layout import is_of_one_node
 from kbroker.local.inputs import UserError
+from kbroker.local.secure import SECURE_DIR
 
 from .arguments import parse_settings
 
@@ -48,14 +49,18 @@ def file_keys(arguments: argparse.Namespace) -> dict[str, str]:
 
 def configured_keys(arguments: argparse.Namespace) -> tuple[dict[str, str], Environment]:
     """Merge the keys of the file, the environment and --set, in that order. Raises UserError."""
-    keys = file_keys(arguments)
+    of_file, options = file_keys(arguments), parse_settings(arguments.set, "--set")
     try:
-        environment = read_environment(os.environ)
+        environment = read_environment(os.environ, of_file | options)
+        _tell_of(environment)
+        keys = of_file | environment.settings | options
+        is_secure = getattr(arguments, "secure", False) or getattr(arguments, "secure_dir", None)
+        if environment.is_for_bitnami and not is_secure and SECURE_DIR not in keys:
+            from kbroker.local.bitnami import with_bitnami
+
+            keys = with_bitnami(keys, os.environ)
     except ConfigError as error:
         raise UserError(str(error)) from error
-    _tell_of(environment)
-    keys.update(environment.settings)
-    keys.update(parse_settings(arguments.set, "--set"))
     return keys, environment
 
 

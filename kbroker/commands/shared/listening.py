@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from kbroker.config.listener_texts import entries, name_of
 from kbroker.local.cluster.layout import HOST, STEP, FreePorts, Ports, fixed_ports
 from kbroker.local.inputs import PORT_MAX, UserError, address_text, parse_address
 
@@ -55,23 +56,15 @@ def move_listener(keys: Mapping[str, str], host: str, port: int) -> dict[str, st
 
     Its entry in advertised.listeners keeps its host and gets the new port.
     """
-    controllers = _entries(keys.get("controller.listener.names", "").upper())
-    listeners = _entries(keys.get("listeners", ""))
-    old = next((each for each in listeners if _name(each) not in controllers), None)
-    name = "PLAINTEXT" if old is None else _name(old)
+    controllers = entries(keys.get("controller.listener.names", "").upper())
+    listeners = entries(keys.get("listeners", ""))
+    old = next((each for each in listeners if name_of(each) not in controllers), None)
+    name = "PLAINTEXT" if old is None else name_of(old)
     others = (each for each in listeners if each != old)
     moved = {**keys, "listeners": ",".join((f"{name}://{address_text(host, port)}", *others))}
     if "advertised.listeners" in keys:
         moved["advertised.listeners"] = ",".join(
-            f"{each.rpartition(':')[0]}:{port}" if _name(each) == name else each
-            for each in _entries(keys["advertised.listeners"])
+            f"{each.rpartition(':')[0]}:{port}" if name_of(each) == name else each
+            for each in entries(keys["advertised.listeners"])
         )
     return moved
-
-
-def _entries(text: str) -> list[str]:
-    return [each.strip() for each in text.split(",") if each.strip()]
-
-
-def _name(listener: str) -> str:
-    return listener.partition("://")[0].upper()

@@ -145,7 +145,7 @@ def become(node: NodeFiles, serve: Callable[[str], int]) -> int:
     show_command(["kbroker", "serve", "--config", node.config])
     # The file already has the settings from the environment that apply.
     for variable in read_environment(os.environ).variables.values():
-        del os.environ[variable]
+        os.environ.pop(variable, None)  # KAFKA_OPTS may have set several keys
     return serve(node.config)
 
 

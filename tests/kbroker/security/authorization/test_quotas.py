@@ -6,6 +6,10 @@ import trio
 from kbroker.handlers import find_coordinator, metadata
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from kbroker.wire.messages.describe_client_quotas import (
+    DescribeClientQuotasRequest,
+    DescribeClientQuotasResponse,
+)
 from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
@@ -33,6 +37,34 @@ async def delay_s(client):
     began = trio.current_time()
     await client.call(ApiVersionsRequest(), ApiVersionsResponse, 0)
     return pytest.approx(trio.current_time() - began, abs=0.1)
+
+
+KEYS = {
+    "p": "producer_byte_rate",
+    "c": "consumer_byte_rate",
+    "r": "request_percentage",
+    "m": "controller_mutation_rate",
+}
+
+
+async def test_quotas_are_described_in_the_order_of_apache_kafka(autojump_clock):
+    """The expected orders are those of ClientQuotasImage in Apache Kafka 4.4.0."""
+    cases = {
+        "alice": ("pcr", "crp"),
+        "bob": ("p c r", "cpr"),
+        "carol": ("pc", "cp"),
+        "dave": ("pcrm", "pcmr"),
+        "erin": ("pr", "rp"),
+    }
+    async with running() as (admin, _):
+        for user, (requests, _) in cases.items():
+            for letters in requests.split():
+                await set_quota(admin, {"user": user}, **{KEYS[each]: 10**6 for each in letters})
+        found = await admin.call(DescribeClientQuotasRequest(), DescribeClientQuotasResponse)
+    assert [(e.entity[0].entity_name, [v.key for v in e.values]) for e in found.entries] == [
+        (user, [KEYS[each] for each in cases[user][1]])
+        for user in ("erin", "bob", "alice", "dave", "carol")
+    ]
 
 
 @pytest.mark.parametrize("acks", [0, 1, -1])

@@ -1,0 +1,204 @@
+"""The keys that Bitnami's image derives from its variables for users, passwords and TLS.
+
+They are defaults: a key that is set in any other way wins. Source: the image's libkafka.sh.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import re
+from typing import TYPE_CHECKING, Final
+
+from kbroker.config import ConfigError
+from kbroker.config.listener_texts import (
+    VOTERS,
+    controller_name,
+    entries,
+    inter_broker_name,
+    protocols_in_use,
+)
+from kbroker.security.authentication.sasl.jaas import LoginModule
+from kbroker.security.authentication.sasl.modules import LOGIN_MODULES, PLAIN
+from kbroker.security.authentication.settings import read_file
+from kbroker.security.model.credentials import SCRAM_BY_NAME
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+# The image copies the second into the first.
+CONFIG_DIRECTORIES: Final = ("/opt/bitnami/kafka/config", "/bitnami/kafka/config")
+_JAAS_FILE: Final = "kbroker.jaas.file"
+_MECHANISMS: Final = "sasl.enabled.mechanisms"
+_PASSWORD_DEFAULT: Final = "bitnami"
+_ONE_REPLICA: Final = (
+    *("offsets.topic.replication.factor", "transaction.state.log.replication.factor"),
+    *("transaction.state.log.min.isr", "share.coordinator.state.topic.replication.factor"),
+    "share.coordinator.state.topic.min.isr",
+)
+
+log = logging.getLogger("kbroker")
+
+
+def with_bitnami(keys: Mapping[str, str], environment: Mapping[str, str]) -> dict[str, str]:
+    """Return the keys with those that the image would add. Raises ConfigError."""
+    keys = {key: _mounted(text) for key, text in keys.items()}
+    variables, protocols = _Variables(environment), protocols_in_use(keys)
+    added: dict[str, str] = {}
+    if len(entries(keys.get(VOTERS, ""))) == 1 and "," in keys.get("process.roles", ""):
+        added |= dict.fromkeys(_ONE_REPLICA, "1")  # as in the image's server.properties
+    if with_tls := [name for name, protocol in protocols.items() if protocol.endswith("SSL")]:
+        added |= _tls(keys, variables, with_tls)
+    if with_sasl := [name for name, protocol in protocols.items() if protocol.startswith("SASL_")]:
+        added |= _sasl(keys, variables, with_sasl)
+    return added | keys
+
+
+class _Variables:
+    """The environment, in which NAME_FILE names a file with the value of NAME."""
+
+    def __init__(self, environment: Mapping[str, str]) -> None:
+        self._environment = environment
+
+    def __getitem__(self, name: str) -> str:
+        if path := self._environment.get(f"KAFKA_{name}_FILE", "").strip():
+            return _read(path, f"KAFKA_{name}_FILE").strip()
+        return self._environment.get(f"KAFKA_{name}", "").strip()
+
+    def login(self, role: str, user: str) -> tuple[str, str]:
+        return self[f"{role}_USER"] or user, self[f"{role}_PASSWORD"] or _PASSWORD_DEFAULT
+
+    def clients(self) -> dict[str, str]:
+        """Return the clients' passwords by user, or nothing if no variable names any."""
+        users = self["CLIENT_USERS"] or self["BROKER_USER"]
+        passwords = self["CLIENT_PASSWORDS"] or self["BROKER_PASSWORD"]
+        if not (users or passwords):
+            return {}
+        lists = (users or "user", passwords or _PASSWORD_DEFAULT)
+        try:
+            return dict(zip(*(re.findall(r"[^,;\s]+", each) for each in lists), strict=True))
+        except ValueError:
+            raise ConfigError(
+                "KAFKA_CLIENT_PASSWORDS must have one password for each of KAFKA_CLIENT_USERS. "
+                "Commas, semicolons and spaces separate them."
+            ) from None
+
+
+def _tls(keys: Mapping[str, str], variables: _Variables, listeners: list[str]) -> dict[str, str]:
+    kind = variables["TLS_TYPE"].upper() or "JKS"
+    if kind not in ("JKS", "PEM"):
+        raise ConfigError("KAFKA_TLS_TYPE must be JKS or PEM.")
+    added: dict[str, str] = {}
+    if not _has(keys, "ssl.keystore.location", "ssl.keystore.key"):
+        added |= {"ssl.keystore.type": kind, "ssl.client.auth": "required"}
+        if kind == "JKS":
+            added["ssl.keystore.location"] = _certificate("kafka.keystore.jks")
+        else:
+            for key, name in (("key", "key"), ("certificate.chain", "pem")):
+                path = _certificate(f"kafka.keystore.{name}")
+                added[f"ssl.keystore.{key}"] = _read(path, "KAFKA_TLS_TYPE=PEM")
+    if not _has(keys, "ssl.truststore.location", "ssl.truststore.certificates"):
+        path = _mounted(variables["TLS_TRUSTSTORE_FILE"])
+        name = f"kafka.truststore.{kind.lower()}"
+        if path or added or _find(f"certs/{name}"):
+            added["ssl.truststore.type"] = kind
+            added["ssl.truststore.location"] = path or _certificate(name)
+    if password := variables["CERTIFICATE_PASSWORD"]:
+        owners = ("key",) if kind == "PEM" else ("key", "keystore", "truststore")
+        added |= {f"ssl.{each}.password": password for each in owners}
+    if wanted := variables["TLS_CLIENT_AUTH"]:
+        added["ssl.client.auth"] = wanted
+    for name in listeners:
+        if wanted := variables[f"TLS_{name}_CLIENT_AUTH"]:
+            added[f"listener.name.{name.lower()}.ssl.client.auth"] = wanted
+    return added
+
+
+def _sasl(keys: Mapping[str, str], variables: _Variables, listeners: list[str]) -> dict[str, str]:
+    added = {_MECHANISMS: ",".join((PLAIN, *SCRAM_BY_NAME))}
+    path = keys.get(_JAAS_FILE) or _find("kafka_jaas.conf")
+    # Many files name the image's own JAAS file in KAFKA_OPTS, which later images do not write.
+    if path and (os.path.exists(path) or not path.startswith(CONFIG_DIRECTORIES)):
+        added[_JAAS_FILE] = path
+    named = variables.clients()
+    # The image's well-known user is only for those who have set up no logins themselves.
+    has_own = bool(path) or _has(keys, ".sasl.jaas.config")
+    clients = named or ({} if has_own else {"user": _PASSWORD_DEFAULT})
+    scram: dict[tuple[str, str], str] = {}
+    with_default = set()
+    for name in listeners if clients else ():
+        prefix, own, users = f"listener.name.{name.lower()}.", None, clients
+        if name == controller_name(keys):
+            own, users = variables.login("CONTROLLER", "controller_user"), {}
+            added.setdefault("sasl.mechanism.controller.protocol", PLAIN)
+            added[prefix + _MECHANISMS] = keys.get("sasl.mechanism.controller.protocol", PLAIN)
+        elif name == inter_broker_name(keys):
+            own = variables.login("INTER_BROKER", "user")
+            added["sasl.mechanism.inter.broker.protocol"] = PLAIN
+            if own[0] in clients and not variables["INTER_BROKER_PASSWORD"]:
+                own = own[0], clients[own[0]]
+        merged = added | dict(keys)
+        role = "controller" if name == controller_name(keys) else "inter.broker"
+        for mechanism in entries(merged.get(prefix + _MECHANISMS) or merged[_MECHANISMS]):
+            key = f"{prefix}{mechanism.lower()}.sasl.jaas.config"
+            is_ours = _JAAS_FILE not in added and key not in keys
+            is_used = mechanism in (PLAIN, merged.get(f"sasl.mechanism.{role}.protocol"))
+            logins = users | dict([own] if own and is_ours and is_used else [])
+            if mechanism in SCRAM_BY_NAME:
+                scram |= {(mechanism, user): password for user, password in logins.items()}
+            elif mechanism != PLAIN or not is_ours:
+                continue
+            if is_ours:
+                added[key] = _module(mechanism, own, logins)
+            with_default |= {user for user in logins if logins[user] == _PASSWORD_DEFAULT}
+    if scram:
+        added["kbroker.scram.users"] = ",".join(_scram_entries(scram))
+    if with_default:
+        log.warning(
+            "as in Bitnami's image, these users have its default password: %s",
+            ", ".join(sorted(with_default)),
+        )
+    return added
+
+
+def _module(mechanism: str, own: tuple[str, str] | None, logins: Mapping[str, str]) -> str:
+    options = {} if own is None else {"username": own[0], "password": own[1]}
+    if mechanism == PLAIN:
+        options |= {f"user_{user}": password for user, password in logins.items()}
+    return LoginModule(LOGIN_MODULES[mechanism], options).text()
+
+
+def _scram_entries(passwords: Mapping[tuple[str, str], str]) -> Iterator[str]:
+    for (mechanism, user), password in passwords.items():
+        yield f'{mechanism}=[name="{user}",password="{password}"]'
+
+
+def _has(keys: Mapping[str, str], *endings: str) -> bool:
+    return any(key.endswith(endings) and text for key, text in keys.items())
+
+
+def _find(name: str) -> str | None:
+    paths = (f"{directory}/{name}" for directory in reversed(CONFIG_DIRECTORIES))
+    return next(filter(os.path.isfile, paths), None)
+
+
+def _mounted(text: str) -> str:
+    """Return a path in the image's own directory as that of the mounted file it is a copy of."""
+    name = text.removeprefix(f"{CONFIG_DIRECTORIES[0]}/")
+    return text if name == text or os.path.exists(text) else _find(name) or text
+
+
+def _certificate(name: str) -> str:
+    if (path := _find(f"certs/{name}")) is None:
+        raise ConfigError(
+            f"A listener uses TLS, but {CONFIG_DIRECTORIES[0]}/certs has no {name}. Mount it "
+            "there, or set the keys ssl.keystore.location and ssl.truststore.location."
+        )
+    return path
+
+
+def _read(path: str, variable: str) -> str:
+    try:
+        return read_file(path).decode("utf-8-sig", "replace")
+    except OSError as error:
+        raise ConfigError(f"{variable}: cannot read {path}: {error.strerror or error}.") from error
