@@ -1,50 +1,50 @@
-// Run with: kbroker run --control 127.0.0.1:0 --topic orders -- mvn test
+// Install the library and the program as docs/java.md says. Then run: mvn test
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
-import java.net.URI;
-import java.net.http.HttpClient;
-import java.net.http.HttpRequest;
-import java.net.http.HttpResponse;
+import io.kbroker.Fault;
+import io.kbroker.KBroker;
+import io.kbroker.junit.KBrokerTest;
+import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.serialization.StringSerializer;
-import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
+@KBrokerTest(topics = "orders:3")
 class OrdersTest {
-    static final HttpClient HTTP = HttpClient.newHttpClient();
-
-    static String control(String operation, String fields) throws Exception {
-        var request = HttpRequest.newBuilder(URI.create(System.getenv("KBROKER_CONTROL_URL") + "/v1/" + operation))
-                .header("Authorization", "Bearer " + System.getenv("KBROKER_CONTROL_TOKEN"))
-                .POST(HttpRequest.BodyPublishers.ofString(fields))
-                .build();
-        var response = HTTP.send(request, HttpResponse.BodyHandlers.ofString());
-        assertEquals(200, response.statusCode(), response.body());
-        return response.body();
-    }
-
-    @BeforeEach
-    void reset() throws Exception {
-        control("reset", "{}");
+    static KafkaProducer<String, String> producer(Map<String, Object> properties) {
+        return new KafkaProducer<>(properties, new StringSerializer(), new StringSerializer());
     }
 
     @Test
-    void aTransactionThatTakesTooLongCannotCommit() throws Exception {
-        Map<String, Object> config = Map.of(
-                "bootstrap.servers", System.getenv("KAFKA_BOOTSTRAP_SERVERS"), "transactional.id", "shop");
-        try (var producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer())) {
+    void aRetriedOrderIsStoredOnce(KBroker kafka) throws Exception {
+        var rule = kafka.faults().add(Fault.on("Produce").disconnect("after").count(2));
+
+        try (var producer = producer(kafka.clientProperties())) {
+            producer.send(new ProducerRecord<>("orders", "tea")).get();
+        }
+
+        assertEquals(2, rule.hits());
+        assertEquals(List.of("tea"), kafka.records("orders").stream().map(record -> record.valueAsString()).toList());
+    }
+
+    @Test
+    void aTransactionThatTakesTooLongCannotCommit(KBroker kafka) throws Exception {
+        var properties = kafka.clientProperties();
+        properties.put("transactional.id", "shop");
+        try (var producer = producer(properties)) {
             producer.initTransactions();
             producer.beginTransaction();
-            producer.send(new ProducerRecord<>("orders", "a")).get();
+            producer.send(new ProducerRecord<>("orders", "tea")).get();
 
-            control("clock/advance", "{\"seconds\": 120}");
+            kafka.clock().advance(Duration.ofMinutes(2));
 
             assertThrows(KafkaException.class, producer::commitTransaction);
         }
-        assertEquals("{\"records\": []}", control("records", "{\"topic\": \"orders\"}"));
+        assertEquals(List.of(), kafka.records("orders"));
     }
 }

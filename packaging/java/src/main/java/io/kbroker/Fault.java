@@ -1,0 +1,65 @@
+package io.kbroker;
+
+import java.time.Duration;
+
+/** The requests that a fault rule matches, and its effect. Pass it to {@link Faults#add}. */
+public final class Fault extends Arguments<Fault> {
+    private Fault() {}
+
+    /** Matches the requests of an API, such as Produce. */
+    public static Fault on(String api) {
+        return new Fault().api(api);
+    }
+
+    /** Matches the requests of all APIs. */
+    public static Fault onAnyApi() {
+        return new Fault();
+    }
+
+    // Generated from here by packaging/generator.
+    /** Only this API, such as Produce. */
+    public Fault api(String api) { return set("api", api); }
+
+    /** Only the node with this id. */
+    public Fault node(long node) { return set("node", node); }
+
+    /** Only this topic. */
+    public Fault topic(String topic) { return set("topic", topic); }
+
+    /** Only this partition. */
+    public Fault partition(long partition) { return set("partition", partition); }
+
+    /** Only this group. */
+    public Fault group(String group) { return set("group", group); }
+
+    /** Only clients with this client.id. */
+    public Fault clientId(String clientId) { return set("client_id", clientId); }
+
+    /** Only this transactional.id. */
+    public Fault transactionalId(String transactionalId) { return set("transactional_id", transactionalId); }
+
+    /** Respond with this error, such as NOT_COORDINATOR. */
+    public Fault error(String error) { return set("error", error); }
+
+    /** Wait so many seconds first. */
+    public Fault delay(Duration delay) { return set("delay", delay); }
+
+    /** Neither carry out the request nor respond. */
+    public Fault noResponse(boolean noResponse) { return set("no_response", noResponse); }
+
+    /** Close the connection before or after the work (before or after). */
+    public Fault disconnect(String disconnect) { return set("disconnect", disconnect); }
+
+    /** Stop after so many hits. */
+    public Fault count(long count) { return set("count", count); }
+
+    /** The share of matching requests to hit (default: 1.0). */
+    public Fault probability(double probability) { return set("probability", probability); }
+
+    /** The seed of the random numbers for probability. */
+    public Fault seed(long seed) { return set("seed", seed); }
+
+    /** Also hit requests from other brokers. */
+    public Fault internal(boolean internal) { return set("internal", internal); }
+    // Generated up to here.
+}

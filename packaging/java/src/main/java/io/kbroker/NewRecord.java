@@ -1,0 +1,53 @@
+package io.kbroker;
+
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.List;
+
+/** A record to write. Strings are written as UTF-8, and the timestamp is in milliseconds since the Unix epoch. */
+public final class NewRecord extends Arguments<NewRecord> {
+    private final List<List<Object>> headers = new ArrayList<>();
+
+    private NewRecord() {}
+
+    /** Returns a record with this value. */
+    public static NewRecord of(String value) {
+        return new NewRecord().value(value);
+    }
+
+    /** Returns a record with this value. */
+    public static NewRecord of(byte[] value) {
+        return new NewRecord().value(value);
+    }
+
+    /** Returns a record without a value. */
+    public static NewRecord tombstone() {
+        return new NewRecord().set("value", null);
+    }
+
+    /** Adds a header. */
+    public NewRecord header(String name, String value) {
+        headers.add(Arrays.asList(name, value));
+        return set("headers", headers);
+    }
+
+    /** Adds a header. */
+    public NewRecord header(String name, byte[] value) {
+        headers.add(Arrays.asList(name, value));
+        return set("headers", headers);
+    }
+
+    // Generated from here by packaging/generator.
+    public NewRecord value(byte[] value) { return set("value", value); }
+
+    public NewRecord value(String value) { return set("value", value); }
+
+    public NewRecord key(byte[] key) { return set("key", key); }
+
+    public NewRecord key(String key) { return set("key", key); }
+
+    public NewRecord partition(int partition) { return set("partition", partition); }
+
+    public NewRecord timestamp(long timestamp) { return set("timestamp", timestamp); }
+    // Generated up to here.
+}

@@ -1,0 +1,113 @@
+package io.kbroker;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.nio.file.StandardOpenOption.CREATE;
+import static java.nio.file.StandardOpenOption.WRITE;
+
+import java.io.FileNotFoundException;
+import java.io.IOException;
+import java.io.InputStream;
+import java.nio.channels.FileChannel;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.StandardCopyOption;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.Comparator;
+import java.util.List;
+
+/**
+ * The program as resources on the class path, as {@code platform-jar} packs it.
+ *
+ * <p>A jar has neither modes nor links, so an index lists them. Its first line names the contents. Each other line is
+ * {@code file MODE PATH} or {@code link TARGET PATH}, separated by tabs. The links come last.
+ */
+final class PlatformJar {
+    private final ClassLoader loader;
+    private final String root;
+
+    PlatformJar(ClassLoader loader, String platform) {
+        this.loader = loader;
+        this.root = "META-INF/kbroker/" + platform + "/";
+    }
+
+    boolean exists() {
+        return loader.getResource(root + "index") != null;
+    }
+
+    /** Returns the executable in the cache, and unpacks it first unless some process has done so. */
+    Path unpack(Path cache) {
+        try (InputStream in = open("index")) {
+            List<String> index = new String(in.readAllBytes(), UTF_8).lines().toList();
+            Path directory = inside(cache, index.get(0));
+            Path program = directory.resolve("kbroker");
+            if (!Files.exists(program)) {
+                unpackOnce(index.subList(1, index.size()), directory, program);
+            }
+            return program;
+        } catch (IOException error) {
+            throw new BrokerFailedException("kbroker could not be unpacked into " + cache + ": " + error
+                    + ". Set XDG_CACHE_HOME to a directory that you can write to.");
+        }
+    }
+
+    private void unpackOnce(List<String> entries, Path directory, Path program) throws IOException {
+        Files.createDirectories(
+                directory.getParent(),
+                PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
+        // A file lock excludes only other processes. An interned string is shared by all class loaders of this one.
+        synchronized (directory.toString().intern()) {
+            try (var lock = FileChannel.open(Path.of(directory + ".lock"), CREATE, WRITE)) {
+                lock.lock();
+                if (Files.exists(program)) {
+                    return;
+                }
+                Path partial = Path.of(directory + ".partial");
+                delete(partial);
+                for (String entry : entries) {
+                    create(entry.split("\t", 3), partial);
+                }
+                delete(directory);
+                Files.move(partial, directory, StandardCopyOption.ATOMIC_MOVE);
+            }
+        }
+    }
+
+    private void create(String[] entry, Path directory) throws IOException {
+        Path path = inside(directory, entry[2]);
+        Files.createDirectories(path.getParent());
+        if (entry[0].equals("link")) {
+            Files.createSymbolicLink(path, Path.of(entry[1]));
+            return;
+        }
+        try (InputStream in = open("files/" + entry[2])) {
+            Files.copy(in, path);
+        }
+        Files.setPosixFilePermissions(path, PosixFilePermissions.fromString(entry[1]));
+    }
+
+    private InputStream open(String name) throws IOException {
+        InputStream in = loader.getResourceAsStream(root + name);
+        if (in == null) {
+            throw new FileNotFoundException("the jar lacks " + root + name);
+        }
+        return in;
+    }
+
+    private static Path inside(Path directory, String name) throws IOException {
+        Path path = directory.resolve(name).normalize();
+        if (!path.getParent().startsWith(directory.normalize())) {
+            throw new IOException("the jar names " + name + ", which is outside " + directory);
+        }
+        return path;
+    }
+
+    private static void delete(Path directory) throws IOException {
+        if (Files.exists(directory)) {
+            try (var paths = Files.walk(directory)) {
+                for (Path path : paths.sorted(Comparator.reverseOrder()).toList()) {
+                    Files.delete(path);
+                }
+            }
+        }
+    }
+}

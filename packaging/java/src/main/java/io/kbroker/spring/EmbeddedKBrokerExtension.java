@@ -1,0 +1,91 @@
+package io.kbroker.spring;
+
+import io.kbroker.KBroker;
+import java.lang.reflect.Method;
+import java.util.Arrays;
+import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
+import org.junit.jupiter.api.extension.BeforeAllCallback;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.api.extension.ExtensionContext;
+import org.junit.jupiter.api.extension.ExtensionContext.Namespace;
+import org.junit.jupiter.api.extension.ExtensionContext.Store;
+import org.junit.jupiter.api.extension.ParameterContext;
+import org.junit.jupiter.api.extension.ParameterResolver;
+import org.junit.platform.commons.support.AnnotationSupport;
+import org.springframework.core.annotation.AnnotatedElementUtils;
+import org.springframework.core.env.StandardEnvironment;
+import org.springframework.test.context.junit.jupiter.SpringExtension;
+import org.springframework.util.function.SingletonSupplier;
+
+/**
+ * Resolves the parameters of the types KBroker and EmbeddedKafkaBroker. Like {@code @EmbeddedKafka}, it gives a class
+ * without an application context a broker of its own.
+ */
+final class EmbeddedKBrokerExtension implements BeforeAllCallback, AfterTestExecutionCallback, ParameterResolver {
+    private static final Namespace NAMESPACE = Namespace.create(EmbeddedKBrokerExtension.class);
+
+    @Override
+    public void beforeAll(ExtensionContext context) {
+        if (!usesSpring(context)) {
+            own(context);
+        }
+    }
+
+    @Override
+    public void afterTestExecution(ExtensionContext context) {
+        if (!usesSpring(context)) {
+            context.getExecutionException().ifPresent(own(context).kafka()::addReportTo);
+        }
+    }
+
+    @Override
+    public boolean supportsParameter(ParameterContext parameter, ExtensionContext context) {
+        Class<?> type = parameter.getParameter().getType();
+        if (type != KBroker.class && !type.getName().equals(KBrokerContextCustomizer.SPRINGS_INTERFACE)) {
+            return false;
+        }
+        // Spring resolves the parameters of constructors and annotated ones, and two resolvers would be an error.
+        return !usesSpring(context)
+                || parameter.getDeclaringExecutable() instanceof Method
+                        && parameter.getParameter().getAnnotations().length == 0;
+    }
+
+    @Override
+    public Object resolveParameter(ParameterContext parameter, ExtensionContext context) {
+        Class<?> type = parameter.getParameter().getType();
+        if (usesSpring(context)) {
+            return SpringExtension.getApplicationContext(context).getBean(type);
+        }
+        return type == KBroker.class ? own(context).kafka() : own(context).adapter().obtain();
+    }
+
+    private static boolean usesSpring(ExtensionContext context) {
+        return context.getTestClass().isPresent()
+                && (AnnotationSupport.findRepeatableAnnotations(context.getTestClass(), ExtendWith.class).stream()
+                                .flatMap(annotation -> Arrays.stream(annotation.value()))
+                                .anyMatch(SpringExtension.class::isAssignableFrom)
+                        || usesSpring(context.getParent().orElseThrow()));
+    }
+
+    /** Returns the broker of the nearest class with the annotation. */
+    private static Own own(ExtensionContext context) {
+        var annotation = AnnotatedElementUtils.findMergedAnnotation(
+                context.getRequiredTestClass(), EmbeddedKBroker.class);
+        if (annotation == null || context.getTestMethod().isPresent()) {
+            return own(context.getParent().orElseThrow());
+        }
+        return context.getStore(NAMESPACE).getOrComputeIfAbsent(context.getUniqueId(), key -> {
+            var attributes = new Attributes(annotation, new StandardEnvironment()::resolveRequiredPlaceholders);
+            KBroker kafka = attributes.options().start();
+            return new Own(kafka, SingletonSupplier.of(() -> EmbeddedKafkaAdapter.of(kafka, attributes)));
+        }, Own.class);
+    }
+
+    private record Own(KBroker kafka, SingletonSupplier<Object> adapter)
+            implements Store.CloseableResource, AutoCloseable {
+        @Override
+        public void close() {
+            kafka.close();
+        }
+    }
+}

@@ -1,0 +1,53 @@
+package io.kbroker.spring;
+
+import io.kbroker.KBroker;
+import org.springframework.test.context.TestContext;
+import org.springframework.test.context.support.AbstractTestExecutionListener;
+
+/** Adds the broker's report to a failed test, and fails the test after which a broker has stopped with an error. */
+final class KBrokerTestExecutionListener extends AbstractTestExecutionListener {
+    /** Below the listeners for {@code @DirtiesContext}, so that this one runs after them when a test ends. */
+    private static final int ORDER = 1400;
+    private static final ThreadLocal<RuntimeException> STOP_FAILURE = new ThreadLocal<>();
+
+    /** Closes a broker, and keeps its error for the test: Spring only logs what a bean's destruction throws. */
+    static void close(KBroker kafka) {
+        try {
+            kafka.close();
+        } catch (RuntimeException error) {
+            STOP_FAILURE.set(error);
+            throw error;
+        }
+    }
+
+    @Override
+    public int getOrder() {
+        return ORDER;
+    }
+
+    @Override
+    public void afterTestExecution(TestContext test) {
+        if (test.getTestException() != null && test.hasApplicationContext()) {
+            var context = test.getApplicationContext();
+            if (context.containsBean(KBrokerContextCustomizer.BEAN_NAME)
+                    && context.getBean(KBrokerContextCustomizer.BEAN_NAME) instanceof KBroker kafka) {
+                kafka.addReportTo(test.getTestException());
+            }
+        }
+    }
+
+    @Override
+    public void afterTestMethod(TestContext test) {
+        afterTestExecution(test);
+        afterTestClass(test);
+    }
+
+    @Override
+    public void afterTestClass(TestContext test) {
+        RuntimeException failure = STOP_FAILURE.get();
+        STOP_FAILURE.remove();
+        if (failure != null) {
+            throw failure;
+        }
+    }
+}

@@ -1,0 +1,73 @@
+package io.kbroker;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.IOException;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Map;
+import org.junit.platform.engine.DiscoverySelector;
+import org.junit.platform.engine.TestExecutionResult;
+import org.junit.platform.engine.discovery.DiscoverySelectors;
+import org.junit.platform.testkit.engine.EngineTestKit;
+
+/** Runs sample test classes in a JUnit of their own, and checks what they leave behind. */
+public final class Runs {
+    public static final Map<String, String> PARALLEL = Map.of(
+            "junit.jupiter.execution.parallel.enabled", "true",
+            "junit.jupiter.execution.parallel.mode.default", "concurrent",
+            "junit.jupiter.execution.parallel.config.strategy", "fixed",
+            "junit.jupiter.execution.parallel.config.fixed.parallelism", "4");
+
+    private Runs() {}
+
+    public static List<Throwable> failures(Map<String, String> configuration, Class<?>... classes) {
+        var results = EngineTestKit.engine("junit-jupiter")
+                .configurationParameters(configuration)
+                .selectors(Arrays.stream(classes).map(DiscoverySelectors::selectClass)
+                        .toArray(DiscoverySelector[]::new))
+                .execute();
+        assertTrue(results.containerEvents().started().count() > classes.length, "a class has no tests");
+        return results.allEvents().failed()
+                .map(event -> event.getRequiredPayload(TestExecutionResult.class).getThrowable().orElseThrow())
+                .toList();
+    }
+
+    public static void pass(Class<?>... classes) {
+        for (Throwable failure : failures(Map.of(), classes)) {
+            throw new AssertionError(failure);
+        }
+    }
+
+    public static Throwable failure(Class<?> type) {
+        List<Throwable> failures = failures(Map.of(), type);
+        assertEquals(1, failures.size(), failures::toString);
+        return failures.get(0);
+    }
+
+    /** Checks the messages of an error and its causes. */
+    public static void assertSays(String expected, Throwable error) {
+        var text = new StringBuilder();
+        for (Throwable each = error; each != null; each = each.getCause()) {
+            text.append(each).append('\n');
+        }
+        assertTrue(text.toString().contains(expected), text::toString);
+    }
+
+    public static boolean isRunning(KBroker kafka) {
+        try {
+            return !kafka.status().nodes().isEmpty();
+        } catch (InvalidArgumentException stopped) {
+            return false;
+        }
+    }
+
+    public static int freePort() throws IOException {
+        try (var socket = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
+            return socket.getLocalPort();
+        }
+    }
+}

@@ -1,0 +1,260 @@
+package io.kbroker.spring;
+
+import static io.kbroker.Runs.assertSays;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
+import static org.junit.jupiter.api.Assertions.assertNull;
+import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.kbroker.Fault;
+import io.kbroker.KBroker;
+import io.kbroker.Runs;
+import io.kbroker.StartOptions;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.UnaryOperator;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.common.KafkaException;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Nested;
+import org.junit.jupiter.api.RepeatedTest;
+import org.junit.jupiter.api.Test;
+import org.springframework.beans.factory.DisposableBean;
+import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.context.ApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.core.annotation.AnnotationUtils;
+import org.springframework.core.env.Environment;
+import org.springframework.kafka.test.EmbeddedKafkaBroker;
+import org.springframework.kafka.test.utils.KafkaTestUtils;
+import org.springframework.test.annotation.DirtiesContext;
+import org.springframework.test.context.ContextConfiguration;
+import org.springframework.test.context.ContextHierarchy;
+import org.springframework.test.context.TestPropertySource;
+import org.springframework.test.context.junit.jupiter.SpringJUnitConfig;
+
+class EmbeddedKBrokerTest {
+    static final Set<KBroker> SEEN = ConcurrentHashMap.newKeySet();
+
+    @BeforeEach
+    void forget() {
+        SEEN.clear();
+    }
+
+    static class Empty {}
+
+    static class Client {
+        static boolean wasRunningAtTheEnd;
+
+        @Bean
+        DisposableBean client(Environment environment) {
+            return () -> wasRunningAtTheEnd = SEEN.stream().allMatch(Runs::isRunning);
+        }
+    }
+
+    @SpringJUnitConfig(Client.class)
+    @DirtiesContext
+    @TestPropertySource(properties = {"topic=orders", "retention=5000"})
+    @EmbeddedKBroker(
+            topics = {"${topic}", "single:1"},
+            brokerPropertiesLocation = "classpath:broker.properties",
+            brokerProperties = {"message.max.bytes=2000", "", "offsets.topic.num.partitions=1"})
+    static class Migrated {
+        @Autowired
+        EmbeddedKafkaBroker embedded;
+
+        @Test
+        void properties(KBroker kafka, @Autowired Environment environment, @Autowired KBroker autowired) {
+            SEEN.add(kafka);
+            assertSame(kafka, autowired);
+            assertEquals(kafka.bootstrap(), environment.getProperty("spring.kafka.bootstrap-servers"));
+            assertEquals(kafka.bootstrap(), environment.getProperty("spring.embedded.kafka.brokers"));
+            Map<String, String> configs = kafka.configs().get(options -> options.topic("orders"));
+            assertEquals("5000 2000", configs.get("retention.ms") + " " + configs.get("max.message.bytes"));
+        }
+
+        @Test
+        void topicsAndConsumers(KBroker kafka) {
+            assertEquals(Set.of("orders", "single"), embedded.getTopics());
+            embedded.addTopics("added");
+            assertThrows(KafkaException.class, () -> embedded.addTopics("orders"));
+            Map<String, Exception> results = embedded.addTopicsWithResults("added", "fresh");
+            assertNotNull(results.get("added"));
+            assertNull(results.get("fresh"));
+            kafka.produce("added", "old");
+            try (var all = consumer("all"); var late = consumer("late")) {
+                assertThrows(IllegalStateException.class, () -> embedded.consumeFromAnEmbeddedTopic(all, "none"));
+                embedded.consumeFromAllEmbeddedTopics(all);
+                assertEquals(2 + 1 + 2 + 2, all.assignment().size());
+                assertEquals("old", KafkaTestUtils.getSingleRecord(all, "added").value());
+                embedded.consumeFromAnEmbeddedTopic(late, true, "added");
+                kafka.produce("added", "new");
+                assertEquals("new", KafkaTestUtils.getSingleRecord(late, "added").value());
+            }
+            kafka.produce("created", "by a client");
+            kafka.waitForTopic("created").partitions(2).await();
+        }
+
+        private KafkaConsumer<Integer, String> consumer(String group) {
+            return new KafkaConsumer<>(KafkaTestUtils.consumerProps(group, "false", embedded));
+        }
+    }
+
+    @Test
+    void codeForEmbeddedKafkaWorksAndItsBrokerOutlivesTheBeans() {
+        Runs.pass(Migrated.class);
+        assertTrue(Client.wasRunningAtTheEnd);
+        assertFalse(SEEN.stream().anyMatch(Runs::isRunning));
+    }
+
+    @SpringJUnitConfig(Empty.class)
+    @EmbeddedKBroker
+    static class Cached {
+        @Test
+        void test(KBroker kafka) {
+            SEEN.add(kafka);
+        }
+
+        @Nested
+        class Inner {
+            @Test
+            void test(KBroker kafka) {
+                SEEN.add(kafka);
+            }
+        }
+    }
+
+    @EmbeddedKBroker(1)
+    static class AlsoCached extends Cached {}
+
+    @SpringJUnitConfig(Empty.class)
+    @EmbeddedKBroker(partitions = 1)
+    @DirtiesContext(classMode = DirtiesContext.ClassMode.AFTER_EACH_TEST_METHOD)
+    static class Dirtying {
+        @RepeatedTest(2)
+        void test(KBroker kafka) {
+            SEEN.add(kafka);
+        }
+    }
+
+    @Test
+    void equalAnnotationsShareTheCachedBrokerUntilItIsDirtied() {
+        Runs.pass(Cached.class, AlsoCached.class, Dirtying.class);
+        assertEquals(List.of(false, false, true), SEEN.stream().map(Runs::isRunning).sorted().toList());
+    }
+
+    @SpringJUnitConfig
+    @ContextHierarchy({@ContextConfiguration(classes = Empty.class), @ContextConfiguration(classes = Client.class)})
+    @EmbeddedKBroker(secure = true, registry = true, bootstrapServersProperty = "my.kafka")
+    @DirtiesContext
+    static class SecureHierarchy {
+        @Test
+        void test(KBroker kafka, @Autowired ApplicationContext context) {
+            assertSame(kafka, context.getParent().getBean(KBroker.class));
+            Environment environment = context.getEnvironment();
+            assertEquals(kafka.bootstrap(), environment.getProperty("my.kafka"));
+            assertNull(environment.getProperty("spring.kafka.bootstrap-servers"));
+            assertEquals("SASL_SSL", environment.getProperty("spring.kafka.properties.security.protocol"));
+            assertEquals(kafka.registryUrl(), environment.getProperty("spring.kafka.properties.schema.registry.url"));
+        }
+    }
+
+    @EmbeddedKBroker(topics = "orders")
+    static class WithoutAContext {
+        @RepeatedTest(2)
+        void test(EmbeddedKafkaBroker embedded, KBroker kafka) {
+            assertEquals(kafka.bootstrap(), embedded.getBrokersAsString());
+            SEEN.add(kafka);
+        }
+    }
+
+    @Test
+    void aHierarchyHasOneBrokerAndSoHasAClassWithoutAContext() {
+        Runs.pass(SecureHierarchy.class, WithoutAContext.class);
+        assertEquals(List.of(false), SEEN.stream().map(Runs::isRunning).toList());
+    }
+
+    @EmbeddedKBroker
+    static class Failing {
+        @Test
+        void test(KBroker kafka, EmbeddedKafkaBroker embedded) {
+            kafka.faults().add(Fault.on("CreateTopics").error("POLICY_VIOLATION"));
+            embedded.addTopics("orders");
+        }
+    }
+
+    @SpringJUnitConfig(Empty.class)
+    @DirtiesContext(classMode = DirtiesContext.ClassMode.AFTER_EACH_TEST_METHOD)
+    static class FailingInAContext extends Failing {}
+
+    @Test
+    void aFailureCarriesTheReport() {
+        assertSays("1 x CreateTopics", Runs.failure(Failing.class).getSuppressed()[0]);
+        assertSays("1 x CreateTopics", Runs.failure(FailingInAContext.class).getSuppressed()[0]);
+    }
+
+    @SpringJUnitConfig(Empty.class)
+    @EmbeddedKBroker(partitions = 3)
+    @DirtiesContext
+    static class FailingAtTheStop {
+        @Test
+        void test(KBroker kafka) {
+            kafka.waitForTopic("orders");
+        }
+    }
+
+    @Test
+    void anErrorAtTheStopOfADirtiedContextFailsTheClass() {
+        assertSays(".await()", Runs.failure(FailingAtTheStop.class));
+    }
+
+    static class Broken {
+        @Bean
+        Object broken(KBroker kafka) {
+            SEEN.add(kafka);
+            throw new IllegalStateException("as planned");
+        }
+    }
+
+    @SpringJUnitConfig(Broken.class)
+    @EmbeddedKBroker
+    static class WithABrokenContext {
+        @Test
+        void test() {}
+    }
+
+    @Test
+    void aContextThatCannotStartStopsItsBroker() {
+        assertSays("as planned", Runs.failure(WithABrokenContext.class));
+        assertEquals(List.of(false), SEEN.stream().map(Runs::isRunning).toList());
+    }
+
+    private static StartOptions options(Map<String, Object> attributes) {
+        var annotation = AnnotationUtils.synthesizeAnnotation(attributes, EmbeddedKBroker.class, null);
+        return new Attributes(annotation, UnaryOperator.identity()).options();
+    }
+
+    @Test
+    void countAndPortsBecomeStartOptions() {
+        var expected = KBroker.builder().topics().setting("num.partitions", 2).port(7000);
+        assertEquals(expected, options(Map.of("ports", new int[] {7000})));
+        assertEquals(expected, options(Map.of("brokerProperties", new String[] {"port=7000"})));
+        assertEquals(expected.nodes(2), options(Map.of("count", 2, "ports", new int[] {7000, 7010})));
+        assertThrows(IllegalArgumentException.class, () -> options(Map.of("count", 2, "ports", new int[] {1, 2})));
+        assertThrows(IllegalArgumentException.class, () -> options(Map.of("count", 2, "ports", new int[] {0, 10})));
+    }
+
+    @Test
+    void theCommonPairOfListenersAndPortWorks() throws Exception {
+        int port = Runs.freePort();
+        String[] lines = {"listeners=PLAINTEXT://localhost:" + port, "port=" + port};
+        try (KBroker kafka = options(Map.of("brokerProperties", lines)).start()) {
+            assertTrue(kafka.bootstrap().endsWith(":" + port));
+        }
+    }
+}
