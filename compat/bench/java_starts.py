@@ -1,6 +1,6 @@
 """How fast the Java library starts brokers, beside Spring's embedded Kafka in the same JVM.
 
-    python -m compat.bench.java_starts [--program PATH]    # prints JSON
+python -m compat.bench.java_starts [--program PATH]    # prints JSON
 """
 
 from __future__ import annotations
@@ -24,9 +24,27 @@ def measure(program: Path, brokers: int = 200, spring_brokers: int = 10) -> dict
     """Return the medians in milliseconds, and the host's memory and descriptors."""
     with tempfile.TemporaryDirectory() as work:
         jars = Path(work, "jars")
-        _run("mvn", "-B", "-q", "-f", PROJECT, "dependency:build-classpath", f"-Dmdep.outputFile={jars}")
+        _run(
+            "mvn",
+            "-B",
+            "-q",
+            "-f",
+            PROJECT,
+            "dependency:build-classpath",
+            f"-Dmdep.outputFile={jars}",
+        )
         path = os.pathsep.join([work, jars.read_text()])
-        _run("javac", "-proc:none", "-cp", path, "-sourcepath", LIBRARY, "-d", work, PROJECT / "Starts.java")
+        _run(
+            "javac",
+            "-proc:none",
+            "-cp",
+            path,
+            "-sourcepath",
+            LIBRARY,
+            "-d",
+            work,
+            PROJECT / "Starts.java",
+        )
         options = ("-cp", path, f"-Dkbroker.program={program}", f"-Djava.io.tmpdir={work}")
         output = _run("java", *options, "Starts", brokers, spring_brokers)
     figures: dict[str, float] = json.loads(output.splitlines()[-1])

@@ -50,6 +50,24 @@ public final class Fault extends Arguments<Fault> {
     /** Close the connection before or after the work (before or after). */
     public Fault disconnect(String disconnect) { return set("disconnect", disconnect); }
 
+    /** With error: carry out the request all the same. */
+    public Fault after(boolean after) { return set("after", after); }
+
+    /** Wait first, until the rule is released or removed. */
+    public Fault hold(boolean hold) { return set("hold", hold); }
+
+    /** Limit a Fetch to so many bytes, but at least one batch. */
+    public Fault maxBytes(long maxBytes) { return set("max_bytes", maxBytes); }
+
+    /** First remove the sender from its group. */
+    public Fault evict(boolean evict) { return set("evict", evict); }
+
+    /** First move the leader or coordinator to another node. */
+    public Fault move(boolean move) { return set("move", move); }
+
+    /** Let so many matching requests pass first. */
+    public Fault skip(long skip) { return set("skip", skip); }
+
     /** Stop after so many hits. */
     public Fault count(long count) { return set("count", count); }
 

@@ -57,7 +57,10 @@ public final class Faults {
         return Rule.of(kafka, Result.list(json.get("rules"), v0 -> Result.optional(v0, RuleState::new)));
     }
 
-    /** Remove a rule. */
+    /** Let the requests go on that a rule holds. Unless it is used up, it holds later ones. */
+    public void release(Rule rule) { kafka.call("faults/release", new Arguments.Required().set("rule", rule)); }
+
+    /** Remove a rule, and release the requests that it holds. */
     public void remove(Rule rule) { kafka.call("faults/remove", new Arguments.Required().set("rule", rule)); }
 
     /** Remove all rules. */

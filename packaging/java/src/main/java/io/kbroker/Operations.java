@@ -156,6 +156,28 @@ public abstract class Operations extends Caller {
         public EvictOptions member(String member) { return set("member", member); }
     }
 
+    /** Deliver records again that a group has committed: evict its members and move it back. */
+    public void redeliver(String group) { call("redeliver", new Arguments.Required().set("group", group)); }
+
+    /** Deliver records again that a group has committed: evict its members and move it back. */
+    public void redeliver(String group, Consumer<RedeliverOptions> options) {
+        call("redeliver", new RedeliverOptions().set("group", group).with(options));
+    }
+
+    /** The optional arguments of {@code redeliver}. */
+    public static final class RedeliverOptions extends Arguments<RedeliverOptions> {
+        RedeliverOptions() {}
+
+        /** So many of each partition's last records; all if left out. */
+        public RedeliverOptions records(long records) { return set("records", records); }
+
+        /** Only this topic. */
+        public RedeliverOptions topic(String topic) { return set("topic", topic); }
+
+        /** Only this partition. */
+        public RedeliverOptions partition(long partition) { return set("partition", partition); }
+    }
+
     /** Show the nodes, the snapshots, and how far the clock is advanced, in seconds. */
     public Status status() {
         var json = call("status", new Arguments.Required());

@@ -49,6 +49,19 @@ public final class RuleState extends Result {
     /** May be null. */
     public String disconnect() { return string(fields.get("disconnect")); }
 
+    public boolean after() { return bool(fields.get("after")); }
+
+    public boolean hold() { return bool(fields.get("hold")); }
+
+    /** May be null. */
+    public Long maxBytes() { return int64(fields.get("max_bytes")); }
+
+    public boolean evict() { return bool(fields.get("evict")); }
+
+    public boolean move() { return bool(fields.get("move")); }
+
+    public long skip() { return int64(fields.get("skip")); }
+
     /** May be null. */
     public Long count() { return int64(fields.get("count")); }
 
