@@ -1,4 +1,4 @@
-"""Each example passes against a built wheel, outside the checkout, as its first line says."""
+"""The pytest example passes against a built wheel. compat/libraries runs the other examples."""
 
 import shutil
 import sys
@@ -27,12 +27,5 @@ def install(tmp_path_factory):
     return made
 
 
-@pytest.mark.parametrize(
-    ("folder", "command", "passed"),
-    [
-        pytest.param("pytest", "pytest", "1 passed", id="pytest"),
-        pytest.param("junit", f"{RUN} mvn -B -ntp test", "Tests run: 1, Failures: 0", id="junit"),
-    ],
-)
-def test_each_shipped_example_project_passes_its_tests(install, folder, command, passed):
-    assert passed in install.run("sh", "-c", f"cd {folder} && {command}")
+def test_the_pytest_example_passes_its_tests(install):
+    assert "1 passed" in install.run("sh", "-c", "cd pytest && pytest")

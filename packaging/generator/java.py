@@ -190,7 +190,7 @@ def _struct_files(model: Model) -> dict[str, str]:
     parameters = [*model.start_options, *(p for o in model.operations for p in o.parameters)]
     inputs = {_innermost(each.type).name for each in parameters}
     return {
-        name: _input_file(struct) if name in inputs else _result_file(struct)
+        name: (_input_file if name in inputs or _is_entry(struct) else _result_file)(struct)
         for name, struct in model.structs.items()
         if name not in wrappers | NOT_CLASSES
     }
@@ -200,9 +200,26 @@ def _innermost(kind: Type) -> Type:
     return _innermost(kind.item) if kind.item else kind
 
 
+def _is_entry(struct: Struct) -> bool:
+    """Return True for an alternative to NewRecord in `produce`, which the model does not link."""
+    return struct.name.startswith("New")
+
+
 def _input_file(struct: Struct) -> str:
-    head = f"final class {struct.name} extends Arguments<{struct.name}>"
-    return _file(struct.description, head, _setters(struct.name, struct.fields))
+    name = struct.name
+    required = [each for each in struct.fields if each.is_required]
+    factory = f"public static {name} of({', '.join(map(_parameter, required))})"
+    choices = [f"{x.name} is {' or '.join(x.type.choices)}" for x in required if x.type.choices]
+    lines = [
+        f"private {name}() {{}}",
+        "",
+        *_method("; ".join(choices), factory, f"return {_arguments(name, required)};"),
+        *_setters(name, [each for each in struct.fields if not each.is_required]),
+    ]
+    interface = " implements NewEntry" if _is_entry(struct) else ""
+    return _file(
+        struct.description, f"final class {name} extends Arguments<{name}>{interface}", lines
+    )
 
 
 def _result_file(struct: Struct) -> str:
@@ -239,12 +256,13 @@ def _type(kind: Type, *, is_boxed: bool = False) -> str:
 
 def _parameter(field: Field) -> str:
     java = "Rule" if field.name == "rule" and field.type.kind == "int64" else _type(field.type)
+    if java == "List<NewRecord>" and field.is_required:
+        java = "List<? extends NewEntry>"
     return f"{java.replace('Double>', '? extends Number>')} {_name(field.name)}"
 
 
 def _varargs(field: Field) -> str:
-    assert field.type.item is not None
-    return f"{_type(field.type.item, is_boxed=True)}... {_name(field.name)}"
+    return re.sub(r"List<(?:\? extends )?(.*)>", r"\1...", _parameter(field))
 
 
 def _arguments(name: str, fields: Iterable[Field], argument: str = "") -> str:

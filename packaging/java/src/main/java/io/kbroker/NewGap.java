@@ -2,11 +2,10 @@
 package io.kbroker;
 
 /** Offsets to leave without records, as compaction does. */
-public final class NewGap extends Result {
-    NewGap(Object json) { super(json); }
+public final class NewGap extends Arguments<NewGap> implements NewEntry {
+    private NewGap() {}
 
-    public int gap() { return int32(fields.get("gap")); }
+    public static NewGap of(int gap) { return new NewGap().set("gap", gap); }
 
-    /** May be null. */
-    public Integer partition() { return int32(fields.get("partition")); }
+    public NewGap partition(int partition) { return set("partition", partition); }
 }

@@ -5,7 +5,7 @@ import java.util.Arrays;
 import java.util.List;
 
 /** A record to write. Strings are written as UTF-8, and the timestamp is in milliseconds since the Unix epoch. */
-public final class NewRecord extends Arguments<NewRecord> {
+public final class NewRecord extends Arguments<NewRecord> implements NewEntry {
     private final List<List<Object>> headers = new ArrayList<>();
 
     private NewRecord() {}

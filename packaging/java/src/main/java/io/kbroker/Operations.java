@@ -39,17 +39,17 @@ public abstract class Operations extends Caller {
     }
 
     /** Write records, and wait until all replicas in sync have them. */
-    public void produce(String topic, List<NewRecord> records) {
+    public void produce(String topic, List<? extends NewEntry> records) {
         call("produce", new Arguments.Required().set("topic", topic).set("records", records));
     }
 
     /** Write records, and wait until all replicas in sync have them. */
-    public void produce(String topic, NewRecord... records) {
+    public void produce(String topic, NewEntry... records) {
         call("produce", new Arguments.Required().set("topic", topic).set("records", Arrays.asList(records)));
     }
 
     /** Write records, and wait until all replicas in sync have them. */
-    public void produce(String topic, List<NewRecord> records, Consumer<ProduceOptions> options) {
+    public void produce(String topic, List<? extends NewEntry> records, Consumer<ProduceOptions> options) {
         call("produce", new ProduceOptions().set("topic", topic).set("records", records).with(options));
     }
 

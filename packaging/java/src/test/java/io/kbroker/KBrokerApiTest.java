@@ -71,6 +71,15 @@ class KBrokerApiTest {
     }
 
     @Test
+    @KBrokerTest(topics = "orders")
+    void gapsAndTransactionsCanBeWritten(KBroker kafka) {
+        kafka.produce("orders",
+                NewGap.of(5), NewRecord.of("kept"), NewTransaction.of("abort").records(NewRecord.of("aborted")));
+        assertEquals(List.of(5L), kafka.records("orders").stream().map(StoredRecord::offset).toList());
+        assertEquals(List.of("kept", "aborted"), values(kafka.records("orders", options -> options.uncommitted(true))));
+    }
+
+    @Test
     @KBrokerTest(seed = "classpath:/prices.jsonl")
     void theClockExpiresSeededRecordsAndASnapshotBringsThemBack(KBroker kafka) {
         kafka.produce("prices", "text");
