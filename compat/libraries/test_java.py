@@ -17,7 +17,7 @@ from compat.libraries.java_projects import (
     library_jar,
     platform_jar,
 )
-from tests.kit.waiting import wait_until
+from tests.kit.waiting import comes_to
 
 pytestmark = pytest.mark.java
 
@@ -87,7 +87,7 @@ def test_jvms_unpack_one_platform_jar_together_and_leave_no_data_however_they_en
         one.kill()
 
     assert other.returncode == 0
-    wait_until(lambda: not list(temporary.iterdir()))
+    comes_to(lambda: list(temporary.iterdir()), [])
     (unpacked,) = (tmp_path / "cache" / "kbroker").glob("*/kbroker")
     assert os.readlink(unpacked) == "bin/real"
 
