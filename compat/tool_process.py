@@ -27,21 +27,31 @@ class ToolProcess(LineProcess):
 
         Raises ToolError if the tool fails or takes longer than `timeout_s`.
         """
+        status, output = self._ask((), name, args, timeout_s)
+        if status:
+            raise apache.ToolError(f"{name} {' '.join(args)} ended with {status}:\n{output}")
+        return output
+
+    def result(self, name: str, *args: str, stdin: str = "") -> tuple[int, str]:
+        """Run a tool and return its exit status and its standard output alone."""
+        return self._ask(("<" + base64.b64encode(stdin.encode()).decode(),), name, args, 300)
+
+    def _ask(
+        self, first: tuple[str, ...], name: str, args: tuple[str, ...], timeout_s: float
+    ) -> tuple[int, str]:
+        words = (*first, apache.main_class(name, apache.libs()), *args)
         with self._lock:
             watchdog = threading.Timer(timeout_s, self._process.kill)
             watchdog.start()
             try:
-                answer = self.ask_line("\t".join((apache.main_class(name, apache.libs()), *args)))
+                answer = self.ask_line("\t".join(words))
             finally:
                 watchdog.cancel()
         if not answer:
             shared.cache_clear()
             raise apache.ToolError(f"{name} {' '.join(args)} timed out or ended the JVM")
         status, _, said = answer.strip().partition(" ")
-        output = base64.b64decode(said).decode()
-        if status != "0":
-            raise apache.ToolError(f"{name} {' '.join(args)} ended with {status}:\n{output}")
-        return output
+        return int(status), base64.b64decode(said).decode()
 
 
 @functools.cache

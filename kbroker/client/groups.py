@@ -38,6 +38,8 @@ from .share_offsets import share_progress, start_offsets
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from kbroker.wire.messages.consumer_group_describe import DescribedGroup
+
     from .cluster import Cluster, TopicPartition
 
 MessageT = TypeVar("MessageT", bound=Message)
@@ -210,15 +212,21 @@ async def _describe_classic(cluster: Cluster, group_id: str) -> GroupDescription
     return described
 
 
-async def _describe_consumer(cluster: Cluster, group_id: str) -> GroupDescription:
-    coordinator = await cluster.coordinator(group_id)
+async def ask_consumer_group(cluster: Cluster, group_id: str) -> DescribedGroup:
+    """Return the coordinator's full description of a group of KIP-848, without retries."""
     response = await cluster.ask(
-        coordinator,
+        await cluster.coordinator(group_id),
         ConsumerGroupDescribeRequest(group_ids=[group_id]),
         ConsumerGroupDescribeResponse,
     )
     (group,) = response.groups
     check(group.error_code, f"Cannot describe group {group_id!r}", group.error_message)
+    return group
+
+
+async def _describe_consumer(cluster: Cluster, group_id: str) -> GroupDescription:
+    coordinator = await cluster.coordinator(group_id)
+    group = await ask_consumer_group(cluster, group_id)
     members = [
         GroupMember(
             member.member_id,
@@ -368,6 +376,7 @@ class Commit(NamedTuple):
 
     offset: int
     metadata: str
+    leader_epoch: int = -1
 
 
 async def committed_offsets(
@@ -400,7 +409,9 @@ async def fetch_commits(
                     check(partition.error_code, f"Cannot fetch the offsets of group {group_id!r}")
                     if partition.committed_offset >= 0:
                         offsets[topic.name, partition.partition_index] = Commit(
-                            partition.committed_offset, partition.metadata or ""
+                            partition.committed_offset,
+                            partition.metadata or "",
+                            partition.committed_leader_epoch,
                         )
         return offsets
 

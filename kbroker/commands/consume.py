@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal, Protocol
 
 import trio
 
@@ -24,7 +24,7 @@ from .shared.decoding import add_decode, decode_records, decoder_from
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
 
     from kbroker.client.cluster import Cluster, Topic, TopicPartition
     from kbroker.client.records import ConsumedRecord
@@ -96,17 +96,38 @@ def run(arguments: argparse.Namespace) -> int:
         arguments.offset is not None or arguments.partition is not None
     ):
         raise UserError("--offset and --partition cannot be combined with --group.")
-    command = _Consume(arguments)
+    command = Consume(arguments, RecordOutput(arguments))
     with_cluster(arguments, command.run)
     return 0
 
 
-class _Consume:
+class Output(Protocol):
+    """Prints records. See RecordOutput."""
+
+    count: int
+    size_bytes: int
+
+    @property
+    def is_done(self) -> bool: ...
+
+    def show(self, records: Sequence[ConsumedRecord]) -> Sequence[ConsumedRecord]: ...
+
+    def flush(self) -> None: ...
+
+
+class Consume:
     """The options and progress of one `consume` command."""
 
-    def __init__(self, arguments: argparse.Namespace) -> None:
+    def __init__(
+        self,
+        arguments: argparse.Namespace,
+        output: Output,
+        commits: Literal["moved", "all", "none"] = "moved",
+    ) -> None:
+        """Read into `output`. With `commits="all"`, a member also commits where it starts."""
         self._arguments = arguments
-        self._output = RecordOutput(arguments)
+        self._output = output
+        self._commits = commits
         self._decoder = decoder_from(arguments)
         self._isolation = Isolation[arguments.isolation_level.upper()]
         self._start_at, self._count_back = _start(arguments)
@@ -166,7 +187,7 @@ class _Consume:
                     with self._patience():
                         if member.must_rejoin and not self._output.is_done:
                             positions = await member.join()
-                            moved.clear()
+                            moved = dict(positions) if self._commits == "all" else {}
                             reader = Reader(cluster, positions, self._isolation, self._start_at)
                             await self._look_for_ends(cluster, list(reader.positions))
                             self._drop_finished(reader)
@@ -174,7 +195,8 @@ class _Consume:
                             if self._is_over(reader):
                                 return
                             moved = await self._show_next(reader, progress)
-                        await member.commit(moved)
+                        if self._commits != "none":
+                            await member.commit(moved)
                         moved.clear()
 
     async def _look_for_partitions(

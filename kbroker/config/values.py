@@ -102,7 +102,7 @@ def text_of(value: Value) -> str | None:
         return ",".join(value)
     if isinstance(value, bool):
         return "true" if value else "false"
-    return str(value) if isinstance(value, int) else _double_text(value)
+    return str(value) if isinstance(value, int) else double_text(value)
 
 
 def shown_in_error(value: Value) -> str:
@@ -112,7 +112,7 @@ def shown_in_error(value: Value) -> str:
     return text_of(value) or ("null" if value is None else "")
 
 
-def _double_text(value: float) -> str:
+def double_text(value: float) -> str:
     """Format a number like Java's Double.toString."""
     if value != value:
         return "NaN"

@@ -57,6 +57,8 @@ def _status(name: str, words: Sequence[str]) -> int:
     except HelpWanted as wanted:
         print(wanted, file=sys.stderr if wanted.status else sys.stdout)
         return wanted.status
+    except SystemExit as end:  # raised by argparse after printing help
+        return int(end.code or 0)
     except UserError as error:
         print(error, file=sys.stderr)
         return 1

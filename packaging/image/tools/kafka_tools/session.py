@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import os
+import re
 import sys
+from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 import trio
@@ -17,7 +20,7 @@ from kbroker.network.transport import open_stream
 from .options import integer
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Mapping
+    from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 
     from kbroker.client.connection import Connect
 
@@ -46,7 +49,41 @@ def client_properties(options: Options, name: str = "command-config") -> dict[st
 
 def admin_target(options: Options) -> Target:
     """Return the target of --bootstrap-server and --command-config."""
-    return target_of(options.required("bootstrap-server"), client_properties(options))
+    options.exclude("zookeeper", "bootstrap-server")
+    bootstrap = own_broker() if "zookeeper" in options else options.required("bootstrap-server")
+    return target_of(bootstrap, client_properties(options))
+
+
+def own_broker() -> str:
+    """Return a plaintext address of this container's broker, which stands in for ZooKeeper.
+
+    Raises UserError if the environment configures none.
+    """
+    from kbroker.config import ConfigError
+    from kbroker.config.environment import derived_listeners, read_environment
+
+    try:
+        keys = read_environment(os.environ).settings
+    except ConfigError as error:
+        raise UserError(str(error)) from error
+    listeners = keys.get("listeners") or derived_listeners(keys.get("advertised.listeners", ""))
+    protocols = keys.get("listener.security.protocol.map", "").upper()
+    protocol_of = dict(re.findall(r"([\w-]+):(\w+)", protocols))
+    controllers = re.findall(r"[\w-]+", keys.get("controller.listener.names", "").upper())
+    plain = {
+        name.upper(): f"{'127.0.0.1' if host in ('', '0.0.0.0') else host}:{port}"
+        for name, host, port in re.findall(r"([\w-]+)://([^,]*):(\d+)", listeners or "")
+        if protocol_of.get(name.upper(), name.upper()) == "PLAINTEXT"
+        and name.upper() not in controllers
+    }
+    if not plain:
+        raise UserError(
+            "There is no ZooKeeper. --zookeeper stands for the broker in this container, but "
+            "KAFKA_LISTENERS has no plaintext listener. Use --bootstrap-server."
+        )
+    # The other listeners often advertise an address that only works outside the container.
+    inside = keys.get("inter.broker.listener.name", "").upper()
+    return plain.get(inside, next(iter(plain.values())))
 
 
 def target_of(
@@ -73,16 +110,44 @@ def setting(properties: Mapping[str, str], key: str, default: int) -> int:
     return value
 
 
+def choice(properties: Mapping[str, str], key: str, *values: str) -> str:
+    """Return a client's setting that is one of `values`, by default the first."""
+    value = properties.get(key, values[0]).strip().lower()
+    if value not in values:
+        raise UserError(f"{key}={value} is not supported. The values are: {', '.join(values)}.")
+    return value
+
+
+def is_true(properties: Mapping[str, str], key: str) -> bool:
+    """Read a switch of a formatter or a reader, for which all but `true` is false."""
+    return properties.get(key, "").strip().lower() == "true"
+
+
+def tell_of_unused(properties: Mapping[str, str], used: Collection[str]) -> None:
+    """Name the settings that tune Java's client and have no counterpart in ours."""
+    connecting = ("ssl.", "sasl.", "security.", "config.providers", "bootstrap.", "client.id")
+    unused = [key for key in properties if key not in used and not key.startswith(connecting)]
+    if unused:
+        print(f"These settings have no effect here: {', '.join(unused)}.", file=sys.stderr)
+
+
 def with_cluster(target: Target, task: Callable[[Cluster], Awaitable[T]]) -> T:
     """Run `task` once a broker responds. Raises UserError if none does, or if the task fails."""
-    return run_client(lambda: in_session(target, task))
+
+    async def run() -> T:
+        async with cluster_of(target) as cluster:
+            await wait_for_brokers(cluster, 1, target.patience_s)
+            return await task(cluster)
+
+    return run_client(run)
 
 
-async def in_session(target: Target, task: Callable[[Cluster], Awaitable[T]]) -> T:
+@asynccontextmanager
+async def cluster_of(target: Target) -> AsyncIterator[Cluster]:
+    """Yield a client that has not connected yet, and close it on exit."""
     cluster = Cluster(target.addresses, target.connect, target.client_id)
     try:
-        await wait_for_brokers(cluster, 1, target.patience_s)
-        return await task(cluster)
+        yield cluster
     finally:
         await cluster.close()
 

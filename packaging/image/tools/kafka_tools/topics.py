@@ -30,8 +30,8 @@ SYNTAX = Syntax(
     "kafka-topics",
     flags=" ".join((*ACTIONS, *FILTERS))
     + " topics-with-overrides if-exists if-not-exists exclude-internal",
-    values="bootstrap-server command-config topic topic-id partitions replication-factor "
-    "replica-assignment config",
+    values="bootstrap-server zookeeper command-config topic topic-id partitions "
+    "replication-factor replica-assignment config",
     unsupported={
         **UNSUPPORTED,
         "delete-config": "Use kafka-configs.",

@@ -1,0 +1,1 @@
+"""Tests of the image's versions of Kafka's scripts, without a container."""
