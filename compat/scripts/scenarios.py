@@ -1,6 +1,6 @@
 """Commands for which our scripts must have the output and exit status of Apache Kafka's tools.
 
-Each scenario has a new broker.
+Each scenario gets a new broker, except for those in WITHOUT_BROKER.
 """
 
 from __future__ import annotations
@@ -10,7 +10,8 @@ from contextlib import closing, contextmanager
 
 from confluent_kafka import Consumer, Producer
 
-from tests.kit.waiting import wait_until
+from kbroker import testing
+from tests.kit.waiting import until
 
 CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"
 SERIALIZATION = "org.apache.kafka.common.serialization"
@@ -130,7 +131,6 @@ def configs(run):
         --alter --ip 127.0.0.2 --add-config connection_creation_rate=10
         --alter --user alice --add-config "SCRAM-SHA-512=[password=a=b,c]"
         --alter --user carol --add-config "SCRAM-SHA-256=[iterations=8192,password=secret]"
-        --describe --entity-type users
         --describe --user alice
         --describe --user-defaults
         --describe --entity-type clients
@@ -162,6 +162,8 @@ def configs(run):
         --describe
         """,  # noqa: E501
     )
+    run('kafka-configs $B --alter --user alice --add-config "SCRAM-SHA-256=[password=x]"')
+    run("kafka-configs $B --describe --entity-type users", compare="sorted")
 
 
 def acls(run):
@@ -171,7 +173,8 @@ def acls(run):
         "kafka-acls $B",
         f"""
         --list
-        --add {alice} --operation Read --operation describe_configs --topic orders
+        --add {alice} --operation Read --operation describeConfigs --topic orders
+        --add {alice} --operation describe_configs --topic orders
         --add {alice} --operation Read --operation Write --topic orders
         --add {alice} --allow-host 10.0.0.1 --deny-principal User:bob --group g --cluster
         --add --deny-principal User:bob --deny-host 10.0.0.2 --operation Describe --delegation-token t
@@ -375,8 +378,8 @@ def member(run, group, protocol):
     with closing(Consumer({"bootstrap.servers": run.bootstrap, **settings})) as consumer:
         consumer.subscribe(["orders"])
         describe = f"kafka-consumer-groups $B --describe --group {group} --state"
-        wait_until(lambda: [consumer.poll(0.05)] and len(consumer.assignment()) == 3)
-        wait_until(lambda: "Stable" in run.prepare(describe))
+        until(lambda: [consumer.poll(0.05)] and len(consumer.assignment()) == 3)
+        until(lambda: "Stable" in run.prepare(describe))
         yield
 
 
@@ -398,6 +401,31 @@ def cluster(run):
         """,
     )
     run("kafka-cluster api-versions $B", compare="never")
+
+
+def a_stopped_broker(run):
+    with testing.cluster(nodes=3) as kafka:
+        run.bootstrap = kafka.nodes[0].bootstrap
+        create = "kafka-topics $B --create --topic"
+        run.prepare(f"{create} lost --replica-assignment 3,1")
+        run.prepare(f"{create} short --replica-assignment 1:3,1:2 --config min.insync.replicas=2")
+        kafka.wait.isr("short")
+        kafka.stop(3)
+        until(lambda: " fenced" in run.prepare("kafka-cluster list-endpoints $B --include-f"))
+        until(lambda: "none" in run.prepare("kafka-topics $B --describe"))
+        run.each(
+            "kafka-topics $B --describe",
+            """
+            --topic short,lost
+            --under-replicated-partitions
+            --under-min-isr-partitions
+            --at-min-isr-partitions
+            --unavailable-partitions
+            """,
+        )
+        run("kafka-cluster list-endpoints $B", compare="sorted")
+        run("kafka-cluster list-endpoints $B --include-fenced-brokers", compare="sorted")
+        run("kafka-cluster unregister $B --id 3")
 
 
 def storage(run):
@@ -429,4 +457,5 @@ def storage(run):
     assert re.fullmatch(r"\w[\w-]{21}\n", run("kafka-storage random-uuid", compare="never").stdout)
 
 
-SCENARIOS = (topics, configs, acls, console, consumer_groups, cluster, storage)
+SCENARIOS = (topics, configs, acls, console, consumer_groups, cluster, a_stopped_broker, storage)
+WITHOUT_BROKER = (a_stopped_broker, storage)

@@ -15,7 +15,7 @@ from compat.brokers import Kbroker
 from kbroker.releases.release import DEFAULT
 
 from .running import run_script
-from .scenarios import SCENARIOS, storage
+from .scenarios import SCENARIOS, WITHOUT_BROKER
 from .transcript import Transcript, run_kafkas
 
 RECORDINGS = Path(__file__).parent / "recordings"
@@ -33,7 +33,7 @@ pytestmark = pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda each: eac
 
 def transcript_of(scenario, run, folder):
     transcript = Transcript(run, folder)
-    if scenario is storage:
+    if scenario in WITHOUT_BROKER:
         scenario(transcript)
         return transcript.text
     broker = Kbroker(folder / "broker", SETTINGS, release=DEFAULT)

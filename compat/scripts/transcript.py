@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 import shlex
+import subprocess
 from typing import TYPE_CHECKING
 
-from compat import tool_process
+from compat import apache, tool_process
 
 from .running import Result, run_script
 
@@ -29,6 +30,10 @@ VARYING = (
 
 def run_kafkas(name: str, *words: str, stdin: str = "") -> Result:
     tool = name.removeprefix("kafka-").removeprefix("broker-")
+    if tool == "cluster":  # its parser ends the JVM after an error
+        command = apache.tool_command(tool, *words, flags=apache.SHORT_RUN)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+        return Result(done.returncode, done.stdout)
     return Result(*tool_process.shared().result(tool, *words, stdin=stdin))
 
 

@@ -173,10 +173,7 @@ def _operations(options: Options, resource: AclResource) -> list[AclOperation]:
     names = ["ALL", *OPERATIONS_OF[resource].split()]
     known = {name.replace("_", ""): AclOperation[name] for name in names}
     try:
-        return [
-            known[text.strip().upper().replace("_", "")]
-            for text in options.all("operation") or ["all"]
-        ]
+        return [known[text.strip().upper()] for text in options.all("operation") or ["all"]]
     except KeyError:
         raise UserError(
             f"ResourceType {resource.name} only supports operations [{', '.join(names)}]"

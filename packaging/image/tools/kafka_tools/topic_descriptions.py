@@ -28,13 +28,18 @@ if TYPE_CHECKING:
 
 
 async def print_topics(
-    cluster: Cluster, topics: Sequence[Topic], filters: Sequence[str], only_overrides: bool
+    cluster: Cluster,
+    topics: Sequence[Topic],
+    filters: Sequence[str],
+    *,
+    only_overrides: bool,
+    with_elr: bool,
 ) -> None:
     """Describe topics, or if there are `filters`, the partitions that pass any of them."""
     resources = [Resource(ResourceType.TOPIC, topic.name) for topic in topics]
     configs = await describe_configs(cluster, resources, by_name=False)
     partitions = [(topic.name, each.index) for topic in topics for each in topic.partitions]
-    described = await describe_partitions(cluster, partitions)
+    described = await describe_partitions(cluster, partitions if with_elr else ())
     moves = await _reassignments(cluster)
     adding = being_added(moves.values())
     for topic in hash_map_order(topics, lambda each: string_hash(each.name), len(topics)):

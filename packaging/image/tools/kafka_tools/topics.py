@@ -123,14 +123,22 @@ async def _describe(cluster: Cluster, options: Options) -> None:
     from .topic_descriptions import print_topics
 
     topic_id = options.get("topic-id")
-    if topic_id is None or topic_id == uuid_text(bytes(16)):
+    by_name = topic_id in (None, uuid_text(bytes(16)))
+    if by_name:
         topics = await _existing(cluster, options)
     else:
         every = await _matching(cluster, options, None)
         topics = [topic for topic in every if uuid_text(topic.topic_id) == topic_id]
         if not topics and "if-exists" not in options:
             raise UserError(f"TopicId '{topic_id}' does not exist as expected")
-    await print_topics(cluster, topics, options.among(*FILTERS), "topics-with-overrides" in options)
+    # Kafka's tool looks an id up with a Metadata request, which has no eligible leaders.
+    await print_topics(
+        cluster,
+        topics,
+        options.among(*FILTERS),
+        only_overrides="topics-with-overrides" in options,
+        with_elr=by_name,
+    )
 
 
 async def _create(cluster: Cluster, options: Options) -> None:
