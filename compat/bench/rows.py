@@ -195,6 +195,9 @@ ROWS = (
         unit="s",
         digits=3,
     ),
+    Row(
+        name="scripts", group="scripts", title="kafka-topics --list", unit="s", digits=3, ratio=0.25
+    ),
     Row(name="rss.idle", group="start", title="resident, idle", unit="MB", digits=1, limit=45),
     Row(name="rss.used", group="rss", title="resident, after 2 GB", unit="MB", digits=1, limit=90),
     *_rate_and_cpu("produce", "produce.fresh", "produce 1 KB, first GB", rate=1.5, cpu=1 / 3),

@@ -14,6 +14,7 @@ from compat.bench import (
     growth,
     load,
     many,
+    scripts,
     tls,
     transactions,
     web,
@@ -141,6 +142,7 @@ class Scenario(NamedTuple):
 SCENARIOS = (
     Scenario(frozenset({"start"}), idle),
     Scenario(frozenset({"first-record"}), first_record, starts_broker=True),
+    Scenario(frozenset({"scripts"}), scripts.list_topics),
     Scenario(frozenset({"rss", "produce", "consume"}), produce_and_consume),
     Scenario(frozenset({"small"}), small_records),
     Scenario(frozenset({"batches"}), batches),

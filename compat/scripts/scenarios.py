@@ -11,6 +11,7 @@ from contextlib import closing, contextmanager
 from confluent_kafka import Consumer, Producer
 
 from kbroker import testing
+from tests.kit.ports import free_ports
 from tests.kit.waiting import until
 
 CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"
@@ -134,7 +135,6 @@ def configs(run):
         --describe --user alice
         --describe --user-defaults
         --describe --entity-type clients
-        --describe --entity-type users --entity-type clients
         --describe --user bob --client app
         --describe --entity-type ips
         --alter --user alice --delete-config producer_byte_rate
@@ -163,7 +163,9 @@ def configs(run):
         """,  # noqa: E501
     )
     run('kafka-configs $B --alter --user alice --add-config "SCRAM-SHA-256=[password=x]"')
+    # The order of these lines depends on the broker.
     run("kafka-configs $B --describe --entity-type users", compare="sorted")
+    run("kafka-configs $B --describe --entity-type users --entity-type clients", compare="sorted")
 
 
 def acls(run):
@@ -428,6 +430,23 @@ def a_stopped_broker(run):
         run("kafka-cluster unregister $B --id 3")
 
 
+def no_broker(run):
+    run.bootstrap = f"127.0.0.1:{free_ports(1)[0]}"
+    (run.folder / "short").write_text("default.api.timeout.ms=100\nrequest.timeout.ms=100\n")
+    for line in (
+        "kafka-topics --list",
+        "kafka-configs --describe --topic t",
+        "kafka-acls --list",
+        "kafka-cluster cluster-id",
+        "kafka-broker-api-versions",
+        "kafka-consumer-groups --list --timeout 100",
+        "kafka-console-consumer --topic t --timeout-ms 100",
+        "kafka-console-producer --topic t --max-block-ms 100",
+        "kafka-console-producer --topic t --max-block-ms 100 --sync",
+    ):
+        run(f"{line} $B --command-config $D/short", "record\n", compare="never")
+
+
 def storage(run):
     node = "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n"
     node += "listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093\n"
@@ -457,5 +476,5 @@ def storage(run):
     assert re.fullmatch(r"\w[\w-]{21}\n", run("kafka-storage random-uuid", compare="never").stdout)
 
 
-SCENARIOS = (topics, configs, acls, console, consumer_groups, cluster, a_stopped_broker, storage)
-WITHOUT_BROKER = (a_stopped_broker, storage)
+WITHOUT_BROKER = (a_stopped_broker, no_broker, storage)
+SCENARIOS = (topics, configs, acls, console, consumer_groups, cluster, *WITHOUT_BROKER)

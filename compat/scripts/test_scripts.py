@@ -119,10 +119,11 @@ def test_the_options_of_kafka_3_work_and_add_nothing_to_the_output(running, tmp_
     assert consumed.stderr.endswith("Processed a total of 1 messages\n")
 
 
-def test_the_producer_uses_the_chosen_codec(tmp_path):
-    with testing.broker(data=tmp_path) as kafka:
-        run("kafka-console-producer --topic z --compression-codec", kafka.bootstrap, "a" * 999)
-        assert b"\x1f\x8b" in next(tmp_path.glob("**/z-0/*.log")).read_bytes()
+def test_a_record_that_is_too_large_fits_when_the_producer_compresses_it(running):
+    run("kafka-topics --create --topic z --config max.message.bytes=500", running.bootstrap)
+    for option, status in (("", 1), ("--compression-codec", 0), ("--compression-codec zstd", 0)):
+        line = f"kafka-console-producer --topic z --sync {option}"
+        assert run(line, running.bootstrap, "a" * 999).status == status
 
 
 def test_a_health_check_waits_for_a_broker_that_starts_later(root, nowhere):
@@ -134,24 +135,20 @@ def test_a_health_check_waits_for_a_broker_that_starts_later(root, nowhere):
 
 
 @pytest.mark.parametrize(
-    ("line", "status", "said"),
+    ("line", "said"),
     [
-        ("kafka-topics --list", 1, "Timed out waiting for a node assignment"),
-        ("kafka-configs --describe --topic t", 1, "Timed out"),
-        ("kafka-acls --list", 1, "Timed out"),
-        ("kafka-cluster cluster-id", 1, "Timed out"),
-        ("kafka-broker-api-versions", 1, "Connection refused"),
-        ("kafka-consumer-groups --list --timeout 50", 0, "Error: Executing"),
-        ("kafka-console-consumer --topic t --timeout-ms 50", 0, "a total of 0 messages"),
-        ("kafka-console-producer --topic t --max-block-ms 50", 0, "Error when sending"),
-        ("kafka-console-producer --topic t --max-block-ms 50 --sync", 1, "Timed out"),
+        ("kafka-topics --list", "Timed out waiting for a node assignment"),
+        ("kafka-broker-api-versions", "Connection refused"),
+        ("kafka-consumer-groups --list --timeout 50", "Error: Executing"),
+        ("kafka-console-consumer --topic t --timeout-ms 50", "No record arrived"),
+        ("kafka-console-producer --topic t --max-block-ms 50", "Error when sending"),
     ],
 )
-def test_without_a_broker_a_script_ends_with_kafkas_status(line, status, said, nowhere, tmp_path):
+def test_without_a_broker_a_script_says_what_failed(line, said, nowhere, tmp_path):
     (tmp_path / "short").write_text("default.api.timeout.ms=50\n")
     result = run(f"{line} --command-config {tmp_path}/short", nowhere, "record\n")
-    assert result.status == status
     assert said in result.stdout + result.stderr
+    assert ("Trying again" in result.stderr) is (line != "kafka-broker-api-versions")
 
 
 def test_cub_waits_for_the_expected_number_of_brokers(running):

@@ -10,7 +10,6 @@ import trio
 
 from kbroker.client.cluster import connect, lost_partition
 from kbroker.client.errors import ClientError, is_retriable
-from kbroker.client.groups import find_groups, list_groups
 from kbroker.local.command_config import connect_with
 from kbroker.local.inputs import UserError, parse_address
 from kbroker.local.secure.clients import COMMAND_CONFIG_VARIABLE
@@ -171,6 +170,8 @@ async def say_what_is_missing(cluster: Cluster, topic: str, what: str) -> None:
 
 async def chosen_groups(cluster: Cluster, arguments: argparse.Namespace) -> list[GroupListing]:
     """Return the groups of GROUP... or --all-groups. Raises ClientError if one is unknown."""
+    from kbroker.client.groups import find_groups, list_groups  # slow, and few commands need it
+
     if arguments.all_groups:
         return await list_groups(cluster)
     found = await find_groups(cluster, arguments.groups)
