@@ -206,6 +206,11 @@ class Controller:
         return self._driver.node.epoch
 
     @property
+    def raft_node(self) -> RaftNode:
+        """This node's state in the quorum, which the caller must only read."""
+        return self._driver.node
+
+    @property
     def kraft_version(self) -> int:
         """The quorum's kraft.version, which is not stored in the image."""
         return self._driver.node.kraft_version

@@ -61,6 +61,9 @@ def test_prometheus_scrapes_a_broker(tmp_path):
         wait_for('kafka_server_brokertopicmetrics_messagesin_total{topic="t"} == 1')
         wait_for('kafka_network_requestmetrics_totaltimems{request="Produce",quantile="0.99"} > 0')
         wait_for("kafka_controller_kafkacontroller_activecontrollercount == 1")
+        wait_for("kafka_server_kafkaserver_brokerstate == 3")
+        wait_for('kafka_topic_partition_current_offset{topic="t"} == 1')
+        wait_for('kafka_server_brokertopicmetrics_messagesinpersec{topic="t"} == 1')
 
 
 @pytest.mark.full

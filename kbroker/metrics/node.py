@@ -10,12 +10,14 @@ from kbroker.partitions.counts import BrokerCounts, TopicCounts
 from kbroker.wire.errors import ErrorCode
 
 from . import families
+from .cluster import metadata_samples, offset_samples
+from .controller import ControllerMetrics
+from .process import process_samples
 from .requests import RequestMeter, meter_for
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from kbroker.controller.controller import Controller
     from kbroker.node.assembly import Parts
     from kbroker.partitions.table import PartitionTable
     from kbroker.requests.api import Api
@@ -23,6 +25,7 @@ if TYPE_CHECKING:
     from .families import Sample
 
 QUANTILES: Final = ("0.50", "0.75", "0.95", "0.98", "0.99", "0.999")  # as the JMX exporter spells
+_STARTING, _RECOVERY, _RUNNING, _PENDING_CONTROLLED_SHUTDOWN, _SHUTTING_DOWN = 1, 2, 3, 6, 7
 
 
 class NodeMetrics:
@@ -32,6 +35,7 @@ class NodeMetrics:
         self._parts = parts
         self._meters: dict[tuple[str, int], RequestMeter] = {}
         self._counts = BrokerCounts()
+        self._controller = ControllerMetrics(parts.controller)
         parts.table.count_in(self._counts)
         parts.dispatcher.create_meter = self._create_meter
 
@@ -44,7 +48,11 @@ class NodeMetrics:
             *self._request_samples(),
             *_replica_samples(self._parts.table),
             *_log_samples(self._parts),
-            *_controller_samples(self._parts.controller),
+            *_server_samples(self._parts),
+            *self._controller.samples(),
+            *offset_samples(self._parts.table),
+            *metadata_samples(self._parts.controller.image, self._parts.services.node_id),
+            *process_samples(),
         ]
 
     def _topic_samples(self) -> Iterator[Sample]:
@@ -88,6 +96,24 @@ def why_not_ready(parts: Parts) -> str | None:
     return None if broker is None or broker.is_active else "is fenced or shutting down"
 
 
+def _server_samples(parts: Parts) -> Iterator[Sample]:
+    yield families.BROKER_STATE.sample(_broker_state(parts))
+    for listener, count in parts.server.connection_counts().items():
+        yield families.CONNECTIONS.sample(count, listener=listener)
+
+
+def _broker_state(parts: Parts) -> int:
+    image = parts.controller.image
+    own = image.brokers[parts.services.node_id] if parts.registration.is_in(image) else None
+    if own is not None and own.in_controlled_shutdown and not own.fenced:
+        return _PENDING_CONTROLLED_SHUTDOWN
+    if parts.stopping.is_set():
+        return _SHUTTING_DOWN
+    if own is None:
+        return _STARTING
+    return _RECOVERY if own.fenced else _RUNNING
+
+
 def _traffic_samples(counts: TopicCounts, **labels: str) -> Iterator[Sample]:
     yield families.BYTES_IN.sample(counts.bytes_in, **labels)
     yield families.RECORDS_IN.sample(counts.records_in, **labels)
@@ -109,9 +135,17 @@ def _replica_samples(table: PartitionTable) -> Iterator[Sample]:
     yield families.UNDER_MIN_ISR.sample(
         sum(len(each.isr) < each.log.config.min_insync_replicas for each in behind)
     )
+    for each in table:
+        labels = {"topic": each.topic, "partition": str(each.index)}
+        replicas = len(each.replicas) if each.is_leader else 0
+        spare = len(each.isr) - min(each.log.config.min_insync_replicas, replicas)
+        yield families.LED_REPLICAS.sample(replicas, **labels)
+        yield families.LED_UNDER_MIN_ISR.sample(each.is_leader and spare < 0, **labels)
+        yield families.LED_AT_MIN_ISR.sample(each.is_leader and spare == 0, **labels)
 
 
 def _log_samples(parts: Parts) -> Iterator[Sample]:
+    yield families.OFFLINE_DIRECTORIES.sample(len(parts.store.offline_paths))
     uncleanable: Counter[str] = Counter()
     for partition in parts.table:
         if partition.offline:
@@ -127,15 +161,3 @@ def _log_samples(parts: Parts) -> Iterator[Sample]:
     for path, count in uncleanable.items():
         printable = path.encode(errors="backslashreplace").decode()
         yield families.UNCLEANABLE.sample(count, logDirectory=printable)
-
-
-def _controller_samples(controller: Controller) -> Iterator[Sample]:
-    image = controller.image
-    leaders = [p.leader for topic in image.topics.values() for p in topic.partitions.values()]
-    fenced = sum(each.fenced for each in image.brokers.values())
-    yield families.ACTIVE.sample(int(controller.is_active))
-    yield families.OFFLINE.sample(sum(leader < 0 for leader in leaders))
-    yield families.TOPICS.sample(len(image.topics))
-    yield families.PARTITIONS.sample(len(leaders))
-    yield families.UNFENCED.sample(len(image.brokers) - fenced)
-    yield families.FENCED.sample(fenced)

@@ -75,6 +75,10 @@ class ConnectionLimits:
         self._listeners[name] = _ListenerLimits(self._new_rate())
         self._read()
 
+    def counts(self) -> dict[str, int]:
+        """Return the number of connections of each listener."""
+        return {name: each.count for name, each in self._listeners.items()}
+
     def changed(self, keys: Iterable[str]) -> None:
         """Reload the limits if any of the changed `keys` affects them."""
         if any(key in _KEYS or key.startswith("listener.name.") for key in keys):

@@ -81,6 +81,10 @@ class Server:
         self._limits.changed(keys)
         self._limits.cut_excess(self._connections)
 
+    def connection_counts(self) -> dict[str, int]:
+        """Return the number of connections of each listener."""
+        return self._limits.counts()
+
     def set_suspended(self, is_suspended: bool) -> None:
         """Close all connections and every new one, or serve new connections again."""
         self._is_suspended = is_suspended

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from contextlib import suppress
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.groups import GroupDescription
     from kbroker.control.hub import Hub, Node
-    from kbroker.metrics.families import Sample
+    from kbroker.metrics.families import Family, Sample
 
 TIMEOUT_S: Final = 5.0  # half of Prometheus's default scrape timeout
 CONTENT_TYPE: Final = "text/plain; version=0.0.4"
@@ -84,21 +85,44 @@ class _Scrape(Collector):
 
     def collect(self) -> Iterable[Metric]:
         metrics = {each.name: Metric(each.name, each.help, each.type) for each in families.FAMILIES}
+        # Two nodes can report one of these during a change, and a scrape must not repeat a series.
+        seen: dict[str, set[tuple[str, ...]]] = {
+            each.name: set() for each in families.FAMILIES if not each.is_of_node
+        }
         for samples, common in self._samples:
             for name, suffix, labels, value in samples:
-                metrics[name].add_sample(name + suffix, labels | common, value)
-        return metrics.values()
+                if name not in seen:
+                    metrics[name].add_sample(name + suffix, labels | common, value)
+                elif (series := tuple(labels.values())) not in seen[name]:
+                    seen[name].add(series)
+                    metrics[name].add_sample(name, labels, value)
+        aliases = [
+            _alias(metrics[each.name], each.alias) for each in families.FAMILIES if each.alias
+        ]
+        return [*metrics.values(), *aliases]
+
+
+def _alias(metric: Metric, name: str) -> Metric:
+    # Without a type, since the name of a counter would have to end in _total.
+    alias = Metric(name, metric.documentation, "unknown")
+    alias.samples = [each._replace(name=name) for each in metric.samples]
+    return alias
 
 
 def _group_samples(group: GroupDescription) -> Iterator[Sample]:
     name = {"consumergroup": group.group_id}
     yield families.MEMBERS.sample(len(group.members), **name)
+    sums: Counter[tuple[Family, str]] = Counter()
     for each in group.partitions:
         labels = {**name, "topic": each.topic, "partition": str(each.partition)}
         if each.committed is not None:
             yield families.COMMITTED.sample(each.committed, **labels)
+            sums[families.COMMITTED_SUM, each.topic] += each.committed
         if each.lag is not None:
             yield families.LAG.sample(each.lag, **labels)
+            sums[families.LAG_SUM, each.topic] += each.lag
+    for (family, topic), total in sums.items():
+        yield family.sample(total, **name, topic=topic)
 
 
 async def _problems(hub: Hub) -> list[str]:

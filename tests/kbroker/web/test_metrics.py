@@ -1,5 +1,8 @@
 """A broker's metrics and health probes. compat/web covers Prometheus and a cluster."""
 
+import socket
+import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -44,6 +47,63 @@ def test_the_byte_record_and_lag_metrics_are_exact(served, data):
     assert served.total("totaltimems", request="FetchConsumer", quantile="0.50") > 0
     # requests made by the scrapes are not counted
     assert served.total("requests_total", request="ListGroups") == 0
+
+
+def test_topics_and_groups_have_the_series_of_kafka_exporter(served):
+    served.control("create_topics", topics=["x:2"])
+    producer = Producer(served.config)
+    for partition in (0, 0, 0, 1, 1):
+        assert send(producer, "x", "v", partition=partition) is None
+    admin = AdminClient(served.config)
+    (deleted,) = admin.delete_records([TopicPartition("x", 0, 1)]).values()
+    deleted.result(TIMEOUT_S)
+    consumer = Consumer(served.config | {"group.id": "sums"})
+    consumer.commit(offsets=[TopicPartition("x", n, 1) for n in (0, 1)], asynchronous=False)
+    consumer.close()
+
+    expected = {
+        "topic_partitions": 2,
+        "topic_partition_current_offset": 5,
+        "topic_partition_oldest_offset": 1,
+        "topic_partition_leader": 2,
+        "leader_is_preferred": 2,
+        "under_replicated_partition": 0,
+        "lag_sum": 3,
+        "current_offset_sum": 2,
+    }
+    assert {name: served.total(name, topic="x", node=None) for name in expected} == expected
+    assert served.total("messagesinpersec", topic="x", node="1") == 5
+    assert served.total("broker_info", id="1", address=served.config["bootstrap.servers"]) == 1
+
+
+def test_a_running_node_reports_its_state_quorum_and_process(served):
+    expected = {
+        "brokerstate": 3,
+        "raftmetrics_current_leader": 1,
+        "raft_metrics_current_leader": 1,
+        "raftmetrics_current_vote": 1,
+        "offlinelogdirectorycount": 0,
+        "preferredreplicaimbalancecount": 0,
+    }
+    assert {name: served.total(name, node="1") for name in expected} == expected
+    assert served.total("raftmetrics_current_state", current_state="leader") == 1
+    committed = served.total("raftmetrics_high_watermark")
+    assert 0 < committed <= served.total("raftmetrics_log_end_offset")
+    assert 0 < served.total("cpu_seconds_total") < 600
+    if sys.platform == "linux":
+        assert 10e6 < served.total("resident_memory_bytes") < 1e9
+
+
+def test_connections_are_counted_by_listener(served):
+    def count():
+        return served.total("socket_server_metrics_connection_count", listener="PLAINTEXT")
+
+    host, port = served.config["bootstrap.servers"].split(":")
+    with ExitStack() as stack:
+        for _ in range(40):
+            stack.enter_context(socket.create_connection((host, port)))
+        until(lambda: count() >= 40)
+    until(lambda: count() < 40)
 
 
 def test_errors_and_requests_without_a_response_are_counted(served):
@@ -121,6 +181,36 @@ def test_partitions_are_offline_while_their_only_replica_is_stopped(tmp_path):
         until(lambda: cluster.total("lag", consumergroup="g") == 1)  # of the partition that is left
         cluster.control("start", node=3)
         until(lambda: cluster.total("offlinepartitionscount") == 0)
+
+
+def test_replica_metrics_follow_an_isr_that_shrinks_and_an_unclean_election():
+    def values(*names):
+        return [cluster.total(name, topic="t") for name in names]
+
+    names = ("replicascount", "atminisr", "underminisr", "partition_replicas", "in_sync_replica")
+    names += ("under_replicated_partition", "leader_is_preferred", "partition_leader")
+    with started("cluster", "start", "--port=0", "--metrics=0", "--control=0", SMALL) as variables:
+        cluster = Served(variables)
+        configs = {
+            "t": {"min.insync.replicas": "2"},
+            "u": {"unclean.leader.election.enable": "true"},
+        }
+        topics = [NewTopic(n, 1, replica_assignment=[[1, 2]], config=configs[n]) for n in configs]
+        admin = AdminClient(cluster.config)
+        for created in admin.create_topics(topics).values():
+            created.result(TIMEOUT_S)
+        until(lambda: values(*names) == [2, 1, 0, 2, 2, 0, 1, 1])
+        assert cluster.total("raftmetrics_current_state", current_state="follower") == 2
+
+        cluster.control("stop", node=1)  # which has reported the cluster's series so far
+        until(lambda: values(*names) == [2, 0, 1, 2, 1, 1, 0, 2])
+        until(lambda: cluster.total("brokers") == cluster.total("broker_info") == 2)
+        assert cluster.total("preferredreplicaimbalancecount", node="2") == 2
+        assert cluster.total("uncleanleaderelections_total") == 0
+
+        cluster.control("stop", node=2)
+        cluster.control("start", node=1)
+        until(lambda: cluster.total("uncleanleaderelections_total") == 1)
 
 
 def test_a_loopback_server_refuses_other_host_names(served):
