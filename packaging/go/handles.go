@@ -14,6 +14,11 @@ func (r *Rule) Hits(ctx context.Context) (int, error) {
 	return state.Hits, err
 }
 
+// Release lets the requests go on that a rule with [WithHold] holds.
+func (r *Rule) Release(ctx context.Context) error {
+	return r.broker.Faults().Release(ctx, r.ID)
+}
+
 // Remove ends the fault.
 func (r *Rule) Remove(ctx context.Context) error {
 	return r.broker.Faults().Remove(ctx, r.ID)

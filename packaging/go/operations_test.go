@@ -50,6 +50,18 @@ func TestARuleCountsItsHitsUntilItIsRemoved(t *testing.T) {
 	equal(t, len(must(kafka.Requests(ctx, kbroker.WithFailed(false)))), 1)
 }
 
+func TestAHeldRequestGoesOnWhenItsRuleIsReleasedAndTheRuleStays(t *testing.T) {
+	t.Parallel()
+	kafka := kbroker.Start(t)
+	rule := must(kafka.Faults().Add(ctx, kbroker.WithAPI("ApiVersions"), kbroker.WithHold(true)))
+	held := make(chan int)
+	go func() { held <- apiVersions(kafka.Bootstrap()) }()
+	check(kafka.Wait().Hits(ctx, rule.ID))
+	check(rule.Release(ctx))
+	equal(t, <-held, 0)
+	equal(t, must(kafka.Faults().Get(ctx, rule.ID)).Active, true)
+}
+
 func TestTheClockTakesAndReturnsDurations(t *testing.T) {
 	t.Parallel()
 	kafka := kbroker.Start(t)

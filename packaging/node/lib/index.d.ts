@@ -83,6 +83,8 @@ export interface Rule extends AsyncDisposable {
   readonly id: number;
   /** Return the number of requests that it has hit so far, on all nodes together. */
   hits(): Promise<number>;
+  /** Let the requests go on that a rule with `hold` holds. */
+  release(): Promise<void>;
   remove(): Promise<void>;
 }
 

@@ -23,6 +23,10 @@ class Rule {
     return (await this.#call("faults/get", { rule: this.id })).hits;
   }
 
+  async release() {
+    await this.#call("faults/release", { rule: this.id });
+  }
+
   async remove() {
     await this.#call("faults/remove", { rule: this.id });
   }

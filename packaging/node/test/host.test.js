@@ -14,7 +14,12 @@ const DONE = '"result": {"text": ""}';
 const CRASHED = '"error": {"kind": "BrokerFailed", "message": "It has crashed."}';
 
 function node(code, cwd, env) {
-  return spawnSync(process.execPath, ["-e", LIBRARY + code], { cwd, env, encoding: "utf8", timeout: 60_000 });
+  return spawnSync(process.execPath, ["--test-reporter=tap", "-e", LIBRARY + code], {
+    cwd,
+    env,
+    encoding: "utf8",
+    timeout: 60_000,
+  });
 }
 
 for (const [situation, commands, message] of [

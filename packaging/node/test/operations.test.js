@@ -59,6 +59,16 @@ test("a rule counts its hits, and ends when it is removed or disposed", async (t
   assert.deepEqual(await kafka.faults.list(), []);
 });
 
+test("a held request goes on when its rule is released, and the rule stays", async (t) => {
+  const kafka = await startBroker(t);
+  const rule = await kafka.faults.add({ api: "ApiVersions", hold: true });
+  const held = apiVersions(kafka.bootstrap);
+  await kafka.wait.hits(rule);
+  await rule.release();
+  assert.equal(await held, 0);
+  assert.equal((await kafka.faults.get(rule)).active, true);
+});
+
 test("durations are milliseconds, or have a unit", async (t) => {
   const kafka = await startBroker(t);
   const totals = [];
