@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from kbroker.network.transport import Stream
 
     from .agent.files import Files
+    from .chaos.director import Director
     from .link import Call
     from .messages import Fields
 
@@ -92,6 +93,7 @@ class Hub:
         self.services: dict[str, Callable[[Hub], Awaitable[str]]] = {}
         self.modes = Modes()
         self.rules = Rules()
+        self.chaos: Director | None = None
         self.clock = Clock()
         self.snapshots: dict[str, Snapshot] = {}
         self.snapshots_taken = 0
@@ -104,7 +106,7 @@ class Hub:
         self._version = 0
 
     async def serve_agent(self, call: Call, name: str, arguments: Fields) -> Any:
-        """Serve "join", "take" or "hold" for the agent that `call` leads to."""
+        """Serve "join", "take", "hold" or "provoke" for the agent that `call` leads to."""
         if name == "take":
             rule = self.rules.by_id.get(arguments["rule"])
             if rule is None:
@@ -114,6 +116,10 @@ class Hub:
             if rule := self.rules.by_id.get(arguments["rule"]):
                 await rule.wait_released(arguments["hit"])
             return None
+        if name == "provoke":
+            assert self.chaos is not None, "the nodes of a hub have the same keys"
+            rule = self.chaos.provoke(arguments["facts"], is_whole=not self.cut_off())
+            return None if rule is None else rule.fields()
         node_id = arguments["node"]
         if not self.nodes:
             self._take_modes(Modes(*arguments.get("modes", ())))
@@ -125,8 +131,16 @@ class Hub:
     def _take_modes(self, modes: Modes) -> None:
         """Switch on what the first node asks for. All nodes of a hub have the same keys."""
         self.modes = modes
+        self.begin_chaos()
         if modes.check or modes.chaos is not None:
             self._hooks["has_tap"] = True
+
+    def begin_chaos(self) -> None:
+        """Start the chaos anew from its seed, if there is one."""
+        if self.modes.chaos is not None:
+            from .chaos.director import Director
+
+            self.chaos = Director(self.modes.chaos, self.rules)
 
     def select(self, node_id: int | None) -> list[Node]:
         """Return one node, or all for None. Raises InvalidArgument if there is no such node."""

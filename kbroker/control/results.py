@@ -227,6 +227,14 @@ class RuleList(TypedDict):
     rules: list[RuleState]
 
 
+class ChaosReport(TypedDict):
+    """The seed of chaos, if it is on, and the words for `kbroker control` that repeat its hits."""
+
+    seed: Long | None
+    hits: Long
+    commands: list[str]
+
+
 class NodeStatus(TypedDict):
     """A node's state. It has no address while it is stopped."""
 

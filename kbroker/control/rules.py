@@ -110,6 +110,11 @@ class CountedRule:
         self.is_active = self.hits != self._count
         return True
 
+    def hit_now(self) -> None:
+        """Count a hit on the request that follows those which the rule was to skip."""
+        self._skipped = self._skip
+        self.take()
+
     def release(self) -> None:
         """Let the requests go on that the rule holds now."""
         self._released = self.hits

@@ -22,7 +22,7 @@ from .kafka import BrokerFailed, Kafka
 from .nodes import KafkaCluster, KafkaNode
 from .plans import make_plan
 from .process import Processes
-from .results import Acl, Group, Member, NodeStatus, Quota, Record, Request, Status
+from .results import Acl, Chaos, Group, Member, NodeStatus, Quota, Record, Request, Status
 from .starts import BrokerStart, ClusterStart
 
 if TYPE_CHECKING:
@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 __all__ = [
     "Acl",
     "BrokerFailed",
+    "Chaos",
     "ControlError",
     "ControlWarning",
     "Fault",

@@ -12,7 +12,7 @@ from kbroker.control.errors import ControlError, ControlWarning, InvalidArgument
 from .admin import Acls, Configs, Quotas, Users
 from .arguments import given, suggesting, topic_texts
 from .faults import Faults
-from .results import Request, group_from, record_from, status_from
+from .results import Chaos, Request, group_from, record_from, status_from
 from .waits import Waits, wait_blocking, wait_in_thread
 
 if TYPE_CHECKING:
@@ -171,6 +171,10 @@ class Operations:
         Its members are evicted, and read from the earlier offsets when they have rejoined.
         """
         self._remote.call("redeliver", given(locals()))
+
+    def chaos(self) -> Chaos:
+        """Return the seed of chaos, and what it has done as commands that repeat it."""
+        return Chaos(**self._remote.call("chaos", {}))
 
     def status(self) -> Status:
         """Return the states of the nodes, the snapshots, and how far the clock is advanced."""

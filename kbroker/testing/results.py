@@ -80,6 +80,15 @@ class Status:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Chaos:
+    """The seed, or None without chaos, and the words for `kbroker control` that repeat its hits."""
+
+    seed: int | None
+    hits: int
+    commands: list[str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Acl:
     """An ACL, with names in lower case, such as "topic", "literal", "read" and "allow"."""
 

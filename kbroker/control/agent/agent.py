@@ -75,6 +75,10 @@ class Agent:
         self._disk = ControlledDisk(is_temporary=is_temporary)
         self._network = ControlledNetwork(socket_network(settings.config))
         self._tap = Tap(self._network, call_hub)
+        if settings.config.kbroker_chaos is not None:
+            from kbroker.control.chaos.scout import Scout
+
+            self._tap.scout = Scout(call_hub)
         self._state: Fields = {"version": -1}
         self._log_dirs: list[str] = []
         self._other_brokers: set[int] = set()  # as last seen

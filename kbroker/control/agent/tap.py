@@ -31,6 +31,7 @@ from .refusals import Refusals
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
 
+    from kbroker.control.chaos.scout import Scout
     from kbroker.control.link import Call
     from kbroker.control.messages import Fields
     from kbroker.control.rules import Rule
@@ -54,6 +55,7 @@ class Tap:
         self.readers = Readers(network)
         self.rules: dict[int, Rule] = {}
         self.is_refusing = False
+        self.scout: Scout | None = None  # set if there is chaos
         # Wraps the interception of each API, for the checker.
         self.around: Callable[[Api, Intercept], Intercept] | None = None
         self._network = network
@@ -110,12 +112,17 @@ class Tap:
         with _noting_failure(entry):
             if self.is_refusing and not is_internal:
                 self._disconnect(ctx)
-            if rules or self._resumed is not None:
+            scout = self.scout
+            if scout is not None and (is_internal or not scout.watches(api.name)):
+                scout = None
+            if rules or scout or self._resumed is not None:
                 refusals = Refusals(request, ctx, topic_name)
                 rules = [each for each in rules if each[1].filter.among(refusals.served)]
-                if rules or self._resumed is not None:
+                if rules or scout or self._resumed is not None:
                     _copy_records(request)
-                    proceed = partial(self._with_faults, api, rules, refusals, entry, proceed)
+                    proceed = partial(
+                        self._with_faults, api, rules, scout, refusals, entry, proceed
+                    )
             result = proceed(request, ctx)
         if isinstance(result, CoroutineType):
             return self._wait_and_note(result, entry)
@@ -133,6 +140,7 @@ class Tap:
         self,
         api: Api,
         rules: list[tuple[int, Rule]],
+        scout: Scout | None,
         refusals: Refusals,
         entry: Fields,
         proceed: Handler,
@@ -140,12 +148,20 @@ class Tap:
         ctx: RequestContext,
     ) -> Message | None:
         """Apply the rules in order. A part that one of them refuses is not offered to the next."""
+
+        async def apply(rule_id: int, rule: Rule, hit: int = 1) -> None:
+            entry["faults"].append(rule_id)
+            await self._precede(rule_id, hit, rule, refusals, request, ctx)
+            await self._fail(api, rule, refusals, entry, proceed, ctx)
+
         await self._wait_resumed()
         for rule_id, rule in rules:
             if rule.filter.among(refusals.served) and (hit := await self._take(rule_id)):
-                entry["faults"].append(rule_id)
-                await self._precede(rule_id, hit, rule, refusals, request, ctx)
-                await self._fail(api, rule, refusals, entry, proceed, ctx)
+                await apply(rule_id, rule, hit)
+        if scout is not None and refusals.served:
+            provoked = await scout.ask(api.name, request, refusals.served, ctx)
+            if provoked is not None:
+                await apply(*provoked)
         return await refusals.respond(api, proceed)
 
     async def _take(self, rule_id: int) -> int:

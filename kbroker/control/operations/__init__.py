@@ -18,6 +18,7 @@ from kbroker.control.schema import Operation
 
 from . import (
     acls,
+    chaos,
     clock,
     configs,
     faults,
@@ -64,6 +65,7 @@ OPERATIONS: Final = {
     "faults.release": Operation(faults.release),
     "faults.remove": Operation(faults.remove),
     "faults.clear": Operation(faults.clear),
+    "chaos": Operation(chaos.report, results.ChaosReport),
     "status": Operation(nodes.status, results.Status),
     "stop": Operation(nodes.stop, is_exclusive=True),
     "kill": Operation(nodes.kill, is_exclusive=True),

@@ -92,6 +92,7 @@ async def _replace(hub: Hub, snapshot: Snapshot) -> None:
     await ask_all(hub.select(None), "status")  # fails, before any change, if a process is gone
     async with _halted(hub, "kill"):
         hub.rules.clear()
+        hub.begin_chaos()
         hub.journal.clear()
         hub.clock = snapshot.clock
         hub.resets += 1

@@ -85,11 +85,12 @@ def values(kafka, topic, **options):
     return [each.value for each in kafka.records(topic, **options)]
 
 
-def ask(kafka, request, version=None):
+def ask(kafka, request, version=None, **options):
     """Send one request to a broker, and return the response."""
 
     async def exchange():
-        options = {} if version is None else {"spoken": {request.API_KEY: (version, version)}}
+        if version is not None:
+            options["spoken"] = {request.API_KEY: (version, version)}
         connection = await Connection.open(kafka.host, kafka.port, open_stream, **options)
         try:
             return await connection.ask(request, API_TABLE[request.API_KEY].response)

@@ -1,0 +1,158 @@
+"""Correct applications finish under chaos, with each record once and in order."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+import time
+from collections import Counter
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from compat import apache
+from compat.foreign.test_exactly_once import go_program
+
+from .pipeline import KEYS, PAUSE_S
+from .seeds import under_chaos
+
+pytestmark = pytest.mark.own_broker
+
+JAVA = Path(__file__).parent / "java"
+JVM = ("java", "-Xmx1G", *apache.SHORT_RUN)
+RECORDS = 60
+TIMEOUT_S = 240
+TOPICS = ["in:2", "out:2"]
+full = pytest.mark.full
+
+
+def command_of(client, folder):
+    if client == "java":
+        apache.compile_java([JAVA / "Pipeline.java"], folder)
+        return [*JVM, "-cp", f"{apache.client_libs()}/*{os.pathsep}{folder}", "Pipeline"]
+    if client == "franz-go":
+        return go_program("franzchaos", folder)
+    return [sys.executable, "-m", "compat.chaos.pipeline", client]
+
+
+@contextmanager
+def running(command, brokers, protocol, output):
+    """Run a program during the block. Yields a function that waits for a condition of a broker."""
+    addresses = [each.bootstrap for each in brokers]
+    environment = os.environ | {"GROUP_PROTOCOL": protocol}
+    deadline = time.monotonic() + TIMEOUT_S
+    with output.open("w") as lines:
+        program = subprocess.Popen([*command, *addresses], stdout=lines, env=environment)
+
+    def wait(kafka, is_done):
+        while not is_done():
+            if program.poll() is not None or time.monotonic() > deadline:
+                errors = [(r.api, r.client_id, r.errors) for r in kafka.requests(failed=True)]
+                ending = "timed out" if program.poll() is None else "failed"
+                pytest.fail(f"{ending}: {kafka.bootstrap} {kafka.chaos()} {errors[-20:]}")
+            time.sleep(0.3)
+
+    try:
+        yield wait
+        assert program.poll() is None
+    finally:
+        program.kill()
+        program.wait()
+
+
+def has_committed_all(kafka, group, topic):
+    """Return True if the topic has all records, and the group has committed them."""
+    records, found = kafka.records(topic), kafka.groups().get(group)
+    offsets = found.offsets if found else {}
+    return len(records) >= RECORDS and all(
+        each.offset < offsets.get((topic, each.partition), 0) for each in records
+    )
+
+
+def assert_once_and_in_order(kafka, topic):
+    records = sorted(kafka.records(topic), key=lambda each: each.key)
+    expected = [number for key in range(KEYS) for number in range(key, RECORDS, KEYS)]
+    assert [int(each.value) for each in records] == expected, kafka.chaos()
+
+
+def effects(brokers):
+    """Count the hits of all seeds by their option, and print the counts."""
+    words = Counter(
+        word for kafka in brokers for each in kafka.chaos().commands for word in each.split()
+    )
+    counts = {
+        each: words[f"--{each}"] for each in ("count", "after", "disconnect", "evict", "move")
+    }
+    print(f"{len(brokers)} seeds: {counts}")
+    return counts
+
+
+@pytest.mark.parametrize(
+    ("client", "protocol", "nodes", "seeds"),
+    [
+        ("librdkafka", "classic", 1, 2),
+        ("java", "consumer", 3, 1),
+        *(
+            pytest.param(client, protocol, nodes, seeds, marks=full)
+            for client, protocol in [
+                ("java", "classic"),
+                ("java", "consumer"),
+                ("librdkafka", "classic"),
+                ("librdkafka", "consumer"),
+                ("kafka-python", "classic"),
+                ("franz-go", "classic"),
+            ]
+            for nodes, seeds in [(1, 20), (3, 4)]
+        ),
+    ],
+)
+def test_a_pipeline_with_transactions_has_right_results(client, protocol, nodes, seeds, tmp_path):
+    command, output = [*command_of(client, tmp_path), str(RECORDS)], tmp_path / "output"
+    with under_chaos(range(seeds), TOPICS, nodes) as brokers:
+        with running(command, brokers, protocol, output) as wait:
+            for kafka in brokers:
+                wait(kafka, lambda kafka=kafka: has_committed_all(kafka, "read", "out"))
+        handled = {tuple(line.split()) for line in output.read_text().splitlines()}
+        assert handled == {(k.bootstrap, str(n)) for k in brokers for n in range(RECORDS)}
+        for kafka in brokers:
+            assert_once_and_in_order(kafka, "in")
+            assert_once_and_in_order(kafka, "out")
+        counts = effects(brokers)
+        assert counts["evict"] >= 2 * seeds
+        assert (counts["move"] > 0) == (nodes > 1)
+
+
+@full
+@pytest.mark.parametrize(
+    ("protocol", "nodes", "seeds"), [("classic", 1, 20), ("streams", 1, 20), ("classic", 3, 4)]
+)
+def test_kafka_streams_counts_each_record_exactly_once(protocol, nodes, seeds, tmp_path):
+    class_path = f"{apache.streams_libs()}/*{os.pathsep}{tmp_path}"
+    javac = ["javac", "-nowarn", "-cp", class_path, "-d", tmp_path, JAVA / "Counts.java"]
+    subprocess.run(javac, check=True)
+    command = [*JVM, "-cp", class_path, "Counts", str(tmp_path / "state")]
+
+    def counted(kafka):
+        return {each.key.decode(): int(each.value) for each in kafka.records("counted")}
+
+    def write(numbers):
+        for number in numbers:
+            for kafka in brokers:
+                kafka.produce("in", [{"key": str(number % KEYS), "value": str(number)}])
+            time.sleep(PAUSE_S)
+
+    with under_chaos(range(seeds), [*TOPICS, "counted:1"], nodes) as brokers:
+        with running(command, brokers, protocol, tmp_path / "output") as wait:
+            write(range(10))
+            for kafka in brokers:  # so that the rest takes many transactions
+                wait(kafka, lambda kafka=kafka: kafka.records("counted"))
+            write(range(10, RECORDS))
+            for kafka in brokers:
+                wait(kafka, lambda kafka=kafka: sum(counted(kafka).values()) >= RECORDS)
+                wait(kafka, lambda kafka=kafka: has_committed_all(kafka, "copy", "in"))
+        for kafka in brokers:
+            assert_once_and_in_order(kafka, "out")
+            assert counted(kafka) == Counter(str(each)[-1] for each in range(RECORDS))
+        assert effects(brokers)["evict"] >= seeds

@@ -1,0 +1,112 @@
+"""Forbids the provocations that a correct application would not survive, or Kafka not do."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, TypeVar
+
+from kbroker.client.connection import CLIENT_ID
+
+from .repertoire import Kind
+
+if TYPE_CHECKING:
+    from .facts import Facts, Offsets
+    from .repertoire import Provocation
+
+T = TypeVar("T")
+
+NOTES_MAX: Final = 100_000  # beyond that, chaos does nothing that depends on them
+_NEED_ALL_REPLICAS: Final = (
+    "NOT_ENOUGH_REPLICAS",
+    "NOT_ENOUGH_REPLICAS_AFTER_APPEND",
+    "REQUEST_TIMED_OUT",
+)
+
+
+class Cautions:
+    """What the requests so far have shown about their clients."""
+
+    def __init__(self) -> None:
+        self._weak_topics: set[str] = set()  # written without acks=all
+        self._blind_clients: set[str] = set()  # that write with acks=0
+        self._latest: dict[str, set[tuple[str, int]]] = {}  # what each client id has asked for
+        self._clients: dict[str, set[str]] = {}  # by group
+        self._evicted_at: dict[str, Offsets | None] = {}  # a group's commits at its last eviction
+        self._transactional_groups: set[str] = set()
+        # The API that was hit in each open transaction. librdkafka's abort hangs until the
+        # transaction times out if a batch waits for its retry, so evictions and retries never meet.
+        self._disturbed: dict[str | None, str] = {}
+        self._notes = 0
+
+    def note(self, facts: Facts) -> None:
+        if facts.commits_transaction:
+            self._disturbed.pop(facts.transactional_id, None)
+        if self._notes >= NOTES_MAX:
+            return
+        if facts.acks in (0, 1):
+            self._add(self._weak_topics, set(facts.topics))
+        if facts.acks == 0:
+            self._add(self._blind_clients, {facts.client_id})
+        if facts.asks_latest:
+            self._add(self._latest.setdefault(facts.client_id, set()), set(facts.asks_latest))
+        if facts.api == "TxnOffsetCommit":
+            self._add(self._transactional_groups, set(facts.groups))
+        for group in facts.groups:
+            self._add(self._clients.setdefault(group, set()), {facts.client_id})
+
+    def note_hit(self, provocation: Provocation, facts: Facts) -> None:
+        if provocation.kind is Kind.EVICTED:
+            self._evicted_at[facts.groups[0]] = facts.committed
+        if facts.transactional_id and (provocation.kind is Kind.EVICTED or facts.api == "Produce"):
+            if len(self._disturbed) == NOTES_MAX:
+                del self._disturbed[next(iter(self._disturbed))]
+            self._disturbed[facts.transactional_id] = facts.api
+
+    def allows(self, provocation: Provocation, facts: Facts) -> bool:
+        kind, effect = provocation
+        if facts.client_id == CLIENT_ID or facts.acks == 0 or facts.is_leaving:
+            return False
+        if facts.api == "InitProducerId" and not facts.transactional_id:
+            return False  # it goes to no coordinator
+        if (kind is Kind.EVICTED or facts.api == "Produce") and (
+            self._disturbed.get(facts.transactional_id, facts.api) != facts.api
+        ):
+            return False
+        if facts.acks == 1 and (effect.after or effect.error in _NEED_ALL_REPLICAS):
+            return False  # only the wait for the replicas can fail after an append
+        if effect.error == "FETCH_SESSION_ID_NOT_FOUND":
+            return facts.has_session
+        if kind is Kind.REFUSED:
+            # A partition that does not know a producer accepts any sequence. So the second batch
+            # would overtake the first in spite of idempotence, as it can in Apache Kafka.
+            return not facts.has_first_batch
+        if kind is Kind.SHORT or effect.after:
+            return True
+        if self._notes >= NOTES_MAX:
+            return False
+        if kind is Kind.MOVED:
+            # The next leader may lack records that were acknowledged without acks=all.
+            return facts.has_other_nodes and (
+                bool(facts.groups) or self._weak_topics.isdisjoint(facts.topics)
+            )
+        if kind is Kind.EVICTED:
+            return self._allows_eviction(facts)
+        return facts.client_id not in self._blind_clients  # whose writes a disconnect loses
+
+    def _allows_eviction(self, facts: Facts) -> bool:
+        committed = facts.committed
+        if committed is None:
+            return False
+        (group,) = facts.groups
+        if self._evicted_at.get(group) == committed:
+            return False  # the group must commit something between two evictions
+        offered = facts.offered
+        if offered is None and (not committed or group in self._transactional_groups):
+            return False  # a heartbeat could fall into a transaction
+        if offered is not None and all(offered[at] <= committed.get(at, 0) for at in offered):
+            return False  # nothing would be delivered again
+        # With auto.offset.reset=latest, the next owner would skip records where there is no commit.
+        return all(self._latest.get(each, set()) <= {*committed} for each in self._clients[group])
+
+    def _add(self, noted: set[T], new: set[T]) -> None:
+        self._notes += len(new - noted)
+        noted |= new

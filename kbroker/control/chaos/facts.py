@@ -1,0 +1,26 @@
+"""The description of a request that passes from a broker's agent to the hub."""
+
+from __future__ import annotations
+
+from typing import NamedTuple, TypeAlias
+
+Offsets: TypeAlias = dict[tuple[str, int], int]  # by topic and partition
+
+
+class Facts(NamedTuple):
+    """All that chaos needs to know of one request. It has only types that `marshal` can carry."""
+
+    api: str
+    client_id: str
+    topics: list[str]
+    groups: list[str]
+    has_other_nodes: bool = False  # and none of them is fenced
+    is_leaving: bool = False
+    transactional_id: str | None = None
+    commits_transaction: bool = False
+    has_session: bool = False
+    acks: int | None = None
+    has_first_batch: bool = False  # of an idempotent producer in a partition
+    asks_latest: tuple[tuple[str, int], ...] = ()
+    offered: Offsets | None = None  # by a commit
+    committed: Offsets | None = None  # by the group; None unless the sender could be evicted
