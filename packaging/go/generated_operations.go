@@ -61,6 +61,12 @@ func (b *Broker) Redeliver(ctx context.Context, group string, options ...Redeliv
 	return run(ctx, b, "redeliver", with(fields{"group": group}, options))
 }
 
+// Chaos runs chaos: show the seed of chaos, and what it has done since the start or the last reset
+// or restore.
+func (b *Broker) Chaos(ctx context.Context) (ChaosReport, error) {
+	return get[ChaosReport](ctx, b, "chaos", fields{}, "")
+}
+
 // Status runs status: show the `nodes`, the `snapshots`, and how far the clock is `advanced`.
 func (b *Broker) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, b, "status", fields{}, "")

@@ -143,6 +143,14 @@ type RuleState struct {
 	Probability     float64        `json:"probability"`
 }
 
+// ChaosReport holds the seed of chaos, if it is on, and the words for `kbroker control` that repeat
+// its hits.
+type ChaosReport struct {
+	Seed     *int64   `json:"seed"`
+	Hits     int64    `json:"hits"`
+	Commands []string `json:"commands"`
+}
+
 // NodeStatus holds a node's state. It has no address while it is stopped.
 type NodeStatus struct {
 	ID      int    `json:"id"`

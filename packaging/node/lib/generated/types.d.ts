@@ -158,6 +158,13 @@ export interface RuleState {
   probability: number;
 }
 
+/** The seed of chaos, if it is on, and the words for `kbroker control` that repeat its hits. */
+export interface ChaosReport {
+  seed: number | null;
+  hits: number;
+  commands: Array<string>;
+}
+
 /** A node's state. It has no address while it is stopped. */
 export interface NodeStatus {
   id: number;
@@ -225,6 +232,8 @@ export interface Operations {
     /** only this partition */
     partition?: number | undefined;
   }): Promise<void>;
+  /** Show the seed of chaos, and what it has done since the start or the last reset or restore. */
+  chaos(): Promise<ChaosReport>;
   /** Show the `nodes`, the `snapshots`, and how far the clock is `advanced`. */
   status(): Promise<Status>;
   /** Shut brokers down cleanly. Their data and addresses stay. */

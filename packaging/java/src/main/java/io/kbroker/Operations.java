@@ -178,6 +178,12 @@ public abstract class Operations extends Caller {
         public RedeliverOptions partition(long partition) { return set("partition", partition); }
     }
 
+    /** Show the seed of chaos, and what it has done since the start or the last reset or restore. */
+    public ChaosReport chaos() {
+        var json = call("chaos", new Arguments.Required());
+        return Result.optional(json, ChaosReport::new);
+    }
+
     /** Show the nodes, the snapshots, and how far the clock is advanced, in seconds. */
     public Status status() {
         var json = call("status", new Arguments.Required());
