@@ -105,7 +105,8 @@ class Cautions:
         if offered is not None and all(offered[at] <= committed.get(at, 0) for at in offered):
             return False  # nothing would be delivered again
         # With auto.offset.reset=latest, the next owner would skip records where there is no commit.
-        return all(self._latest.get(each, set()) <= {*committed} for each in self._clients[group])
+        asked = (self._latest.get(each, set()) for each in sorted(self._clients[group]))
+        return all(each <= committed.keys() for each in asked)
 
     def _add(self, noted: set[T], new: set[T]) -> None:
         self._notes += len(new - noted)
