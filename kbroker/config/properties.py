@@ -41,13 +41,17 @@ def load_properties(path: str) -> dict[str, str]:
         raise ConfigError(f"Cannot read {path}: it is not valid {error.encoding}.") from error
     if encoding is None and not content.isascii():
         _warn_of_utf8(path, content, properties)
+    warn_of_quotes(path, properties)
+    return properties
+
+
+def warn_of_quotes(source: str, properties: Mapping[str, str]) -> None:
     if quoted := [key for key, text in properties.items() if text[:1] == text[-1:] == '"']:
         logging.getLogger("kbroker").warning(
             "%s: as in Apache Kafka, the quotes are part of the value of %s",
-            path,
+            source,
             ", ".join(quoted),
         )
-    return properties
 
 
 def _warn_of_utf8(path: str, content: bytes, properties: Mapping[str, str]) -> None:

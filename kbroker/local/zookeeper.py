@@ -40,7 +40,7 @@ _REPLICA_COUNTS: Final = (
 _HOW_TO_JOIN: Final = (
     "To form one cluster, give every broker the same variable with the id and host of each and an "
     "unused port, such as "
-    "KAFKA_CONTROLLER_QUORUM_VOTERS=1@kafka1:29099,2@kafka2:29099,3@kafka3:29099"
+    "KAFKA_CONTROLLER_QUORUM_VOTERS=1@kafka1:29999,2@kafka2:29999,3@kafka3:29999"
 )
 
 log = logging.getLogger("kbroker")

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.config import ConfigError
 from kbroker.config.environment import read_environment
-from kbroker.config.properties import load_properties
+from kbroker.config.properties import load_properties, warn_of_quotes
 from kbroker.local.cluster.layout import is_of_one_node
 from kbroker.local.inputs import UserError
 from kbroker.local.secure import SECURE_DIR
@@ -69,6 +69,7 @@ def _tell_of(environment: Environment) -> None:
     log = logging.getLogger("kbroker")
     if environment.variables:
         log.info("keys set by the environment: %s", ", ".join(environment.variables.values()))
+    warn_of_quotes("the environment", environment.settings)
     if environment.ignored:
         log.warning(
             "ignoring environment variables that name no key: %s",

@@ -77,6 +77,11 @@ def test_an_unusable_value_is_refused_with_the_name_of_its_variable(config, text
         config(BROKER_RACK=text)
 
 
+def test_quotes_around_a_value_get_a_warning(config, caplog):
+    assert config(BROKER_RACK='"a"').broker_rack == '"a"'
+    assert "the quotes are part of the value of broker.rack" in caplog.text
+
+
 def test_variables_of_kubernetes_are_skipped_and_commands_are_reported():
     found = read_environment(
         {
