@@ -14,9 +14,10 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from importlib import import_module
 from importlib.machinery import PathFinder, SourceFileLoader
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from kbroker.apis import load_handlers
+from kbroker.interpreter import IS_ARCHIVE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -97,17 +98,13 @@ class _Finder:
     ) -> ModuleSpec | None:
         self._spare.acquire()
         spec = self._spare.call(partial(PathFinder.find_spec, name, path, target))
-        if spec is not None and type(spec.loader) is SourceFileLoader:
-            spec.loader = _Loader(name, spec.loader.path, self._spare)
+        loader: Any = spec and spec.loader
+        # Each module of Python code has a loader of its own, in the self-contained archive too.
+        if type(loader) is SourceFileLoader:
+            loader.get_data = partial(self._read, loader.get_data)
+        elif IS_ARCHIVE and hasattr(loader, "get_code"):
+            loader.get_code = partial(self._read, loader.get_code)
         return spec
 
-
-class _Loader(SourceFileLoader):
-    """Python's loader, with the spare descriptor for reading source and bytecode."""
-
-    def __init__(self, name: str, path: str, spare: _Spare) -> None:
-        super().__init__(name, path)
-        self._spare = spare
-
-    def get_data(self, path: str) -> bytes:
-        return self._spare.call(partial(super().get_data, path))
+    def _read(self, read: Callable[[str], T], name: str) -> T:
+        return self._spare.call(partial(read, name))

@@ -19,6 +19,7 @@ import threading
 from contextlib import suppress
 
 from kbroker.control.messages import Fields, encode, receive
+from kbroker.interpreter import IS_ARCHIVE, module_command
 from kbroker.local.systems import why_unsupported
 
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed
@@ -88,6 +89,8 @@ def _template_command() -> list[str]:
     What the test's own folders have comes last, and the working directory not at all (-P): a file
     of the test's that is called `types.py` must not be taken for Python's.
     """
+    if IS_ARCHIVE:
+        return module_command(f"{__package__}.template")
     # Imports leave little garbage, so the collector is off until the template has finished them.
     code = (
         "import gc, sys; gc.disable(); sys.path += sys.argv[1:]; "

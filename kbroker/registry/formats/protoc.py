@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 import subprocess
-import sys
 import tempfile
 from importlib import import_module
 from pathlib import Path
@@ -16,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 import grpc_tools
 from google.protobuf.descriptor_pb2 import FileDescriptorSet
 
+from kbroker.interpreter import module_command
 from kbroker.registry.errors import Code, RegistryError
 
 if TYPE_CHECKING:
@@ -75,7 +75,7 @@ def compile_files(text: str, imports: Imports) -> list[Any]:
 
 
 def _compile(directory: Path, texts: dict[str, str]) -> list[Any]:
-    command = [sys.executable, "-m", f"{grpc_tools.__name__}.protoc"]
+    command = module_command(f"{grpc_tools.__name__}.protoc")
     for number, (name, text) in enumerate(texts.items()):
         # Users' names are only mapped to files, so they never become paths on disk.
         (directory / f"{number}.source").write_text(text, encoding="utf-8")

@@ -1,0 +1,39 @@
+"""The program of the self-contained archive: the command `kbroker`, or one of its helpers."""
+
+import gc
+import os
+import sys
+
+from kbroker.interpreter import MODULE_OPTION
+
+
+def restore_environment() -> None:
+    """Undo what PyInstaller has set, so that `kbroker run` does not pass it to its command."""
+    original = os.environ.pop("LD_LIBRARY_PATH_ORIG", None)
+    if original is not None:
+        os.environ["LD_LIBRARY_PATH"] = original
+    elif sys.platform == "linux":
+        os.environ.pop("LD_LIBRARY_PATH", None)
+    for name in [each for each in os.environ if each.startswith("_PYI_")]:
+        del os.environ[name]
+
+
+def main() -> int:
+    restore_environment()
+    if sys.argv[1:3] == [MODULE_OPTION, "kbroker.testing.template"]:
+        gc.disable()  # as the launcher does for a Python interpreter
+        from kbroker.testing.template import main as run_template
+
+        run_template()
+    if sys.argv[1:3] == [MODULE_OPTION, "grpc_tools.protoc"]:
+        from runpy import run_module
+
+        del sys.argv[1:3]
+        run_module("grpc_tools.protoc", run_name="__main__")
+    from kbroker.cli import main as run_command
+
+    return run_command()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
