@@ -13,6 +13,7 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
+from tests.kit.processes import processes_with
 from tests.kit.waiting import comes_to
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -103,12 +104,7 @@ class Stranger:
 
     def processes(self) -> list[int]:
         """List the live processes that descend from this user's commands."""
-        found = []
-        for entry in Path("/proc").glob("[0-9]*"):
-            with suppress(OSError):  # it has ended, or is another user's
-                if f"HOME={self.home}".encode() in (entry / "environ").read_bytes().split(b"\0"):
-                    found.append(int(entry.name))
-        return found
+        return processes_with(f"HOME={self.home}")
 
     def wait_until_nothing_is_left(self) -> None:
         """Fail unless all of the user's processes end, and kbroker's directories disappear."""

@@ -25,6 +25,7 @@ from kbroker.descriptors import raise_limit
 from kbroker.local.cluster.layout import HOST
 from kbroker.local.inputs import UserError, address_text, parse_address
 from kbroker.local.late_imports import reserve_for_imports
+from kbroker.local.parent import CHECK_S, Parent
 from kbroker.local.settings import broker_settings, listener
 from kbroker.local.wurstmeister import topics_from
 from kbroker.node.broker import leaves
@@ -79,6 +80,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     add_secure(parser)
     add_detach(parser)
+    parser.add_argument(
+        "--exit-with-parent",
+        action="store_true",
+        help="stop when the process that started this one ends, even if it is killed",
+    )
     add_companion_options(parser)
     add_broker_options(parser)
 
@@ -88,12 +94,15 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _run(arguments: argparse.Namespace) -> int:
+    if arguments.exit_with_parent and arguments.detach:
+        raise UserError("Give either --exit-with-parent or --detach, not both.")
+    parent = Parent() if arguments.exit_with_parent else None
     start_logging(logging.INFO)
     raise_limit()
     settings, companions = _settings(arguments), Companions(arguments)
     print_login_hint(secure_setting(arguments))
     return run_service(
-        arguments, _main_directory(settings), lambda: _run_broker(settings, companions)
+        arguments, _main_directory(settings), lambda: _run_broker(settings, companions, parent)
     )
 
 
@@ -113,7 +122,7 @@ def _main_directory(settings: BrokerSettings) -> str | None:
     return None if paths is None else paths.metadata
 
 
-def _run_broker(settings: BrokerSettings, companions: Companions) -> int:
+def _run_broker(settings: BrokerSettings, companions: Companions, parent: Parent | None) -> int:
     switch_s = sys.getswitchinterval()
     sys.setswitchinterval(SWITCH_S)
     # Objects created at startup are long-lived. Collecting garbage meanwhile costs a fifth of the
@@ -121,7 +130,7 @@ def _run_broker(settings: BrokerSettings, companions: Companions) -> int:
     gc.disable()
     try:
         with reserve_for_imports():
-            trio.run(_serve, settings, companions)
+            trio.run(_serve, settings, companions, parent)
     except BaseExceptionGroup as group:
         # Not `except*`: before Python 3.11.4, an exception raised in it is wrapped in a group.
         stopped, others = group.split((BrokerStopped, UserError))
@@ -188,7 +197,7 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
     return replace(settings, topics=settings.topics + topics_from(os.environ))
 
 
-async def _serve(settings: BrokerSettings, companions: Companions) -> None:
+async def _serve(settings: BrokerSettings, companions: Companions, parent: Parent | None) -> None:
     """Run the broker until SIGTERM or SIGINT. A signal during startup cancels the startup."""
     start = trio.CancelScope()
     serving, stop = trio.Event(), trio.Event()
@@ -205,6 +214,8 @@ async def _serve(settings: BrokerSettings, companions: Companions) -> None:
     with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(watch, signals)
+            if parent is not None:
+                nursery.start_soon(_stop_with, parent)
             with start:
                 async with companions.broker(settings) as broker:
                     serving.set()
@@ -212,6 +223,13 @@ async def _serve(settings: BrokerSettings, companions: Companions) -> None:
                     _say_ready(broker.addresses, companions.announcement())
                     await stop.wait()
             nursery.cancel_scope.cancel()
+
+
+async def _stop_with(parent: Parent) -> None:
+    while not parent.has_ended():  # noqa: ASYNC110  # no portable event tells of it
+        await trio.sleep(CHECK_S)
+    logging.getLogger("kbroker").info("the parent process has ended")
+    signal.raise_signal(signal.SIGTERM)
 
 
 def _say_ready(addresses: Sequence[tuple[str, int]], announcement: str) -> None:

@@ -153,7 +153,7 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
             if arguments["node"] in hub.nodes:
                 hub.nodes[arguments["node"]].is_frozen = False
             return await hub.publish()
-    return await perform(hub, name, arguments)
+    return await perform(hub, name.removeprefix("/"), arguments)
 
 
 async def _plant_file(hub: Hub, topics: list[str], seed: str | None) -> None:

@@ -83,11 +83,27 @@ class Brokers:
         release: Annotated[
             str | None, About("the release of Apache Kafka to respond as, such as 4.3")
         ] = None,
+        check: Annotated[bool, About("fail the test for the mistakes of its clients")] = False,
+        allow: Annotated[
+            list[str] | None, About("findings to allow, each as RULE, topic=NAME or group=NAME")
+        ] = None,
+        chaos: Annotated[
+            int | None, About("from this seed, provoke what Apache Kafka does only rarely")
+        ] = None,
     ) -> Started:
         """Start a fresh broker or cluster, and wait until it serves clients."""
         keys = (settings or {}) | ({} if release is None else {"kbroker.release": release})
         plan = make_plan(
-            nodes, topics or (), keys, port=port or 0, seed=seed, secure=secure, registry=registry
+            nodes,
+            topics or (),
+            keys,
+            port=port or 0,
+            seed=seed,
+            secure=secure,
+            registry=registry,
+            check=check,
+            allow=allow or (),
+            chaos=chaos,
         )
         if not self._places.acquire(blocking=False):
             raise ControlError(f"{BROKERS_MAX} brokers are running already. Stop some of them.")
@@ -108,7 +124,8 @@ class Brokers:
     ) -> Fields:
         """Carry out a test operation."""
         remote = self._find(broker).kafka._remote
-        result: Fields = remote.call(operation.replace("/", "."), arguments or {})
+        # With the slash, the name cannot be taken for one of the hub's internal calls.
+        result: Fields = remote.call(f"/{operation.replace('/', '.')}", arguments or {})
         return result
 
     def report(self, broker: BrokerId) -> Report:
