@@ -3,6 +3,28 @@ on:
   push:
     tags: ["v*"]
 jobs:
+  archive:
+    strategy:
+      matrix:
+        # The oldest Linux that GitHub offers, because the archive needs its builder's glibc.
+        os: [ubuntu-22.04, ubuntu-22.04-arm, macos-15-intel, macos-15]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.14"
+      - run: packaging/archive/build dist --pack
+      - name: the archive serves
+        run: |
+          PATH=$PWD/dist/kbroker:$PATH
+          kbroker run --topic hello:1 -- sh -c 'echo hello | kbroker produce hello && kbroker consume hello --from-beginning --max 1'
+          { echo '{"id": 1, "method": "start", "params": {"registry": true}}'; sleep 20; } | kbroker host | grep '"registry_url": "http'
+      - uses: actions/upload-artifact@v4
+        with:
+          name: archive-${{ matrix.os }}
+          path: dist/*.tar.gz*
   build:
     runs-on: ubuntu-latest
     timeout-minutes: 20

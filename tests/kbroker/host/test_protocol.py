@@ -10,7 +10,7 @@ from pathlib import Path
 
 import jsonschema
 import pytest
-from kafka import KafkaProducer
+from confluent_kafka import Producer
 
 import kbroker
 from kbroker.control.json_schemas import Schemas
@@ -21,6 +21,11 @@ from tests.kbroker.host.caller import KBROKER, Caller, HostError
 from tests.kit.waiting import until
 
 pytestmark = pytest.mark.slow
+
+AUTHORIZED = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:ANONYMOUS",
+}
 
 
 @pytest.fixture(scope="module")
@@ -126,9 +131,10 @@ def test_a_secure_cluster_has_logins_node_addresses_and_a_registry(host, start):
         ("sasl.mechanism", login["mechanism"]),
         ("sasl.password", login["passwords"]["alice"]),
     }
-    producer = KafkaProducer(**settings["admin"]["kafka-python"])
-    assert producer.send("orders", b"a").get(30).offset == 0
-    producer.close()
+    producer = Producer(settings["admin"]["librdkafka"])
+    producer.produce("orders", b"a")
+    producer.flush(30)
+    assert len(host.call(started["broker"], "records", topic="orders")["records"]) == 1
     with urllib.request.urlopen(f"{started['registry_url']}/subjects") as response:
         assert json.load(response) == []
 
@@ -175,13 +181,8 @@ def test_each_result_has_the_shape_that_the_description_gives(host, start):
                 check_shape(result, OPERATIONS[name].result)
         finally:
             joined.kill()
-    assert {name for name, each in OPERATIONS.items() if each.result} <= dict(calls).keys()
-
-
-AUTHORIZED = {
-    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-    "super.users": "User:ANONYMOUS",
-}
+    typed = {name for name, each in OPERATIONS.items() if each.result}
+    assert typed - {"chaos", "findings"} <= dict(calls).keys()  # those need a mode of their own
 
 
 def test_a_wait_does_not_hold_up_later_requests(host, start):
@@ -205,7 +206,7 @@ def test_errors_of_operations_keep_their_kind(host, start):
 
 
 def test_the_report_has_the_errors_and_the_log_of_only_its_broker(host, start):
-    quiet, started = start(), start(topics=["t"], settings={"no.such.key": "1"})
+    quiet, started = start(), start(topics=["t"], settings={"zookeeper.connect": "z:1"})
     host.call(started["broker"], "faults/add", api="Produce", error="INVALID_RECORD")
     command = [*KBROKER, "produce", "t", "--bootstrap", started["bootstrap"]]
     assert subprocess.run(command, input=b"a\n", capture_output=True).returncode == 1
@@ -213,7 +214,7 @@ def test_the_report_has_the_errors_and_the_log_of_only_its_broker(host, start):
     assert host.ask("report", broker=quiet["broker"]) == {"text": ""}
     text = host.ask("report", broker=started["broker"])["text"]
     assert text.startswith(f"Kafka at {started['bootstrap']}\nLast errors:\n  1 x Produce t")
-    assert "no.such.key" in text.partition("\nLog:\n")[2]
+    assert "zookeeper.connect" in text.partition("\nLog:\n")[2]
 
 
 def test_stop_fails_if_the_broker_has_crashed(host, tmp_path):
