@@ -47,6 +47,23 @@ func Release(value string) Option {
 	return option{"release", value}
 }
 
+// Check is an option of [Start] and [New]: fail the test for the mistakes of its clients.
+func Check() Option {
+	return option{"check", true}
+}
+
+// Allow is an option of [Start] and [New]: findings to allow, each as RULE, topic=NAME or
+// group=NAME.
+func Allow(values ...string) Option {
+	return option{"allow", values}
+}
+
+// Chaos is an option of [Start] and [New]: from this seed, provoke what Apache Kafka does only
+// rarely.
+func Chaos(value int) Option {
+	return option{"chaos", value}
+}
+
 // WithAPI sets the field api of an operation.
 func WithAPI(value string) interface {
 	RequestsOption

@@ -18,6 +18,12 @@ export interface BrokerOptions {
   registry?: boolean | undefined;
   /** the release of Apache Kafka to respond as, such as 4.3 */
   release?: string | undefined;
+  /** fail the test for the mistakes of its clients */
+  check?: boolean | undefined;
+  /** findings to allow, each as RULE, topic=NAME or group=NAME */
+  allow?: ReadonlyArray<string> | undefined;
+  /** from this seed, provoke what Apache Kafka does only rarely */
+  chaos?: number | undefined;
 }
 
 /** A header of a record. */

@@ -65,6 +65,18 @@ public final class StartOptions extends Arguments<StartOptions> {
 
     /** The release of Apache Kafka to respond as, such as 4.3. */
     public StartOptions release(String release) { return set("release", release); }
+
+    /** Fail the test for the mistakes of its clients. */
+    public StartOptions check(boolean check) { return set("check", check); }
+
+    /** Findings to allow, each as RULE, topic=NAME or group=NAME. */
+    public StartOptions allow(List<String> allow) { return set("allow", allow); }
+
+    /** Findings to allow, each as RULE, topic=NAME or group=NAME. */
+    public StartOptions allow(String... allow) { return set("allow", Arrays.asList(allow)); }
+
+    /** From this seed, provoke what Apache Kafka does only rarely. */
+    public StartOptions chaos(long chaos) { return set("chaos", chaos); }
     // Generated up to here.
 
     @Override

@@ -70,6 +70,15 @@ record Declaration(StartOptions options, Scope scope, ExtensionContext owner) {
         if (!annotation.release().isEmpty()) {
             options.release(annotation.release());
         }
+        if (annotation.check()) {
+            options.check(annotation.check());
+        }
+        if (annotation.allow().length > 0) {
+            options.allow(annotation.allow());
+        }
+        if (annotation.chaos() != -1) {
+            options.chaos(annotation.chaos());
+        }
         // Generated up to here.
     }
 

@@ -47,5 +47,14 @@ public @interface KBrokerTest {
 
     /** The release of Apache Kafka to respond as, such as 4.3. */
     String release() default "";
+
+    /** Fail the test for the mistakes of its clients. */
+    boolean check() default false;
+
+    /** Findings to allow, each as RULE, topic=NAME or group=NAME. */
+    String[] allow() default {};
+
+    /** From this seed, provoke what Apache Kafka does only rarely. */
+    long chaos() default -1;
     // Generated up to here.
 }

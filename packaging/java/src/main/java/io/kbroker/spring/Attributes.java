@@ -32,6 +32,15 @@ record Attributes(EmbeddedKBroker annotation, UnaryOperator<String> resolver) {
         if (!annotation.release().isEmpty()) {
             options.release(annotation.release());
         }
+        if (annotation.check()) {
+            options.check(annotation.check());
+        }
+        if (annotation.allow().length > 0) {
+            options.allow(annotation.allow());
+        }
+        if (annotation.chaos() != -1) {
+            options.chaos(annotation.chaos());
+        }
         // Generated up to here.
         if (!annotation.seed().isEmpty()) {
             options.seed(resolver.apply(annotation.seed()));
