@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import gc
+import shutil
+import socket
 import ssl
-from contextlib import suppress
+import subprocess
+from contextlib import nullcontext, suppress
 
 import pytest
 
@@ -159,6 +162,24 @@ def test_a_weak_certificate_enables_no_weak_protocol_or_suite():
         old.set_ciphers(f"{suites}:@SECLEVEL=0")
         old.minimum_version = old.maximum_version = version
         assert (shake(weak, old) is None) == is_accepted
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl is not installed")
+@pytest.mark.parametrize("digest", ["SHA256", "SHA1"])
+def test_a_weak_certificate_enables_no_sha_1_signature_in_the_handshake(digest):
+    weak = server(direct(key=rsa_key(1024)).chain)
+    refused = pytest.raises(ssl.SSLError, match="NO_SHARED_SIGNATURE_ALGORITHMS")
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(60)
+        command = f"openssl s_client -tls1_2 -cipher ALL:@SECLEVEL=0 -sigalgs RSA+{digest}"
+        address = f"127.0.0.1:{listener.getsockname()[1]}"
+        with (
+            subprocess.Popen([*command.split(), "-connect", address], stdin=subprocess.DEVNULL),
+            refused if digest == "SHA1" else nullcontext(),
+            weak.wrap_socket(listener.accept()[0], server_side=True) as secured,
+        ):
+            assert secured.version() == "TLSv1.2"
 
 
 def test_a_weak_own_certificate_does_not_weaken_what_openssl_accepts_of_a_peer():
