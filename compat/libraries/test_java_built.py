@@ -99,13 +99,14 @@ def test_nothing_is_left_after_sigkill_to_the_test_runner(stranger, project):
     stranger.wait_until_nothing_is_left()
 
 
-def test_the_spring_example_passes_on_boot_3_and_without_spring_kafka_test(tmp_path):
+def test_the_examples_pass_on_junit_6_on_boot_3_and_without_spring_kafka_test(tmp_path):
+    edit(copy_project("junit", tmp_path / "junit") / "pom.xml", r"5\.11\.4", "6.1.3")
     copy_project("library", tmp_path / "library")
     test = "src/test/java/com/example/BillingTest.java"
     old = copy_project("spring-boot", tmp_path / "old")
     edit(old / "pom.xml", r"(starter-parent</artifactId>\s*<version>)[^<]*", r"\g<1>3.5.16")
-    starter = r"boot(</groupId>\s*<artifactId>)spring-boot-starter-kafka"
-    edit(old / "pom.xml", starter, r"kafka\1spring-kafka")
+    kafka = "<groupId>org.springframework.kafka</groupId><artifactId>spring-kafka"
+    edit(old / "pom.xml", "starter-kafka", f"starter</artifactId></dependency><dependency>{kafka}")
     edit(old / test, r'\(embedded, "auditor", false\)', '("auditor", "false", embedded)')
     lean = copy_project("spring-boot", tmp_path / "lean")
     edit(lean / "pom.xml", "<!-- Only for.*?</dependency>", "")
@@ -114,7 +115,6 @@ def test_the_spring_example_passes_on_boot_3_and_without_spring_kafka_test(tmp_p
     edit(lean / test, r"@Autowired\s*EmbeddedKafkaBroker embedded;", "")
     edit(lean / test, r"@Test\s*void aTestThatWasWritten.*", "}")
 
-    output = build_together(tmp_path, "-Dtest=JsonTest,BillingTest")
+    output = build_together(tmp_path, "-Dtest=JsonTest,OrdersTest,BillingTest")
 
-    assert PASSED in output
-    assert "Tests run: 1, Failures: 0, Errors: 0, Skipped: 0" in output
+    assert re.findall(r"Tests run: (\d), .* in [\w.]+Test", output) == ["2", "1", "2"]

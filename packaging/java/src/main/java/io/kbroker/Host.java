@@ -68,13 +68,14 @@ final class Host {
     /** Sends a request. The future always gets a response, which is an error if the host has ended. */
     CompletableFuture<Map<?, ?>> send(String method, Map<String, ?> params) {
         long id = lastId.incrementAndGet();
-        byte[] line = (Json.write(Map.of("id", id, "method", method, "params", params)) + "\n").getBytes(UTF_8);
+        // With the id first, the host can respond even to a request that is too long.
+        String request = "{\"id\":" + id + ",\"method\":\"" + method + "\",\"params\":" + Json.write(params) + "}\n";
         var response = new CompletableFuture<Map<?, ?>>();
         pending.put(id, response);
         try {
             OutputStream out = process.getOutputStream();
             synchronized (out) {
-                out.write(line);
+                out.write(request.getBytes(UTF_8));
                 out.flush();
             }
         } catch (IOException closed) {

@@ -20,11 +20,13 @@ public final class KBroker extends Operations implements AutoCloseable {
     private final Host host;
     private final Started started;
     private final List<Node> nodes;
+    private final boolean isChecked;
     private final AtomicBoolean isClosed = new AtomicBoolean();
 
-    private KBroker(Host host, Started started) {
+    private KBroker(Host host, Started started, boolean isChecked) {
         this.host = host;
         this.started = started;
+        this.isChecked = isChecked;
         this.nodes = started.nodes().stream().map(address -> new Node(this, address)).toList();
     }
 
@@ -33,11 +35,11 @@ public final class KBroker extends Operations implements AutoCloseable {
         return new StartOptions();
     }
 
-    static KBroker launch(Map<String, Object> params) {
+    static KBroker launch(Map<String, Object> params, boolean isChecked) {
         Host host = Host.shared();
         var response = host.send("start", params);
         try {
-            return new KBroker(host, new Started(Host.await(response)));
+            return new KBroker(host, new Started(Host.await(response)), isChecked);
         } catch (ControlException error) {
             // After an interrupt the start goes on, and nobody else could stop that broker.
             response.thenAcceptAsync(late -> {
@@ -122,6 +124,31 @@ public final class KBroker extends Operations implements AutoCloseable {
             failure.addSuppressed(new Report(this, text));
             if (!hasReport(failure)) { // some exceptions disable suppression
                 System.err.println(text);
+            }
+        }
+    }
+
+    /**
+     * Fails now, and only once, for the mistakes that would fail {@link #close}. This is for a broker that outlives its
+     * tests, while its clients may still run.
+     *
+     * @throws AssertionError if the checker is on and has found errors
+     * @throws IllegalStateException if this thread has built a wait but never awaited it
+     */
+    public void verify() {
+        for (Wait<?> wait : unusedWaits.keySet()) {
+            if (wait.builder == Thread.currentThread()) {
+                throw unusedWaits.remove(wait);
+            }
+        }
+        if (isChecked && !isClosed.get()) {
+            var result = call("findings", new Arguments.Required().set("running", true).set("clear", true));
+            List<?> levels = Result.list(result.get("findings"), each -> ((Map<?, ?>) each).get("level"));
+            if (levels.contains("error")) {
+                throw new AssertionError(result.get("report"));
+            }
+            if (!levels.isEmpty()) {
+                System.err.println(result.get("report"));
             }
         }
     }

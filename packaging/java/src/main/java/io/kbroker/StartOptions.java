@@ -14,7 +14,9 @@ import java.util.concurrent.ConcurrentHashMap;
 
 /** Describes a broker or cluster. Get one from {@link KBroker#builder}, and end the chain with {@link #start}. */
 public final class StartOptions extends Arguments<StartOptions> {
-    private static final String RELEASE = "kbroker.release";
+    /** The keys that a system property of the same name sets for a whole run. */
+    private static final List<String> RUN_KEYS =
+            List.of("kbroker.release", "kbroker.check", "kbroker.check.allow", "kbroker.chaos");
     private static final String CLASS_PATH = "classpath:";
     private static final Map<String, Path> COPIES = new ConcurrentHashMap<>();
 
@@ -23,14 +25,19 @@ public final class StartOptions extends Arguments<StartOptions> {
     /** Starts a fresh broker or cluster, and waits until it serves clients. Each call starts another. */
     public KBroker start() {
         var params = new LinkedHashMap<>(values);
-        boolean hasRelease = params.get("settings") instanceof Map<?, ?> settings && settings.containsKey(RELEASE);
-        if (!hasRelease && !System.getProperty(RELEASE, "").isEmpty()) {
-            params.putIfAbsent("release", System.getProperty(RELEASE));
+        var settings = new LinkedHashMap<>(Result.map(values.get("settings"), Result::string));
+        for (String key : RUN_KEYS) {
+            if (!System.getProperty(key, "").isEmpty()) {
+                settings.putIfAbsent(key, System.getProperty(key));
+            }
         }
+        params.put("settings", settings);
         if (params.get("seed") instanceof String seed && seed.startsWith(CLASS_PATH)) {
             params.put("seed", COPIES.computeIfAbsent(seed, StartOptions::copyOfResource).toString());
         }
-        return KBroker.launch(params);
+        boolean isChecked = Boolean.TRUE.equals(params.get("check"))
+                || Boolean.parseBoolean(settings.get("kbroker.check"));
+        return KBroker.launch(params, isChecked);
     }
 
     /** Sets one key of server.properties, to a string, number, boolean or path. */

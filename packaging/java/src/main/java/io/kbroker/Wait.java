@@ -10,6 +10,7 @@ import java.util.Map;
 abstract class Wait<T extends Wait<T>> extends Arguments<T> {
     private final Caller kafka;
     private final String operation;
+    final Thread builder = Thread.currentThread();
 
     Wait(Caller kafka, String operation) {
         this.kafka = kafka;

@@ -100,6 +100,7 @@ class KBrokerApiTest {
         assertSays("none", assertThrows(WaitTimeoutException.class, wait::await));
         assertThrows(InvalidArgumentException.class, () -> kafka.clientProperties("carol"));
         assertThrows(InvalidArgumentException.class, () -> kafka.node(2));
+        assertThrows(InvalidArgumentException.class, () -> kafka.produce("large", "x".repeat(16 << 20)));
         assertSays("registry", assertThrows(IllegalStateException.class, kafka::registryUrl));
         assertThrows(BrokerFailedException.class, KBroker.builder().setting("num.partitions", "many")::start);
         assertThrows(InvalidArgumentException.class, KBroker.builder().seed("classpath:none")::start);

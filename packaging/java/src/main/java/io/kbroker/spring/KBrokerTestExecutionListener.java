@@ -1,7 +1,9 @@
 package io.kbroker.spring;
 
 import io.kbroker.KBroker;
+import java.util.Optional;
 import org.springframework.test.context.TestContext;
+import org.springframework.test.context.TestContextAnnotationUtils;
 import org.springframework.test.context.support.AbstractTestExecutionListener;
 
 /** Adds the broker's report to a failed test, and fails the test after which a broker has stopped with an error. */
@@ -27,27 +29,38 @@ final class KBrokerTestExecutionListener extends AbstractTestExecutionListener {
 
     @Override
     public void afterTestExecution(TestContext test) {
-        if (test.getTestException() != null && test.hasApplicationContext()) {
-            var context = test.getApplicationContext();
-            if (context.containsBean(KBrokerContextCustomizer.BEAN_NAME)
-                    && context.getBean(KBrokerContextCustomizer.BEAN_NAME) instanceof KBroker kafka) {
-                kafka.addReportTo(test.getTestException());
-            }
+        if (test.getTestException() != null) {
+            broker(test).ifPresent(kafka -> kafka.addReportTo(test.getTestException()));
         }
     }
 
     @Override
     public void afterTestMethod(TestContext test) {
         afterTestExecution(test);
-        afterTestClass(test);
+        throwStopFailure();
     }
 
+    /** A cached context stops its broker when the JVM exits, which is too late to fail a test. */
     @Override
     public void afterTestClass(TestContext test) {
+        throwStopFailure();
+        broker(test).ifPresent(KBroker::verify);
+    }
+
+    private static void throwStopFailure() {
         RuntimeException failure = STOP_FAILURE.get();
         STOP_FAILURE.remove();
         if (failure != null) {
             throw failure;
         }
+    }
+
+    /** Loads no context, and leaves alone the tests that do not use this library. */
+    private static Optional<KBroker> broker(TestContext test) {
+        if (!TestContextAnnotationUtils.hasAnnotation(test.getTestClass(), EmbeddedKBroker.class)
+                || !test.hasApplicationContext()) {
+            return Optional.empty();
+        }
+        return Optional.of(test.getApplicationContext().getBean(KBrokerContextCustomizer.BEAN_NAME, KBroker.class));
     }
 }

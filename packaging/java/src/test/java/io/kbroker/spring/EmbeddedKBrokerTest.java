@@ -208,9 +208,19 @@ class EmbeddedKBrokerTest {
         }
     }
 
+    @SpringJUnitConfig(Empty.class)
+    @EmbeddedKBroker(partitions = 4)
+    static class NeverAwaitedInACachedContext {
+        @Test
+        void test(KBroker kafka) {
+            kafka.waitForTopic("orders");
+        }
+    }
+
     @Test
-    void anErrorAtTheStopOfADirtiedContextFailsTheClass() {
+    void aMistakeFailsTheClassWhetherOrNotItsContextCloses() {
         assertSays(".await()", Runs.failure(FailingAtTheStop.class));
+        assertSays(".await()", Runs.failure(NeverAwaitedInACachedContext.class));
     }
 
     static class Broken {
