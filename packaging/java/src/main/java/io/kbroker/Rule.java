@@ -35,6 +35,11 @@ public final class Rule implements AutoCloseable {
         return faults.get(this);
     }
 
+    /** Lets the requests go on that the rule holds. */
+    public void release() {
+        faults.release(this);
+    }
+
     /** Removes the rule, if it is still active. */
     public void remove() {
         faults.remove(this);

@@ -23,8 +23,12 @@ import org.junit.jupiter.api.Timeout;
 
 @Timeout(120)
 class KBrokerApiTest {
+    private static KafkaProducer<String, String> producer(Map<String, Object> properties) {
+        return new KafkaProducer<>(properties, new StringSerializer(), new StringSerializer());
+    }
+
     private static void send(Map<String, Object> properties, String value) throws Exception {
-        try (var producer = new KafkaProducer<>(properties, new StringSerializer(), new StringSerializer())) {
+        try (var producer = producer(properties)) {
             producer.send(new ProducerRecord<>("orders", value)).get();
         }
     }
@@ -77,6 +81,20 @@ class KBrokerApiTest {
                 NewGap.of(5), NewRecord.of("kept"), NewTransaction.of("abort").records(NewRecord.of("aborted")));
         assertEquals(List.of(5L), kafka.records("orders").stream().map(StoredRecord::offset).toList());
         assertEquals(List.of("kept", "aborted"), values(kafka.records("orders", options -> options.uncommitted(true))));
+    }
+
+    @Test
+    @KBrokerTest(topics = "orders")
+    void aHeldRequestGoesOnWhenItsRuleIsReleased(KBroker kafka) throws Exception {
+        Rule rule = kafka.faults().add(Fault.on("Produce").hold(true));
+        try (var producer = producer(kafka.clientProperties())) {
+            var sent = producer.send(new ProducerRecord<>("orders", "a"));
+            kafka.waitForHits(rule).await();
+            assertEquals(List.of(), kafka.records("orders"));
+            rule.release();
+            assertEquals(0, sent.get().offset());
+        }
+        assertTrue(rule.state().active());
     }
 
     @Test
