@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -276,3 +277,29 @@ def test_a_consumer_can_be_told_not_to_create_its_topic(running):
     setting = "--consumer-property allow.auto.create.topics=false"
     run(f"kafka-console-consumer --topic absent --timeout-ms 200 {setting}", running.bootstrap)
     assert "absent" not in run("kafka-topics --list", running.bootstrap).stdout
+
+
+def test_a_group_reads_all_topics_of_a_pattern_up_to_the_limit(running, monkeypatch):
+    for topic in ("many-a", "many-b"):
+        run(f"kafka-console-producer --topic {topic}", running.bootstrap, f"{topic}\n")
+    line = "kafka-console-consumer --include many-.* --from-beginning --max-messages 2"
+    assert sorted(run(f"{line} --group many", running.bootstrap).stdout.split()) == [
+        "many-a",
+        "many-b",
+    ]
+    described = run("kafka-consumer-groups --describe --group many", running.bootstrap).stdout
+    assert [line.split()[1:4] for line in described.splitlines()[2:]] == [
+        ["many-a", "0", "1"],
+        ["many-b", "0", "1"],
+    ]
+    monkeypatch.setattr("kafka_tools.console_consumer.TOPICS_MAX", 1)
+    assert "matches more than 1 topics" in run(line, running.bootstrap).stderr
+
+
+def test_a_time_without_a_zone_is_utc_in_any_time_zone(root, running, monkeypatch):
+    run("kafka-console-producer --topic timed", running.bootstrap, "now\n")
+    monkeypatch.setenv("TZ", "WEST+12")
+    hour_ago = (datetime.now(UTC) - timedelta(hours=1)).strftime("%Y-%m-%dT%H:%M:%S.000")
+    line = "kafka-consumer-groups --reset-offsets --group timed --topic timed --export"
+    with start(root, f"{line} --to-datetime {hour_ago}", running.bootstrap) as tool:
+        assert tool.communicate(timeout=60)[0] == "timed,0,0\n\n"
