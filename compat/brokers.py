@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from compat import apache
+from compat.checking import CHECKS, OPTIONS
 from compat.raw import RawClient
 from tests.kit.ports import free_ports
 
@@ -222,12 +223,27 @@ class Kbroker(BrokerProcess):
         command += ["--data", str(self.data), *options]
         subprocess.run(command, cwd=REPOSITORY, check=True, stdout=subprocess.DEVNULL)
 
+    def start(self) -> None:
+        super().start()
+        CHECKS.watch(self, self.variables)
+
+    def stop(self) -> int:
+        CHECKS.release(self)
+        return super().stop()
+
+    def kill(self) -> None:
+        try:
+            CHECKS.release(self)
+        finally:
+            super().kill()
+
     def _prepare(self) -> None:
         if not self.port:
             (self.port,) = free_ports(1)
 
     def _spawn(self, log: int) -> subprocess.Popen[bytes]:
-        command = [self._python, "-m", "kbroker", "serve", *self._options]
+        command = [self._python, "-m", "kbroker", "serve", *(OPTIONS if CHECKS.is_on else ())]
+        command += self._options
         command += ["--as", self._release.name]
         if "listeners" not in self.settings:
             command += ["--listen", f"{self.host}:{self.port}"]

@@ -17,6 +17,7 @@ import itertools
 import os
 import shutil
 import tempfile
+import warnings
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -24,6 +25,7 @@ import pytest
 
 from compat import apache
 from compat.brokers import Address, ApacheKafka, Broker, BrokerError, BrokerProcess, Kbroker
+from compat.checking import CHECKS
 from compat.leftovers import made_by, remove
 from compat.raw import RawClient
 from compat.verdict import FAILED, NOT_JUDGED, PASSED, Verdict
@@ -89,6 +91,8 @@ def pytest_configure(config: pytest.Config) -> None:
     apache.choose(config.getoption("kafka"))
     # No JVM of a test lives long enough to gain from the optimising compiler.
     os.environ.setdefault("KAFKA_OPTS", "-XX:TieredStopAtLevel=1")
+    CHECKS.is_on = config.getoption("kafka_check")
+    config.addinivalue_line("markers", "finds(*allowances, because): what --kafka-check accepts")
     config.addinivalue_line("markers", "ci: added to every test that is not marked full")
     config.addinivalue_line("markers", "item(*numbers): what of compat/items.py a test judges")
     config.addinivalue_line("markers", "client(name): which of the stock clients judges")
@@ -190,6 +194,18 @@ def _needed(request: pytest.FixtureRequest) -> None:
     if needed:
         request.getfixturevalue("broker")
         _skip_unless_served(request.config, needed)
+
+
+@pytest.fixture(autouse=True)
+def _checked(request: pytest.FixtureRequest) -> Iterator[None]:
+    """With --kafka-check, fail a test for the errors that its marker `finds` does not allow."""
+    yield
+    allowed = [each for mark in request.node.iter_markers("finds") for each in mark.args]
+    has_errors, report = CHECKS.judge(allowed)
+    if has_errors:
+        pytest.fail(report, pytrace=False)
+    if report:
+        warnings.warn(report, stacklevel=1)
 
 
 @pytest.hookimpl(wrapper=True)

@@ -25,12 +25,13 @@ import pytest
 
 # Import now, before any test or conftest.py patches system functions.
 from kbroker.local.systems import why_unsupported
-from kbroker.testing import BrokerFailed, broker, cluster
+from kbroker.testing import BrokerFailed, CheckFailed, ControlError, broker, cluster
 from kbroker.testing.launcher import prepare
 from kbroker.testing.plans import make_plan
 from kbroker.testing.process import pass_on_logs, surroundings
 from kbroker.testing.report import sections
 from kbroker.testing.spares import Spares
+from kbroker.testing.verdicts import verdicts
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -67,6 +68,7 @@ class _Series:
 
 
 SERIES = pytest.StashKey[_Series]()
+FINDINGS = pytest.StashKey[list[str]]()  # the reports of a test that fail nothing
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -153,12 +155,48 @@ def pytest_runtest_call() -> Iterator[None]:
         pass_on_logs()
 
 
+@pytest.hookimpl(wrapper=True, specname="pytest_runtest_call")
+def pytest_runtest_call_and_judge(item: pytest.Item) -> Iterator[None]:
+    """Fail a test that has passed if the checker has found errors, and not only its teardown."""
+    result = yield
+    for verdict in verdicts():
+        try:
+            item.stash.setdefault(FINDINGS, []).append(verdict.judge())
+        except CheckFailed as error:
+            raise pytest.fail.Exception(str(error), pytrace=False) from None
+        except ControlError:
+            continue  # the end of the broker's block will say what has become of it
+    return result
+
+
+def pytest_terminal_summary(terminalreporter: Any) -> None:
+    """Show the checker's warnings and notes, each report once, with the first test that had it."""
+    tests: dict[str, list[str]] = {}
+    for reports in terminalreporter.stats.values():
+        for report in reports:
+            for text in getattr(report, "kafka_findings", ()):
+                tests.setdefault(text, []).append(report.nodeid)
+    if tests:
+        terminalreporter.section("kbroker's findings")
+    for text, (first, *others) in tests.items():
+        terminalreporter.line(f"{first} and {len(others)} more" if others else first)
+        terminalreporter.line(text)
+
+
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
+def pytest_runtest_makereport(
+    item: pytest.Item,
+) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     """Add the last errors and the groups of each running broker to the report of a failure."""
     report = yield
     if report.failed:
         report.sections.extend(sections())
+    if not report.passed:  # also an expected failure, whose teardown must not fail for the same
+        explanations = filter(None, [each.explain() for each in verdicts()])
+        report.sections.extend(("kbroker", each) for each in explanations)
+    elif report.when == "call" and any(texts := item.stash.get(FINDINGS, [])):
+        # An attribute, so that it also reaches the controller of pytest-xdist.
+        vars(report)["kafka_findings"] = list(filter(None, texts))
     return report
 
 

@@ -18,6 +18,7 @@ from compat.behaviour.topic_requests import (
     produce,
     whole_batches,
 )
+from compat.checking import CHECKS
 from compat.raw import RawClient
 from kbroker import testing
 from kbroker.storage.batch import records
@@ -119,7 +120,7 @@ def test_a_share_group_continues_as_leadership_moves_across_three_nodes(java_cla
         "errors.deadletterqueue.auto.create.topics.enable": "true",
         "share.coordinator.state.topic.num.partitions": "3",
     }
-    with testing.cluster(3, ["jobs"], settings) as kafka:
+    with testing.cluster(3, ["jobs"], settings, check=CHECKS.is_on) as kafka:
         host, port = kafka.bootstrap.split(",")[0].split(":")
         with RawClient(host, int(port)) as raw:
             configure(raw, "g", {"share.auto.offset.reset": "earliest", **queue_config("dlq.jobs")})

@@ -11,6 +11,7 @@ from confluent_kafka import Producer
 
 from compat import apache
 from compat.behaviour.groups import fetch_offsets
+from compat.checking import CHECKS
 from compat.clients.committed import read_committed
 from compat.clients.conftest import create_topic
 from compat.clients.writer import Writer
@@ -108,7 +109,7 @@ def test_a_streams_application_counts_records_and_kafkas_tools_manage_its_group(
 @pytest.mark.full
 def test_with_the_defaults_for_tests_an_application_waits_for_a_late_source_topic(tmp_path):
     with (
-        testing.broker(settings={"auto.create.topics.enable": False}) as broker,
+        testing.broker(settings={"auto.create.topics.enable": False}, check=CHECKS.is_on) as broker,
         closing(Application(broker.bootstrap, tmp_path, PROTOCOL, has_input=False)) as application,
     ):
         instance = application.start("one")

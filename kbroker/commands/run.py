@@ -1,7 +1,8 @@
 """`kbroker run -- COMMAND`: starts a broker, or a cluster, runs a command with it, and stops it.
 
 COMMAND finds the addresses in KAFKA_BOOTSTRAP_SERVERS. Its exit status becomes that of
-`kbroker run`, or 128 + n if signal n ended it. Signals are passed on to it.
+`kbroker run`, or 128 + n if signal n ended it. Signals are passed on to it. If COMMAND succeeds
+but --check has found errors, the status is 65.
 """
 
 from __future__ import annotations
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
 
 BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
 FREE_PORT = 0
+CHECK_FAILED_STATUS = 65  # EX_DATAERR; test runners use the small numbers
 NOT_FOUND_STATUS = 127
 NOT_EXECUTABLE_STATUS = 126
 INTERRUPTED_STATUS = 130  # interrupted before the command started
@@ -70,9 +72,9 @@ def run(arguments: argparse.Namespace) -> int:
     start = _run_with_broker if arguments.nodes is None else _run_with_cluster
     with temporary_secure_setting(arguments) as secure:
         keys |= secure
-        return start(
-            arguments, keys, _Command(command, client_environment(keys), Companions(arguments))
-        )
+        companions = Companions(arguments)
+        status = start(arguments, keys, _Command(command, client_environment(keys), companions))
+    return CHECK_FAILED_STATUS if status == 0 and companions.has_errors else status
 
 
 class _Command(NamedTuple):

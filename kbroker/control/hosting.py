@@ -172,4 +172,6 @@ async def _freeze(hub: Hub, node_id: int) -> None:
     with trio.move_on_after(HAND_OVER_S), suppress(LinkClosed):
         for entry in await node.ask("hand_over_requests"):
             hub.journal.add(entry)
+        if hub.checking is not None:
+            await hub.checking.catch_up()
     node.is_frozen = True

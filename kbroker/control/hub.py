@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
     from .agent.files import Files
     from .chaos.director import Director
+    from .checking import Checking
     from .link import Call
     from .messages import Fields
 
@@ -92,6 +93,7 @@ class Hub:
         # What `kbroker.testing` can start beside the hub, by name. Each returns its URL.
         self.services: dict[str, Callable[[Hub], Awaitable[str]]] = {}
         self.modes = Modes()
+        self.checking: Checking | None = None
         self.rules = Rules()
         self.chaos: Director | None = None
         self.clock = Clock()
@@ -134,6 +136,11 @@ class Hub:
         self.begin_chaos()
         if modes.check or modes.chaos is not None:
             self._hooks["has_tap"] = True
+        if modes.check:
+            from .checking import Checking
+
+            self.checking = Checking(self)
+            self.nursery.start_soon(self.checking.run)
 
     def begin_chaos(self) -> None:
         """Start the chaos anew from its seed, if there is one."""

@@ -67,6 +67,33 @@ class Records(TypedDict):
     records: list[StoredRecord]
 
 
+class Finding(TypedDict):
+    """A mistake of a client. The evidence is that of the first of its `count` occurrences."""
+
+    rule: str
+    level: Literal["error", "warning", "note"]
+    message: str
+    cause: str
+    fix: str
+    client_id: str
+    software: str
+    topic: str | None
+    partition: int | None
+    group: str | None
+    offsets: list[Long]
+    provoked_by: list[str]
+    count: int
+
+
+class Findings(TypedDict):
+    """The mistakes of clients, errors first, and the same as a report for people."""
+
+    findings: list[Finding]
+    unchecked: list[str]
+    allowed: int
+    report: str
+
+
 class Request(TypedDict):
     """A request of a client. The time of its arrival is in seconds since the Unix epoch."""
 

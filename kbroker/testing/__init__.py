@@ -22,8 +22,9 @@ from .kafka import BrokerFailed, Kafka
 from .nodes import KafkaCluster, KafkaNode
 from .plans import make_plan
 from .process import Processes
-from .results import Acl, Chaos, Group, Member, NodeStatus, Quota, Record, Request, Status
+from .results import Acl, Chaos, Finding, Group, Member, NodeStatus, Quota, Record, Request, Status
 from .starts import BrokerStart, ClusterStart
+from .verdicts import CheckFailed
 
 if TYPE_CHECKING:
     import os
@@ -35,9 +36,11 @@ __all__ = [
     "Acl",
     "BrokerFailed",
     "Chaos",
+    "CheckFailed",
     "ControlError",
     "ControlWarning",
     "Fault",
+    "Finding",
     "Group",
     "InvalidArgument",
     "Kafka",

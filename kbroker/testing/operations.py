@@ -12,7 +12,7 @@ from kbroker.control.errors import ControlError, ControlWarning, InvalidArgument
 from .admin import Acls, Configs, Quotas, Users
 from .arguments import given, suggesting, topic_texts
 from .faults import Faults
-from .results import Chaos, Request, group_from, record_from, status_from
+from .results import Chaos, Finding, Request, group_from, record_from, status_from
 from .waits import Waits, wait_blocking, wait_in_thread
 
 if TYPE_CHECKING:
@@ -143,6 +143,16 @@ class Operations:
         """List the recent requests of clients that match, oldest first."""
         found = self._remote.call("requests", given(locals()))["requests"]
         return [Request(**each) for each in found]
+
+    @suggesting
+    def findings(self, *, running: bool = False, clear: bool = False) -> list[Finding]:
+        """List the mistakes of clients that `check=True` has found, errors first.
+
+        With `running`, what clients may yet put right is left out. With `clear`, the findings are
+        forgotten afterwards, so that they do not fail the test.
+        """
+        found = self._remote.call("findings", given(locals()))["findings"]
+        return [Finding(**each) for each in found]
 
     def groups(self) -> dict[str, Group]:
         """Describe all consumer groups, by id."""

@@ -21,6 +21,25 @@ class Record:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Finding:
+    """A mistake of a client. The evidence is that of the first of its `count` occurrences."""
+
+    rule: str
+    level: Literal["error", "warning", "note"]
+    message: str  # what harm was done
+    cause: str  # what the client did
+    fix: str
+    client_id: str
+    software: str
+    topic: str | None
+    partition: int | None
+    group: str | None
+    offsets: list[int]
+    provoked_by: list[str]  # the commands of the fault rules that hit its requests
+    count: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
     """A request of a client, from the journal."""
 

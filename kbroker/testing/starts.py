@@ -15,6 +15,7 @@ from .kafka import Kafka, starting
 from .nodes import KafkaCluster, new_directory
 from .remote import Remote
 from .report import reporting
+from .verdicts import judging
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -67,7 +68,7 @@ class BrokerStart:
                 _plant(remote, plan)
             if plan.registry:
                 _start_registry(remote, kafka)
-            with reporting(remote, kafka.bootstrap):
+            with reporting(remote, kafka.bootstrap), judging(remote, plan.settings):
                 yield kafka
 
 
@@ -104,7 +105,10 @@ class ClusterStart:
             _plant(cluster.remote, plan)
             if plan.registry:
                 _start_registry(cluster.remote, cluster, *cluster.nodes)
-            with reporting(cluster.remote, cluster.bootstrap):
+            with (
+                reporting(cluster.remote, cluster.bootstrap),
+                judging(cluster.remote, plan.settings),
+            ):
                 yield cluster
         finally:
             cluster.end()

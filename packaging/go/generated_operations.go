@@ -40,6 +40,13 @@ func (b *Broker) Requests(ctx context.Context, options ...RequestsOption) ([]Req
 	return get[[]Request](ctx, b, "requests", with(fields{}, options), "requests")
 }
 
+// Findings runs findings: list the mistakes of clients that --check has found, errors first.
+//   - [WithRunning]: the clients still run, so leave out what they may yet put right
+//   - [WithClear]: forget the findings afterwards, so that they fail nothing
+func (b *Broker) Findings(ctx context.Context, options ...FindingsOption) (Findings, error) {
+	return get[Findings](ctx, b, "findings", with(fields{}, options), "")
+}
+
 // Groups runs groups: describe all consumer groups as `groups`, with their members, offsets and
 // lag.
 func (b *Broker) Groups(ctx context.Context) ([]Group, error) {

@@ -77,6 +77,11 @@ func WithAfter(value bool) FaultsAddOption {
 	return option{"after", value}
 }
 
+// WithClear sets the field clear of an operation.
+func WithClear(value bool) FindingsOption {
+	return option{"clear", value}
+}
+
 // WithClientID sets the field client_id of an operation.
 func WithClientID(value string) interface {
 	RequestsOption
@@ -259,6 +264,11 @@ func WithReplicas(value int) WaitISROption {
 	return option{"replicas", value}
 }
 
+// WithRunning sets the field running of an operation.
+func WithRunning(value bool) FindingsOption {
+	return option{"running", value}
+}
+
 // WithSeed sets the field seed of an operation.
 func WithSeed(value int) FaultsAddOption {
 	return option{"seed", value}
@@ -352,6 +362,14 @@ type RequestsOption interface {
 }
 
 func (option) ofRequests() {}
+
+// FindingsOption is an option of findings.
+type FindingsOption interface {
+	argument
+	ofFindings()
+}
+
+func (option) ofFindings() {}
 
 // EvictOption is an option of evict.
 type EvictOption interface {

@@ -54,6 +54,32 @@ type Request struct {
 	Body      map[string]any `json:"body"`
 }
 
+// Finding holds a mistake of a client. The evidence is that of the first of its `count`
+// occurrences.
+type Finding struct {
+	Rule       string   `json:"rule"`
+	Level      string   `json:"level"`
+	Message    string   `json:"message"`
+	Cause      string   `json:"cause"`
+	Fix        string   `json:"fix"`
+	ClientID   string   `json:"client_id"`
+	Software   string   `json:"software"`
+	Topic      string   `json:"topic"`
+	Partition  *int     `json:"partition"`
+	Group      string   `json:"group"`
+	Offsets    []int64  `json:"offsets"`
+	ProvokedBy []string `json:"provoked_by"`
+	Count      int      `json:"count"`
+}
+
+// Findings holds the mistakes of clients, errors first, and the same as a report for people.
+type Findings struct {
+	Findings  []Finding `json:"findings"`
+	Unchecked []string  `json:"unchecked"`
+	Allowed   int       `json:"allowed"`
+	Report    string    `json:"report"`
+}
+
 // AssignedPartition holds a partition that a member reads.
 type AssignedPartition struct {
 	Topic     string

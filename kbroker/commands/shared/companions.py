@@ -126,6 +126,11 @@ class Companions:
     def console_url(self) -> str | None:
         return None if self._hosted is None else self._hosted.console_url
 
+    @property
+    def has_errors(self) -> bool:
+        """Whether the checker has found errors. It is known once the brokers have stopped."""
+        return self._hosted is not None and self._hosted.has_errors
+
     def announcement(self) -> str:
         """Return lines of NAME=VALUE to print before `ready:`, without what the user has set."""
         new = (each for each in self.environment.items() if os.environ.get(each[0]) != each[1])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from contextlib import ExitStack, asynccontextmanager, closing
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -11,6 +12,8 @@ import trio
 from kbroker.control import TOKEN_VARIABLE, URL_VARIABLE
 from kbroker.control.hosting import HubPort, open_hub, plant, single_broker
 from kbroker.control.link import plain_nursery
+from kbroker.control.operations import perform
+from kbroker.control.reports import chaos_text, errors_of
 from kbroker.control.seed import read_seed
 from kbroker.local.inputs import UserError
 from kbroker.local.secure import SECURE_DIR
@@ -54,6 +57,7 @@ class Hosted:
         self._started = trio.Event()
         self._decode: Decode | None = None
         self.console_url: str | None = None
+        self.has_errors = False  # whether the checker has found any, once the brokers have stopped
 
     def _bind(self, stack: ExitStack, service: str) -> WebServer:
         from kbroker.web.server import WebServer
@@ -113,7 +117,11 @@ class Hosted:
 
         def create_app(hub: Hub) -> ASGIApp:
             control = None if self._arguments.control is None else hub
-            return console_app(Console(hub.client, control, self._decode), token, server.hosts)
+            return console_app(
+                Console(hub.client, control, self._decode, hub if hub.modes.check else None),
+                token,
+                server.hosts,
+            )
 
         token = token_from(CONSOLE_TOKEN_VARIABLE)
         server = self._bind(stack, "console")
@@ -157,6 +165,16 @@ class Hosted:
             ):
                 self._started.set()
                 yield agent
+                await self._report(hub)
+
+    async def _report(self, hub: Hub) -> None:
+        """Print what chaos has done and what the checker has found, on standard error."""
+        if hub.modes.chaos is not None:
+            print(chaos_text(await perform(hub, "chaos", {})), file=sys.stderr)
+        if hub.modes.check:
+            result = await perform(hub, "findings", {})
+            self.has_errors = bool(errors_of(result))
+            print(result["report"], file=sys.stderr)
 
     def run_cluster(
         self, ports: Sequence[Ports], settings: Mapping[str, str], task: Task, **options: Any
@@ -181,7 +199,9 @@ class Hosted:
             await plant(hubs[0], seed)
             async with _serving(services, hubs[0]):
                 self._started.set()
-                return await task(*arguments)
+                status = await task(*arguments)
+                await self._report(hubs[0])
+                return status
 
         with ExitStack() as stack:
             services = self._bind_services(stack, is_secure=SECURE_DIR in settings)

@@ -20,7 +20,7 @@ def _known_release(name: str, value: Value) -> None:
 @rule("rules, topic=TOPIC or group=GROUP")
 def _allowances(name: str, value: Value) -> None:
     if value and isinstance(value, tuple):
-        from kbroker.check.names import parse_allowance
+        from kbroker.config.allowances import parse_allowance
 
         for each in value:
             try:

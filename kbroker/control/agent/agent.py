@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 
     from .files import Files
     from .members import Assigned
+    from .observing.observer import Observer
 
 # A producer that outlives a reset must not share its id with a new one, or the broker would drop
 # the batches of one as duplicates of the other's. So each reset begins a new range of ids.
@@ -79,6 +80,12 @@ class Agent:
             from kbroker.control.chaos.scout import Scout
 
             self._tap.scout = Scout(call_hub)
+        self._observer: Observer | None = None
+        if settings.config.kbroker_check:
+            from .observing.observer import Observer
+
+            self._observer = Observer(self._tap.journal, self._network.is_connected)
+            self._tap.around = self._observer.around
         self._state: Fields = {"version": -1}
         self._log_dirs: list[str] = []
         self._other_brokers: set[int] = set()  # as last seen
@@ -156,10 +163,14 @@ class Agent:
                 self._parts.store.release_files()
             self._disk.release_locks()
             self._run = self._parts = self._metrics = None
+            if self._observer is not None:
+                self._observer.set_parts(None)
             run.ended.set()
 
     def _on_assembled(self, parts: Parts) -> None:
         self._parts = parts
+        if self._observer is not None:
+            self._observer.set_parts(parts)
         self._settings = replace(self._settings, topics=(), cluster_id=parts.services.cluster_id)
         if self._is_new and self._formatted is None:
             self._formatted = read_files(self._log_dirs, FORMATTED_BYTES_MAX)
@@ -301,6 +312,18 @@ class Agent:
         entries = self._tap.journal.find(Filter(), None)
         self._tap.journal.clear()
         return entries
+
+    @property
+    def _observing(self) -> Observer:
+        if self._observer is None:
+            raise ControlError(f"Node {self._node_id} was started without kbroker.check.")
+        return self._observer
+
+    async def do_observed(self, until_s: float) -> Fields:
+        return self._observing.hand_over(until_s)
+
+    async def do_look_up(self, spans: list[Any]) -> list[Any]:
+        return await self._observing.look_up(spans)
 
     async def do_coordinator_partition(self, key: str, is_group: bool) -> int:
         services = self._serving.services

@@ -90,7 +90,11 @@ def _find(hub: Hub, name: str) -> Snapshot:
 
 async def _replace(hub: Hub, snapshot: Snapshot) -> None:
     await ask_all(hub.select(None), "status")  # fails, before any change, if a process is gone
+    if hub.checking is not None:
+        await hub.checking.conclude()
     async with _halted(hub, "kill"):
+        if hub.checking is not None:
+            await hub.checking.start_afresh()
         hub.rules.clear()
         hub.begin_chaos()
         hub.journal.clear()

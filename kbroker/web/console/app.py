@@ -84,11 +84,16 @@ class Console:
     connect: Callable[[], AbstractAsyncContextManager[Cluster]]
     control: Hub | None = None
     decode: Decode | None = None
+    checked: Hub | None = None  # whose findings it shows, even without `control`
 
     async def call(self, name: str, arguments: Fields) -> Fields:
         """Carry out a call. Raises ControlError or ClientError."""
         if name == "about":
-            return {"has_control": self.control is not None}
+            return {"has_control": self.control is not None, "has_check": self.checked is not None}
+        if name == "findings":
+            if self.checked is None:
+                raise ControlError("This needs a broker that was started with --console --check.")
+            return await perform(self.checked, name, {"running": arguments.get("running")})
         if name.startswith(_CONTROL):
             if self.control is None:
                 raise ControlError("This needs a broker that was started with --console --control.")

@@ -4,6 +4,7 @@ import { Unauthorized, call, setToken } from "./api.js";
 import { clusterPage, transactionsPage } from "./cluster.js";
 import { clockPage, faultsPage, requestsPage } from "./control.js";
 import { h, show } from "./dom.js";
+import { findingsPage } from "./findings.js";
 import { dialog, input } from "./forms.js";
 import { groupPage, groupsPage } from "./groups.js";
 import { recordPage, recordsPage } from "./records.js";
@@ -21,12 +22,13 @@ const MENU = [
   },
   { title: "Groups", pages: { groups: groupsPage, group: groupPage } },
   { title: "Transactions", pages: { transactions: transactionsPage } },
-  { title: "Requests", pages: { requests: requestsPage }, needsControl: true },
-  { title: "Faults", pages: { faults: faultsPage }, needsControl: true },
-  { title: "Clock", pages: { clock: clockPage }, needsControl: true },
+  { title: "Requests", pages: { requests: requestsPage }, needs: "has_control" },
+  { title: "Faults", pages: { faults: faultsPage }, needs: "has_control" },
+  { title: "Clock", pages: { clock: clockPage }, needs: "has_control" },
+  { title: "Findings", pages: { findings: findingsPage }, needs: "has_check" },
 ];
 const KEYS = [
-  ["1 to 7", "Open a page of the menu"],
+  ["1 to 8", "Open a page of the menu"],
   ["/", "Go to the filter"],
   ["j, k", "Go to the next or the previous row"],
   ["Enter", "Open the row, or apply the filter"],
@@ -69,7 +71,7 @@ async function showPage() {
 function showMenu(current) {
   const item = (entry) =>
     h("a", { href: href(Object.keys(entry.pages)[0]), "aria-current": entry === current && "page" }, entry.title);
-  show(menu, MENU.filter((each) => about.has_control || !each.needsControl).map(item));
+  show(menu, MENU.filter((each) => !each.needs || about[each.needs]).map(item));
 }
 
 const missingPage = () => [heading("Not found"), empty("There is no such page", link("cluster", {}, "Show the cluster"))];

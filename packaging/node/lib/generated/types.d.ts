@@ -75,6 +75,31 @@ export interface Request {
   body: Record<string, unknown>;
 }
 
+/** A mistake of a client. The evidence is that of the first of its `count` occurrences. */
+export interface Finding {
+  rule: string;
+  level: "error" | "warning" | "note";
+  message: string;
+  cause: string;
+  fix: string;
+  clientId: string;
+  software: string;
+  topic: string | null;
+  partition: number | null;
+  group: string | null;
+  offsets: Array<number>;
+  provokedBy: Array<string>;
+  count: number;
+}
+
+/** The mistakes of clients, errors first, and the same as a report for people. */
+export interface Findings {
+  findings: Array<Finding>;
+  unchecked: Array<string>;
+  allowed: number;
+  report: string;
+}
+
 /** A partition that a member reads. */
 export interface AssignedPartition {
   topic: string;
@@ -222,6 +247,13 @@ export interface Operations {
     /** only so many of the newest */
     last?: number | undefined;
   }): Promise<Array<Request>>;
+  /** List the mistakes of clients that --check has found, errors first. */
+  findings(options?: {
+    /** the clients still run, so leave out what they may yet put right */
+    running?: boolean | undefined;
+    /** forget the findings afterwards, so that they fail nothing */
+    clear?: boolean | undefined;
+  }): Promise<Findings>;
   /** Describe all consumer groups as `groups`, with their members, offsets and lag. */
   groups(): Promise<Array<Group>>;
   /** Remove members from a group as if their sessions had expired. */

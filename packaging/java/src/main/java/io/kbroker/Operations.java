@@ -130,6 +130,29 @@ public abstract class Operations extends Caller {
         public RequestsOptions last(long last) { return set("last", last); }
     }
 
+    /** List the mistakes of clients that --check has found, errors first. */
+    public Findings findings() {
+        var json = call("findings", new Arguments.Required());
+        return Result.optional(json, Findings::new);
+    }
+
+    /** List the mistakes of clients that --check has found, errors first. */
+    public Findings findings(Consumer<FindingsOptions> options) {
+        var json = call("findings", new FindingsOptions().with(options));
+        return Result.optional(json, Findings::new);
+    }
+
+    /** The optional arguments of {@code findings}. */
+    public static final class FindingsOptions extends Arguments<FindingsOptions> {
+        FindingsOptions() {}
+
+        /** The clients still run, so leave out what they may yet put right. */
+        public FindingsOptions running(boolean running) { return set("running", running); }
+
+        /** Forget the findings afterwards, so that they fail nothing. */
+        public FindingsOptions clear(boolean clear) { return set("clear", clear); }
+    }
+
     /** Describe all consumer groups, with their members, offsets and lag. */
     public List<Group> groups() {
         var json = call("groups", new Arguments.Required());

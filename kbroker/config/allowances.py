@@ -1,4 +1,4 @@
-"""The names of the rules, and the allowances by which users accept findings."""
+"""The names of the checker's rules, and the items of kbroker.check.allow."""
 
 from __future__ import annotations
 

@@ -1,0 +1,21 @@
+"""The console's page of findings, which needs --check but not --control."""
+
+from confluent_kafka import Producer
+
+from tests.kbroker.web.serving import started
+
+from .browser import click, shows
+
+
+def test_the_console_lists_the_findings_of_the_checker(page):
+    options = ("--listen=127.0.0.1:0", "--console", "--check", "--topic=prices:2")
+    with started("serve", *options) as served:
+        page.goto(served["KBROKER_CONSOLE_URL"])
+        click(page, "Findings", "link")
+        page.get_by_text("No findings").wait_for()
+        producer = Producer({"bootstrap.servers": served["KAFKA_BOOTSTRAP_SERVERS"]})
+        for partition in (0, 1):
+            producer.produce("prices", b"1", b"coffee", partition=partition)
+        producer.flush()
+        shows(page, "key-in-two-partitions")
+        shows(page, "set enable.idempotence=true")

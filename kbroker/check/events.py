@@ -1,0 +1,202 @@
+"""What the checker learns of the requests of clients, in the order in which it happened."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, fields
+from functools import cached_property
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from .batches import Batch
+
+NO_OFFSET: Final = -1
+LOST: Final = "a lost response"  # the `failure` of a write whose client got no response
+
+
+class Origin(NamedTuple):
+    """The request behind an event. `faults` are the commands of the fault rules that hit it."""
+
+    time_s: float
+    client_id: str = ""
+    software: str = ""  # the name and version that the client gave, if any
+    connection: str = ""
+    faults: tuple[Any, ...] = ()
+
+
+class Place(NamedTuple):
+    """A partition. A topic that is deleted and created again has other places."""
+
+    topic: str
+    partition: int
+    topic_id: bytes = b""
+
+    def __str__(self) -> str:
+        return f"{self.topic}-{self.partition}"
+
+
+@dataclass
+class Event:
+    by: Origin
+
+
+@dataclass
+class Written(Event):
+    """The end of a Produce, for one partition. A batch can be stored although it has failed."""
+
+    place: Place
+    content: bytes
+    arrived_s: float
+    offset: int  # NO_OFFSET unless this request has appended the batch
+    failure: str | None = None  # the name of an error, or LOST
+    acks: int = -1
+    transactional_id: str | None = None
+    leader_epoch: int = 0
+    partition_count: int = 1
+    is_compacted: bool = False
+
+    @cached_property
+    def batch(self) -> Batch:
+        return Batch(self.content)
+
+    @property
+    def is_stored(self) -> bool:
+        return self.offset != NO_OFFSET
+
+
+@dataclass
+class Fetching(Event):
+    """A consumer has asked for the records from an offset on."""
+
+    place: Place
+    offset: int
+
+
+@dataclass
+class Served(Event):
+    """A consumer was sent records, which begin at `offset` and end at most at `end_offset`."""
+
+    place: Place
+    offset: int
+    end_offset: int
+    is_read_committed: bool = False
+
+
+@dataclass
+class OutOfRange(Event):
+    """A consumer got OFFSET_OUT_OF_RANGE for this offset."""
+
+    place: Place
+    offset: int
+
+
+@dataclass
+class Listed(Event):
+    """A client was told an offset by ListOffsets."""
+
+    place: Place
+    offset: int
+    is_latest: bool
+    log_start_offset: int = 0
+
+
+@dataclass
+class Resumed(Event):
+    """A client was told a group's committed offset, or NO_OFFSET, for a partition that it named."""
+
+    group: str
+    place: Place
+    offset: int
+    partition_count: int = 1
+
+
+@dataclass
+class Committed(Event):
+    """An offset was stored, or is pending in a transaction."""
+
+    group: str
+    member: str  # empty for a commit from outside the group
+    place: Place
+    offset: int
+    previous: int = NO_OFFSET
+    owner: str | None = None  # the client id of the partition's owner, if that is another member
+    log_end_offset: int = NO_OFFSET  # known only if the coordinator also leads the partition
+    transactional_id: str | None = None
+
+
+@dataclass
+class TransactionEnded(Event):
+    """A producer has ended its transaction, or has aborted any by a new InitProducerId."""
+
+    transactional_id: str
+    is_committed: bool
+
+
+@dataclass
+class Joined(Event):
+    """A client has asked to join a group, or to stay in it through a rebalance."""
+
+    group: str
+    rebalance_timeout_s: float  # which clients set to their max.poll.interval.ms
+
+
+@dataclass
+class Left(Event):
+    """A member has left its group."""
+
+    group: str
+    reason: str = ""
+
+
+@dataclass
+class Dropped(Event):
+    """A client was told that it is no longer a member of its group."""
+
+    group: str
+
+
+@dataclass
+class Disturbed(Event):
+    """The test or the broker has done something that can cost members their place."""
+
+    group: str | None = None  # None stands for all groups
+
+
+@dataclass
+class Described(Event):
+    """A client was told the partition counts of topics. A topic with an error has 0."""
+
+    counts: dict[str, int]
+    is_every_topic: bool = False
+
+
+# A member's client id, its subscribed topics, and the partitions that it had and has now.
+Share: TypeAlias = tuple[str, list[str], list[tuple[str, int]], list[tuple[str, int]]]
+
+
+@dataclass
+class Assigned(Event):
+    """The leader of a classic consumer group has assigned the partitions."""
+
+    group: str
+    assignor: str
+    shares: list[Share]
+    counts: dict[str, int]  # of the partitions of the subscribed topics that exist
+
+
+Packed: TypeAlias = tuple[str, tuple[Any, ...], list[Any]]
+_KINDS: Final = {kind.__name__: kind for kind in Event.__subclasses__()}
+_NAMES: Final = {name: [each.name for each in fields(kind)][1:] for name, kind in _KINDS.items()}
+
+
+def pack(event: Event) -> Packed:
+    """Turn an event into built-in types, which can be sent to another process."""
+    kind = type(event).__name__
+    values = (getattr(event, name) for name in _NAMES[kind])
+    return kind, tuple(event.by), [tuple(v) if type(v) is Place else v for v in values]
+
+
+def unpack(packed: Packed, faults: tuple[str, ...]) -> Event:
+    """Undo `pack`, with these commands in place of the ids of the fault rules."""
+    kind, (time_s, client_id, software, connection, _), values = packed
+    named = zip(_NAMES[kind], values, strict=True)
+    origin = Origin(time_s, client_id, software, connection, faults)
+    return _KINDS[kind](origin, *(Place(*v) if name == "place" else v for name, v in named))

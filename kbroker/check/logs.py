@@ -1,0 +1,48 @@
+"""Questions that rules ask about logs, and the answers of the leaders."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from .events import Place
+    from .findings import Finding
+
+DELETED: Final = "deleted"  # a broker's answer about a topic that is gone
+
+
+class Span(NamedTuple):
+    """Offsets of a log, without `end_offset`."""
+
+    place: Place
+    start_offset: int
+    end_offset: int
+
+
+class LogBatch(NamedTuple):
+    """A batch of records in a log. Markers are not listed."""
+
+    base_offset: int
+    last_offset: int
+    leader_epoch: int = 0
+    is_aborted: bool = False
+
+
+class LogPart(NamedTuple):
+    """The first batches in a span, of the aborted ones and of the others."""
+
+    log_end_offset: int
+    batches: list[LogBatch]
+
+    @property
+    def readable(self) -> list[LogBatch]:
+        return [each for each in self.batches if not each.is_aborted]
+
+
+class Question(NamedTuple):
+    """A finding that depends on logs. `judge` takes the part of each span."""
+
+    spans: list[Span]
+    judge: Callable[[list[LogPart]], Finding | None]

@@ -1,0 +1,128 @@
+"""What all rules have in common: bounded tables, and three ways to make a claim."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeAlias, TypeVar
+
+from .events import Place
+from .findings import Finding
+from .logs import Question
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Hashable, Iterable, Iterator
+
+    from .events import Origin
+    from .findings import Level
+
+ENTRIES_MAX: Final = 10_000
+GRACE_S: Final = 10.0  # a client has so long to show that a suspicion is wrong
+
+Claim: TypeAlias = Finding | Question
+K = TypeVar("K")
+V = TypeVar("V")
+
+
+class Table(OrderedDict[K, V]):
+    """A dict whose `put` drops the entry that was put longest ago when it is full."""
+
+    def __init__(self, limit: int, on_overflow: Callable[[], None]) -> None:
+        super().__init__()
+        self.has_overflowed = False
+        self._limit = limit
+        self._on_overflow = on_overflow
+
+    def put(self, key: K, value: V) -> V:
+        self[key] = value
+        self.move_to_end(key)
+        if len(self) > self._limit:
+            self.popitem(last=False)
+            self.has_overflowed = True
+            self._on_overflow()
+        return value
+
+
+class Rule:
+    """A state machine whose methods `on_written`, `on_committed` and so on take the events.
+
+    A rule adds what is certain to `claims`. It can `suspect` what the client may yet explain, and
+    it yields from `verdicts` what can be judged only when the clients have finished.
+    """
+
+    NAME: ClassVar[str]
+    # Whether it concludes from a request that did not come, which another broker may have got.
+    NEEDS_ALL_BROKERS: ClassVar[bool] = True
+    # Whether its tables describe what clients remember, which a reset does not change.
+    KEEPS_TABLES: ClassVar[bool] = False
+
+    def __init__(self) -> None:
+        self.claims: list[Claim] = []
+        self.unchecked: dict[str, None] = {}  # sentences, each once
+        self._suspicions: Table[Hashable, tuple[float, Claim]] = self.table("suspicions")
+
+    def successor(self) -> Rule:
+        """Return the rule that goes on after a reset, or after events were lost."""
+        if not self.KEEPS_TABLES:
+            return type(self)()
+        self._suspicions.clear()
+        return self
+
+    def table(self, what: str, limit: int = ENTRIES_MAX) -> Table[Any, Any]:
+        sentence = f"{self.NAME} remembers only the last {limit:,} {what}."
+        return Table(limit, lambda: self.unchecked.setdefault(sentence))
+
+    def suspect(self, key: Hashable, time_s: float, claim: Claim) -> None:
+        """Make a claim after GRACE_S or at the end, unless it is dismissed before."""
+        if key in self._suspicions:
+            self.confirm(key)
+        self._suspicions.put(key, (time_s, claim))
+
+    def dismiss(self, key: Hashable) -> None:
+        self._suspicions.pop(key, None)
+
+    def confirm(self, key: Hashable) -> None:
+        if key in self._suspicions:
+            self.claims.append(self._suspicions.pop(key)[1])
+
+    def pass_time(self, now_s: float) -> None:
+        while self._suspicions:
+            key, (time_s, _) = next(iter(self._suspicions.items()))
+            if now_s - time_s < GRACE_S:
+                return
+            self.confirm(key)
+
+    def final_claims(self) -> Iterator[Claim]:
+        """Yield what would be claimed if the clients had finished now. Nothing changes."""
+        yield from (claim for _, claim in self._suspicions.values())
+        yield from self.verdicts()
+
+    def verdicts(self) -> Iterable[Claim]:
+        return ()
+
+    def finding(
+        self,
+        level: Level,
+        by: Origin,
+        where: Place | str | None,
+        message: str,
+        cause: str,
+        fix: str,
+        *,
+        group: str | None = None,
+        offsets: Iterable[int] = (),
+    ) -> Finding:
+        """Build a finding about the client of `by`, in a partition or a topic."""
+        return Finding(
+            rule=self.NAME,
+            level=level,
+            message=message,
+            cause=cause,
+            fix=f"{fix}.",
+            client_id=by.client_id,
+            software=by.software,
+            topic=where.topic if isinstance(where, Place) else where,
+            partition=where.partition if isinstance(where, Place) else None,
+            group=group,
+            offsets=list(offsets),
+            provoked_by=list(by.faults),
+        )

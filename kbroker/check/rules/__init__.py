@@ -1,0 +1,39 @@
+"""The rules, one in each module. A new one also needs its name in `config/allowances.py`."""
+
+from typing import Final
+
+from .aborted_records_read import AbortedRecordsRead
+from .commit_goes_back import CommitGoesBack
+from .commit_one_short import CommitOneShort
+from .commit_past_end import CommitPastEnd
+from .eviction_loop import EvictionLoop
+from .foreign_commit import ForeignCommit
+from .key_in_two_partitions import KeyInTwoPartitions
+from .no_rewind_after_abort import NoRewindAfterAbort
+from .offsets_outside_transaction import OffsetsOutsideTransaction
+from .partition_without_owner import PartitionWithoutOwner
+from .producer_per_record import ProducerPerRecord
+from .reset_skips_records import ResetSkipsRecords
+from .retry_overtaken import RetryOvertaken
+from .risky_setting import RiskySetting
+from .stored_twice import StoredTwice
+from .write_abandoned import WriteAbandoned
+
+RULES: Final = (
+    StoredTwice,
+    RetryOvertaken,
+    WriteAbandoned,
+    KeyInTwoPartitions,
+    ProducerPerRecord,
+    ForeignCommit,
+    CommitGoesBack,
+    CommitPastEnd,
+    CommitOneShort,
+    ResetSkipsRecords,
+    PartitionWithoutOwner,
+    EvictionLoop,
+    AbortedRecordsRead,
+    NoRewindAfterAbort,
+    OffsetsOutsideTransaction,
+    RiskySetting,
+)

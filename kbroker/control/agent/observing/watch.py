@@ -1,0 +1,127 @@
+"""Follows one request to its end, whichever way its handler responds."""
+
+from __future__ import annotations
+
+import time
+from types import CoroutineType
+from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
+
+import trio
+
+from kbroker.check.events import LOST, Origin, Place
+from kbroker.requests.later import Later
+from kbroker.requests.services import CloseConnection
+from kbroker.wire.errors import RequestError
+from kbroker.wire.message import Message
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from kbroker.controller.model import TopicImage
+    from kbroker.requests.api import Result
+    from kbroker.requests.services import RequestContext
+    from kbroker.server.dispatch import Handler
+
+    from .observer import Observer
+
+RequestT = TypeVar("RequestT", bound=Message)
+# Takes the response, or else the name of an error or LOST. Both are None after acks=0.
+Ended: TypeAlias = "Callable[[Any, str | None], None]"
+
+
+class Watch(Generic[RequestT]):
+    """Sees a request twice: `serve` what the broker does, and `ended` what the client is told.
+
+    Fault rules lie between the two. They can call `serve` with a part of the request, or never.
+    """
+
+    def __init__(self, observer: Observer, request: RequestT, ctx: RequestContext) -> None:
+        self.observer = observer
+        self.request = request
+        self.ctx = ctx
+        self.faults: list[int] = []
+        self.arrived()
+
+    def arrived(self) -> None:
+        """Look at the request, which the broker may change afterwards."""
+
+    def serve(self, handler: Handler, request: RequestT, ctx: RequestContext) -> Result:
+        return handler(request, ctx)
+
+    def ended(self, response: Any, failure: str | None) -> None:
+        """See `Ended`."""
+
+    def origin(self) -> Origin:
+        connection = self.ctx.connection
+        return Origin(
+            time.monotonic(),
+            self.ctx.client_id or "",
+            f"{connection.client_software_name} {connection.client_software_version}".strip(),
+            connection.connection_id,
+            tuple(self.faults),
+        )
+
+    def topic(self, entry: Any) -> TopicImage | None:
+        """Find the topic that an entry of a request or response names, by name or by id."""
+        image = self.ctx.services.image
+        name = getattr(entry, "name", None) or getattr(entry, "topic", None)
+        return image.topics.get(name) if name else image.topics_by_id.get(entry.topic_id)
+
+
+def place_of(topic: TopicImage, index: int) -> Place:
+    return Place(topic.name, index, topic.topic_id)
+
+
+def follow(call: Callable[[], Result], ended: Ended) -> Result:
+    """Return the result of `call`, and call `ended` once when that is complete."""
+    try:
+        result = call()
+    except Exception as error:
+        ended(None, _failure(error))
+        raise
+    if isinstance(result, CoroutineType):
+        return _follow_coroutine(result, ended)
+    return _follow_response(result, ended)
+
+
+async def _follow_coroutine(result: Awaitable[Any], ended: Ended) -> Message | Later[Any] | None:
+    try:
+        response = await result
+    except (Exception, trio.Cancelled) as error:
+        ended(None, _failure(error))
+        raise
+    return _follow_response(response, ended)
+
+
+def _follow_response(response: Any, ended: Ended) -> Message | Later[Any] | None:
+    if isinstance(response, Later):
+        return _FollowedLater(response, ended)
+    ended(response, None)
+    return response if isinstance(response, Message) else None
+
+
+def _failure(error: BaseException) -> str:
+    if isinstance(error, RequestError):
+        return error.code.name
+    return LOST if isinstance(error, CloseConnection | trio.Cancelled) else "UNKNOWN_SERVER_ERROR"
+
+
+class _FollowedLater(Later[Message]):
+    __slots__ = ("_ended", "_inner")
+
+    def __init__(self, inner: Later[Message], ended: Ended) -> None:
+        super().__init__(inner.timeout_s)
+        self._inner = inner
+        self._ended = ended
+
+    def begin(self, tell: Callable[[], None]) -> None:
+        self._inner.begin(tell)
+
+    def response(self) -> Message:
+        response = self._inner.response()
+        self._ended(response, None)
+        return response
+
+    def leave(self) -> None:
+        self._inner.leave()
+        self._ended(None, LOST)

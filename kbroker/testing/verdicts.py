@@ -1,0 +1,89 @@
+"""Turns the checker's findings into the failure of a block or a test, and reports on chaos."""
+
+from __future__ import annotations
+
+import logging
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from kbroker.control.errors import ControlError
+from kbroker.control.reports import chaos_text, errors_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from .remote import Remote
+
+log = logging.getLogger("kbroker.check")
+
+_running: list[Verdict] = []
+
+
+class CheckFailed(AssertionError):
+    """The checker has found errors of clients. The message is its report."""
+
+
+class Verdict:
+    """What a broker or cluster with `check` or `chaos` has to tell. Each finding is told once."""
+
+    def __init__(self, remote: Remote, *, has_check: bool, has_chaos: bool) -> None:
+        self._remote = remote
+        self._has_check = has_check
+        self._has_chaos = has_chaos
+        self._told: set[tuple[str | None, ...]] = set()
+
+    def judge(self) -> str:
+        """Return the report if it has new warnings or notes, or else "".
+
+        Raises CheckFailed for new errors, and ControlError if the broker does not respond.
+        """
+        __tracebackhide__ = True
+        if not self._has_check:
+            return ""
+        result = self._remote.call("findings", {})
+        names = ("rule", "level", "client_id", "topic", "group")
+        kinds = {tuple(each[name] for name in names): each for each in result["findings"]}
+        new = [each for kind, each in kinds.items() if kind not in self._told]
+        self._told.update(kinds)
+        if errors_of({"findings": new}):
+            raise CheckFailed("\n".join([result["report"], *self._chaos()]))
+        return str(result["report"]) if new else ""
+
+    def explain(self) -> str:
+        """Return what may explain a failure that the checker did not cause, or ""."""
+        try:
+            return "\n".join(filter(None, [self.judge(), *self._chaos()]))
+        except CheckFailed as error:
+            return str(error)
+        except ControlError as error:
+            return f"The findings are not known. {error}"
+
+    def _chaos(self) -> list[str]:
+        return [chaos_text(self._remote.call("chaos", {}))] if self._has_chaos else []
+
+
+def verdicts() -> list[Verdict]:
+    """Return those of the brokers and clusters that run."""
+    return list(_running)
+
+
+@contextmanager
+def judging(remote: Remote, settings: Mapping[str, str]) -> Iterator[None]:
+    """Raise CheckFailed after a block with errors. A block that fails by itself gets a note."""
+    __tracebackhide__ = True
+    has_check = settings.get("kbroker.check", "").strip().lower() == "true"
+    if not has_check and "kbroker.chaos" not in settings:
+        yield
+        return
+    verdict = Verdict(remote, has_check=has_check, has_chaos="kbroker.chaos" in settings)
+    _running.append(verdict)
+    try:
+        yield
+    except Exception as error:
+        if text := verdict.explain():
+            error.add_note(text)
+        raise
+    finally:
+        _running.remove(verdict)
+    if text := verdict.judge():
+        log.warning("%s", text)  # not a Python warning, which a filter could turn into a failure

@@ -1,0 +1,68 @@
+"""Feeds a checker with events one millisecond apart, and answers its questions about logs."""
+
+from kbroker.check.checker import Checker
+from kbroker.check.events import NO_OFFSET, Committed, Origin, Place, Written, pack, unpack
+from kbroker.check.logs import LogBatch, LogPart, Question
+from kbroker.storage.builder import NewRecord, build_batch
+
+ORDERS = Place("orders", 0, b"id")
+OTHER = Place("orders", 1, b"id")
+
+
+class Story:
+    def __init__(self, rule, allowances=()):
+        self.checker = Checker(allowances)
+        self.now_s = 0.0
+        self.log = [LogBatch(offset, offset) for offset in range(10)]  # of every partition
+        self._rule = rule
+
+    def tell(self, kind, *values, client="app", software="", connection="a", faults=(), **fields):
+        self.wait(0.001)
+        event = kind(Origin(self.now_s, client, software, connection), *values, **fields)
+        self.checker.feed(unpack(pack(event), faults))
+
+    def wait(self, seconds):
+        self.now_s += seconds
+        self.checker.pass_time(self.now_s)
+
+    def write(self, records, offset=NO_OFFSET, failure=None, *, place=ORDERS, **options):
+        """`records` are words of KEY:VALUE@TIMESTAMP, in which only the value is required."""
+        made = []
+        for word in records.split():
+            content, _, timestamp = word.partition("@")
+            key, _, value = content.rpartition(":")
+            made.append(NewRecord(int(timestamp or 1), key.encode() or None, value.encode()))
+        producer_id = options.pop("producer_id", -1)
+        content = bytes(build_batch(made, producer_id=producer_id))
+        arrived_s = options.pop("arrived_s", self.now_s + 0.0005)
+        self.tell(Written, place, content, arrived_s, offset, failure, **options)
+
+    def commit(self, offset, previous=NO_OFFSET, *, member="m", place=ORDERS, **options):
+        self.tell(Committed, options.pop("group", "g"), member, place, offset, previous, **options)
+
+    def outcome(self, *, is_final=True):
+        self.wait(0)
+        while self.checker.questions:
+            if finding := self._answer(self.checker.questions.popleft()):
+                self.checker.add(finding)
+        final = map(self._answer, self.checker.final_claims() if is_final else ())
+        return self.checker.outcome(filter(None, final))
+
+    def findings(self, **options):
+        return [each for each in self.outcome(**options).findings if each.rule == self._rule]
+
+    def levels(self, **options):
+        return [each.level for each in self.findings(**options)]
+
+    def _answer(self, claim):
+        if not isinstance(claim, Question):
+            return claim
+        end = self.log[-1].last_offset + 1
+        return claim.judge(
+            [
+                LogPart(
+                    end, [b for b in self.log if b.last_offset >= start and b.base_offset < stop]
+                )
+                for _, start, stop in claim.spans
+            ]
+        )

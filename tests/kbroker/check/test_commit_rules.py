@@ -1,0 +1,254 @@
+"""The rules about commits and transactions, each with its guards against false alarms."""
+
+import pytest
+
+from kbroker.check.events import Fetching, Resumed, Served, TransactionEnded
+from kbroker.check.logs import LogBatch
+
+from .story import ORDERS, OTHER, Story
+
+
+@pytest.mark.parametrize(
+    ("change", "levels"),
+    [({}, ["error"]), ({"owner": None}, []), ({"previous": 5}, []), ({"member": ""}, [])],
+)
+def test_a_commit_is_foreign_if_a_member_changes_the_offset_of_another(change, levels):
+    story = Story("foreign-commit")
+    story.commit(**{"offset": 5, "previous": 3, "owner": "other"} | change)
+    assert story.levels() == levels
+
+
+class TestCommitGoesBack:
+    @pytest.fixture
+    def story(self):
+        story = Story("commit-goes-back")
+        story.tell(Fetching, ORDERS, 0)
+        story.tell(Fetching, ORDERS, 10)
+        return story
+
+    def test_a_lower_commit_is_a_warning_once_the_client_has_had_time_to_seek(self, story):
+        story.commit(10)
+        story.commit(5, 10)
+        story.tell(Fetching, ORDERS, 10)
+        story.wait(9)
+        assert (story.levels(is_final=False), story.levels()) == ([], ["warning"])
+        story.wait(1)
+        assert [each.offsets for each in story.findings(is_final=False)] == [[10, 5]]
+
+    def test_repeating_a_commit_after_another_member_has_gone_on_is_an_error(self, story):
+        story.commit(5)
+        story.commit(10, 5, member="other")
+        story.commit(5, 10)
+        assert story.levels() == ["error"]
+
+    def test_repeating_a_commit_without_a_revocation_is_a_warning(self, story):
+        story.commit(5)
+        story.commit(10, 5)
+        story.commit(5, 10)
+        assert story.levels() == ["warning"]
+
+    @pytest.mark.parametrize(
+        "second",
+        [{"offset": 10}, {"member": ""}, {"previous": 8}, {"offset": -1}, {"group": "other"}],
+    )
+    def test_an_equal_offset_or_a_reset_is_not_reported(self, story, second):
+        story.commit(10)
+        story.commit(**{"offset": 5, "previous": 10} | second)
+        assert story.levels() == []
+
+    @pytest.mark.parametrize("when", [0, 1, 2, 3])
+    def test_a_seek_explains_it_before_or_after_the_commits(self, story, when):
+        steps = [lambda: story.commit(10), lambda: story.commit(5, 10)]
+        if when == 3:  # before the old position is committed, which is not the first commit
+            story.commit(7)
+            steps[0], when = lambda: story.commit(10, 7), 0
+        steps.insert(when, lambda: story.tell(Fetching, ORDERS, 5))
+        for step in steps:
+            step()
+        assert story.levels() == []
+
+    def test_the_fetch_of_the_next_owner_is_no_seek(self, story):
+        story.commit(10)
+        story.commit(5, 10)
+        story.tell(Resumed, "g", ORDERS, 5, connection="b")
+        story.tell(Fetching, ORDERS, 5, connection="c")
+        assert story.levels(is_final=False) == ["warning"]
+
+
+class TestCommitPastEnd:
+    @pytest.mark.parametrize("known", [{"log_end_offset": 10}, {}])
+    @pytest.mark.parametrize(
+        ("commit", "levels"),
+        [({}, ["error"]), ({"offset": 10}, []), ({"member": ""}, []), ({"previous": 11}, [])],
+    )
+    def test_a_member_is_held_to_the_leaders_log(self, known, commit, levels):
+        story = Story("commit-past-end")
+        story.commit(**{"offset": 11} | known | commit)
+        assert story.levels() == levels
+
+    @pytest.mark.parametrize(("offset", "levels"), [(20, []), (21, ["error"])])
+    def test_what_was_served_before_a_truncation_or_reset_is_allowed(self, offset, levels):
+        story = Story("commit-past-end")
+        story.tell(Served, ORDERS, 0, 20)
+        story.checker.forget()
+        story.commit(offset, log_end_offset=10)
+        assert story.levels() == levels
+
+
+class TestCommitOneShort:
+    @pytest.fixture
+    def story(self):
+        story = Story("commit-one-short")
+        story.tell(Served, ORDERS, 0, 10)
+        story.tell(Served, OTHER, 0, 10)
+        return story
+
+    @pytest.mark.parametrize(
+        ("second", "levels"),
+        [
+            ({}, ["warning"]),
+            ({"offset": 8}, []),
+            ({"offset": 10}, []),
+            ({"previous": 9}, []),
+            ({"member": ""}, []),
+            ({"client": "that was sent nothing"}, []),
+            ({"place": ORDERS}, []),
+        ],
+    )
+    def test_two_partitions_must_stop_at_their_last_record(self, story, second, levels):
+        story.commit(9)
+        story.commit(**{"offset": 9, "place": OTHER} | second)
+        assert story.levels() == levels
+
+    def test_two_runs_on_one_partition_count_too(self, story):
+        story.commit(9)
+        story.tell(Resumed, "g", ORDERS, 9, connection="b")
+        assert story.levels() == []
+        story.commit(9, 9, connection="b")
+        assert story.levels() == ["warning"]
+
+    def test_a_lag_monitor_does_not_begin_another_run(self, story):
+        story.commit(9)
+        story.tell(Resumed, "g", ORDERS, 9, connection="b")
+        story.commit(9, 9)
+        assert story.levels() == []
+
+    def test_a_group_that_has_once_committed_the_end_is_not_reported(self, story):
+        story.commit(10)
+        story.tell(Served, ORDERS, 10, 11)
+        story.log.append(LogBatch(10, 10))
+        story.commit(9, place=OTHER)
+        story.commit(10, 5)
+        assert story.levels() == []
+
+    @pytest.mark.parametrize(
+        ("tail", "offset", "levels"),
+        [
+            ([], 9, []),
+            ([], 8, ["warning"]),
+            ([LogBatch(9, 9, is_aborted=True)], 9, []),
+            ([LogBatch(9, 9, is_aborted=True)], 8, ["warning"]),
+        ],
+    )
+    def test_markers_and_aborted_records_are_no_lag(self, story, tail, offset, levels):
+        story.log = [LogBatch(0, 8), *tail]
+        story.commit(offset)
+        story.commit(offset, place=OTHER)
+        assert story.levels() == levels
+
+
+class TestAbortedRecordsRead:
+    @pytest.mark.parametrize(
+        ("served", "next_offset", "offsets"),
+        [
+            ({}, 6, [[5]]),
+            ({}, 5, []),
+            ({}, 11, []),
+            ({"offset": 5}, 5, [[5]]),
+            ({"offset": 6}, 10, []),
+            ({"is_read_committed": True}, 10, []),
+            ({"client": "console-consumer"}, 10, []),
+        ],
+    )
+    def test_only_aborted_records_that_were_sent_count(self, served, next_offset, offsets):
+        story = Story("aborted-records-read")
+        story.log[5] = LogBatch(5, 5, is_aborted=True)
+        story.tell(Served, ORDERS, **{"offset": 0, "end_offset": 10} | served)
+        story.tell(Fetching, ORDERS, next_offset)
+        assert [each.offsets for each in story.findings()] == offsets
+
+
+class TestNoRewindAfterAbort:
+    @pytest.fixture
+    def story(self):
+        return Story("no-rewind-after-abort")
+
+    @staticmethod
+    def run(story, output, offset, previous=3, *, commits=True, then=lambda: None, **options):
+        if output:
+            story.write(output, 0, place=OTHER, transactional_id="t")
+        story.commit(offset, previous, transactional_id="t", **options)
+        then()
+        story.tell(TransactionEnded, "t", commits)
+
+    @pytest.mark.parametrize(
+        ("second", "levels"),
+        [
+            ({}, ["error"]),
+            ({"output": "a b"}, []),
+            ({"offset": 5}, []),
+            ({"previous": 5}, []),  # the first transaction was committed after all
+            ({"member": "other"}, []),
+            ({"commits": False}, []),
+        ],
+    )
+    def test_it_needs_a_higher_commit_without_the_aborted_output(self, story, second, levels):
+        self.run(story, "a", 5, commits=False)
+        self.run(story, **{"output": "b", "offset": 6} | second)
+        assert story.levels() == levels
+
+    @pytest.mark.parametrize(("offset", "levels"), [(4, []), (5, ["error"])])
+    def test_a_fetch_of_the_aborted_input_explains_it(self, story, offset, levels):
+        self.run(story, "a", 5, commits=False)
+        story.tell(Fetching, ORDERS, offset)
+        self.run(story, "b", 6)
+        assert story.levels() == levels
+
+    def test_a_seek_before_the_abort_explains_it(self, story):
+        self.run(story, "a", 5, commits=False, then=lambda: story.tell(Fetching, ORDERS, 3))
+        self.run(story, "b", 6)
+        assert story.levels() == []
+
+    def test_the_output_may_be_repeated_in_a_later_transaction(self, story):
+        self.run(story, "a", 5, commits=False)
+        self.run(story, "b", 6)
+        self.run(story, "a", 7, 6)
+        assert story.levels() == []
+
+    def test_an_aborted_transaction_without_output_loses_nothing(self, story):
+        self.run(story, "", 5, commits=False)
+        self.run(story, "b", 6)
+        assert story.levels() == []
+
+
+@pytest.mark.parametrize(
+    ("inside", "outside", "is_inside_first", "levels"),
+    [
+        ({}, {}, True, ["warning"]),
+        ({}, {}, False, ["warning"]),
+        ({"member": ""}, {}, True, ["warning"]),
+        ({"member": ""}, {}, False, []),
+        ({"member": "other"}, {}, True, []),
+        ({}, {"previous": 6}, True, []),
+        ({"member": ""}, {"member": ""}, True, []),
+        ({}, {"place": OTHER}, True, []),
+    ],
+)
+def test_one_member_must_not_commit_in_and_beside_transactions(
+    inside, outside, is_inside_first, levels
+):
+    story = Story("offsets-outside-transaction")
+    commits = [{"offset": 5, "transactional_id": "t"} | inside, {"offset": 6} | outside]
+    for each in commits if is_inside_first else reversed(commits):
+        story.commit(**each)
+    assert story.levels() == levels

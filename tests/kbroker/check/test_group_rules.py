@@ -1,0 +1,229 @@
+"""The rules about positions and membership, each with its guards against false alarms."""
+
+import pytest
+
+from kbroker.check.events import (
+    Assigned,
+    Described,
+    Disturbed,
+    Dropped,
+    Fetching,
+    Joined,
+    Left,
+    Listed,
+    OutOfRange,
+    Resumed,
+    Served,
+)
+from kbroker.check.logs import LogBatch
+
+from .story import ORDERS, OTHER, Story
+
+
+class TestResetSkipsRecords:
+    @pytest.fixture
+    def story(self):
+        return Story("reset-skips-records")
+
+    @staticmethod
+    def go_to_end(story, place=ORDERS, start_offset=4, **fetch):
+        story.tell(Listed, place, 10, True, start_offset)
+        story.tell(Fetching, place, **{"offset": 10} | fetch)
+
+    @pytest.mark.parametrize(("offset", "first"), [(2, 4), (6, 6)])
+    def test_going_to_the_end_after_out_of_range_is_an_error(self, story, offset, first):
+        story.tell(Resumed, "g", ORDERS, offset)
+        story.tell(Fetching, ORDERS, offset)
+        story.tell(OutOfRange, ORDERS, offset)
+        story.tell(Fetching, ORDERS, offset)
+        self.go_to_end(story)
+        assert [(e.level, e.group, e.offsets) for e in story.findings()] == [
+            ("error", "g", [first, 9])
+        ]
+
+    @pytest.mark.parametrize(
+        "change", [{"offset": 4}, {"connection": "b"}, {"client": "other"}, {"start_offset": 10}]
+    )
+    def test_the_same_consumer_must_fetch_above_retained_records(self, story, change):
+        story.tell(OutOfRange, ORDERS, 2)
+        self.go_to_end(story, **change)
+        assert story.levels() == []
+
+    def test_an_offset_above_the_end_skips_nothing(self, story):
+        story.tell(OutOfRange, ORDERS, 20)
+        self.go_to_end(story)
+        assert story.levels() == []
+
+    def test_skipping_only_markers_and_aborted_records_is_no_harm(self, story):
+        story.log = [LogBatch(4, 8, is_aborted=True)]
+        story.tell(OutOfRange, ORDERS, 2)
+        self.go_to_end(story)
+        assert story.levels() == []
+
+    def test_a_client_that_also_asks_for_the_start_is_not_reported(self, story):
+        story.tell(OutOfRange, ORDERS, 2)
+        story.tell(Listed, ORDERS, 4, False, 4)
+        self.go_to_end(story)
+        assert story.levels() == []
+
+    def test_a_client_that_goes_back_to_the_records_is_not_reported(self, story):
+        story.tell(OutOfRange, ORDERS, 2)
+        self.go_to_end(story)
+        story.tell(Fetching, ORDERS, 4)
+        assert story.levels() == []
+
+    def test_a_much_later_fetch_is_not_the_reset(self, story):
+        story.tell(OutOfRange, ORDERS, 2)
+        story.wait(30)
+        self.go_to_end(story)
+        assert story.levels() == []
+
+    @pytest.mark.parametrize(("committed", "levels"), [(-1, ["note"]), (10, [])])
+    def test_a_first_start_at_the_end_is_a_note(self, story, committed, levels):
+        story.tell(Resumed, "g", OTHER, committed, 2)
+        self.go_to_end(story, OTHER)
+        assert story.levels() == levels
+
+    @pytest.mark.parametrize(
+        ("count", "connection", "has_committed", "level"),
+        [
+            (1, "a", False, "error"),
+            (1, "b", True, "error"),
+            (1, "b", False, "note"),
+            (2, "a", True, "note"),
+        ],
+    )
+    def test_a_partition_added_to_a_running_group_is_an_error(
+        self, story, count, connection, has_committed, level
+    ):
+        story.tell(Resumed, "g", ORDERS, -1, count)
+        if has_committed:
+            story.commit(1)
+        story.tell(Resumed, "g", OTHER, -1, 2, connection=connection)
+        self.go_to_end(story, OTHER)
+        assert story.levels() == [level]
+
+
+class TestPartitionWithoutOwner:
+    @pytest.fixture
+    def story(self):
+        return Story("partition-without-owner")
+
+    @staticmethod
+    def assign(story, *indexes, had=(), assignor="range", other=()):
+        def of(numbers):
+            return [("orders", each) for each in numbers]
+
+        shares = [("app", ["orders"], of(had), of(indexes)), ("b", ["audit"], [], of(other))]
+        story.tell(Assigned, "g", assignor, shares, {"orders": 2})
+
+    def test_different_subscriptions_alone_are_legal(self, story):
+        self.assign(story, 0, 1)
+        assert story.levels() == []
+
+    @pytest.mark.parametrize(("other", "whom"), [((), "nobody"), ((1,), "did not subscribe")])
+    def test_a_partition_that_no_subscriber_gets_is_an_error(self, story, other, whom):
+        story.tell(Described, {"orders": 2})
+        self.assign(story, 0, other=other)
+        (found,) = story.findings()
+        assert (found.level, found.partition, found.group) == ("error", 1, "g")
+        assert whom in found.cause
+
+    def test_a_partition_between_two_cooperative_rounds_is_not_reported(self, story):
+        self.assign(story, 0, had=[0, 1])
+        assert story.levels() == []
+
+    @pytest.mark.parametrize(("name", "levels"), [("cooperative-sticky", []), ("range", ["error"])])
+    def test_a_cooperative_assignor_may_take_away_what_it_gave(self, story, name, levels):
+        self.assign(story, 0, 1, assignor=name)
+        self.assign(story, 0, assignor=name)
+        assert story.levels() == levels
+
+    def test_a_reset_drops_the_suspicion_but_not_what_the_leader_was_told(self, story):
+        self.assign(story, 0)
+        story.tell(Described, {"orders": 1})
+        story.checker.forget()
+        self.assign(story, 0)
+        assert story.levels() == []
+
+    def test_the_next_rebalance_can_put_it_right(self, story):
+        self.assign(story, 0)
+        self.assign(story, 0, 1)
+        assert story.levels() == []
+
+    @pytest.mark.parametrize("before", [({"orders": 1}, False), ({"orders": 0}, False), ({}, True)])
+    @pytest.mark.parametrize("is_told_again", [True, False])
+    def test_a_partition_that_is_new_to_the_leader_is_not_reported(
+        self, story, before, is_told_again
+    ):
+        story.tell(Described, *before)
+        if is_told_again:
+            story.tell(Described, {"orders": 2})
+        self.assign(story, 0)
+        assert story.levels() == []
+
+    def test_nothing_is_reported_once_the_table_of_metadata_has_overflowed(self, story):
+        story.tell(Described, {"orders": 1} | dict.fromkeys(map(str, range(10_000)), 1))
+        self.assign(story, 0)
+        assert story.levels() == []
+        assert story.outcome().unchecked[-1:] == [
+            "partition-without-owner remembers only the last 10,000 topics of clients."
+        ]
+
+
+def leave_late(story, pause_s=1):
+    story.tell(Joined, "g", 1)
+    story.wait(pause_s)
+    story.tell(Left, "g")
+    story.tell(Joined, "g", 1)
+
+
+def drop(story):
+    story.tell(Dropped, "g")
+
+
+@pytest.mark.parametrize(
+    ("steps", "rounds", "levels"),
+    [
+        ([drop], 3, ["error"]),
+        ([drop], 2, []),
+        ([lambda s: s.tell(Left, "g", "consumer poll timeout has expired.")], 3, ["error"]),
+        ([leave_late], 3, ["error"]),
+        ([lambda s: leave_late(s, pause_s=0.5)], 3, []),
+        ([lambda s: s.tell(Left, "g", "the consumer is being closed")], 3, []),
+        ([], 3, []),
+        ([lambda s: s.tell(Disturbed, "g"), drop], 3, []),
+        ([lambda s: s.tell(Disturbed), drop], 3, []),
+        ([lambda s: s.tell(Disturbed, "other"), drop], 3, ["error"]),
+        ([lambda s: s.commit(2, 1, place=OTHER), drop], 3, []),
+        ([lambda s: s.commit(1, 1), drop], 3, ["error"]),
+    ],
+)
+def test_an_eviction_loop_is_three_losses_without_progress_or_a_fault(steps, rounds, levels):
+    story = Story("eviction-loop")
+    for number in range(rounds + 1):
+        for step in steps if number else ():
+            step(story)
+        story.tell(Resumed, "g", ORDERS, 1)
+        story.tell(Served, ORDERS, 1, 10)
+    assert story.levels() == levels
+
+
+def test_members_that_close_and_are_replaced_are_no_eviction_loop():
+    story = Story("eviction-loop")
+    for connection in "abcde":
+        story.tell(Joined, "g", 1, connection=connection)
+        story.tell(Resumed, "g", ORDERS, 1)
+        story.tell(Served, ORDERS, 1, 10)
+        story.wait(2)
+        story.tell(Left, "g", connection=connection)
+    assert story.levels() == []
+
+
+def test_a_group_that_reads_on_after_each_loss_is_in_no_eviction_loop():
+    story = Story("eviction-loop")
+    for offset in range(5):
+        story.tell(Resumed, "g", ORDERS, -1)
+        story.tell(Served, ORDERS, offset, 10)
+        drop(story)
+    assert story.levels() == []
