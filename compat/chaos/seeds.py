@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING
 
+from compat.checking import CHECKS
 from kbroker.testing import broker, cluster
 
 if TYPE_CHECKING:
@@ -23,9 +24,11 @@ def under_chaos(
     with ExitStack() as stack:
         yield [
             stack.enter_context(
-                broker(topics=topics, settings=SETTINGS, chaos=seed)
+                broker(topics=topics, settings=SETTINGS, chaos=seed, check=CHECKS.is_on)
                 if nodes == 1
-                else cluster(nodes=nodes, topics=topics, settings=SETTINGS, chaos=seed)
+                else cluster(
+                    nodes=nodes, topics=topics, settings=SETTINGS, chaos=seed, check=CHECKS.is_on
+                )
             )
             for seed in seeds
         ]

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from compat.checking import CHECKS
 from compat.installs.__main__ import ROOT, SOURCES, Install, _copy
 
 pytestmark = pytest.mark.full
@@ -28,4 +29,5 @@ def install(tmp_path_factory):
 
 
 def test_the_pytest_example_passes_its_tests(install):
-    assert "1 passed" in install.run("sh", "-c", "cd pytest && pytest")
+    option = "--kafka-check" if CHECKS.is_on else ""
+    assert "1 passed" in install.run("sh", "-c", f"cd pytest && pytest {option}")

@@ -65,7 +65,9 @@ class Watch(Generic[RequestT]):
         """Find the topic that an entry of a request or response names, by name or by id."""
         image = self.ctx.services.image
         name = getattr(entry, "name", None) or getattr(entry, "topic", None)
-        return image.topics.get(name) if name else image.topics_by_id.get(entry.topic_id)
+        if name:
+            return image.topics.get(name)
+        return image.topics_by_id.get(getattr(entry, "topic_id", b""))
 
 
 def place_of(topic: TopicImage, index: int) -> Place:
