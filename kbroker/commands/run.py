@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from kbroker.node.settings import BrokerSettings
 
 BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
+SPRING_VARIABLE = "SPRING_KAFKA_BOOTSTRAP_SERVERS"
 FREE_PORT = 0
 CHECK_FAILED_STATUS = 65  # EX_DATAERR; test runners use the small numbers
 NOT_FOUND_STATUS = 127
@@ -123,6 +124,7 @@ async def _run(settings: BrokerSettings, command: _Command) -> int:
 
 async def _run_command(command: _Command, bootstrap: str, signals: AsyncIterator[int]) -> int:
     environment = {
+        SPRING_VARIABLE: bootstrap,  # unless the user has set it
         **os.environ,
         **command.variables,
         **command.companions.environment,

@@ -19,6 +19,7 @@ from kbroker.testing.plans import Plan, make_plan
 from kbroker.testing.process import pass_on_logs, surroundings
 from kbroker.testing.report import report_lines
 from kbroker.testing.spares import Spares
+from kbroker.testing.verdicts import verdicts
 
 from .messages import Login, NodeAddress, Report, Started
 
@@ -132,6 +133,7 @@ class Brokers:
         """Describe the last errors, the groups and the log, for the report of a failed test."""
         kafka, _, log = self._find(broker)
         lines = report_lines(kafka._remote)
+        lines += filter(None, (each.explain() for each in verdicts(kafka._remote)))
         with self.logs.into(log):
             pass_on_logs(kafka._remote.address)
         if log:
@@ -139,12 +141,15 @@ class Brokers:
         return {"text": "\n".join([f"Kafka at {kafka.bootstrap}", *lines]) if lines else ""}
 
     def stop(self, broker: BrokerId) -> Report:
-        """Stop a broker or cluster, and delete its data. Fails if the broker has failed."""
+        """Stop a broker or cluster, and delete its data. Return the checker's warnings.
+
+        Raises BrokerFailed if it has failed, and CheckFailed if the checker has found errors.
+        """
         running = self._find(broker)
         if self._running.pop(broker, None) is None:
             raise _not_running(broker)
-        running.stack.close()
-        return {"text": ""}
+        with running.stack:
+            return {"text": "".join(each.judge() for each in verdicts(running.kafka._remote))}
 
     def _find(self, broker: int) -> _Running:
         try:

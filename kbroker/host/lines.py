@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, BinaryIO, Final
 
 from kbroker.control.errors import ControlError, InvalidArgument, unknown
 from kbroker.local.records import bytes_json
-from kbroker.testing import BrokerFailed
+from kbroker.testing import BrokerFailed, CheckFailed
 
 from .brokers import METHODS
 
@@ -103,7 +103,7 @@ class Conversation:
 
 
 def _failure(request_id: int | None, error: Exception) -> Fields:
-    if isinstance(error, ControlError | BrokerFailed):
+    if isinstance(error, ControlError | BrokerFailed | CheckFailed):
         kind, lines = type(error).__name__, [str(error), *getattr(error, "__notes__", ())]
     else:
         kind, lines = "InternalError", ["".join(traceback.format_exception(error))]

@@ -62,9 +62,9 @@ class Verdict:
         return [chaos_text(self._remote.call("chaos", {}))] if self._has_chaos else []
 
 
-def verdicts() -> list[Verdict]:
-    """Return those of the brokers and clusters that run."""
-    return list(_running)
+def verdicts(remote: Remote | None = None) -> list[Verdict]:
+    """Return those of the brokers and clusters that run, or only that of `remote`."""
+    return [each for each in list(_running) if remote in (None, each._remote)]
 
 
 @contextmanager

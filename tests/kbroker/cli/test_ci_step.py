@@ -172,6 +172,18 @@ def test_kbroker_run_accepts_a_listen_address_and_a_config_file(
     assert process.returncode == 0
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("given", [None, "staging:9092"])
+def test_kbroker_run_sets_springs_variable_unless_it_is_set(monkeypatch, given):
+    monkeypatch.delenv("SPRING_KAFKA_BOOTSTRAP_SERVERS", raising=False)
+    if given:
+        monkeypatch.setenv("SPRING_KAFKA_BOOTSTRAP_SERVERS", given)
+    script = "echo $KAFKA_BOOTSTRAP_SERVERS $SPRING_KAFKA_BOOTSTRAP_SERVERS"
+    output = subprocess.check_output([*KBROKER, "run", "--", "sh", "-c", script], text=True)
+    bootstrap, spring = output.split()
+    assert spring == (given or bootstrap)
+
+
 @pytest.fixture
 def first_port():
     """Find a --port for two nodes, and reserve their ports in the way that FreePorts does."""

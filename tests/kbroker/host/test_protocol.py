@@ -182,7 +182,7 @@ def test_each_result_has_the_shape_that_the_description_gives(host, start):
         finally:
             joined.kill()
     typed = {name for name, each in OPERATIONS.items() if each.result}
-    assert typed - {"chaos", "findings"} <= dict(calls).keys()  # those need a mode of their own
+    assert typed - {"chaos", "findings"} <= dict(calls).keys()  # later tests have those
 
 
 def test_a_wait_does_not_hold_up_later_requests(host, start):
@@ -215,6 +215,40 @@ def test_the_report_has_the_errors_and_the_log_of_only_its_broker(host, start):
     text = host.ask("report", broker=started["broker"])["text"]
     assert text.startswith(f"Kafka at {started['bootstrap']}\nLast errors:\n  1 x Produce t")
     assert "zookeeper.connect" in text.partition("\nLog:\n")[2]
+
+
+def store_twice(host, started):
+    host.call(started["broker"], "faults/add", api="Produce", disconnect="after", count=1)
+    producer = Producer({"bootstrap.servers": started["bootstrap"], "log_level": 0})
+    producer.produce("t", b"a")
+    assert producer.flush(30) == 0
+
+
+def test_with_check_a_clients_mistake_fails_the_stop_of_only_its_broker(host):
+    clean, started = (host.ask("start", topics=["t:1"], check=True) for _ in range(2))
+    store_twice(host, started)
+    findings = host.call(started["broker"], "findings")
+    check_shape(findings, OPERATIONS["findings"].result)
+    assert host.ask("stop", broker=clean["broker"]) == {"text": ""}
+    with pytest.raises(HostError, match=r"(?s)CheckFailed: .*stored-twice"):
+        host.ask("stop", broker=started["broker"])
+    with pytest.raises(HostError, match="is not running"):
+        host.call(started["broker"], "status")
+
+
+def test_an_allowed_mistake_does_not_fail_the_stop(host):
+    started = host.ask("start", topics=["t:1"], check=True, allow=["stored-twice"])
+    store_twice(host, started)
+    assert "stored-twice" not in host.ask("stop", broker=started["broker"])["text"]
+
+
+def test_the_report_has_the_findings_and_the_seed_of_chaos(host, start):
+    started = start(topics=["t:1"], check=True, chaos=4711)
+    store_twice(host, started)
+    check_shape(host.call(started["broker"], "chaos"), OPERATIONS["chaos"].result)
+    text = host.ask("report", broker=started["broker"])["text"]
+    assert "stored-twice" in text
+    assert "4711" in text
 
 
 def test_stop_fails_if_the_broker_has_crashed(host, tmp_path):
