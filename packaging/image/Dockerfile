@@ -1,0 +1,80 @@
+# kbroker with the layout and the scripts of apache/kafka and confluentinc/cp-kafka.
+# Build it from the repository's root, or with packaging/image/build.
+
+# Any Debian or Ubuntu image whose python3 is 3.11 or later and has the module venv.
+ARG BASE=python:3.13-slim
+
+# A stage of its own, so that the libraries are installed again only if this list changes.
+FROM ${BASE} AS requirements
+COPY pyproject.toml /
+RUN python3 -c 'import tomllib; \
+project = tomllib.load(open("/pyproject.toml", "rb"))["project"]; \
+extras = [project["optional-dependencies"][x] for x in ("completion", "registry", "security", "web")]; \
+print(*(x for x in sum(extras, project["dependencies"]) if not x.startswith("kbroker")), sep="\n")' \
+    > /requirements.txt
+
+# The optional secrets are for a private package index. No layer keeps them.
+FROM ${BASE} AS libraries
+COPY --from=requirements /requirements.txt /
+RUN --mount=type=secret,id=pip,target=/etc/pip.conf --mount=type=secret,id=ca,target=/etc/pip-ca.pem \
+    python3 -m venv /build \
+    && python3 -m venv --without-pip /opt/kbroker \
+    && pip="/build/bin/pip --quiet --no-cache-dir --disable-pip-version-check" \
+    && $pip install --no-compile 'setuptools>=77' \
+    && $pip --python /opt/kbroker/bin/python install --no-compile -r /requirements.txt \
+    # grpcio-tools asks for these two, but its compiler of .proto files does not use them.
+    && $pip --python /opt/kbroker/bin/python uninstall --yes grpcio setuptools \
+    && rm -rf /opt/kbroker/lib/*/site-packages/*/tests /opt/kbroker/lib/*/site-packages/*/_tests \
+    && python3 -m compileall -q -j 0 /opt/kbroker/lib
+
+FROM libraries AS program
+COPY LICENSE README.md pyproject.toml /source/
+COPY controller /source/controller
+COPY storage /source/storage
+COPY wire /source/wire
+COPY kbroker /source/kbroker
+COPY packaging/image /source/image
+RUN pip="/build/bin/pip --quiet --no-cache-dir --disable-pip-version-check" \
+    && $pip wheel --no-index --no-deps --no-build-isolation --wheel-dir /wheel /source \
+    && $pip --python /opt/kbroker/bin/python install --no-index --no-deps --no-compile \
+        --root /out /wheel/*.whl \
+    && cp -r /source/image/kbroker_image /out/opt/kbroker/lib/*/site-packages/ \
+    && python3 -m compileall -q -j 0 -s /out -p / /out/opt/kbroker/lib \
+    && cp -r /source/image/root/. /out/ \
+    && sh /source/image/tools/install /out /opt/kbroker/bin/python \
+    && mkdir -p /out/usr/local/bin /out/opt/kafka/config \
+    && ln -s /opt/kbroker/bin/kbroker /out/usr/local/bin/ \
+    && ln -s /usr/bin/kafka-server-start /out/opt/kafka/bin/kafka-server-start.sh \
+    && ln -s kafka-server-start /out/usr/bin/kafka-server-start.sh \
+    && chmod -R u=rwX,go=rX /out \
+    && chmod 755 /out/etc/*/docker/* /out/usr/bin/*-server-start \
+    # Testcontainers edits these scripts. The group root is for platforms that choose the user.
+    && chown -R 1000:0 /out/etc/kafka /out/etc/confluent /out/opt/kafka/config \
+    && chmod -R g+w /out/etc/kafka /out/etc/confluent /out/opt/kafka/config
+
+FROM ${BASE}
+RUN if ! command -v nc; then \
+        apt-get update -q && apt-get install -q -y --no-install-recommends netcat-openbsd \
+        && rm -rf /var/lib/apt/lists/*; \
+    fi \
+    # The official Python images have no bytecode, and compiling it would slow down every start.
+    && python3 -m compileall -q -j 0 \
+        -x '/(site-packages|config-[^/]*|ensurepip|idlelib|lib2to3|pydoc_data|test|tkinter|turtledemo)/' \
+        "$(python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')" \
+    && groupadd --non-unique --gid 1000 appuser \
+    && useradd --non-unique --uid 1000 --gid 1000 --groups 0 --shell /bin/bash appuser \
+    && install -d -o 1000 -g 0 -m 775 /home/appuser /etc/kafka /etc/kafka/secrets /mnt/shared/config \
+        /var/lib/kafka /var/lib/kafka/data /var/log/kafka /bitnami /bitnami/kafka /kafka \
+    # Apache's working directory is /, so health checks say ./opt/kafka/bin/kafka-topics.sh.
+    && ln -s /opt /home/appuser/opt
+COPY --from=libraries /opt/kbroker /opt/kbroker
+COPY --from=program /out /
+
+ENV KBROKER_HTTP_HOST=0.0.0.0 LANG=C.UTF-8
+USER 1000
+WORKDIR /home/appuser
+EXPOSE 9092
+VOLUME ["/etc/kafka/secrets", "/mnt/shared/config", "/var/lib/kafka/data"]
+HEALTHCHECK --interval=2s --start-period=2m --retries=5 CMD ["/etc/kafka/docker/health"]
+# There is no ENTRYPOINT, because Testcontainers replaces the command with a shell's.
+CMD ["/etc/kafka/docker/run"]
