@@ -49,3 +49,26 @@ jobs:
         with:
           name: dist
           path: dist/
+  image:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { arch: amd64, runner: ubuntu-24.04 }
+          - { arch: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      # With --base, a failed pull is an error instead of a reason to make a local base.
+      - run: packaging/image/build --engine docker --base python:3.13-slim "kbroker:${GITHUB_REF_NAME#v}"
+      - name: the image serves
+        run: |
+          docker tag "kbroker:${GITHUB_REF_NAME#v}" kbroker
+          docker compose -f packaging/image/examples/console.yaml up --wait
+          docker compose -f packaging/image/examples/console.yaml exec -T kafka kafka-topics --bootstrap-server kafka:19092 --create --topic hello
+      - run: docker save "kbroker:${GITHUB_REF_NAME#v}" | gzip > kbroker-image-${{ matrix.arch }}.tar.gz
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image-${{ matrix.arch }}
+          path: kbroker-image-${{ matrix.arch }}.tar.gz

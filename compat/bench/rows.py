@@ -414,14 +414,14 @@ def medians(samples: Mapping[str, Mapping[str, Sequence[float]]]) -> dict[str, d
     }
 
 
-def table(samples: Mapping[str, Mapping[str, Sequence[float]]]) -> str:
+def table(samples: Mapping[str, Mapping[str, Sequence[float]]], rows: Sequence[Row] = ROWS) -> str:
     """Format the report in Markdown: each broker's median and range, the ratio, the target."""
     middle = medians(samples)
     brokers = list(samples)
     compared = PEER in brokers and OURS in brokers
     header = ["", "unit", *brokers, *(["ratio"] if compared else []), "target", "met"]
     lines = [header]
-    for row in ROWS:
+    for row in rows:
         if not any(row.name in middle[broker] for broker in brokers):
             continue
         cells = [row.title, row.unit]

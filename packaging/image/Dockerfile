@@ -22,8 +22,8 @@ RUN --mount=type=secret,id=pip,target=/etc/pip.conf --mount=type=secret,id=ca,ta
     && pip="/build/bin/pip --quiet --no-cache-dir --disable-pip-version-check" \
     && $pip install --no-compile 'setuptools>=77' \
     && $pip --python /opt/kbroker/bin/python install --no-compile -r /requirements.txt \
-    # grpcio-tools asks for these two, but its compiler of .proto files does not use them.
-    && $pip --python /opt/kbroker/bin/python uninstall --yes grpcio setuptools \
+    # grpcio-tools asks for grpcio, but its compiler of .proto files does not use it.
+    && $pip --python /opt/kbroker/bin/python uninstall --yes grpcio \
     && rm -rf /opt/kbroker/lib/*/site-packages/*/tests /opt/kbroker/lib/*/site-packages/*/_tests \
     && python3 -m compileall -q -j 0 /opt/kbroker/lib
 
@@ -37,7 +37,7 @@ COPY packaging/image /source/image
 RUN pip="/build/bin/pip --quiet --no-cache-dir --disable-pip-version-check" \
     && $pip wheel --no-index --no-deps --no-build-isolation --wheel-dir /wheel /source \
     && $pip --python /opt/kbroker/bin/python install --no-index --no-deps --no-compile \
-        --root /out /wheel/*.whl \
+        --no-warn-script-location --root /out /wheel/*.whl \
     && cp -r /source/image/kbroker_image /out/opt/kbroker/lib/*/site-packages/ \
     && python3 -m compileall -q -j 0 -s /out -p / /out/opt/kbroker/lib \
     && cp -r /source/image/root/. /out/ \

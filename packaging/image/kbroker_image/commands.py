@@ -65,7 +65,9 @@ def _serve(file: str | None, overrides: Mapping[str, str]) -> int:
     if cluster_id_from(os.environ) is None and any(keys.get(key) for key in _QUORUM_KEYS):
         os.environ["CLUSTER_ID"] = IMAGE_CLUSTER_ID
     words = [] if file is None else [f"--config={file}"]
-    words += [f"--set={key}={value}" for key, value in {**overrides, **image_defaults(keys)}.items()]
+    words += [
+        f"--set={key}={value}" for key, value in {**overrides, **image_defaults(keys)}.items()
+    ]
     parser = argparse.ArgumentParser()
     serve.add_arguments(parser)
     take_over()
@@ -76,7 +78,11 @@ def _serve(file: str | None, overrides: Mapping[str, str]) -> int:
 def _keys(file: str | None, overrides: Mapping[str, str]) -> dict[str, str]:
     """Return the keys that the user has set. Raises ConfigError."""
     of_file = {} if file is None else load_properties(file)
-    return {**of_file, **read_environment(os.environ, of_file | dict(overrides)).settings, **overrides}
+    return {
+        **of_file,
+        **read_environment(os.environ, of_file | dict(overrides)).settings,
+        **overrides,
+    }
 
 
 def _pairs(words: Sequence[str]) -> dict[str, str]:
@@ -92,7 +98,9 @@ def _pairs(words: Sequence[str]) -> dict[str, str]:
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="kbroker_image")
     commands = parser.add_subparsers(dest="command", required=True)
-    commands.add_parser("run", prog="run").add_argument("variables", nargs="*", metavar="NAME=VALUE")
+    commands.add_parser("run", prog="run").add_argument(
+        "variables", nargs="*", metavar="NAME=VALUE"
+    )
     commands.add_parser("configure").add_argument("file")
     serve = commands.add_parser("serve", prog="kafka-server-start")
     serve.add_argument("file")

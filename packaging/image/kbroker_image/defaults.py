@@ -38,7 +38,7 @@ def image_defaults(
         derived = derived_listeners(keys["advertised.listeners"])
         return defaults if derived is None else defaults | {"listeners": derived}
     if "zookeeper.connect" in given and given & {"port", "advertised.host.name", "advertised.port"}:
-        return defaults  # the broker makes its listeners from these
+        return defaults  # the broker makes its listeners from these keys of old releases
     defaults["listeners"] = "PLAINTEXT://0.0.0.0:9092"
     if not given & {"process.roles", "zookeeper.connect"}:
         # As in Apache's image without variables, for `docker run -p 9092:9092`.
