@@ -7,6 +7,7 @@ and all its processes end with it. All of this needs root.
 from __future__ import annotations
 
 import ctypes
+import faulthandler
 import fcntl
 import os
 import shutil
@@ -62,6 +63,8 @@ def require(*tools):
 
 def run(*command, check=True, timeout=TIMEOUT_S, **options):
     """Run a program and return its result. If it fails, the error shows its output."""
+    # Pytest's watchdog still runs in the fixtures that build things, which have their own limit.
+    faulthandler.cancel_dump_traceback_later()
     done = subprocess.run(
         command, capture_output=True, text=True, timeout=timeout, check=False, **options
     )

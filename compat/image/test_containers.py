@@ -2,6 +2,7 @@
 
 import pytest
 from testcontainers.community.kafka import KafkaContainer
+from testcontainers.core.config import ConnectionMode, testcontainers_config
 
 from compat.image.engine import IMAGE
 from compat.image.records import first_value, produce, round_trip
@@ -28,7 +29,13 @@ def wait_for_starts(container, count):
 
 
 @pytest.mark.parametrize("mode", ["zookeeper", "kraft"])
-def test_the_python_module_starts_the_image(engine, mode):
+def test_the_python_module_starts_the_image(engine, mode, monkeypatch):
+    # The module reads these when it is imported. Inside a container it would guess other addresses.
+    monkeypatch.setattr(testcontainers_config, "tc_host_override", "127.0.0.1")
+    monkeypatch.setattr(
+        testcontainers_config, "connection_mode_override", ConnectionMode.docker_host
+    )
+    assert testcontainers_config.ryuk_disabled
     container = KafkaContainer("kbroker:7.9.0")
     with container.with_kraft() if mode == "kraft" else container as kafka:
         assert round_trip(kafka.get_bootstrap_server()) == b"hello"
