@@ -23,7 +23,7 @@ pytestmark = pytest.mark.own_broker
 JAVA = Path(__file__).parent / "java"
 JVM = ("java", "-Xmx1G", *apache.SHORT_RUN)
 RECORDS = 60
-TIMEOUT_S = 240
+TIMEOUT_S = int(os.environ.get("T",240))
 TOPICS = ["in:2", "out:2"]
 full = pytest.mark.full
 

@@ -90,6 +90,10 @@ class Cautions:
             )
         if kind is Kind.EVICTED:
             return self._allows_eviction(facts)
+        if facts.transactional_id and facts.api != "EndTxn":
+            # When librdkafka loses its last connection it bootstraps again, and from then on its
+            # `send_offsets_to_transaction` hangs. EndTxn has a connection of its own.
+            return False
         return facts.client_id not in self._blind_clients  # whose writes a disconnect loses
 
     def _allows_eviction(self, facts: Facts) -> bool:

@@ -140,6 +140,11 @@ def test_a_client_that_writes_with_acks_0_keeps_its_connections():
     assert Kind.UNACKNOWLEDGED in kinds(FETCH, blind._replace(client_id="other"))
 
 
+def test_a_transactional_producer_is_disconnected_only_from_its_coordinator():
+    for facts in (IN_TRANSACTION, TXN_COMMIT, END):
+        assert any(each.effect.disconnect for each in allowed(facts)) == (facts is END)
+
+
 def test_a_group_must_commit_between_two_evictions():
     noted = hit(Kind.EVICTED, COMMIT)
     assert Kind.EVICTED not in kinds(COMMIT, noted=noted)
