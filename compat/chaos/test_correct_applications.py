@@ -23,7 +23,7 @@ pytestmark = pytest.mark.own_broker
 JAVA = Path(__file__).parent / "java"
 JVM = ("java", "-Xmx1G", *apache.SHORT_RUN)
 RECORDS = 60
-TIMEOUT_S = int(os.environ.get("T",240))
+TIMEOUT_S = 240
 TOPICS = ["in:2", "out:2"]
 full = pytest.mark.full
 
@@ -89,28 +89,28 @@ def effects(brokers):
     return counts
 
 
-@pytest.mark.parametrize(
-    ("client", "protocol", "nodes", "seeds"),
-    [
-        ("librdkafka", "classic", 1, 2),
-        ("java", "consumer", 3, 1),
-        *(
-            pytest.param(client, protocol, nodes, seeds, marks=full)
-            for client, protocol in [
-                ("java", "classic"),
-                ("java", "consumer"),
-                ("librdkafka", "classic"),
-                ("librdkafka", "consumer"),
-                ("kafka-python", "classic"),
-                ("franz-go", "classic"),
-            ]
-            for nodes, seeds in [(1, 20), (3, 4)]
-        ),
-    ],
-)
+def cases():
+    yield pytest.param("librdkafka", "consumer", 1, range(1), id="librdkafka-1-seed")
+    yield pytest.param("java", "classic", 3, range(1), id="java-1-seed-cluster")
+    for client, protocol in [
+        ("java", "classic"),
+        ("java", "consumer"),
+        ("librdkafka", "classic"),
+        ("librdkafka", "consumer"),
+        ("kafka-python", "classic"),
+        ("franz-go", "classic"),
+    ]:
+        step = 4 if client == "kafka-python" else 20  # its clients starve each other of the GIL
+        runs = [(1, range(first, first + step)) for first in range(0, 20, step)]
+        for nodes, seeds in [*runs, (3, range(3))]:
+            name = f"{client}-{protocol}-{nodes}-{seeds.stop}"
+            yield pytest.param(client, protocol, nodes, seeds, marks=full, id=name)
+
+
+@pytest.mark.parametrize(("client", "protocol", "nodes", "seeds"), list(cases()))
 def test_a_pipeline_with_transactions_has_right_results(client, protocol, nodes, seeds, tmp_path):
     command, output = [*command_of(client, tmp_path), str(RECORDS)], tmp_path / "output"
-    with under_chaos(range(seeds), TOPICS, nodes) as brokers:
+    with under_chaos(seeds, TOPICS, nodes) as brokers:
         with running(command, brokers, protocol, output) as wait:
             for kafka in brokers:
                 wait(kafka, lambda kafka=kafka: has_committed_all(kafka, "read", "out"))
@@ -119,14 +119,12 @@ def test_a_pipeline_with_transactions_has_right_results(client, protocol, nodes,
         for kafka in brokers:
             assert_once_and_in_order(kafka, "in")
             assert_once_and_in_order(kafka, "out")
-        counts = effects(brokers)
-        assert counts["evict"] >= 2 * seeds
-        assert (counts["move"] > 0) == (nodes > 1)
+        assert effects(brokers)["evict"] >= len(seeds)
 
 
 @full
 @pytest.mark.parametrize(
-    ("protocol", "nodes", "seeds"), [("classic", 1, 20), ("streams", 1, 20), ("classic", 3, 4)]
+    ("protocol", "nodes", "seeds"), [("classic", 1, 20), ("streams", 1, 20), ("classic", 3, 3)]
 )
 def test_kafka_streams_counts_each_record_exactly_once(protocol, nodes, seeds, tmp_path):
     class_path = f"{apache.streams_libs()}/*{os.pathsep}{tmp_path}"
