@@ -11,7 +11,7 @@ from confluent_kafka.admin import AdminClient
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
 from kbroker.local.cluster.layout import FreePorts
 from tests.kbroker.web.serving import KBROKER, started
-from tests.kit.waiting import until
+from tests.kit.waiting import attempts
 
 pytestmark = pytest.mark.slow
 
@@ -37,8 +37,11 @@ def test_three_zookeeper_brokers_form_one_cluster_with_one_more_variable():
         admin = AdminClient({"bootstrap.servers": first["KAFKA_BOOTSTRAP_SERVERS"]})
         assert "t" not in admin.list_topics(timeout=30).topics
         start(3)
-        until(lambda: "t" in admin.list_topics(timeout=30).topics)
-        found = admin.list_topics(timeout=30)
+        # Each response may come from another broker, whose metadata may be older.
+        for _ in attempts("topic t and three brokers"):
+            found = admin.list_topics(timeout=30)
+            if "t" in found.topics and len(found.brokers) == 3:
+                break
         assert [each.host for each in found.brokers.values()] == ["localhost"] * 3
         assert [sorted(p.replicas) for p in found.topics["t"].partitions.values()] == [
             [1, 2, 3]
