@@ -1,5 +1,6 @@
 """Builds the Java library and its examples outside the checkout, without installing them."""
 
+import faulthandler
 import os
 import shutil
 import subprocess
@@ -23,6 +24,7 @@ def copy_project(name, target):
 
 def maven(folder, *arguments):
     """Run Maven with this checkout's program, and return its output."""
+    faulthandler.cancel_dump_traceback_later()  # pytest's watchdog; a first run downloads much
     done = subprocess.run(
         ["mvn", "-B", "-ntp", *arguments],
         cwd=folder,

@@ -109,6 +109,7 @@ final class Host {
             case "InvalidArgument" -> new InvalidArgumentException(message);
             case "WaitTimeout" -> new WaitTimeoutException(message);
             case "BrokerFailed" -> new BrokerFailedException(message);
+            case "CheckFailed" -> new CheckFailedException(message);
             default -> new ControlException(message);
         };
     }

@@ -132,7 +132,7 @@ public final class KBroker extends Operations implements AutoCloseable {
      * Fails now, and only once, for the mistakes that would fail {@link #close}. This is for a broker that outlives its
      * tests, while its clients may still run.
      *
-     * @throws AssertionError if the checker is on and has found errors
+     * @throws CheckFailedException if the checker is on and has found errors
      * @throws IllegalStateException if this thread has built a wait but never awaited it
      */
     public void verify() {
@@ -142,13 +142,12 @@ public final class KBroker extends Operations implements AutoCloseable {
             }
         }
         if (isChecked && !isClosed.get()) {
-            var result = call("findings", new Arguments.Required().set("running", true).set("clear", true));
-            List<?> levels = Result.list(result.get("findings"), each -> ((Map<?, ?>) each).get("level"));
-            if (levels.contains("error")) {
-                throw new AssertionError(result.get("report"));
+            Findings found = findings(options -> options.running(true).clear(true));
+            if (found.findings().stream().anyMatch(finding -> finding.level().equals("error"))) {
+                throw new CheckFailedException(found.report());
             }
-            if (!levels.isEmpty()) {
-                System.err.println(result.get("report"));
+            if (!found.findings().isEmpty()) {
+                System.err.println(found.report());
             }
         }
     }
@@ -157,6 +156,7 @@ public final class KBroker extends Operations implements AutoCloseable {
      * Stops the broker and deletes its data. Further calls do nothing.
      *
      * @throws BrokerFailedException if the broker has failed by itself
+     * @throws CheckFailedException if the checker is on and has found errors
      * @throws IllegalStateException if a wait was built but never awaited
      */
     @Override
