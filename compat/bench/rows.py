@@ -56,6 +56,9 @@ class Row:
         return self.limit is not None or self.ratio is not None
 
 
+_AT_LEAST_HALF = {"limit": 0.5, "more_is_better": True}
+
+
 def _rate_and_cpu(
     group: str, name: str, title: str, *, rate: float | None = None, cpu: float | None = None
 ) -> tuple[Row, Row]:
@@ -388,6 +391,14 @@ ROWS = (
             ("restore", "restore of the same", "ms", 50),
             ("memory", "500 resets: more memory", "MB", 2),
             ("descriptors", "500 resets: more descriptors", "files", 0),
+        )
+    ),
+    *(
+        Row(name=f"check.{name}", group="check", title=title, unit="x", **target)
+        for name, title, target in (
+            ("produce", "produce 1 KB with --check, over without", _AT_LEAST_HALF),
+            ("consume", "consume 1 KB with --check, over without", _AT_LEAST_HALF),
+            ("memory", "memory with --check, ten times the keys", {"limit": 1.1}),
         )
     ),
     *(

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from compat.bench import (
     acls,
+    checking,
     cleaning,
     cold,
     control,
@@ -166,6 +167,7 @@ SCENARIOS = (
     Scenario(frozenset({"console"}), web.console, is_long=True),
     Scenario(frozenset({"registry"}), web.registry, is_long=True),
     Scenario(frozenset({"control"}), control.operations, is_long=True),
+    Scenario(frozenset({"check"}), checking.checker, is_long=True),
     Scenario(frozenset({"series"}), series, starts_broker=True, is_long=True),
     Scenario(frozenset({"secure-fixture"}), tls.secure_fixture),
 )

@@ -35,7 +35,7 @@ LOADS = 3
 def counting(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
     if not isinstance(broker, Kbroker):
         return Findings()
-    with _beside(broker, "--metrics=0") as metered:
+    with beside(broker, "--metrics=0") as metered:
         return cpu_ratios(broker, metered, sizes, "metrics")
 
 
@@ -47,7 +47,7 @@ def console(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Fin
 
     fifth = sizes.log_bytes // len(RECORD) // 5
     wide = {"wide": sizes.many_partitions - 3}  # "large" has the other three
-    with _beside(broker, "--console") as served, chromium() as browser:
+    with beside(broker, "--console") as served, chromium() as browser:
         admin.create_topics(served, {"large": 3}, a_request=1)
         page = browser.new_page()
         page.goto(served.variables["KBROKER_CONSOLE_URL"])
@@ -83,7 +83,7 @@ def registry(broker: BrokerProcess, _sizes: Sizes, _groups: frozenset[str]) -> F
 
 def _start_cost(broker: Kbroker, *options: str) -> tuple[float, int]:
     began = time.perf_counter()
-    with _beside(broker, *options) as started:
+    with beside(broker, *options) as started:
         return time.perf_counter() - began, rss_bytes(started.pid)
 
 
@@ -91,7 +91,7 @@ def _start_cost(broker: Kbroker, *options: str) -> tuple[float, int]:
 def _registry(broker: Kbroker, count: int) -> Iterator[HTTPConnection]:
     """Start a registry that loads `count` schemas from its topic."""
     topic = "--topic=_schemas:1:cleanup.policy=compact"
-    with _beside(broker, "--registry=0", topic, name=f"registry{count}") as served:
+    with beside(broker, "--registry=0", topic, name=f"registry{count}") as served:
         producer = Producer({"bootstrap.servers": f"{served.host}:{served.port}"})
         for number in range(1, count + 1):
             schema = Schema(AVRO, json.dumps({"type": "fixed", "name": "F", "size": number}))
@@ -112,7 +112,7 @@ def _lookups_s(connection: HTTPConnection, count: int) -> float:
 
 
 @contextmanager
-def _beside(broker: Kbroker, *options: str, name: str = "web") -> Iterator[Kbroker]:
+def beside(broker: Kbroker, *options: str, name: str = "web") -> Iterator[Kbroker]:
     other = Kbroker(broker.folder / name, broker.settings, options=list(options))
     other.start()
     try:
