@@ -123,8 +123,8 @@ func closeAbandoned(h *host, arrival <-chan response) {
 	}
 }
 
-// Close ends the broker and deletes its data. It returns an error if the broker has failed.
-// Later calls do nothing.
+// Close ends the broker and deletes its data. It returns an error if the broker has failed,
+// or if the checker has found errors. Later calls do nothing.
 func (b *Broker) Close() (err error) {
 	b.closing.Do(func() {
 		b.closed.Store(true)

@@ -16,6 +16,8 @@ var (
 	ErrWaitTimeout = errors.New("kbroker: the wait timed out")
 	// ErrBrokerFailed means that a broker did not start, or failed while it ran.
 	ErrBrokerFailed = errors.New("kbroker: the broker failed")
+	// ErrCheckFailed means that a broker with the option [Check] has seen mistakes of its clients.
+	ErrCheckFailed = errors.New("kbroker: the check failed")
 	// ErrHostFailed means that the program kbroker is missing, does not fit, or has ended.
 	ErrHostFailed = errors.New("kbroker: the host failed")
 )
@@ -40,6 +42,8 @@ func (e *Error) Is(target error) bool {
 		return target == ErrControl || target == ErrWaitTimeout
 	case "BrokerFailed":
 		return target == ErrBrokerFailed
+	case "CheckFailed":
+		return target == ErrCheckFailed
 	case "HostFailed":
 		return target == ErrHostFailed
 	}

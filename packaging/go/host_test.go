@@ -89,6 +89,13 @@ func TestABrokerThatHasFailedFailsItsTest(t *testing.T) {
 	contains(t, failed.output.String(), "It has crashed.")
 }
 
+func TestCloseReturnsTheErrorsOfTheChecker(t *testing.T) {
+	program := script(t, greet, responses(started, `"error": {"kind": "CheckFailed", "message": "lost records"}`))
+	kafka := must(kbroker.New(ctx, kbroker.Program(program), kbroker.Check(), kbroker.Chaos(0)))
+	fails(t, kafka.Close(), kbroker.ErrCheckFailed, "lost records")
+	contains(t, string(must(os.ReadFile(program+".log"))), `{"chaos":0,"check":true}`)
+}
+
 func TestABrokerWhoseStartWasCancelledIsStopped(t *testing.T) {
 	program := script(t, greet, `read -r line; : > "$0.asked"`, `until [ -e "$0.cancelled" ]; do sleep 0.01; done`,
 		`echo '{"id": 1, `+started+`}'`, `read -r line; echo "$line" > "$0.new"; mv "$0.new" "$0.log"`)

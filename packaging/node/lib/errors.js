@@ -16,9 +16,10 @@ class ControlError extends KBrokerError {}
 class InvalidArgument extends ControlError {}
 class WaitTimeout extends ControlError {}
 class BrokerFailed extends KBrokerError {}
+class CheckFailed extends KBrokerError {}
 class HostFailed extends KBrokerError {}
 
-const KINDS = [ControlError, InvalidArgument, WaitTimeout, BrokerFailed, HostFailed];
+const KINDS = [ControlError, InvalidArgument, WaitTimeout, BrokerFailed, CheckFailed, HostFailed];
 
 /**
  * Build the error of a response. A later kbroker may have kinds without a class here.
@@ -35,6 +36,7 @@ module.exports = {
   InvalidArgument,
   WaitTimeout,
   BrokerFailed,
+  CheckFailed,
   HostFailed,
   errorFrom,
 };

@@ -51,7 +51,7 @@ export interface Broker extends Operations, AsyncDisposable {
   credentials(user?: User): { ca: string; mechanism: string; username: string; password: string };
   /** Describe the last errors, the groups and the log. It is empty if there is nothing to say. */
   report(): Promise<string>;
-  /** End the broker and delete its data. Rejects if the broker has failed. Later calls do nothing. */
+  /** End the broker and delete its data. Rejects if it has failed, or its check has. Later calls do nothing. */
   close(): Promise<void>;
 }
 
@@ -101,5 +101,7 @@ export class InvalidArgument extends ControlError {}
 export class WaitTimeout extends ControlError {}
 /** A broker did not start, or failed while it ran. */
 export class BrokerFailed extends KBrokerError {}
+/** A broker with the option `check` has seen mistakes of its clients. */
+export class CheckFailed extends KBrokerError {}
 /** The program kbroker is missing, does not fit, or has ended. */
 export class HostFailed extends KBrokerError {}

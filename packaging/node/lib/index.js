@@ -4,7 +4,15 @@
 const path = require("node:path");
 const { Broker } = require("./broker.js");
 const { encodeFields } = require("./codec.js");
-const { BrokerFailed, ControlError, HostFailed, InvalidArgument, KBrokerError, WaitTimeout } = require("./errors.js");
+const {
+  BrokerFailed,
+  CheckFailed,
+  ControlError,
+  HostFailed,
+  InvalidArgument,
+  KBrokerError,
+  WaitTimeout,
+} = require("./errors.js");
 const { START_OPTIONS } = require("./generated/table.js");
 const { hostFor, request } = require("./host.js");
 const { findProgram } = require("./program.js");
@@ -24,7 +32,7 @@ async function startBroker(...values) {
     // Vitest runs hooks last to first. node:test runs them first to last, so ours adds another:
     // the report, and the test's own hooks that disconnect its clients, must still find the broker.
     if (test.onTestFinished) test.onTestFinished(() => kafka.close());
-    else test.after(() => test.after(() => kafka.close()));
+    else test.after(() => test.after(() => closeAfter(test, kafka)));
     reportOnFailure(test, kafka);
   }
   return kafka;
@@ -64,6 +72,14 @@ function reportOnFailure(test, kafka) {
       if (!test.passed) show(test, await reportOrExcuse(kafka));
     });
   }
+}
+
+/**
+ * @param {any} test of node:test, which drops the error of a hook if the test has failed already
+ * @param {{close(): Promise<void>}} kafka
+ */
+function closeAfter(test, kafka) {
+  return test.passed ? kafka.close() : kafka.close().catch((error) => show(test, String(error)));
 }
 
 /** @param {any} value */
@@ -110,5 +126,6 @@ module.exports = {
   InvalidArgument,
   WaitTimeout,
   BrokerFailed,
+  CheckFailed,
   HostFailed,
 };

@@ -83,7 +83,8 @@ test("withBroker fails if the broker has failed, and keeps an error of its funct
 
 test("node:test shows the report only of failed tests, and fails a test whose broker has failed", (t) => {
   const text = (words) => `"result": {"text": "${words}"}`;
-  const bodies = [STARTED, text("goodbye"), STARTED, text("own report"), DONE, STARTED, CRASHED];
+  const found = '"error": {"kind": "CheckFailed", "message": "lost"}';
+  const bodies = [STARTED, text("goodbye"), STARTED, text("own report"), found, STARTED, CRASHED];
   const program = script(temporaryFolder(t), GREET, ...responses(...bodies, STARTED, text("shared report")));
   const code = `const { test } = require("node:test");
     test("passes", async (t) => { await startBroker(t); });
@@ -91,7 +92,10 @@ test("node:test shows the report only of failed tests, and fails a test whose br
     test("crashes", async (t) => { await startBroker(t); });
     test("shares", async (t) => { reportOnFailure(t, await startBroker()); throw new Error("mine"); });`;
   const { stdout } = node(code, undefined, { KBROKER_PROGRAM: program });
-  assert.match(stdout, /passes.*goodbye.*fails.*own report.*crashes.*It has crashed.*shares.*shared report/s);
+  assert.match(
+    stdout,
+    /passes.*goodbye.*fails.*own report.*CheckFailed: lost.*crashes.*It has crashed.*shares.*shared report/s,
+  );
   assert.match(stdout, /pass 1\n.*fail 3\n/);
 });
 
