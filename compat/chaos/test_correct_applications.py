@@ -128,8 +128,8 @@ def test_a_pipeline_with_transactions_has_right_results(client, protocol, nodes,
 )
 def test_kafka_streams_counts_each_record_exactly_once(protocol, nodes, seeds, tmp_path):
     class_path = f"{apache.streams_libs()}/*{os.pathsep}{tmp_path}"
-    javac = ["javac", "-nowarn", "-cp", class_path, "-d", tmp_path, JAVA / "Counts.java"]
-    subprocess.run(javac, check=True)
+    javac = ["javac", *(f"-J{flag}" for flag in apache.SHORT_RUN), "-nowarn", "-cp", class_path]
+    subprocess.run([*javac, "-d", tmp_path, JAVA / "Counts.java"], check=True)
     command = [*JVM, "-cp", class_path, "Counts", str(tmp_path / "state")]
 
     def counted(kafka):

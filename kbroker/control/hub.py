@@ -120,7 +120,8 @@ class Hub:
             return None
         if name == "provoke":
             assert self.chaos is not None, "the nodes of a hub have the same keys"
-            rule = self.chaos.provoke(arguments["facts"], is_whole=not self.cut_off())
+            is_whole = len(self.nodes) > 1 and not self.cut_off()
+            rule = self.chaos.provoke(arguments["facts"], is_whole=is_whole)
             return None if rule is None else rule.fields()
         node_id = arguments["node"]
         if not self.nodes:

@@ -32,9 +32,10 @@ class Cautions:
         self._clients: dict[str, set[str]] = {}  # by group
         self._evicted_at: dict[str, Offsets | None] = {}  # a group's commits at its last eviction
         self._transactional_groups: set[str] = set()
-        # The API that was hit in each open transaction. librdkafka's abort hangs until the
-        # transaction times out if a batch waits for its retry, so evictions and retries never meet.
-        self._disturbed: dict[str | None, str] = {}
+        # For each producer that was hit since its last commit, whether it was by an eviction. An
+        # eviction forces an abort, and librdkafka's hangs until the transaction times out if a
+        # batch waits for its retry. So evictions and retries never meet.
+        self._disturbed: dict[str | None, bool] = {}
         self._notes = 0
 
     def note(self, facts: Facts) -> None:
@@ -56,10 +57,10 @@ class Cautions:
     def note_hit(self, provocation: Provocation, facts: Facts) -> None:
         if provocation.kind is Kind.EVICTED:
             self._evicted_at[facts.groups[0]] = facts.committed
-        if facts.transactional_id and (provocation.kind is Kind.EVICTED or facts.api == "Produce"):
+        if facts.transactional_id:
             if len(self._disturbed) == NOTES_MAX:
                 del self._disturbed[next(iter(self._disturbed))]
-            self._disturbed[facts.transactional_id] = facts.api
+            self._disturbed[facts.transactional_id] = provocation.kind is Kind.EVICTED
 
     def allows(self, provocation: Provocation, facts: Facts) -> bool:
         kind, effect = provocation
@@ -67,9 +68,8 @@ class Cautions:
             return False
         if facts.api == "InitProducerId" and not facts.transactional_id:
             return False  # it goes to no coordinator
-        if (kind is Kind.EVICTED or facts.api == "Produce") and (
-            self._disturbed.get(facts.transactional_id, facts.api) != facts.api
-        ):
+        was_evicted = self._disturbed.get(facts.transactional_id)
+        if was_evicted or (was_evicted is not None and kind is Kind.EVICTED):
             return False
         if facts.acks == 1 and (effect.after or effect.error in _NEED_ALL_REPLICAS):
             return False  # only the wait for the replicas can fail after an append

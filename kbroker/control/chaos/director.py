@@ -79,7 +79,7 @@ class Director:
         self._in_a_row: dict[tuple[str, str], int] = {}  # by API and client id
 
     def provoke(self, described: tuple[Any, ...], *, is_whole: bool) -> CountedRule | None:
-        """Decide on the facts that an agent has sent. `is_whole`: no node is paused or isolated."""
+        """Decide on the facts that an agent has sent. `is_whole`: the hub reaches all nodes."""
         facts = Facts(*described)
         return self.decide(facts if is_whole else facts._replace(has_other_nodes=False))
 

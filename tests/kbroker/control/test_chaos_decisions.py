@@ -166,9 +166,10 @@ def test_a_heartbeat_evicts_only_from_a_group_with_plain_commits():
     assert Kind.EVICTED not in kinds(HEARTBEAT._replace(committed=None))
 
 
-def test_an_eviction_and_a_failed_write_do_not_meet_before_a_transaction_commits():
+def test_an_eviction_and_another_fault_do_not_meet_before_a_transaction_commits():
     noted = hit(Kind.EVICTED, TXN_COMMIT)
-    assert not kinds(IN_TRANSACTION, END._replace(commits_transaction=False), noted=noted)
+    assert not kinds(END._replace(commits_transaction=False), noted=noted)
+    assert not kinds(IN_TRANSACTION, noted=noted)
     assert kinds(IN_TRANSACTION, END, noted=noted)
     noted = hit(Kind.REFUSED, IN_TRANSACTION)
     assert Kind.EVICTED not in kinds(TXN_COMMIT, noted=noted)
