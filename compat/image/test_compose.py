@@ -10,6 +10,7 @@ import pytest
 from confluent_kafka.admin import AdminClient
 
 from compat.image.engine import IMAGE, PACKAGING, require, run
+from compat.image.keystore import PASSWORD, make_keystore
 from compat.image.records import first_value, produce, round_trip
 from tests.kit.waiting import until
 
@@ -97,20 +98,10 @@ def test_three_nodes_replicate_and_go_on_without_one(up, compose, engine, exampl
 
 
 def test_sasl_with_tls_is_healthy_and_serves_a_user(up, tmp_path):
-    require("keytool")
     (secrets := tmp_path / "secrets").mkdir()
-    (secrets / "password").write_text("changeit\n")
-    store = (
-        "-keystore",
-        secrets / "kafka.keystore.p12",
-        "-storepass",
-        "changeit",
-        "-alias",
-        "kafka",
-    )
-    name = ("-dname", "CN=localhost", "-ext", "SAN=DNS:localhost")
-    run("keytool", "-genkeypair", "-keyalg", "RSA", *name, *store)
-    certificate = run("keytool", "-exportcert", "-rfc", *store).stdout
+    (secrets / "password").write_text(f"{PASSWORD}\n")
+    certificate = make_keystore(secrets / "kafka.keystore.p12")
+    (secrets / "ca.pem").write_text(certificate)
     up("secure", "kafka")
     login = {
         "security.protocol": "SASL_SSL",

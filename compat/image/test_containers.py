@@ -81,6 +81,14 @@ def test_the_image_keeps_nothing_of_the_build_and_has_all_extras(engine):
     engine.podman("run", "--rm", "--network", "none", IMAGE, "sh", "-c", script)
 
 
+def test_sh_passes_on_a_variable_with_a_dash_in_its_name(engine):
+    variable = "KAFKA_LISTENER_NAME_A_SCRAM-SHA-256_SASL_JAAS_CONFIG=x"
+    done = engine.podman(
+        "run", "--rm", "--network", "none", "-e", variable, IMAGE, "sh", "-c", "env"
+    )
+    assert variable in done.stdout
+
+
 @pytest.mark.full
 def test_a_volume_of_bitnamis_image_gets_the_data(engine):
     container = start(engine, "-v", "bitnami-data:/bitnami/kafka")

@@ -66,7 +66,10 @@ RUN if ! command -v nc; then \
     && install -d -o 1000 -g 0 -m 775 /home/appuser /etc/kafka /etc/kafka/secrets /mnt/shared/config \
         /var/lib/kafka /var/lib/kafka/data /var/log/kafka /bitnami /bitnami/kafka /kafka \
     # Apache's working directory is /, so health checks say ./opt/kafka/bin/kafka-topics.sh.
-    && ln -s /opt /home/appuser/opt
+    && ln -s /opt /home/appuser/opt \
+    # Scripts for Confluent's image expect sh to be bash. Dash would also drop variables such as
+    # KAFKA_LISTENER_NAME_A_SCRAM-SHA-256_SASL_JAAS_CONFIG.
+    && ln -sf bash /bin/sh
 COPY --from=libraries /opt/kbroker /opt/kbroker
 COPY --from=program /out /
 

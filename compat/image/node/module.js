@@ -1,11 +1,26 @@
 // Starts an image with Testcontainers' Kafka module, and writes and reads a record.
-const { KafkaContainer } = require(`testcontainers-kafka-${process.argv[3]}`);
+const [image, release, keystore, passphrase, ca] = process.argv.slice(2);
+const { readFileSync } = require("node:fs");
+const { KafkaContainer } = require(`testcontainers-kafka-${release}`);
 const { Kafka, logLevel } = require("kafkajs");
 
 async function main() {
-  const container = await new KafkaContainer(process.argv[2]).start();
-  const brokers = [`${container.getHost()}:${container.getMappedPort(9093)}`];
-  const kafka = new Kafka({ brokers, logLevel: logLevel.NOTHING });
+  const definition = new KafkaContainer(image);
+  let port = 9093;
+  let login = {};
+  if (keystore) {
+    port = 9096;
+    login = { ssl: { ca }, sasl: { mechanism: "scram-sha-512", username: "alice", password: "secret" } };
+    definition.withSaslSslListener({
+      port,
+      sasl: { mechanism: "SCRAM-SHA-512", user: { name: "alice", password: "secret" } },
+      keystore: { content: readFileSync(keystore), passphrase },
+    });
+  }
+  definition.withLogConsumer((lines) => lines.on("data", (line) => console.error(line.trimEnd())));
+  const container = await definition.withStartupTimeout(120_000).start();
+  const brokers = [`${container.getHost()}:${container.getMappedPort(port)}`];
+  const kafka = new Kafka({ brokers, ...login, logLevel: logLevel.NOTHING });
 
   const producer = kafka.producer();
   await producer.connect();

@@ -1,5 +1,5 @@
-# SASL with TLS on the only listener for clients. The folder `secrets` has the keystore, and a file
-# with its password. Both must be readable by user 1000.
+# SASL with TLS on the only listener for clients. The folder `secrets` has the keystore, a file
+# with its password, and the certificate of its CA. All must be readable by user 1000.
 services:
   kafka:
     image: kbroker # was confluentinc/cp-kafka
@@ -18,6 +18,8 @@ services:
       KAFKA_SSL_KEYSTORE_FILENAME: kafka.keystore.p12
       KAFKA_SSL_KEYSTORE_CREDENTIALS: password
       KAFKA_SSL_KEY_CREDENTIALS: password
+      KAFKA_SSL_TRUSTSTORE_LOCATION: /etc/kafka/secrets/ca.pem
+      KAFKA_SSL_TRUSTSTORE_TYPE: PEM
       KAFKA_SASL_ENABLED_MECHANISMS: PLAIN
       KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL: PLAIN
       KAFKA_LISTENER_NAME_SASL__SSL_PLAIN_SASL_JAAS_CONFIG: |
