@@ -5,7 +5,8 @@ const { KafkaContainer } = require(`testcontainers-kafka-${release}`);
 const { Kafka, logLevel } = require("kafkajs");
 
 async function main() {
-  const definition = new KafkaContainer(image);
+  // Podman 4.3 lists the image's EXPOSE as a port binding, and Testcontainers waits for all of those.
+  const definition = new KafkaContainer(image).withExposedPorts(9092);
   let port = 9093;
   let login = {};
   if (keystore) {
