@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from kbroker.descriptors import raise_limit
 from kbroker.host import PROTOCOL
 from kbroker.local.inputs import UserError
-from kbroker.local.parent import CHECK_S, Parent
+from kbroker.local.parent import Parent
 from kbroker.testing import BrokerFailed
 from kbroker.testing.launcher import end_all, prepare
 
@@ -69,5 +69,5 @@ def _converse(parent: Parent) -> None:
         signal.signal(number, lambda number, frame: signals.append(number))
     conversation.write({"protocol": PROTOCOL, "version": kbroker.__version__})
     threading.Thread(target=conversation.read, daemon=True).start()
-    while not (conversation.has_ended.wait(CHECK_S) or signals or parent.has_ended()):
+    while not (conversation.has_ended.wait(parent.CHECK_S) or signals or parent.has_ended()):
         pass

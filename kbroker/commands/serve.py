@@ -25,7 +25,6 @@ from kbroker.descriptors import raise_limit
 from kbroker.local.cluster.layout import HOST
 from kbroker.local.inputs import UserError, address_text, parse_address
 from kbroker.local.late_imports import reserve_for_imports
-from kbroker.local.parent import CHECK_S, Parent
 from kbroker.local.settings import broker_settings, listener
 from kbroker.local.wurstmeister import topics_from
 from kbroker.node.broker import leaves
@@ -46,6 +45,7 @@ from .shared.service import add_detach, run_service
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Sequence
 
+    from kbroker.local.parent import Parent
     from kbroker.node.settings import BrokerSettings
 
 # How long a log cleaner thread may keep the event loop from running. During cleaning, the 99th
@@ -94,9 +94,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def _run(arguments: argparse.Namespace) -> int:
-    if arguments.exit_with_parent and arguments.detach:
-        raise UserError("Give either --exit-with-parent or --detach, not both.")
-    parent = Parent() if arguments.exit_with_parent else None
+    parent = _parent(arguments)
     start_logging(logging.INFO)
     raise_limit()
     settings, companions = _settings(arguments), Companions(arguments)
@@ -104,6 +102,16 @@ def _run(arguments: argparse.Namespace) -> int:
     return run_service(
         arguments, _main_directory(settings), lambda: _run_broker(settings, companions, parent)
     )
+
+
+def _parent(arguments: argparse.Namespace) -> Parent | None:
+    if not arguments.exit_with_parent:
+        return None
+    if arguments.detach:
+        raise UserError("Give either --exit-with-parent or --detach, not both.")
+    from kbroker.local.parent import Parent
+
+    return Parent()
 
 
 def _main_directory(settings: BrokerSettings) -> str | None:
@@ -227,7 +235,7 @@ async def _serve(settings: BrokerSettings, companions: Companions, parent: Paren
 
 async def _stop_with(parent: Parent) -> None:
     while not parent.has_ended():  # noqa: ASYNC110  # no portable event tells of it
-        await trio.sleep(CHECK_S)
+        await trio.sleep(parent.CHECK_S)
     logging.getLogger("kbroker").info("the parent process has ended")
     signal.raise_signal(signal.SIGTERM)
 

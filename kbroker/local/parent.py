@@ -5,11 +5,11 @@ from __future__ import annotations
 import os
 from typing import Final
 
-CHECK_S: Final = 0.25
-
 
 class Parent:
     """The parent of this process. Create it before any change of session."""
+
+    CHECK_S: Final = 0.25  # how often to ask
 
     def __init__(self) -> None:
         self._pid: int | None = os.getppid()

@@ -1,6 +1,6 @@
-"""How fast the Java library starts brokers, beside Spring's embedded Kafka in the same JVM.
+"""How fast the libraries for Java, Go and Node start brokers, beside Spring's embedded Kafka.
 
-python -m compat.bench.java_starts [--program PATH]    # prints JSON
+python -m compat.bench.libraries [--program PATH]    # prints JSON
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import subprocess
 import sys
 import tempfile
 from pathlib import Path
+from statistics import median
 
 from compat.brokers import REPOSITORY
 
@@ -20,7 +21,7 @@ LIBRARY = REPOSITORY / "packaging" / "java" / "src" / "main" / "java"
 TIMEOUT_S = 900
 
 
-def measure(program: Path, brokers: int = 200, spring_brokers: int = 10) -> dict[str, float]:
+def of_java(program: Path, brokers: int, spring_brokers: int) -> dict[str, float]:
     """Return the medians in milliseconds, and the host's memory and descriptors."""
     with tempfile.TemporaryDirectory() as work:
         jars = Path(work, "jars")
@@ -51,6 +52,22 @@ def measure(program: Path, brokers: int = 200, spring_brokers: int = 10) -> dict
     return figures
 
 
+def of_go(program: Path, brokers: int) -> dict[str, float]:
+    with tempfile.TemporaryDirectory() as work:
+        folder = REPOSITORY / "packaging" / "go"
+        _run("go", "build", "-C", folder, "-o", f"{work}/bench", "./internal/bench")
+        return _of_series(program, f"{work}/bench", brokers)
+
+
+def of_node(program: Path, brokers: int) -> dict[str, float]:
+    return _of_series(program, "node", REPOSITORY / "packaging/node/scripts/bench.js", brokers)
+
+
+def _of_series(program: Path, *command: object) -> dict[str, float]:
+    times = json.loads(_run("env", f"KBROKER_PROGRAM={program}", *command))
+    return times | {name: median(times[name]) for name in ("further_ms", "close_ms")}
+
+
 def _run(*command: object) -> str:
     words = [str(each) for each in command]
     done = subprocess.run(words, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
@@ -60,11 +77,18 @@ def _run(*command: object) -> str:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description="Time the starts of brokers from Java.")
+    parser = argparse.ArgumentParser(description="Time the starts of brokers from each library.")
     parser.add_argument("--program", type=Path, default=Path(sys.executable).with_name("kbroker"))
     parser.add_argument("--brokers", type=int, default=200)
     parser.add_argument("--spring-brokers", type=int, default=10)
-    print(json.dumps(measure(**vars(parser.parse_args())), indent=2))
+    arguments = parser.parse_args()
+    program, brokers = arguments.program.absolute(), arguments.brokers
+    figures = {
+        "java": of_java(program, brokers, arguments.spring_brokers),
+        "go": of_go(program, brokers),
+        "node": of_node(program, brokers),
+    }
+    print(json.dumps(figures, indent=2))
 
 
 if __name__ == "__main__":
