@@ -125,6 +125,11 @@ def read_with_kafka_python(bootstrap: str, topic: str, isolation: str) -> list[t
 READERS = {"librdkafka": read_with_librdkafka, "kafka-python": read_with_kafka_python}
 
 
+@pytest.mark.finds(
+    "no-rewind-after-abort",
+    "aborted-records-read",
+    because="it sends offsets without reading any input, and reads with both isolation levels",
+)
 @pytest.mark.parametrize("writer", WRITERS)
 def test_every_client_reads_committed_records_and_skips_aborted_ones(
     broker: Broker,
