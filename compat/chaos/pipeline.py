@@ -90,7 +90,9 @@ class Librdkafka:
 
         own = {"group.id": group, "auto.offset.reset": "earliest", "enable.auto.commit": False}
         consumer = Consumer(self._common | own | {"group.protocol": PROTOCOL})
-        consumer.subscribe([topic])
+        # Without a callback, librdkafka rejoins in the background. A record from before an eviction
+        # could then be committed in the new generation, which reads it again.
+        consumer.subscribe([topic], on_assign=lambda *_: None, on_revoke=lambda *_: None)
         return consumer
 
     @staticmethod

@@ -114,11 +114,11 @@ def test_a_pipeline_with_transactions_has_right_results(client, protocol, nodes,
         with running(command, brokers, protocol, output) as wait:
             for kafka in brokers:
                 wait(kafka, lambda kafka=kafka: has_committed_all(kafka, "read", "out"))
-        handled = {tuple(line.split()) for line in output.read_text().splitlines()}
-        assert handled == {(k.bootstrap, str(n)) for k in brokers for n in range(RECORDS)}
         for kafka in brokers:
             assert_once_and_in_order(kafka, "in")
             assert_once_and_in_order(kafka, "out")
+        handled = {tuple(line.split()) for line in output.read_text().splitlines()}
+        assert handled == {(k.bootstrap, str(n)) for k in brokers for n in range(RECORDS)}
         assert effects(brokers)["evict"] >= len(seeds)
 
 
