@@ -100,7 +100,7 @@ class _Finder:
         spec = self._spare.call(partial(PathFinder.find_spec, name, path, target))
         loader: Any = spec and spec.loader
         # Each module of Python code has a loader of its own, in the self-contained archive too.
-        if type(loader) is SourceFileLoader:
+        if spec is not None and type(spec.loader) is SourceFileLoader:
             loader.get_data = partial(self._read, loader.get_data)
         elif IS_ARCHIVE and hasattr(loader, "get_code"):
             loader.get_code = partial(self._read, loader.get_code)
