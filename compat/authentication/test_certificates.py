@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import socket
 import subprocess
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -16,6 +17,12 @@ from kbroker.security.authentication.tls.server import TlsServer
 from tests.kbroker.security.authentication import certificates as matrix
 
 VERSIONS = ["TLSv1.2", "TLSv1.3"]
+SAMPLE = (
+    *("an intermediate", "SHA-1 with RSA", "an RSA-1024 leaf", "an expired root"),
+    *("a leaf with its CA's subject", "the second of two CAs of one name", "a DSA-1024 root"),
+    *("a forged root that is sent", "an expired leaf", "a trusted leaf as an issuer"),
+    "another host",
+)
 
 
 @pytest.fixture(scope="module")
@@ -66,9 +73,14 @@ def against_java(java, version, host, server, client):
     return ours if ours == theirs else f"{ours} / {theirs}"
 
 
-@pytest.mark.parametrize("version", VERSIONS)
-@pytest.mark.parametrize("role", ["server", "client"])
-@pytest.mark.parametrize("name", matrix.CASES)
+def combinations():
+    """Yield all cases. `tests/` has their verdicts too, so only a sample runs for each change."""
+    for name, role, version in product(matrix.CASES, ("server", "client"), VERSIONS):
+        is_sampled = name in SAMPLE and version == "TLSv1.3"
+        yield pytest.param(name, role, version, marks=() if is_sampled else pytest.mark.full)
+
+
+@pytest.mark.parametrize(("name", "role", "version"), list(combinations()))
 def test_kbroker_on_either_side_gives_the_verdict_of_java(java, tmp_path, name, role, version):
     case = matrix.CASES[name]()
     server, client = matrix.sides(case, role)

@@ -156,7 +156,8 @@ def _verify(
     try:
         chain = list(map(x509.load_der_x509_certificate, encoded))
         path = store.find_path(chain, now_s)
-        check_purpose(chain[0], is_server=is_server, may_encipher=may_encipher)
+        if len(path) > 1:  # Java takes a certificate of the trust store for any purpose
+            check_purpose(chain[0], is_server=is_server, may_encipher=may_encipher)
         if version != ssl.TLSVersion.TLSv1_2 and any(map(strength.has_dsa_key, path[1:])):
             raise Untrusted(Reason.UNSUPPORTED_SIGNATURE)
         if has_constraints(path):
@@ -173,7 +174,7 @@ def _check_strength(chain: list[x509.Certificate]) -> None:
     """Raise ValueError for a chain of our own that no peer should accept. Warn of a weak one."""
     leaf = chain[0]
     if strength.has_broken_key(leaf):
-        raise ValueError("the key is too small; create one with RSA-2048 or P-256")
+        raise ValueError("the key is unusual or too small; create one with RSA-2048 or P-256")
     if strength.has_broken_signature(leaf) and leaf.subject != leaf.issuer:
         raise ValueError("the signature's digest is too weak or unknown; sign it with SHA-256")
     strength.warn_if_weak(chain)

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
 _EX_INDEX_SSL_CTX: Final = 1
 _OWN_CERTIFICATE_CHECKS: Final = (0x60010, 0x60011, 0x60012)  # SSL_SECOP_EE_KEY, CA_KEY and CA_MD
+_REAL_AUTHORITIES: Final = (1, 3)  # results of X509_check_ca: CA:TRUE, and a version 1 root
 _OnCreation: Final = CFUNCTYPE(None, c_void_p, c_void_p, c_void_p, c_int, c_long, c_void_p)
 _Verify: Final = CFUNCTYPE(c_int, c_void_p, c_void_p)
 _Security: Final = CFUNCTYPE(c_int, c_void_p, c_void_p, c_int, c_int, c_int, c_void_p, c_void_p)
@@ -42,12 +43,14 @@ _FUNCTIONS: Final[dict[str, tuple[type | None, ...]]] = {
     "SSL_get_ex_data_X509_STORE_CTX_idx": (c_int,),
     "SSL_version": (c_int, c_void_p),
     "X509_STORE_CTX_get0_cert": (c_void_p, c_void_p),
+    "X509_STORE_CTX_get0_chain": (c_void_p, c_void_p),
     "X509_STORE_CTX_get0_param": (c_void_p, c_void_p),
     "X509_STORE_CTX_get0_untrusted": (c_void_p, c_void_p),
     "X509_STORE_CTX_get_ex_data": (c_void_p, c_void_p, c_int),
     "X509_STORE_CTX_set_error": (None, c_void_p, c_int),
     "X509_VERIFY_PARAM_get0_host": (c_char_p, c_void_p, c_int),
     "X509_VERIFY_PARAM_get1_ip_asc": (c_void_p, c_void_p),
+    "X509_check_ca": (c_int, c_void_p),
     "X509_check_host": (c_int, c_void_p, c_char_p, c_size_t, c_uint, c_void_p),
     "X509_check_ip_asc": (c_int, c_void_p, c_void_p, c_uint),
     "X509_free": (None, c_void_p),
@@ -126,9 +129,12 @@ class Context(ssl.SSLContext):
             try:
                 index = library.SSL_get_ex_data_X509_STORE_CTX_idx()
                 version = library.SSL_version(library.X509_STORE_CTX_get_ex_data(store, index))
-                if not check(_peer_chain(library, store), version):
-                    return int(library.X509_verify_cert(store) == 1)
-                _check_host(library, store)
+                if check(_peer_chain(library, store), version):
+                    _check_host(library, store)
+                elif library.X509_verify_cert(store) == 1:
+                    _check_issuers(library, store)
+                else:
+                    return 0
             except Untrusted as error:
                 library.X509_STORE_CTX_set_error(store, error.reason)
                 return 0
@@ -168,15 +174,29 @@ def _creation_hook() -> object:
 
 def _peer_chain(library: ctypes.CDLL, store: int) -> list[bytes]:
     leaf = library.X509_STORE_CTX_get0_cert(store)
-    stack = library.X509_STORE_CTX_get0_untrusted(store)
-    sent = [library.OPENSSL_sk_value(stack, i) for i in range(library.OPENSSL_sk_num(stack))]
+    sent = _items(library, library.X509_STORE_CTX_get0_untrusted(store))
     return [_encoded(library, each) for each in (leaf, *(each for each in sent if each != leaf))]
+
+
+def _items(library: ctypes.CDLL, stack: int) -> list[int]:
+    return [library.OPENSSL_sk_value(stack, i) for i in range(library.OPENSSL_sk_num(stack))]
 
 
 def _encoded(library: ctypes.CDLL, certificate: int) -> bytes:
     buffer = ctypes.create_string_buffer(library.i2d_X509(certificate, None))
     library.i2d_X509(certificate, c_void_p(ctypes.addressof(buffer)))
     return buffer.raw
+
+
+def _check_issuers(library: ctypes.CDLL, store: int) -> None:
+    """Raise Untrusted unless all issuers in the path that OpenSSL has verified are CAs.
+
+    OpenSSL lets a trusted certificate without basicConstraints sign if its key usage says so. The
+    owner of such a certificate could then issue itself any name.
+    """
+    issuers = _items(library, library.X509_STORE_CTX_get0_chain(store))[1:]
+    if any(library.X509_check_ca(each) not in _REAL_AUTHORITIES for each in issuers):
+        raise Untrusted(Reason.NOT_A_CA)
 
 
 def _check_host(library: ctypes.CDLL, store: int) -> None:

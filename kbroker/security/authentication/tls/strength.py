@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 WARNED_MAX: Final = 1024  # certificates that are remembered, so as not to warn of them again
 _MODULUS_BITS_MIN: Final = 1024
 _MODULUS_BITS_STRONG: Final = 2048
-_CURVE_BITS_MIN: Final = 224
+_CURVES: Final = (ec.SECP256R1, ec.SECP384R1, ec.SECP521R1)  # Java 17 has no others
 
 log = logging.getLogger("kbroker.authentication")
 
@@ -31,7 +31,7 @@ log = logging.getLogger("kbroker.authentication")
 def has_broken_key(certificate: x509.Certificate) -> bool:
     key = certificate.public_key()
     if isinstance(key, ec.EllipticCurvePublicKey):
-        return key.key_size < _CURVE_BITS_MIN
+        return not isinstance(key.curve, _CURVES)
     return 0 < _modulus_bits(certificate) < _MODULUS_BITS_MIN
 
 

@@ -110,14 +110,16 @@ class TrustStore:
             if not budget:
                 raise Untrusted(Reason.CHAIN_TOO_LONG)
             budget.pop()
-            if not _is_signed_by(last, issuer):
-                continue
             try:
-                if position < len(anchors):
+                if position >= len(anchors):
+                    # From the top down: a stranger could send keys that are very slow to use.
+                    found = self._extend([*path, issuer], offered, now_s, budget)
+                    _check_intermediate(issuer, path)
+                    if _is_signed_by(last, issuer):
+                        return found
+                elif _is_signed_by(last, issuer):
                     _check_anchor(issuer)
                     return [*path, issuer]
-                _check_intermediate(issuer, path)
-                return self._extend([*path, issuer], offered, now_s, budget)
             except Untrusted as error:
                 refusal = refusal or error
         raise refusal or Untrusted(Reason.BAD_SIGNATURE if anchors else Reason.UNKNOWN_ISSUER)
@@ -158,6 +160,10 @@ def _check_issued(certificate: x509.Certificate, now_s: float) -> None:
         raise Untrusted(Reason.DIGEST_TOO_WEAK)
     if any(each.critical and each.oid not in _MAY_BE_CRITICAL for each in certificate.extensions):
         raise Untrusted(Reason.UNKNOWN_CRITICAL_EXTENSION)
+    for each in certificate.extensions:
+        is_binding = each.critical and isinstance(each.value, x509.CertificatePolicies)
+        if is_binding and any(policy.policy_qualifiers for policy in each.value):
+            raise Untrusted(Reason.UNKNOWN_CRITICAL_EXTENSION)
 
 
 def _check_anchor(anchor: x509.Certificate) -> None:

@@ -213,9 +213,14 @@ def leaf_alone(root):
     return Case([leaf(root)], [root])
 
 
-def signed_by_a_trusted_leaf():
+def signed_by_a_trusted_leaf(**options):
     trusted = leaf(None, "peer", extensions=[usage("digital_signature", "key_cert_sign")])
-    return Case([leaf(trusted), trusted], [trusted])
+    return Case([leaf(trusted, **options), trusted], [trusted])
+
+
+def policy(*qualifiers):
+    identifier = x509.ObjectIdentifier("1.2.3")
+    return x509.CertificatePolicies([x509.PolicyInformation(identifier, qualifiers or None)])
 
 
 def chain_of(length):
@@ -228,6 +233,7 @@ def rsa_ca(bits=2048, **options):
 
 LOOPBACK = x509.IPAddress(ipaddress.ip_address(ADDRESS))
 NETSCAPE_TYPE = "2.16.840.1.113730.1.1"
+NOT_DER = unknown("2.5.29.19", bytes.fromhex("3003010100"))  # spells out CA:FALSE
 ACCEPTED = {
     "an ordinary chain": direct,
     "an intermediate": lambda: below(sub()),
@@ -254,6 +260,13 @@ ACCEPTED = {
     "a v1 leaf": lambda: direct(v1=True),
     "a trusted self-signed leaf": pinned,
     "a trusted leaf without its CA": lambda: pinned(by=ca()),
+    "a trusted leaf for e-mail": lambda: pinned(extensions=[purposes(Purpose.EMAIL_PROTECTION)]),
+    "a leaf that is not DER": lambda: direct(extensions=[NOT_DER]),
+    "a leaf that is not DER below a v1 root": lambda: direct(ca(v1=True), extensions=[NOT_DER]),
+    "a critical policy": lambda: direct(critical=[policy()]),
+    "a policy with a qualifier": lambda: direct(extensions=[policy("https://example.test")]),
+    "a P-384 root": lambda: direct(ca(key=ec.generate_private_key(ec.SECP384R1()))),
+    "a P-521 root": lambda: direct(ca(key=ec.generate_private_key(ec.SECP521R1()))),
     "an expired trusted leaf": lambda: pinned(years=PAST),
     "a trusted MD5 leaf": lambda: pinned(key=rsa_key(2048), algorithm="rsa md5"),
     "an issuer in another case": lambda: direct(issuer_name="CN=ca"),
@@ -299,6 +312,12 @@ REFUSED = {
     ),
     "a root that may not sign": lambda: direct(ca(extensions=[usage("digital_signature")])),
     "a trusted leaf as an issuer": signed_by_a_trusted_leaf,
+    "a trusted leaf as the issuer of one that is not DER": lambda: signed_by_a_trusted_leaf(
+        extensions=[NOT_DER]
+    ),
+    "a forged intermediate": lambda: Case([leaf(ca("Sub")), ca("Sub", root := ca())], [root]),
+    "a secp256k1 root": lambda: direct(ca(key=ec.generate_private_key(ec.SECP256K1()))),
+    "a critical policy with a qualifier": lambda: direct(critical=[policy("https://example.test")]),
     "a leaf as an intermediate": lambda: below(lambda by: leaf(by, "Sub", ids=True)),
     "a v1 intermediate": lambda: below(sub(v1=True)),
     "an intermediate that may not sign": lambda: below(sub(extensions=[usage("crl_sign")])),

@@ -226,8 +226,18 @@ def test_the_search_for_a_path_is_bounded():
     assert "chain too long" in refusal(Case([leaf(roots[-1])], roots))
 
 
+def test_a_key_that_no_trusted_ca_has_certified_verifies_no_signature(monkeypatch):
+    used, verify = [], trust._is_signed_by
+    monkeypatch.setattr(
+        trust, "_is_signed_by", lambda own, issuer: used.append(issuer) or verify(own, issuer)
+    )
+    root = ca()
+    assert "not trusted" in refusal(Case(matrix.chain_of(4).chain, [root]), "client")
+    assert used == [root.certificate]
+
+
 def test_a_certificate_that_cryptography_cannot_read_is_judged_by_openssl():
-    odd = [matrix.unknown("2.5.29.19", bytes.fromhex("3003010100"))]  # spells out CA:FALSE
+    odd = [matrix.NOT_DER]
     assert refusal(direct(extensions=odd)) is None
     assert "not trusted" in refusal(Case(direct(extensions=odd).chain, [ca()]))
 
