@@ -81,7 +81,8 @@ class Guarded:
             return await send({"type": "websocket.close"})
         request = Request(scope, receive)
         refusal = self._check(request.headers)
-        self._in_progress += 1
+        weight = int(refusal is None)  # or those without the token could lock out the others
+        self._in_progress += weight
         try:
             # Read even if it is refused: a client that is still sending would miss the response.
             body = await _read_body(request, 0 if refusal else self._body_bytes_max)
@@ -90,7 +91,7 @@ class Guarded:
             elif not isinstance(response := refusal or body, bytes):
                 await response(scope, receive, send)
         finally:
-            self._in_progress -= 1
+            self._in_progress -= weight
 
     def refuse(self, status: HTTPStatus, message: str) -> Response:
         return error_response(status, message)

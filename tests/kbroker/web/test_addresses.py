@@ -9,6 +9,9 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 
 import pytest
+import trio
+import trio.testing
+from starlette.responses import Response
 
 from kbroker.commands import serve
 from kbroker.commands.shared.http_options import with_service_variables
@@ -16,6 +19,7 @@ from kbroker.local.cluster.layout import FreePorts
 from kbroker.local.inputs import UserError
 from kbroker.registry.decoding import Decoder, Unreachable
 from kbroker.registry.login import configured_login
+from kbroker.web.guards import REQUESTS_MAX, Guarded
 from kbroker.web.hosts import Hosts, parse_names
 from kbroker.web.server import WebServer
 
@@ -100,6 +104,28 @@ def test_a_login_needs_a_user_and_a_password(monkeypatch, text):
     monkeypatch.setenv("KBROKER_REGISTRY_LOGIN", text)
     with pytest.raises(UserError, match=r"must be USER:PASSWORD\.$"):
         configured_login()
+
+
+@pytest.mark.parametrize(("token", "status"), [("wrong", 200), ("right", 503)])
+async def test_only_unfinished_requests_with_the_token_count_towards_the_limit(token, status):
+    def scope(token):
+        headers = [(b"host", b"localhost"), (b"authorization", f"Bearer {token}".encode())]
+        return {"type": "http", "headers": headers}
+
+    async def whole_body():
+        return {"type": "http.request"}
+
+    async def send(message):
+        sent.append(message)
+
+    app, sent = Guarded(Response(), "right"), []
+    async with trio.open_nursery() as nursery:
+        for _ in range(REQUESTS_MAX):
+            nursery.start_soon(app, scope(token), trio.sleep_forever, send)
+        await trio.testing.wait_all_tasks_blocked()
+        await app(scope("right"), whole_body, send)
+        nursery.cancel_scope.cancel()
+    assert sent[0]["status"] == status
 
 
 def basic(login):
