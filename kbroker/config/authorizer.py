@@ -20,7 +20,6 @@ ALLOW_WITHOUT_ACL: Final = "allow.everyone.if.no.acl.found"
 class AuthorizerSettings(NamedTuple):
     super_users: frozenset[str]
     allows_without_acl: bool
-    # False for a ZooKeeper setup that is open by default: its nodes are not super users.
     waits_for_acls: bool = True
 
 
@@ -45,9 +44,8 @@ def authorizer_settings(config: BrokerConfig) -> AuthorizerSettings | None:
     if allows not in ("true", "false", ""):
         raise invalid_value(ALLOW_WITHOUT_ACL, allows, "Expected value to be either true or false")
     is_open = allows == "true"
-    return AuthorizerSettings(
-        frozenset(users), is_open, not (is_open and "zookeeper.connect" in config.static)
-    )
+    waits = config.kbroker_authorizer_wait_for_acls or not is_open
+    return AuthorizerSettings(frozenset(users), is_open, waits)
 
 
 def why_nodes_are_denied(config: BrokerConfig) -> str | None:

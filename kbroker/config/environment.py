@@ -39,10 +39,14 @@ _NOT_KEYS = (
 )
 _CAPITALS = {key.lower(): key for key in sorted(FORMER_KEYS) if key != key.lower()}
 _NOT_KEYS_PREFIXES = ("KAFKA_JMX_", "KAFKA_LOG4J_", "KAFKA_TOOLS_LOG4J_", "KAFKA_CREATE_TOPICS")
-# Those that only Bitnami's image has. `kbroker.local.bitnami` reads the ones with an effect.
+# These show that the environment is for Bitnami's image. `kbroker.local.bitnami` reads them.
 _OF_BITNAMI = re.compile(
-    r"KAFKA_(CLIENT_(USERS|PASSWORDS)|(INTER_BROKER|BROKER|CONTROLLER|ZOOKEEPER)_(USER|PASSWORD)"
-    r"|CERTIFICATE_PASSWORD|TLS_(TYPE|TRUSTSTORE_FILE|(\w+_)?CLIENT_AUTH)|ENABLE_KRAFT"
+    r"KAFKA_(CLIENT_(USERS|PASSWORDS)|(INTER_BROKER|CONTROLLER)_(USER|PASSWORD)"
+    r"|CERTIFICATE_PASSWORD|TLS_(TYPE|TRUSTSTORE_FILE|(\w+_)?CLIENT_AUTH))(_FILE)?"
+)
+# That image has these too, but so may an application, so they must not add logins by themselves.
+_MAYBE_OF_BITNAMI = re.compile(
+    r"KAFKA_((BROKER|ZOOKEEPER)_(USER|PASSWORD)|ENABLE_KRAFT"
     r"|CLIENT_(LISTENER_NAME|SASL_MECHANISM)|ZOOKEEPER_(PROTOCOL|TLS_\w+))(_FILE)?"
 )
 # Kubernetes sets these in every pod for a service whose name begins with "kafka".
@@ -148,6 +152,7 @@ def _may_name_key(variable: str, text: str) -> bool:
         variable in (*_NOT_KEYS, *SECRET_VARIABLES)
         or variable.startswith(_NOT_KEYS_PREFIXES)
         or _OF_BITNAMI.fullmatch(variable)
+        or _MAYBE_OF_BITNAMI.fullmatch(variable)
         or _OF_SERVICE.fullmatch(variable)
         or (variable.endswith("_PORT") and text.startswith(("tcp://", "udp://")))
     )

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 CONFIG_DIRECTORIES: Final = ("/opt/bitnami/kafka/config", "/bitnami/kafka/config")
 _JAAS_FILE: Final = "kbroker.jaas.file"
 _MECHANISMS: Final = "sasl.enabled.mechanisms"
+_SCRAM_USERS: Final = "kbroker.scram.users"
 _PASSWORD_DEFAULT: Final = "bitnami"
 _ONE_REPLICA: Final = (
     *("offsets.topic.replication.factor", "transaction.state.log.replication.factor"),
@@ -122,7 +123,7 @@ def _sasl(keys: Mapping[str, str], variables: _Variables, listeners: list[str]) 
         added[_JAAS_FILE] = path
     named = variables.clients()
     # The image's well-known user is only for those who have set up no logins themselves.
-    has_own = bool(path) or _has(keys, ".sasl.jaas.config")
+    has_own = path or _has(keys, ".sasl.jaas.config", _SCRAM_USERS) or _lacks_plain(keys, listeners)
     clients = named or ({} if has_own else {"user": _PASSWORD_DEFAULT})
     scram: dict[tuple[str, str], str] = {}
     with_default = set()
@@ -152,13 +153,20 @@ def _sasl(keys: Mapping[str, str], variables: _Variables, listeners: list[str]) 
                 added[key] = _module(mechanism, own, logins)
             with_default |= {user for user in logins if logins[user] == _PASSWORD_DEFAULT}
     if scram:
-        added["kbroker.scram.users"] = ",".join(_scram_entries(scram))
+        added[_SCRAM_USERS] = ",".join(_scram_entries(scram))
     if with_default:
         log.warning(
             "as in Bitnami's image, these users have its default password: %s",
             ", ".join(sorted(with_default)),
         )
     return added
+
+
+def _lacks_plain(keys: Mapping[str, str], listeners: list[str]) -> bool:
+    """Return whether no listener has PLAIN. Its users may then be stored in the metadata."""
+    general = keys.get(_MECHANISMS) or PLAIN
+    texts = (keys.get(f"listener.name.{each.lower()}.{_MECHANISMS}") for each in listeners)
+    return not any(PLAIN in entries(text or general) for text in texts)
 
 
 def _module(mechanism: str, own: tuple[str, str] | None, logins: Mapping[str, str]) -> str:

@@ -11,7 +11,7 @@ import socket
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.authorizer import STANDARD_AUTHORIZER
+from kbroker.config.authorizer import STANDARD_AUTHORIZER, SUPER_USERS
 from kbroker.config.listener_texts import (
     PROTOCOL_MAP,
     VOTERS,
@@ -73,7 +73,9 @@ def without_zookeeper(given: Mapping[str, str]) -> dict[str, str]:
     if "process.roles" in keys or "controller.quorum.bootstrap.servers" in keys:
         return keys
     if voters := entries(keys.get(VOTERS, "")):
-        return _in_quorum(keys, voters)
+        # With ZooKeeper, nodes could load the ACLs without being super users.
+        waits = BrokerConfig.kbroker_authorizer_wait_for_acls.name
+        return {waits: "false"} | _in_quorum(keys, voters)
     if sign := _sign_of_cluster(keys):
         log.warning(
             "this broker is a cluster of its own, because kbroker does not use ZooKeeper, but %s "
@@ -120,11 +122,18 @@ def _in_quorum(keys: dict[str, str], voters: list[str]) -> dict[str, str]:
         host = host_of(own)
         is_local = host in ("localhost", "[::1]") or host.startswith("127.")
         port = own.rpartition(":")[2]
-        keys["listeners"] = ",".join((*listeners, f"{name}://{host if is_local else ''}:{port}"))
+        bound = host if is_local else _interface_of(listeners, model)
+        keys["listeners"] = ",".join((*listeners, f"{name}://{bound}:{port}"))
         if advertised := entries(keys.get("advertised.listeners", "")):
             keys["advertised.listeners"] = ",".join((*advertised, f"{name}://{host}:{port}"))
     log.info("instead of ZooKeeper, this broker uses the quorum in %s, with %s", VOTERS, protocol)
     return keys
+
+
+def _interface_of(listeners: list[str], name: str) -> str:
+    """Return the host that a listener is bound to, or nothing for every interface."""
+    host = next((host_of(each) for each in listeners if name_of(each) == name), "")
+    return "" if host == "0.0.0.0" else host
 
 
 def _id_by_host(keys: Mapping[str, str], voters: list[str]) -> str:
@@ -163,6 +172,12 @@ def _security_of(keys: Mapping[str, str], model: str, name: str, protocol: str) 
         # SCRAM's users are in the metadata, which a node gets only after it has logged in.
         mechanism = PLAIN
         options[f"user_{options.get('username')}"] = options.get("password", "")
+        if protocol == "SASL_PLAINTEXT":
+            log.warning(
+                "listener %s uses PLAIN, so the nodes send their password unencrypted", name
+            )
+    if f"User:{options.get('username')}" in map(str.strip, keys.get(SUPER_USERS, "").split(";")):
+        copied[BrokerConfig.kbroker_authorizer_wait_for_acls.name] = "true"
     return copied | {
         "sasl.mechanism.controller.protocol": mechanism,
         f"{new}sasl.enabled.mechanisms": mechanism,

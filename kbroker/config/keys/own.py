@@ -124,6 +124,14 @@ class OwnKeys(Keyed):
         "broker's addresses any more. broker.session.timeout.ms applies to a broker that is "
         "silent.",
     )
+    kbroker_authorizer_wait_for_acls = Key[bool](
+        "kbroker.authorizer.wait.for.acls",
+        BOOLEAN,
+        True,
+        doc="Whether only super users pass while a node loads its ACLs. If false, and with "
+        "allow.everyone.if.no.acl.found, the ACLs loaded so far apply. False by default for "
+        "ZooKeeper setups whose nodes may not be super users.",
+    )
     kbroker_jaas_file = Key[str | None](
         "kbroker.jaas.file",
         STRING,

@@ -192,6 +192,25 @@ def test_bitnamis_default_user_exists_only_without_other_logins(config, tmp_path
     assert not [each for each in (own, lost, mounted) if 'bitnami"' in str(each.static)]
 
 
+@pytest.mark.parametrize(
+    "variables",
+    [
+        {"CFG_SASL_ENABLED_MECHANISMS": "SCRAM-SHA-256"},
+        {"CFG_LISTENER_NAME_SASL_PLAINTEXT_SASL_ENABLED_MECHANISMS": "SCRAM-SHA-256"},
+        {"CFG_KBROKER_SCRAM_USERS": "SCRAM-SHA-256=[name=a,password=b]"},
+    ],
+)
+def test_bitnamis_default_user_is_not_added_where_logins_are_stored(config, variables):
+    found = config(CFG_LISTENERS="SASL_PLAINTEXT://:1", **variables)
+    assert "bitnami" not in str(found.static)
+
+
+@pytest.mark.parametrize("variable", ["BROKER_USER", "CLIENT_SASL_MECHANISM", "ZOOKEEPER_USER"])
+def test_a_variable_of_an_application_adds_none_of_bitnamis_logins(config, variable):
+    found = config(LISTENERS="SASL_PLAINTEXT://:1", **{variable: "admin"})
+    assert "bitnami" not in str(found.static)
+
+
 def test_a_listener_named_sasl_ssl_needs_no_doubled_underscore():
     variables = {
         "KAFKA_CFG_LISTENERS": "SASL_SSL://:1",
@@ -318,6 +337,59 @@ def test_the_voters_make_a_zookeeper_broker_a_member_of_the_quorum(config):
         config(**MEMBER | {"ADVERTISED_LISTENERS": "PLAINTEXT://elsewhere:1"})
 
 
+@pytest.mark.parametrize(
+    ("voter", "inter_broker", "expected"),
+    [
+        ("127.0.0.1", "", "127.0.0.1"),
+        ("localhost", "0.0.0.0", "localhost"),
+        ("k1", "192.0.2.1", "192.0.2.1"),
+        ("k1", "0.0.0.0", ""),
+    ],
+)
+def test_the_added_controller_listener_is_on_no_more_interfaces_than_the_nodes_need(
+    config, voter, inter_broker, expected
+):
+    found = config(
+        **ZOOKEEPER,
+        CONTROLLER_QUORUM_VOTERS=f"1@{voter}:3",
+        LISTENERS=f"SSL://:1,PLAINTEXT://{inter_broker}:2",
+    )
+    assert controller_listeners(found)[0].host == expected
+
+
+WITH_LOGIN = MEMBER | {
+    "ADVERTISED_LISTENERS": "SASL_PLAINTEXT://k2:1",
+    "SECURITY_INTER_BROKER_PROTOCOL": "SASL_PLAINTEXT",
+    "SASL_MECHANISM_INTER_BROKER_PROTOCOL": "SCRAM-SHA-256",
+    "LISTENER_NAME_SASL__PLAINTEXT_SCRAM___SHA___256_SASL_JAAS_CONFIG": f"{SCRAM} username=u "
+    "password=p;",
+}
+
+
+@pytest.mark.parametrize(
+    ("variables", "waits"),
+    [
+        (MEMBER, False),
+        (WITH_LOGIN | {"SUPER_USERS": "User:other"}, False),
+        (WITH_LOGIN | {"SUPER_USERS": "User:other; User:u"}, True),
+        (ZOOKEEPER, True),
+        (MEMBER | {"PROCESS_ROLES": "broker", "NODE_ID": "4"}, True),
+    ],
+)
+def test_a_node_waits_for_its_acls_unless_the_quorum_could_not_form(config, variables, waits):
+    found = config(
+        **variables,
+        AUTHORIZER_CLASS_NAME=STANDARD_AUTHORIZER,
+        ALLOW_EVERYONE_IF_NO_ACL_FOUND="true",
+    )
+    assert authorizer_settings(found).waits_for_acls == waits
+
+
+def test_a_scram_password_that_the_quorum_sends_unencrypted_gets_a_warning(config, caplog):
+    config(**WITH_LOGIN)
+    assert "password unencrypted" in caplog.text
+
+
 def test_the_added_controller_listener_is_protected_like_the_inter_broker_listener(config):
     found = config(
         **MEMBER | {"ADVERTISED_LISTENERS": "IN://k2:1"},
@@ -337,7 +409,7 @@ def test_the_added_controller_listener_is_protected_like_the_inter_broker_listen
     [
         ({}, True),
         ({"allow.everyone.if.no.acl.found": "true"}, True),
-        ({"zookeeper.connect": "z"}, True),
+        ({"kbroker.authorizer.wait.for.acls": "false"}, True),
         ({"listener.security.protocol.map": "CONTROLLER:SSL"}, True),
         (
             {"listener.security.protocol.map": "CONTROLLER:SSL", "ssl.client.auth": "required"},
@@ -345,7 +417,10 @@ def test_the_added_controller_listener_is_protected_like_the_inter_broker_listen
         ),
         ({"super.users": "User:ANONYMOUS"}, False),
         ({"controller.quorum.voters": "1@a:1"}, False),
-        ({"allow.everyone.if.no.acl.found": "true", "zookeeper.connect": "z"}, False),
+        (
+            {"allow.everyone.if.no.acl.found": "true", "kbroker.authorizer.wait.for.acls": "false"},
+            False,
+        ),
     ],
 )
 def test_an_authorizer_that_would_deny_the_voters_is_recognized(changes, is_denied):
