@@ -180,15 +180,16 @@ def _settings(arguments: argparse.Namespace) -> BrokerSettings:
     is_advertised_anew = arguments.advertise is not None or "advertised.listeners" in options
     if environment.listeners is not None and not is_advertised_anew:
         keys.setdefault("listeners", environment.listeners)
+    if arguments.listen is not None:
+        keys["listeners"] = listener(*parse_address(arguments.listen, "--listen"))
     if "zookeeper.connect" in keys:
         from kbroker.local.zookeeper import with_listeners
 
         keys = with_listeners(keys)
     if arguments.port is not None and (address := chosen_address(arguments)) is not None:
         keys = move_listener(keys, *address)
-    elif arguments.listen is not None or "listeners" not in keys:
-        listen = arguments.listen or LISTEN_DEFAULT
-        keys["listeners"] = listener(*parse_address(listen, "--listen"))
+    elif "listeners" not in keys:
+        keys["listeners"] = listener(*parse_address(LISTEN_DEFAULT, "--listen"))
     if arguments.advertise == "auto":
         keys.pop("advertised.listeners", None)
     elif arguments.advertise is not None:

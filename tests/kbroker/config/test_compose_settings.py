@@ -302,6 +302,13 @@ def test_the_old_address_keys_of_a_zookeeper_setup_take_effect(
     assert found.advertised_listeners == (f"PLAINTEXT://{advertised}",)
 
 
+@pytest.mark.parametrize("option", ["--listen=127.0.0.1:5", "--port=5"])
+def test_advertised_host_name_gets_the_port_of_an_option(config, option):
+    found = config(option, **ZOOKEEPER, ADVERTISED_HOST_NAME="k")
+    assert found.listeners == ("PLAINTEXT://127.0.0.1:5",)
+    assert found.advertised_listeners == ("PLAINTEXT://k:5",)
+
+
 def test_only_a_zookeeper_setup_gets_the_standard_authorizer_for_the_old_one(config, caplog):
     old = {"AUTHORIZER_CLASS_NAME": "kafka.security.authorizer.AclAuthorizer"}
     assert config(**ZOOKEEPER, **old).authorizer_class_name == STANDARD_AUTHORIZER
