@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from compat import apache
-from compat.foreign.test_exactly_once import go_program
+from compat.foreign.environments import go_program
 
 from .pipeline import KEYS, PAUSE_S
 from .seeds import under_chaos

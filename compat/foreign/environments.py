@@ -66,3 +66,9 @@ def go() -> str:
     if found is None:
         raise EnvironmentMissing("needs Go 1.26 or newer, which is not on the path")
     return found
+
+
+def go_program(name: str, folder: Path) -> list[str]:
+    program = str(folder / name)
+    subprocess.run([go(), "build", "-o", program, f"./{name}"], cwd=GO_MODULE, check=True)
+    return [program]

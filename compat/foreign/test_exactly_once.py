@@ -25,7 +25,7 @@ from compat.clients.committed import read_committed
 from compat.clients.conftest import create_topic
 from compat.clients.member import CONSUMER_PROTOCOL_SETTINGS
 from compat.clients.writer import Writer
-from compat.foreign.environments import CACHE, GO_MODULE, EnvironmentMissing, go
+from compat.foreign.environments import CACHE, EnvironmentMissing, go_program
 from compat.raw import RawClient
 from compat.replication import cluster_admin
 
@@ -98,12 +98,6 @@ def flink(naming: str, folder: Path) -> list[str]:
     checkpoints.mkdir()
     jars = apache.jars(CACHE / "flink-2.0.1", FLINK)
     return java_program("FlinkLoop", jars, folder, str(checkpoints), naming.upper())
-
-
-def go_program(name: str, folder: Path) -> list[str]:
-    program = str(folder / name)
-    subprocess.run([go(), "build", "-o", program, f"./{name}"], cwd=GO_MODULE, check=True)
-    return [program]
 
 
 def node_program(folder: Path) -> list[str]:
