@@ -69,7 +69,14 @@ ASKED = pytest.StashKey[set[tuple[int, int]]]()
 
 # Tests want groups to form at once; everything else is as a user finds it.
 SETTINGS = {"group.initial.rebalance.delay.ms": "0"}
-LONGEST = ("compat/replication/", "compat/guides/", "compat/differential/", "compat/files/")
+LONGEST = (
+    "compat/image/",
+    "compat/libraries/",
+    "compat/replication/",
+    "compat/guides/",
+    "compat/differential/",
+    "compat/files/",
+)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -34,7 +34,10 @@ jobs:
       - run: pytest tests/storage tests/kbroker/{server,cli,testing,old_releases}
   full:
     runs-on: ubuntu-latest
-    container: python:3.11-bookworm    # Debian 12, whose own Python is 3.11.2
+    container:
+      image: python:3.11-bookworm    # Debian 12, whose own Python is 3.11.2
+      # The image's tests run Podman, whose storage cannot be on the container's own overlay.
+      options: --privileged --volume /tmp --volume /github/home/.cache
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4

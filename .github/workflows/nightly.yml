@@ -24,5 +24,5 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: "20"
-      - run: sudo apt-get update -q && sudo apt-get install -q -y --no-install-recommends prometheus
-      - run: bash .ci/full
+      - run: sudo ln -s /usr/libexec/docker/cli-plugins/docker-compose /usr/local/bin/
+      - run: sudo --preserve-env env "PATH=$PATH" bash .ci/full
