@@ -19,6 +19,7 @@ from compat.brokers import REPOSITORY
 PROJECT = Path(__file__).parent / "java" / "starts"
 LIBRARY = REPOSITORY / "packaging" / "java" / "src" / "main" / "java"
 TIMEOUT_S = 900
+TEST_MS = 100  # as in Starts.java
 
 
 def of_java(program: Path, brokers: int, spring_brokers: int) -> dict[str, float]:
@@ -56,16 +57,22 @@ def of_go(program: Path, brokers: int) -> dict[str, float]:
     with tempfile.TemporaryDirectory() as work:
         folder = REPOSITORY / "packaging" / "go"
         _run("go", "build", "-C", folder, "-o", f"{work}/bench", "./internal/bench")
-        return _of_series(program, f"{work}/bench", brokers)
+        return _of_series(program, brokers, f"{work}/bench")
 
 
 def of_node(program: Path, brokers: int) -> dict[str, float]:
-    return _of_series(program, "node", REPOSITORY / "packaging/node/scripts/bench.js", brokers)
+    return _of_series(program, brokers, "node", REPOSITORY / "packaging/node/scripts/bench.js")
 
 
-def _of_series(program: Path, *command: object) -> dict[str, float]:
-    times = json.loads(_run("env", f"KBROKER_PROGRAM={program}", *command))
-    return times | {name: median(times[name]) for name in ("further_ms", "close_ms")}
+def _of_series(program: Path, brokers: int, *command: object) -> dict[str, float]:
+    command = ("env", f"KBROKER_PROGRAM={program}", *command)
+    times, with_tests = (json.loads(_run(*command, *each)) for each in ((brokers,), (30, TEST_MS)))
+    return {
+        "first_ms": times["first_ms"],
+        "further_ms": median(times["further_ms"]),
+        "after_a_test_ms": median(with_tests["further_ms"]),
+        "close_ms": median(times["close_ms"]),
+    }
 
 
 def _run(*command: object) -> str:

@@ -44,7 +44,7 @@ def run(arguments: argparse.Namespace) -> int:
             os.setsid()
     raise_limit()
     try:
-        prepare()
+        prepare(is_forked=True)
     except BrokerFailed as error:
         raise UserError(str(error)) from error
     try:

@@ -12,6 +12,7 @@ from __future__ import annotations
 import _socket
 import array
 import atexit
+import gc
 import os
 import signal
 import sys
@@ -64,10 +65,13 @@ def gone(words: str) -> BrokerFailed:
     return error
 
 
-def prepare() -> None:
-    """Start the template before the first broker is asked for, to have it ready by then."""
+def prepare(*, is_forked: bool = False) -> None:
+    """Start the template before the first broker is asked for, to have it ready by then.
+
+    A fork saves a start of Python. It is only for a process of our own without threads or patches.
+    """
     if why_unsupported() is None:
-        _the_template()
+        _the_template(is_forked=is_forked)
 
 
 def check_system() -> None:
@@ -100,29 +104,35 @@ def _template_command() -> list[str]:
     return [sys.executable, "-P", "-c", code, *folders]
 
 
+def _spawn(control: _socket.socket, words: int) -> int:
+    return os.posix_spawn(
+        sys.executable,
+        _template_command(),
+        os.environ,
+        # This order overwrites no descriptor that is still needed, even if 0 to 2 were free.
+        file_actions=[
+            (os.POSIX_SPAWN_DUP2, control.fileno(), 0),
+            (os.POSIX_SPAWN_DUP2, words, 2),
+            (os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0),
+        ],
+        setsigmask=(),
+        setsigdef=(signal.SIGTERM, signal.SIGCHLD),
+    )
+
+
 class _Template:
     """The process `template.py`, which ends when its parent, this process, does."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_forked: bool) -> None:
         self._owner = _System.getpid()
         self._control, theirs = _socket.socketpair()
         self._words, their_words = _System.pipe()
         _System.set_blocking(self._words, False)
         try:
-            self._pid = os.posix_spawn(
-                sys.executable,
-                _template_command(),
-                os.environ,
-                # This order overwrites no descriptor that is still needed, even if 0 to 2 were
-                # free.
-                file_actions=[
-                    (os.POSIX_SPAWN_DUP2, theirs.fileno(), 0),
-                    (os.POSIX_SPAWN_DUP2, their_words, 2),
-                    (os.POSIX_SPAWN_OPEN, 1, os.devnull, os.O_WRONLY, 0),
-                ],
-                setsigmask=(),
-                setsigdef=(signal.SIGTERM, signal.SIGCHLD),
-            )
+            if is_forked:
+                self._pid = self._fork(theirs, their_words)
+            else:
+                self._pid = _spawn(theirs, their_words)
         except OSError as error:
             self._control.close()
             _System.close(self._words)
@@ -131,6 +141,25 @@ class _Template:
         finally:
             theirs.close()
             _System.close(their_words)
+
+    def _fork(self, control: _socket.socket, words: int) -> int:
+        if pid := os.fork():
+            return pid
+        try:
+            gc.disable()
+            null = os.open(os.devnull, os.O_WRONLY)
+            for standard, descriptor in enumerate((control.detach(), null, words)):
+                os.dup2(descriptor, standard)
+                os.close(descriptor)
+            self._control.close()
+            os.close(self._words)
+            signal.pthread_sigmask(signal.SIG_SETMASK, ())
+            from .template import main
+
+            main()
+        except BaseException:
+            sys.excepthook(*sys.exc_info())
+        os._exit(1)
 
     def launch(self) -> Link:
         """Ask the template for a new process. Raises OSError if the template is gone."""
@@ -219,13 +248,13 @@ _LOCK = threading.Lock()
 _templates: list[_Template] = []  # at most one
 
 
-def _the_template(*, is_gone: bool = False) -> _Template:
+def _the_template(*, is_gone: bool = False, is_forked: bool = False) -> _Template:
     """Return the template, starting one if needed or `is_gone`. Raises BrokerFailed on failure."""
     with _LOCK:
         if is_gone:
             end_all()
         if not _templates:
-            _templates.append(_Template())
+            _templates.append(_Template(is_forked=is_forked))
             atexit.register(end_all)
         return _templates[0]
 

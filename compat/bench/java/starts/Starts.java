@@ -10,6 +10,7 @@ import org.springframework.kafka.test.EmbeddedKafkaKraftBroker;
 
 /** Starts brokers with one topic, one after another without a pause, and prints the figures as a line of JSON. */
 public class Starts {
+    static final long TEST_MS = 100;
     static final StringJoiner FIGURES = new StringJoiner(", ", "{", "}");
 
     public static void main(String[] arguments) throws Exception {
@@ -19,25 +20,28 @@ public class Starts {
             kafka.afterPropertiesSet();
             return kafka::destroy;
         };
-        time("first", ours, 1);
+        time("first", ours, 1, 0);
         measureHost("first");
-        time("further", ours, Integer.parseInt(arguments[0]));
+        time("further", ours, Integer.parseInt(arguments[0]), 0);
         measureHost("last");
-        time("spring_first", springs, 1);
-        time("spring_further", springs, Integer.parseInt(arguments[1]));
+        time("after_a_test", ours, 30, TEST_MS);
+        time("spring_first", springs, 1, 0);
+        time("spring_further", springs, Integer.parseInt(arguments[1]), 0);
         System.out.println(FIGURES);
         System.exit(0);
     }
 
-    static void time(String name, Supplier<AutoCloseable> start, int count) throws Exception {
+    static void time(String name, Supplier<AutoCloseable> start, int count, long testMs) throws Exception {
         long[] starts = new long[count];
         long[] totals = new long[count];
         for (int i = 0; i < count; i++) {
             long begin = System.nanoTime();
             AutoCloseable broker = start.get();
             starts[i] = System.nanoTime() - begin;
+            Thread.sleep(testMs);
+            long end = System.nanoTime();
             broker.close();
-            totals[i] = System.nanoTime() - begin;
+            totals[i] = starts[i] + System.nanoTime() - end;
         }
         add(name + "_ms", medianMs(starts));
         add(name + "_with_stop_ms", medianMs(totals));
