@@ -35,10 +35,10 @@ def send(producer, topic, *values, **options):
 
 
 @contextmanager
-def member(kafka, topic="in", **options):
+def member(kafka, topic="in", on_revoke=None, **options):
     options = {"enable_auto_commit": False} | options
     with closing(Consumer(Clients(kafka).consumer_config("billing", **options))) as consumer:
-        consumer.subscribe([topic])
+        consumer.subscribe([topic], **{"on_revoke": on_revoke} if on_revoke else {})
         yield consumer
 
 
@@ -160,6 +160,22 @@ def commit_the_partition_of_another_member_of_a_consumer_group(kafka, is_faulty)
     commit_the_partition_of_another_member(kafka, is_faulty, group_protocol="consumer")
 
 
+@application("foreign-commit", "error", "before the revocation")
+def commit_a_partition_that_another_member_has_yet_to_give_up(kafka, is_faulty):
+    fill(kafka, 1, partitions=2)
+    options = {"group_protocol": "consumer"}
+    with member(kafka, on_revoke=lambda *_: None, **options) as first:
+        take(first, 2)  # it polls no more, so it cannot finish a revocation
+        with member(kafka, **options) as second:
+            until(lambda: len(kafka.groups()["billing"].members) == 2)
+            heard = len(kafka.requests(api="ConsumerGroupHeartbeat"))
+            until(lambda: len(kafka.requests(api="ConsumerGroupHeartbeat")) > heard + 3)
+            for partition in range(2):
+                commit(second if is_faulty else first, 1, partition)
+            if is_faulty:  # one of the two is not being revoked
+                until(lambda: kafka.findings()[0].count == 2)
+
+
 @application("commit-goes-back", "warning")
 def commit_in_the_order_in_which_workers_finish(kafka, is_faulty):
     fill(kafka, 10)
@@ -186,6 +202,16 @@ def commit_the_offset_of_the_record(kafka, is_faulty):
     fill(kafka, 3, partitions=2)
     with member(kafka) as consumer:
         for record in take(consumer, 6):
+            commit(consumer, record.offset() + (not is_faulty), record.partition())
+
+
+@application("commit-one-short", "warning", "before a marker")
+def commit_the_offset_of_the_last_record_of_a_transaction(kafka, is_faulty):
+    kafka.create_topics({"in": 2})
+    for partition in range(2):
+        kafka.produce("in", [{"transaction": "commit", "records": ["a", "b"]}], partition=partition)
+    with member(kafka) as consumer:
+        for record in take(consumer, 4):
             commit(consumer, record.offset() + (not is_faulty), record.partition())
 
 

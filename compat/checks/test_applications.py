@@ -11,7 +11,7 @@ pytestmark = [
     pytest.mark.kafka(check=True, settings=SETTINGS),
     pytest.mark.own_broker,
 ]
-LONG = {"timeout", "producer-per-record"}
+LONG = {"producer-per-record"}
 QUICK_ON_A_CLUSTER = ("commit-past-end", "no-rewind-after-abort")
 
 

@@ -115,9 +115,9 @@ class Rule:
         return Finding(
             rule=self.NAME,
             level=level,
-            message=message,
-            cause=cause,
-            fix=f"{fix}.",
+            message=_printable(message),
+            cause=_printable(cause),
+            fix=_printable(f"{fix}."),
             client_id=by.client_id,
             software=by.software,
             topic=where.topic if isinstance(where, Place) else where,
@@ -126,3 +126,10 @@ class Rule:
             offsets=list(offsets),
             provoked_by=list(by.faults),
         )
+
+
+def _printable(text: str) -> str:
+    """Escape line breaks and terminal codes, which clients can put into their ids and groups."""
+    if text.isprintable():
+        return text
+    return "".join(each if each.isprintable() else repr(each)[1:-1] for each in text)

@@ -30,7 +30,7 @@ class Verdict:
         self._remote = remote
         self._has_check = has_check
         self._has_chaos = has_chaos
-        self._told: set[tuple[str | None, ...]] = set()
+        self._told: dict[tuple[str | None, ...], int] = {}  # the count of each kind
 
     def judge(self) -> str:
         """Return the report if it has new warnings or notes, or else "".
@@ -43,8 +43,14 @@ class Verdict:
         result = self._remote.call("findings", {})
         names = ("rule", "level", "client_id", "topic", "group")
         kinds = {tuple(each[name] for name in names): each for each in result["findings"]}
-        new = [each for kind, each in kinds.items() if kind not in self._told]
-        self._told.update(kinds)
+        # Tests may share a broker, and each one that makes the same error must fail.
+        new = [
+            each
+            for kind, each in kinds.items()
+            if kind not in self._told
+            or (each["level"] == "error" and each["count"] > self._told[kind])
+        ]
+        self._told = {kind: each["count"] for kind, each in kinds.items()}
         if errors_of({"findings": new}):
             raise CheckFailed("\n".join([result["report"], *self._chaos()]))
         return str(result["report"]) if new else ""

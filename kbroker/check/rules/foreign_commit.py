@@ -5,20 +5,21 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.check.clients import client_text
-from kbroker.check.rule import Rule
+from kbroker.check.commits import CommitRule
 
 if TYPE_CHECKING:
     from kbroker.check.events import Committed
 
 
-class ForeignCommit(Rule):
+class ForeignCommit(CommitRule):
     NAME = "foreign-commit"
     NEEDS_ALL_BROKERS = False
 
     def on_committed(self, commit: Committed) -> None:
         if not commit.member or commit.owner is None or commit.offset == commit.previous:
             return
-        self.claims.append(
+        self.claim_once_stored(
+            commit,
             self.finding(
                 "error",
                 commit.by,
@@ -30,5 +31,5 @@ class ForeignCommit(Rule):
                 "commit only assigned partitions, and drop the offsets of those that are revoked",
                 group=commit.group,
                 offsets=(commit.offset,),
-            )
+            ),
         )

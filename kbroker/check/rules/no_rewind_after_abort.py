@@ -10,9 +10,11 @@ from kbroker.check.rule import Rule
 
 if TYPE_CHECKING:
     from kbroker.check.events import Committed, Fetching, Place, TransactionEnded, Written
+    from kbroker.check.findings import Level
     from kbroker.check.rule import Table
 
 PRODUCERS_MAX: Final = 1000
+GROUPS_MAX: Final = 100  # of one partition
 OUTPUTS_MAX: Final = 200  # the first records of a transaction, by which a repeat is recognised
 
 
@@ -20,6 +22,7 @@ OUTPUTS_MAX: Final = 200  # the first records of a transaction, by which a repea
 class _Transaction:
     inputs: dict[tuple[str, Place], Committed] = field(default_factory=dict)
     outputs: set[int] = field(default_factory=set)
+    keys: set[int | None] = field(default_factory=set)  # of the outputs, until written again
 
 
 @dataclass(slots=True)
@@ -35,7 +38,7 @@ class NoRewindAfterAbort(Rule):
         super().__init__()
         self._producers: Table[str, _Producer] = self.table("transactional ids", PRODUCERS_MAX)
         # The transactional id and the group that last sent an offset for each partition.
-        self._readers: Table[Place, dict[str, str]] = self.table("partitions")
+        self._readers: Table[Place, Table[str, str]] = self.table("partitions")
 
     def on_written(self, write: Written) -> None:
         if write.transactional_id is None or not write.is_stored:
@@ -44,6 +47,9 @@ class NoRewindAfterAbort(Rule):
         outputs, aborted = producer.open.outputs, producer.aborted
         if len(outputs) < OUTPUTS_MAX:
             outputs.update(each.content for each in write.batch.digests[:OUTPUTS_MAX])
+            producer.open.keys.update(each.key for each in write.batch.digests[:OUTPUTS_MAX])
+        if aborted:
+            aborted.keys -= {each.key for each in write.batch.digests} - {None}
         # The application may repeat the transaction from memory.
         if aborted and any(each.content in aborted.outputs for each in write.batch.digests):
             self._make_up(write.transactional_id)
@@ -51,11 +57,14 @@ class NoRewindAfterAbort(Rule):
     def on_committed(self, commit: Committed) -> None:
         if commit.transactional_id is not None and commit.offset > commit.previous:
             self._producer(commit.transactional_id).open.inputs[commit.group, commit.place] = commit
-            readers = self._readers.get(commit.place, {})
-            self._readers.put(commit.place, readers | {commit.group: commit.transactional_id})
+            readers = self._readers.get(commit.place) or self.table(
+                "groups of a partition", GROUPS_MAX
+            )
+            self._readers.put(commit.place, readers).put(commit.group, commit.transactional_id)
 
     def on_fetching(self, fetch: Fetching) -> None:
-        for group, name in self._readers.get(fetch.place, {}).items():
+        readers = self._readers.get(fetch.place)
+        for group, name in readers.items() if readers else ():
             producer = self._producers.get(name) or _Producer()
             key = (group, fetch.place)
             # An application may seek first, and abort then.
@@ -79,7 +88,9 @@ class NoRewindAfterAbort(Rule):
                 del producer.aborted.inputs[key]
                 # The same offset again is a retry, or input that is skipped on purpose.
                 if later.member == lost.member and later.previous < lost.offset < later.offset:
-                    self._suspect(ended, lost, later)
+                    # A later value for each key may be a total that includes the aborted input.
+                    level: Level = "error" if producer.aborted.keys else "warning"
+                    self._suspect(level, ended, lost, later)
 
     def _producer(self, name: str) -> _Producer:
         return self._producers.put(name, self._producers.get(name) or _Producer())
@@ -88,10 +99,12 @@ class NoRewindAfterAbort(Rule):
         self._producers[name].aborted = None
         self.dismiss(name)
 
-    def _suspect(self, ended: TransactionEnded, lost: Committed, later: Committed) -> None:
+    def _suspect(
+        self, level: Level, ended: TransactionEnded, lost: Committed, later: Committed
+    ) -> None:
         start = f"from offset {lost.previous} " if lost.previous >= 0 else ""
         finding = self.finding(
-            "error",
+            level,
             later.by,
             later.place,
             f"The input of {later.place} {start}up to offset {lost.offset - 1} has no output, "

@@ -123,3 +123,12 @@ def test_what_is_kept_when_the_checker_has_not_seen_everything(action, rules):
 def test_a_damaged_batch_has_only_the_records_before_the_damage():
     damaged = Batch(bytes(batch(b"one", b"two"))[:-2])
     assert (len(damaged.digests), damaged.keys()) == (1, [])
+
+
+def test_line_breaks_and_terminal_codes_in_names_are_escaped():
+    story = Story("foreign-commit")
+    story.commit(5, owner="other", client="a\nFix: b", group="é\x1b[2J")
+    (finding,) = story.findings()
+    assert r"Group é\x1b[2J has" in finding.message
+    assert r'Client "a\nFix: b"' in finding.cause
+    assert finding.group == "é\x1b[2J"

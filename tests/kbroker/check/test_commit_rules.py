@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.check.events import Fetching, Resumed, Served, TransactionEnded
+from kbroker.check.events import Fetching, Listed, Resumed, Served, TransactionEnded
 from kbroker.check.logs import LogBatch
 
 from .story import ORDERS, OTHER, Story
@@ -15,6 +15,42 @@ from .story import ORDERS, OTHER, Story
 def test_a_commit_is_foreign_if_a_member_changes_the_offset_of_another(change, levels):
     story = Story("foreign-commit")
     story.commit(**{"offset": 5, "previous": 3, "owner": "other"} | change)
+    assert story.levels() == levels
+
+
+@pytest.mark.parametrize(
+    ("rule", "fields"),
+    [
+        ("foreign-commit", {"owner": "other"}),
+        ("commit-past-end", {}),
+        ("commit-past-end", {"log_end_offset": 10}),
+    ],
+)
+@pytest.mark.parametrize(("is_committed", "levels"), [(True, ["error"]), (False, [])])
+def test_an_offset_in_a_transaction_counts_only_if_that_commits(rule, fields, is_committed, levels):
+    story = Story(rule)
+    story.commit(11, transactional_id="t", **fields)
+    story.tell(TransactionEnded, "other", True)
+    assert story.levels() == []
+    story.tell(TransactionEnded, "t", is_committed)
+    story.tell(TransactionEnded, "t", True)
+    assert story.levels() == levels
+
+
+@pytest.mark.parametrize(
+    ("told", "levels"),
+    [
+        ((Listed, ORDERS, 11, True), []),
+        ((Listed, ORDERS, 10, True), ["error"]),
+        ((Resumed, "g", ORDERS, 11), []),
+        ((Resumed, "other", ORDERS, 11), ["error"]),
+    ],
+)
+def test_an_offset_that_a_client_was_told_before_a_restore_is_not_past_the_end(told, levels):
+    story = Story("commit-past-end")
+    story.tell(*told)
+    story.checker.forget()
+    story.commit(11)
     assert story.levels() == levels
 
 
@@ -213,6 +249,19 @@ class TestNoRewindAfterAbort:
         story.tell(Fetching, ORDERS, offset)
         self.run(story, "b", 6)
         assert story.levels() == levels
+
+    @pytest.mark.parametrize(
+        ("aborted", "level"), [("a:1 b:1", "warning"), ("a:1 c:1", "error"), ("a:1 1", "error")]
+    )
+    def test_new_values_for_all_aborted_keys_make_it_a_warning(self, story, aborted, level):
+        self.run(story, aborted, 5, commits=False)
+        self.run(story, "a:2 b:2 2", 6)
+        assert story.levels() == [level]
+
+    def test_the_groups_of_a_partition_are_bounded(self, story):
+        for group in range(101):
+            self.run(story, "a", 5, group=str(group))
+        assert any(each.startswith("no-rewind") for each in story.outcome().unchecked)
 
     def test_a_seek_before_the_abort_explains_it(self, story):
         self.run(story, "a", 5, commits=False, then=lambda: story.tell(Fetching, ORDERS, 3))

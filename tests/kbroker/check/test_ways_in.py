@@ -8,6 +8,7 @@ import sys
 import pytest
 
 from kbroker.testing import BrokerFailed, CheckFailed, ControlError, broker, cluster
+from kbroker.testing.verdicts import verdicts
 from tests.kbroker.control.clients import TIMEOUT_S, Clients
 from tests.kbroker.testing.inner import Session
 
@@ -106,6 +107,24 @@ def test_warnings_are_logged_and_fail_nothing(caplog):
         assert rules(kafka, running=True) == ["write-abandoned"]
     (record,) = [each for each in caplog.records if each.levelno == logging.WARNING]
     assert "kbroker found 1 warning" in record.message
+
+
+def test_each_test_on_a_shared_broker_fails_for_its_own_repeat_of_an_error():
+    with broker(["orders"], check=True) as kafka:
+        verdict = verdicts()[-1]
+        for _ in range(2):
+            write(kafka, disconnect="after")
+            with pytest.raises(CheckFailed):
+                verdict.judge()
+            assert verdict.judge() == ""
+
+
+@pytest.mark.kafka(topics=["orders"], check=True)
+def test_a_write_is_not_abandoned_if_a_killed_node_may_have_seen_its_retry(kafka_cluster):
+    write(kafka_cluster, error="INVALID_RECORD")
+    assert rules(kafka_cluster) == ["write-abandoned"]
+    kafka_cluster.kill(kafka_cluster.wait.leader("orders", 0))
+    assert rules(kafka_cluster) == []
 
 
 def test_a_killed_node_keeps_its_findings_and_the_report_names_the_gap():
