@@ -42,6 +42,7 @@ class Checking:
         self._hub = hub
         self._checker = Checker(allowances, lambda finding: log.info("%s", finding))
         self._lock = trio.Lock()
+        self._heard: set[int] = set()  # a node that has yet to start has missed nothing
         self._away: set[int] = set()
         self._clock_steps = 0
 
@@ -84,7 +85,8 @@ class Checking:
         checker = self._checker
         events: list[Packed] = []
         handed = await self._ask_all("observed", until_s=until_s)
-        away = set(self._hub.nodes).difference(handed)
+        self._heard.update(handed)
+        away = self._heard.difference(handed)
         has_gap = bool(away ^ self._away)
         for node_id in away - self._away:
             checker.note_unchecked(f"Some mistakes that span the loss or return of node {node_id}.")

@@ -133,9 +133,9 @@ def test_a_killed_node_keeps_its_findings_and_the_report_names_the_gap():
         write(kafka, disconnect="after")
         kafka.kill(leader)
     assert "stored-twice" in str(raised.value)
-    assert f"Not checked: Some mistakes that span the loss or return of node {leader}." in str(
-        raised.value
-    )
+    assert str(raised.value).split("\nNot checked: ")[1:] == [
+        f"Some mistakes that span the loss or return of node {leader}."
+    ]
 
 
 @pytest.mark.kafka(topics=["orders"], check=True)
@@ -209,6 +209,7 @@ def test_run_has_a_status_of_its_own_if_only_the_check_fails(options, own_status
     result = json.loads(done.stdout)
     assert done.returncode == status
     assert result["report"] in done.stderr
+    assert "Not checked" not in done.stderr
     assert (result["findings"][0]["rule"], result["allowed"]) == (
         ("stored-twice", 0) if status else ("risky-setting", 1)
     )
