@@ -1,5 +1,7 @@
 """The image in real containers: on its own, and under Testcontainers for Python."""
 
+import os
+
 import pytest
 from testcontainers.community.kafka import KafkaContainer
 from testcontainers.core.config import ConnectionMode, testcontainers_config
@@ -39,6 +41,25 @@ def test_the_python_module_starts_the_image(engine, mode, monkeypatch):
     container = KafkaContainer("kbroker:7.9.0")
     with container.with_kraft() if mode == "kraft" else container as kafka:
         assert round_trip(kafka.get_bootstrap_server()) == b"hello"
+
+
+@pytest.mark.parametrize(
+    ("script", "start_it", "unfinished", "finished"),
+    [("/tc-start.sh", "sh ", "000", "644"), ("/tmp/testcontainers_start.sh", "", "600", "777")],
+    ids=["python", "java"],
+)
+def test_a_modules_start_script_is_not_run_before_it_has_its_mode(
+    engine, tmp_path, script, start_it, unfinished, finished
+):
+    file = tmp_path / "script"
+    file.write_text("#!/bin/bash\necho started\n")
+    os.chown(file, 1000, 0)
+    file.chmod(int(unfinished, 8))
+    # The loop's own sleep finishes the copy, so the first look always finds it unfinished.
+    command = f"sleep() {{ chmod {finished} {script}; }}; "
+    command += f"while [ ! -f {script} ]; do sleep 0.1; done; {start_it}{script}"
+    options = ("--rm", "--network", "none", "-v", f"{file}:{script}")
+    assert engine.podman("run", *options, IMAGE, "sh", "-c", command).stdout == "started\n"
 
 
 def test_without_variables_it_serves_as_appuser_and_keeps_data_over_a_clean_stop(engine):

@@ -47,7 +47,7 @@ RUN pip="/build/bin/pip --quiet --no-cache-dir --disable-pip-version-check" \
     && ln -s /usr/bin/kafka-server-start /out/opt/kafka/bin/kafka-server-start.sh \
     && ln -s kafka-server-start /out/usr/bin/kafka-server-start.sh \
     && chmod -R u=rwX,go=rX /out \
-    && chmod 755 /out/etc/*/docker/* /out/usr/bin/*-server-start \
+    && chmod 755 /out/etc/*/docker/* /out/usr/bin/*-server-start /out/usr/local/bin/sh \
     # Testcontainers edits these scripts. The group root is for platforms that choose the user.
     && chown -R 1000:0 /out/etc/kafka /out/etc/confluent /out/opt/kafka/config \
     && chmod -R g+w /out/etc/kafka /out/etc/confluent /out/opt/kafka/config
