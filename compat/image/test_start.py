@@ -162,6 +162,19 @@ def test_nodes_whose_quorum_is_in_a_file_share_the_cluster_id_of_apaches_image(t
         assert load_properties("data/meta.properties")["cluster.id"] == IMAGE_CLUSTER_ID
 
 
+def test_a_dynamic_quorum_in_a_file_also_gets_the_cluster_id_of_apaches_image(
+    tmp_path, monkeypatch
+):
+    from kbroker_image.commands import main
+
+    (tmp_path / "file").write_text("controller.quorum.bootstrap.servers=127.0.0.1:1\n")
+    monkeypatch.setattr(os, "environ", {})
+    monkeypatch.setattr("kbroker.commands.shared.standard_streams.take_over", lambda: None)
+    monkeypatch.setattr("kbroker.commands.serve.run", lambda _: 0)
+    assert main(["serve", "file"]) == 0
+    assert os.environ["CLUSTER_ID"] == IMAGE_CLUSTER_ID
+
+
 def build(tmp_path, engine, *words, pull_status=0):
     """Run `build` with a fake engine, and return its result and the engine's calls by command."""
     program = tmp_path / engine

@@ -179,6 +179,21 @@ def test_a_command_config_logs_in_and_a_wrong_password_fails_at_once(tmp_path):
     assert "Trying again" not in refused.stderr
 
 
+def test_a_jks_truststore_in_a_command_config_decides_whether_the_broker_is_trusted(tmp_path):
+    path, store = tmp_path / "client.properties", tmp_path / "trust.jks"
+    jks = {"ssl.truststore.location": str(store), "ssl.truststore.password": "changeit"}
+    with testing.broker(secure=True) as kafka:
+        settings = kafka.client_settings("java")
+        untrusting = {key: value for key, value in settings.items() if "truststore" not in key}
+        keytool = ["keytool", "-importcert", "-noprompt", "-storetype", "JKS", "-keystore", store]
+        keytool += ["-storepass", "changeit", "-file", settings["ssl.truststore.location"]]
+        subprocess.run(keytool, check=True, capture_output=True)
+        for keys, status in ((jks, 0), ({}, 1), (jks | {"ssl.truststore.password": "wrong"}, 1)):
+            path.write_text(properties_text(untrusting | keys))
+            check = run(f"kafka-broker-api-versions --command-config {path}", kafka.bootstrap)
+            assert check.status == status, check.stderr
+
+
 def test_zookeeper_stands_for_the_plaintext_listener_of_the_container(running, monkeypatch):
     port, (secure, outside) = running.bootstrap.rpartition(":")[2], free_ports(2)
     listeners = f"SECURE://0.0.0.0:{secure},PLAINTEXT://0.0.0.0:{outside},BROKER://0.0.0.0:{port}"
