@@ -2,6 +2,7 @@
 
 import itertools
 import logging
+import os
 import threading
 from collections import deque
 from collections.abc import Iterator
@@ -19,12 +20,19 @@ from kbroker.testing.plans import Plan, make_plan
 from kbroker.testing.process import pass_on_logs, surroundings
 from kbroker.testing.report import report_lines
 from kbroker.testing.spares import Spares
-from kbroker.testing.verdicts import verdicts
+from kbroker.testing.verdicts import is_checked, verdicts
 
 from .messages import Login, NodeAddress, Report, Started
 
 BROKERS_MAX: Final = 128  # at a time; a cluster counts as one
 LOG_LINES_MAX: Final = 50
+# The keys that variables set for a whole run. packaging/go/broker.go names the variables too.
+RUN_KEYS: Final = {
+    "KBROKER_TEST_RELEASE": "kbroker.release",
+    "KBROKER_TEST_CHECK": "kbroker.check",
+    "KBROKER_TEST_CHECK_ALLOW": "kbroker.check.allow",
+    "KBROKER_TEST_CHAOS": "kbroker.chaos",
+}
 
 BrokerId: TypeAlias = Annotated[int, About("the id that start has returned")]
 
@@ -93,7 +101,8 @@ class Brokers:
         ] = None,
     ) -> Started:
         """Start a fresh broker or cluster, and wait until it serves clients."""
-        keys = (settings or {}) | ({} if release is None else {"kbroker.release": release})
+        keys = {key: value for name, key in RUN_KEYS.items() if (value := os.environ.get(name))}
+        keys |= (settings or {}) | ({} if release is None else {"kbroker.release": release})
         plan = make_plan(
             nodes,
             topics or (),
@@ -133,7 +142,7 @@ class Brokers:
         """Describe the last errors, the groups and the log, for the report of a failed test."""
         kafka, _, log = self._find(broker)
         lines = report_lines(kafka._remote)
-        lines += filter(None, (each.explain() for each in verdicts(kafka._remote)))
+        lines += filter(None, (each.preview() for each in verdicts(kafka._remote)))
         with self.logs.into(log):
             pass_on_logs(kafka._remote.address)
         if log:
@@ -191,6 +200,7 @@ def _started(broker: int, kafka: Kafka | KafkaCluster, plan: Plan) -> Started:
         "nodes": nodes,
         "registry_url": kafka.registry_url if plan.registry else None,
         "login": login,
+        "is_checked": is_checked(plan.settings),
         "client_settings": {
             user: {client: kafka.client_settings(client, user) for client in CLIENTS}
             for user in USERS

@@ -26,6 +26,7 @@ class Started(TypedDict):
     nodes: list[NodeAddress]
     registry_url: str | None
     login: Login | None
+    is_checked: bool
     client_settings: dict[str, dict[str, dict[str, str]]]
 
 

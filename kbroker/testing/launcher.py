@@ -47,14 +47,17 @@ class _System:
 
 def launch() -> Link:
     """Launch a process that waits for a request. Raises BrokerFailed if it cannot start."""
-    try:
-        return _the_template().launch()
-    except OSError:  # it has been killed
-        template = _the_template(is_gone=True)
-    try:
-        return template.launch()
-    except OSError:
-        raise gone(template.last_words()) from None
+    # One at a time, or a second thread that finds the template killed would end its successor.
+    with _LOCK:
+        try:
+            return _the_template().launch()
+        except OSError:  # it has been killed
+            end_all()
+        template = _the_template()
+        try:
+            return template.launch()
+        except OSError:
+            raise gone(template.last_words()) from None
 
 
 def gone(words: str) -> BrokerFailed:
@@ -71,7 +74,8 @@ def prepare(*, is_forked: bool = False) -> None:
     A fork saves a start of Python. It is only for a process of our own without threads or patches.
     """
     if why_unsupported() is None:
-        _the_template(is_forked=is_forked)
+        with _LOCK:
+            _the_template(is_forked=is_forked)
 
 
 def check_system() -> None:
@@ -200,7 +204,9 @@ class _Template:
             with suppress(ChildProcessError):  # other code may reap all children
                 _System.waitpid(self._pid, 0)
         self._control.close()
-        _System.close(self._words)
+        # Its brokers may outlive it and ask for last words, when the number means another file.
+        words, self._words = self._words, -1
+        _System.close(words)
 
 
 class Link:
@@ -248,15 +254,12 @@ _LOCK = threading.Lock()
 _templates: list[_Template] = []  # at most one
 
 
-def _the_template(*, is_gone: bool = False, is_forked: bool = False) -> _Template:
-    """Return the template, starting one if needed or `is_gone`. Raises BrokerFailed on failure."""
-    with _LOCK:
-        if is_gone:
-            end_all()
-        if not _templates:
-            _templates.append(_Template(is_forked=is_forked))
-            atexit.register(end_all)
-        return _templates[0]
+def _the_template(*, is_forked: bool = False) -> _Template:
+    """Return the template, starting one if needed. Hold _LOCK. Raises BrokerFailed on failure."""
+    if not _templates:
+        _templates.append(_Template(is_forked=is_forked))
+        atexit.register(end_all)
+    return _templates[0]
 
 
 def end_all() -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import _socket
 import os
+from contextlib import suppress
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
 
@@ -50,9 +51,10 @@ class Remote:
 
     def close(self) -> None:
         self._is_closed = True
-        for idle in self._idle.values():
-            while idle:
-                idle.pop().close()
+        for idle in list(self._idle.values()):
+            with suppress(IndexError):  # another thread has taken the last one
+                while idle:
+                    idle.pop().close()
 
     def _exchange(self, request: bytes, limit_s: float) -> Message:
         idle = self._idle.setdefault(os.getpid(), [])

@@ -64,6 +64,11 @@ class Verdict:
         except ControlError as error:
             return f"The findings are not known. {error}"
 
+    def preview(self) -> str:
+        """Return what `explain` would, but leave the findings to be told and judged again."""
+        other = Verdict(self._remote, has_check=self._has_check, has_chaos=self._has_chaos)
+        return other.explain()
+
     def _chaos(self) -> list[str]:
         return [chaos_text(self._remote.call("chaos", {}))] if self._has_chaos else []
 
@@ -73,11 +78,15 @@ def verdicts(remote: Remote | None = None) -> list[Verdict]:
     return [each for each in list(_running) if remote in (None, each._remote)]
 
 
+def is_checked(settings: Mapping[str, str]) -> bool:
+    return settings.get("kbroker.check", "").strip().lower() == "true"
+
+
 @contextmanager
 def judging(remote: Remote, settings: Mapping[str, str]) -> Iterator[None]:
     """Raise CheckFailed after a block with errors. A block that fails by itself gets a note."""
     __tracebackhide__ = True
-    has_check = settings.get("kbroker.check", "").strip().lower() == "true"
+    has_check = is_checked(settings)
     if not has_check and "kbroker.chaos" not in settings:
         yield
         return

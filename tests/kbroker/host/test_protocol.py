@@ -251,6 +251,32 @@ def test_the_report_has_the_findings_and_the_seed_of_chaos(host, start):
     assert "4711" in text
 
 
+def test_a_report_does_not_use_up_the_findings_that_fail_the_stop(host):
+    started = host.ask("start", topics=["t:1"], check=True)
+    store_twice(host, started)
+    for _ in range(2):
+        assert "stored-twice" in host.ask("report", broker=started["broker"])["text"]
+    with pytest.raises(HostError, match=r"(?s)CheckFailed: .*stored-twice"):
+        host.ask("stop", broker=started["broker"])
+
+
+def test_variables_set_defaults_for_a_run_and_a_test_can_override_them():
+    variables = {"CHECK": "true", "CHECK_ALLOW": "stored-twice", "CHAOS": "4711", "RELEASE": "1.0"}
+    environment = os.environ | {f"KBROKER_TEST_{key}": value for key, value in variables.items()}
+    with Caller.start(env=environment) as host:
+        with pytest.raises(HostError, match=r"BrokerFailed: .*kbroker\.release"):
+            host.ask("start")
+        started = host.ask("start", topics=["t:1"], release="4.3")
+        assert started["is_checked"]
+        store_twice(host, started)
+        assert host.call(started["broker"], "findings")["allowed"]
+        assert "4711" in host.ask("report", broker=started["broker"])["text"]
+
+        exempt = host.ask("start", release="4.3", chaos=815, settings={"kbroker.check": "false"})
+        assert not exempt["is_checked"]
+        assert "815" in host.ask("report", broker=exempt["broker"])["text"]
+
+
 def test_stop_fails_if_the_broker_has_crashed(host, tmp_path):
     pid_file = tmp_path / "pid"
     broker = host.ask("start", settings={"kbroker.pid.file": str(pid_file)})["broker"]

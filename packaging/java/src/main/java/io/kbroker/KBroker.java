@@ -20,13 +20,11 @@ public final class KBroker extends Operations implements AutoCloseable {
     private final Host host;
     private final Started started;
     private final List<Node> nodes;
-    private final boolean isChecked;
     private final AtomicBoolean isClosed = new AtomicBoolean();
 
-    private KBroker(Host host, Started started, boolean isChecked) {
+    private KBroker(Host host, Started started) {
         this.host = host;
         this.started = started;
-        this.isChecked = isChecked;
         this.nodes = started.nodes().stream().map(address -> new Node(this, address)).toList();
     }
 
@@ -35,11 +33,11 @@ public final class KBroker extends Operations implements AutoCloseable {
         return new StartOptions();
     }
 
-    static KBroker launch(Map<String, Object> params, boolean isChecked) {
+    static KBroker launch(Map<String, Object> params) {
         Host host = Host.shared();
         var response = host.send("start", params);
         try {
-            return new KBroker(host, new Started(Host.await(response)), isChecked);
+            return new KBroker(host, new Started(Host.await(response)));
         } catch (ControlException error) {
             // After an interrupt the start goes on, and nobody else could stop that broker.
             response.thenAcceptAsync(late -> {
@@ -141,7 +139,7 @@ public final class KBroker extends Operations implements AutoCloseable {
                 throw unusedWaits.remove(wait);
             }
         }
-        if (isChecked && !isClosed.get()) {
+        if (started.isChecked() && !isClosed.get()) {
             Findings found = findings(options -> options.running(true).clear(true));
             if (found.findings().stream().anyMatch(finding -> finding.level().equals("error"))) {
                 throw new CheckFailedException(found.report());

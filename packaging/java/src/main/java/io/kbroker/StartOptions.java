@@ -35,9 +35,7 @@ public final class StartOptions extends Arguments<StartOptions> {
         if (params.get("seed") instanceof String seed && seed.startsWith(CLASS_PATH)) {
             params.put("seed", COPIES.computeIfAbsent(seed, StartOptions::copyOfResource).toString());
         }
-        boolean isChecked = Boolean.TRUE.equals(params.get("check"))
-                || Boolean.parseBoolean(settings.get("kbroker.check"));
-        return KBroker.launch(params, isChecked);
+        return KBroker.launch(params);
     }
 
     /** Sets one key of server.properties, to a string, number, boolean or path. */

@@ -20,6 +20,8 @@ public final class Started extends Result {
     /** May be null. */
     public Login login() { return optional(fields.get("login"), Login::new); }
 
+    public boolean isChecked() { return bool(fields.get("is_checked")); }
+
     public Map<String, Map<String, Map<String, String>>> clientSettings() {
         return map(fields.get("client_settings"), v0 -> map(v0, v1 -> map(v1, v2 -> string(v2))));
     }
