@@ -21,10 +21,43 @@ jobs:
           PATH=$PWD/dist/kbroker:$PATH
           kbroker run --topic hello:1 -- sh -c 'echo hello | kbroker produce hello && kbroker consume hello --from-beginning --max 1'
           { echo '{"id": 1, "method": "start", "params": {"registry": true}}'; sleep 20; } | kbroker host | grep '"registry_url": "http'
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 22
+      - run: packaging/java/platform-jar dist
+      - run: node packaging/node/scripts/pack.js dist
+      - name: the npm packages serve
+        run: |
+          mkdir "$RUNNER_TEMP/project" && cd "$RUNNER_TEMP/project" && npm init --yes
+          npm install --offline "$GITHUB_WORKSPACE"/dist/*.tgz
+          node -e 'require("kbroker").withBroker((kafka) => kafka.produce("hello", ["hello"]))'
+      - name: checksums
+        working-directory: dist
+        run: for file in *.jar *.tgz; do shasum -a 256 "$file" > "$file.sha256"; done
       - uses: actions/upload-artifact@v4
         with:
           name: archive-${{ matrix.os }}
-          path: dist/*.tar.gz*
+          path: |
+            dist/*.tar.gz*
+            dist/*.jar*
+            dist/*.tgz*
+  java:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-java@v4
+        with:
+          distribution: temurin
+          java-version: 17
+      - run: mvn -B -f packaging/java package -DskipTests
+      - name: checksums
+        working-directory: packaging/java/target
+        run: for file in *.jar; do shasum -a 256 "$file" > "$file.sha256"; done
+      - uses: actions/upload-artifact@v4
+        with:
+          name: java
+          path: packaging/java/target/*.jar*
   build:
     runs-on: ubuntu-latest
     timeout-minutes: 20
