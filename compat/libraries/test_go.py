@@ -1,18 +1,24 @@
 """The library for Go: its linters, its own tests, and a user's project."""
 
 import json
+import os
 import shutil
+import subprocess
 
 import pytest
 
 from compat.libraries.stranger import ROOT
 from compat.libraries.toolchains import (
+    PROGRAM,
+    attempt,
     check_sigkill,
     copy,
     generate_with_clashing_names,
     output_of,
     run,
 )
+from tests.kit.processes import processes_with
+from tests.kit.waiting import comes_to
 
 LIBRARY = ROOT / "packaging/go"
 STATICCHECK = "honnef.co/go/tools/cmd/staticcheck@v0.8.2"
@@ -57,14 +63,39 @@ def test_operations_with_clashing_names_still_compile(tmp_path, monkeypatch):
     run(library, "go", "build", ".")
 
 
-@pytest.mark.parametrize("to_group", [False, pytest.param(True, marks=pytest.mark.full)])
-def test_nothing_is_left_after_sigkill_to_the_test_binary(stranger, archive, to_group):
-    project = stranger.home / "project"
+def new_project(project, test):
     project.mkdir()
-    (project / "waiting_test.go").write_text(WAITING_TEST)
+    (project / "waiting_test.go").write_text(test)
     run(project, "go", "mod", "init", "example.com/waiting")
     module = "kbroker.test/kbroker"
     run(project, "go", "mod", "edit", f"-require={module}@v0.0.0", f"-replace={module}={LIBRARY}")
+    return project
+
+
+def test_nothing_is_left_after_sigkill_to_only_the_command_go(tmp_path):
+    project = new_project(tmp_path / "project", WAITING_TEST)
+    variables = {"KBROKER_PROGRAM": str(PROGRAM), "TMPDIR": str(tmp_path)}
+    options = {"cwd": project, "env": os.environ | variables, "stdout": subprocess.PIPE}
+    with subprocess.Popen(["go", "test", "-v", "-vet=off", "-timeout=3m"], **options) as runner:
+        try:
+            assert any(b"running" in line for line in runner.stdout)
+        finally:
+            runner.kill()
+    mark = f"TMPDIR={tmp_path}"
+    comes_to(lambda: [*processes_with(mark), *tmp_path.glob("kbroker-tmp-*")], [])
+
+
+@pytest.mark.full
+def test_a_variable_for_the_run_is_not_hidden_by_a_cached_result(tmp_path):
+    test = WAITING_TEST.replace("5 * time.Minute", "0").replace(", kbroker.Nodes(3)", "")
+    project = new_project(tmp_path / "project", test)
+    run(project, "go", "test", ".")
+    assert "kbroker.release" in attempt(project, "go", "test", ".", KBROKER_TEST_RELEASE="1").stdout
+
+
+@pytest.mark.parametrize("to_group", [False, pytest.param(True, marks=pytest.mark.full)])
+def test_nothing_is_left_after_sigkill_to_the_test_binary(stranger, archive, to_group):
+    project = new_project(stranger.home / "project", WAITING_TEST)
     run(project, "go", "test", "-c", GOPROXY="off")
     stranger.add_programs(archive / "kbroker")
     check_sigkill(stranger, project / "waiting.test", to_group=to_group)

@@ -72,13 +72,12 @@ def test_the_platform_package_has_copies_in_place_of_links(tmp_path):
     assert found.startswith("127.0.0.1:")
 
 
-@pytest.mark.parametrize("to_group", [pytest.param(False, marks=pytest.mark.full), True])
+@pytest.mark.parametrize("to_group", [False, True])
 def test_nothing_is_left_after_sigkill_to_the_runner(stranger, archive, to_group):
     copy("packaging/node", stranger.home / "node")
     (stranger.home / "waiting.js").write_text(WAITING_TEST)
     stranger.add_programs("node", archive / "kbroker")
-    runner = ("node", "--test") if to_group else ("node",)  # the latter runs the test itself
-    check_sigkill(stranger, *runner, "waiting.js", to_group=to_group)
+    check_sigkill(stranger, "node", "--test", "waiting.js", to_group=to_group)
 
 
 @pytest.mark.full

@@ -14,6 +14,7 @@ import tomllib
 from importlib import import_module
 from pathlib import Path
 
+import results
 from model import Model, model_of
 
 from kbroker.control.json_schemas import Schemas
@@ -40,9 +41,12 @@ def main() -> int:
     parser.add_argument("--check", action="store_true", help="write nothing; fail if one is stale")
     is_check = parser.parse_args().check
     model = current_model()
+    if changes := results.breaking_changes(model):
+        print(*changes, sep="\n")
+        return 1
     status = 0
-    for language in LANGUAGES:
-        for name, text in import_module(language).render(model).items():
+    for module in (results, *map(import_module, LANGUAGES)):
+        for name, text in module.render(model).items():
             path = HERE.parent / name
             if path.exists() and path.read_text(encoding="utf-8") == text:
                 continue

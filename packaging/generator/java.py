@@ -201,7 +201,7 @@ def _innermost(kind: Type) -> Type:
 
 
 def _is_entry(struct: Struct) -> bool:
-    """Return True for an alternative to NewRecord in `produce`, which the model does not link."""
+    """Return True for an alternative to NewRecord in `produce`."""
     return struct.name.startswith("New")
 
 

@@ -23,6 +23,7 @@ class Type:
     item: Type | None = None  # of a list, or the values of a map, whose keys are strings
     name: str = ""  # of a struct
     choices: tuple[str, ...] = ()  # of a string
+    alternatives: tuple[str, ...] = ()  # other structs that may stand in for this one
 
 
 @dataclass(frozen=True)
@@ -118,8 +119,12 @@ def _fields(schema: Json) -> tuple[Field, ...]:
 
 
 def _type(schema: Json) -> Type:
-    if "anyOf" in schema:  # the first alternative is the full form, and the others abbreviate it
-        return replace(_type(schema["anyOf"][0]), is_nullable={"type": "null"} in schema["anyOf"])
+    if "anyOf" in schema:  # the first is the full form; others abbreviate it, unless structs
+        first, *others = schema["anyOf"]
+        names = tuple(filter(None, (_type(each).name for each in others if "$ref" in each)))
+        kind = _type(first)
+        is_nullable = {"type": "null"} in others
+        return replace(kind, is_nullable=is_nullable, alternatives=kind.alternatives + names)
     if "$ref" in schema:
         name = schema["$ref"].rpartition("/")[2]
         return Type("bytes") if name == "Bytes" else Type("struct", name=name)

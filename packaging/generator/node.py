@@ -70,10 +70,10 @@ def _codes(fields: Iterable[Field]) -> dict[str, str]:
 
 
 def _code(kind: Type) -> str:
-    """Name a type for codec.js: `Header[]` is a list, and `string{}` is a map."""
+    """Name a type for codec.js: `Header[]` is a list, `string{}` a map, and `A|B[]` has both."""
     if kind.item is not None:
         return _code(kind.item) + ("[]" if kind.kind == "list" else "{}")
-    return kind.name or kind.kind
+    return "|".join([kind.name or kind.kind, *kind.alternatives])
 
 
 def _types(model: Model) -> str:
@@ -157,8 +157,9 @@ class _Types:
             forms = ["Record<string, string | number | boolean>"]
         else:
             forms = [f"Record<string, {self._type(kind.item, is_input)}>"]
-        if is_input and _code(kind) in _ABBREVIATIONS:
-            forms.append(_ABBREVIATIONS[_code(kind)])
+        forms += kind.alternatives
+        if is_input and (code := kind.name or _code(kind)) in _ABBREVIATIONS:
+            forms.append(_ABBREVIATIONS[code])
         return " | ".join([*forms, "null"] if kind.is_nullable else forms)
 
     def _struct_name(self, name: str, is_input: bool) -> str:

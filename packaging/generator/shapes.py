@@ -87,7 +87,7 @@ def _reachable(model: Model, types: Iterable[Type | None]) -> list[Struct]:
     while waiting:
         if (each := waiting.pop()) is None:
             continue
-        waiting.append(each.item)
+        waiting += [each.item, *(Type("struct", name=name) for name in each.alternatives)]
         if each.kind == "struct" and each.name not in names:
             names.add(each.name)
             waiting += [field.type for field in model.structs[each.name].fields]

@@ -13,6 +13,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"log"
+	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,11 @@ import (
 
 // patience bounds the requests for which the caller gives no context.
 const patience = 2 * time.Minute
+
+// runVariables set defaults for a whole run. The host reads them.
+var runVariables = []string{
+	"KBROKER_TEST_RELEASE", "KBROKER_TEST_CHECK", "KBROKER_TEST_CHECK_ALLOW", "KBROKER_TEST_CHAOS",
+}
 
 // Broker is a running broker or cluster.
 type Broker struct {
@@ -73,6 +79,9 @@ func Start(t testing.TB, options ...Option) *Broker {
 
 // New starts a broker that the caller closes, for example in TestMain.
 func New(ctx context.Context, options ...Option) (*Broker, error) {
+	for _, name := range runVariables {
+		_ = os.Getenv(name) // or `go test` would reuse a result that it has cached for other values
+	}
 	params := with(fields{}, options)
 	program, _ := params["program"].(string)
 	delete(params, "program")

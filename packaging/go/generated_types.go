@@ -26,6 +26,19 @@ type NewRecord struct {
 	Timestamp *int64   `json:"timestamp,omitempty"`
 }
 
+// NewGap holds offsets to leave without records, as compaction does.
+type NewGap struct {
+	Gap       int  `json:"gap"`
+	Partition *int `json:"partition,omitempty"`
+}
+
+// NewTransaction holds records to write in one transaction, and its outcome.
+type NewTransaction struct {
+	Transaction string      `json:"transaction"`
+	Records     []NewRecord `json:"records,omitempty"`
+	Partition   *int        `json:"partition,omitempty"`
+}
+
 // StoredRecord holds a record in a topic. The timestamp is in milliseconds since the Unix epoch.
 type StoredRecord struct {
 	Topic         string   `json:"topic"`

@@ -55,6 +55,18 @@ func (n Node) Pause(ctx context.Context) error { return n.broker.Pause(ctx, With
 // Resume lets the node continue after Pause.
 func (n Node) Resume(ctx context.Context) error { return n.broker.Resume(ctx, WithNode(n.ID)) }
 
+// NewEntry is a [NewRecord], a [NewGap] or a [NewTransaction].
+type NewEntry interface{ isEntry() }
+
+func (NewRecord) isEntry()      {}
+func (NewGap) isEntry()         {}
+func (NewTransaction) isEntry() {}
+
+// ProduceEntries is [Broker.Produce] for records mixed with gaps and transactions.
+func (b *Broker) ProduceEntries(ctx context.Context, topic string, entries []NewEntry, options ...ProduceOption) error {
+	return run(ctx, b, "produce", with(fields{"topic": topic, "records": entries}, options))
+}
+
 // Values returns records with these values and no keys, for [Broker.Produce].
 func Values[T ~string | ~[]byte](values ...T) []NewRecord {
 	records := make([]NewRecord, len(values))

@@ -70,6 +70,7 @@ func hostFor(program string) (*host, error) {
 			return running, nil
 		}
 	}
+	endWithRunner()
 	started, err := startHost(path)
 	if err != nil {
 		return nil, hostFailed("The program %s cannot be run (%v). %s", path, err, installHint)

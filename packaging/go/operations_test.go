@@ -5,8 +5,10 @@ package kbroker_test
 import (
 	"context"
 	"crypto/tls"
+	"encoding/hex"
 	"errors"
 	"math"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -30,6 +32,38 @@ func TestRecordsKeepTheirBytesNilsAndZeros(t *testing.T) {
 	others := must(kafka.Records(ctx, "orders", kbroker.WithPartition(1)))
 	equal(t, [][]byte{others[0].Value, others[1].Value, others[1].Key}, [][]byte{[]byte(large), {}, nil})
 	equal(t, others[1].Offset, 1)
+}
+
+func TestProduceEntriesLeavesGapsAndWritesTransactions(t *testing.T) {
+	t.Parallel()
+	kafka := kbroker.Start(t, kbroker.Topics("orders:2"))
+	check(kafka.ProduceEntries(ctx, "orders", []kbroker.NewEntry{
+		kbroker.NewRecord{Value: []byte("a")},
+		kbroker.NewGap{Gap: 3},
+		kbroker.NewTransaction{Transaction: "abort", Records: kbroker.Values("never read")},
+		kbroker.NewTransaction{Transaction: "commit", Records: kbroker.Values("b")},
+	}, kbroker.WithPartition(1)))
+	records := must(kafka.Records(ctx, "orders", kbroker.WithPartition(1)))
+	equal(t, []int64{int64(len(records)), records[0].Offset, records[1].Offset}, []int64{2, 0, 6})
+}
+
+// Produce v3 of the record "a" to orders-0, without idempotence.
+const produce = "000000700000000300000001000174ffffffff000075300000000100066f7264657273000000010000000000" +
+	"0000450000000000000000000000390000000002965a94b10000000000000000018bcfe568000000018bcfe5" +
+	"6800ffffffffffffffffffffffffffff000000010e00000001026100"
+
+func TestWithCheckARecordThatIsStoredTwiceFailsTheCloseAlsoAfterAReport(t *testing.T) {
+	t.Parallel()
+	kafka := kbroker.Start(t, kbroker.Topics("orders:1"), kbroker.Check())
+	must(kafka.Faults().Add(ctx, kbroker.WithAPI("Produce"), kbroker.WithDisconnect("after"), kbroker.WithCount(1)))
+	for _, isAnswered := range []bool{false, true} {
+		connection := must(net.Dial("tcp", kafka.Bootstrap()))
+		must(connection.Write(must(hex.DecodeString(produce))))
+		equal(t, errorOf(connection.Read(make([]byte, 1))) == nil, isAnswered)
+		connection.Close()
+	}
+	contains(t, must(kafka.Report(ctx)), "stored-twice")
+	fails(t, kafka.Close(), kbroker.ErrCheckFailed, "stored-twice")
 }
 
 func TestARuleCountsItsHitsUntilItIsRemoved(t *testing.T) {

@@ -45,6 +45,7 @@ function encodeFields(object, fields, what) {
  * @returns {unknown}
  */
 function encode(value, type, what) {
+  if (type.includes("|") && !/[\]}]$/.test(type)) return encode(value, choose(value, type.split("|")), what);
   if (type === "NewRecord" && !isObject(value)) return encode({ value }, type, what);
   if (value === null || value === undefined) return null;
   // JSON would turn it into null, which means the default.
@@ -71,6 +72,16 @@ function encode(value, type, what) {
   }
   if (typeof value === "function" || typeof value === "symbol") throw refusal(what, "data", value);
   return typeof value === "bigint" ? Number(value) : value;
+}
+
+/**
+ * Return the struct whose first field the value has, or else the first struct.
+ * @param {any} value
+ * @param {string[]} structs
+ */
+function choose(value, structs) {
+  const fits = (/** @type {string} */ name) => camelCase(Object.keys(STRUCTS[name].fields)[0]) in value;
+  return (isObject(value) && structs.find(fits)) || structs[0];
 }
 
 /**

@@ -9,6 +9,7 @@ const { setTimeout, clearTimeout } = require("node:timers");
 const { errorFrom } = require("./errors.js");
 const { PROTOCOL, VERSION } = require("./generated/table.js");
 const { INSTALL_HINT } = require("./program.js");
+const { endWithRunner } = require("./runner.js");
 
 const GREETING_TIMEOUT_MS = 60_000;
 const EXIT_GRACE_MS = 5_000;
@@ -170,6 +171,7 @@ const hosts = Reflect.get(childProcess, SHARED);
 function hostFor(program) {
   let host = hosts.get(program);
   if (!host || host.failure) {
+    endWithRunner();
     host = new Host(program);
     hosts.set(program, host);
   }

@@ -8,8 +8,22 @@ const net = require("node:net");
 const path = require("node:path");
 const { test } = require("node:test");
 const tls = require("node:tls");
-const { BrokerFailed, ControlError, InvalidArgument, WaitTimeout, startBroker, withBroker } = require("kbroker");
+const {
+  BrokerFailed,
+  CheckFailed,
+  ControlError,
+  InvalidArgument,
+  WaitTimeout,
+  startBroker,
+  withBroker,
+} = require("kbroker");
 const { temporaryFolder } = require("./fakes.js");
+
+// Produce v3 of the record "a" to orders-0, without idempotence.
+const PRODUCE =
+  "000000700000000300000001000174ffffffff000075300000000100066f7264657273000000010000000000" +
+  "0000450000000000000000000000390000000002965a94b10000000000000000018bcfe568000000018bcfe5" +
+  "6800ffffffffffffffffffffffffffff000000010e00000001026100";
 
 /** Send ApiVersions v0, and return the error code of the response. */
 async function apiVersions(address) {
@@ -40,6 +54,29 @@ test("records keep their bytes, nulls and zeros", async (t) => {
   const values = others.map((each) => each.value);
   assert.deepEqual(values, [Buffer.from(large), Buffer.from([2, 3]), null, Buffer.alloc(0)]);
   assert.deepEqual(others[3].headers, [{ name: "a", value: Buffer.from("b") }]);
+});
+
+test("produce leaves gaps and writes transactions", async (t) => {
+  const kafka = await startBroker(t, { topics: ["orders:1"] });
+  const aborted = { transaction: "abort", records: [Buffer.from([0xff])] };
+  await kafka.produce("orders", ["a", { gap: 3 }, aborted, { transaction: "commit", records: [{ value: "b" }] }]);
+  const offsets = async (options) => (await kafka.records("orders", options)).map((each) => each.offset);
+  assert.deepEqual(await offsets(), [0, 6]);
+  assert.deepEqual(await offsets({ uncommitted: true }), [0, 4, 6]);
+  await assert.rejects(kafka.produce("orders", [{ gap: 1, key: "k" }]), /Unknown field 'key'.*gap, partition/);
+});
+
+test("with check, a record that is stored twice fails the close, also after a report", async () => {
+  const kafka = await startBroker({ topics: ["orders:1"], check: true });
+  await kafka.faults.add({ api: "Produce", disconnect: "after", count: 1 });
+  const [host, port] = kafka.bootstrap.split(":");
+  for (const end of ["close", "data"]) {
+    const socket = net.connect(Number(port), host);
+    socket.write(PRODUCE, "hex");
+    await once(socket, end).finally(() => socket.destroy());
+  }
+  assert.match(await kafka.report(), /stored-twice/);
+  await assert.rejects(kafka.close(), CheckFailed);
 });
 
 test("a rule counts its hits, and ends when it is removed or disposed", async (t) => {

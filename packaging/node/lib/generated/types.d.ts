@@ -41,6 +41,19 @@ export interface NewRecord {
   timestamp?: number | null | undefined;
 }
 
+/** Offsets to leave without records, as compaction does. */
+export interface NewGap {
+  gap: number;
+  partition?: number | null | undefined;
+}
+
+/** Records to write in one transaction, and its outcome. */
+export interface NewTransaction {
+  transaction: "commit" | "abort";
+  records?: ReadonlyArray<NewRecord | Bytes | null> | undefined;
+  partition?: number | null | undefined;
+}
+
 /** A header of a record. */
 export interface Header {
   name: string;
@@ -215,7 +228,7 @@ export interface Operations {
   /** Create the topics that do not exist, and wait until all nodes know them. */
   createTopics(topics: ReadonlyArray<string>): Promise<void>;
   /** Write records, and wait until all replicas in sync have them. */
-  produce(topic: string, records: ReadonlyArray<NewRecord | Bytes | null>, options?: {
+  produce(topic: string, records: ReadonlyArray<NewRecord | NewGap | NewTransaction | Bytes | null>, options?: {
     /** the partition of records that name none */
     partition?: number | undefined;
   }): Promise<void>;
