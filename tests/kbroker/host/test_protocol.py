@@ -217,6 +217,16 @@ def test_the_report_has_the_errors_and_the_log_of_only_its_broker(host, start):
     assert "zookeeper.connect" in text.partition("\nLog:\n")[2]
 
 
+def test_a_report_leaves_the_later_log_of_another_broker_to_that_broker(host, start):
+    quiet, started = start(), start(topics=["t:1"])
+    host.call(started["broker"], "faults/fill_disk")
+    with pytest.raises(HostError):
+        host.call(started["broker"], "produce", topic="t", records=["a"])
+
+    assert host.ask("report", broker=quiet["broker"]) == {"text": ""}
+    assert "\nLog:\n" in host.ask("report", broker=started["broker"])["text"]
+
+
 def store_twice(host, started):
     host.call(started["broker"], "faults/add", api="Produce", disconnect="after", count=1)
     producer = Producer({"bootstrap.servers": started["bootstrap"], "log_level": 0})
@@ -315,18 +325,20 @@ def test_a_wrong_request_gets_one_error_and_the_host_goes_on(host, line, request
 
 
 def test_requests_beyond_the_limit_are_refused_but_a_stop_ends_the_waits(host):
-    broker = host.ask("start")["broker"]
-    wait = {"broker": broker, "operation": "wait/hits", "arguments": {"rule": 1, "timeout": 600}}
-    host.call(broker, "faults/add", api="EndTxn", delay=1)
-    for _ in range(REQUESTS_MAX):
-        host.send("call", **wait)
+    # One broker would refuse so many connections, and those requests would end at once.
+    brokers = [host.ask("start")["broker"] for _ in range(4)]
+    for broker in brokers:
+        host.call(broker, "faults/add", api="EndTxn", delay=1)
+    wait = {"operation": "wait/hits", "arguments": {"rule": 1, "timeout": 60}}
+    for number in range(REQUESTS_MAX):
+        host.send("call", broker=brokers[number % len(brokers)], **wait)
     with pytest.raises(HostError, match="requests are in progress already"):
-        host.call(broker, "status")
+        host.call(brokers[0], "status")
 
-    stop = host.send("stop", broker=broker)
+    stops = {host.send("stop", broker=broker) for broker in brokers}
 
-    responses = [host.receive() for _ in range(REQUESTS_MAX + 1)]
-    assert [each["id"] for each in responses if "result" in each] == [stop]
+    responses = [host.receive() for _ in range(REQUESTS_MAX + len(stops))]
+    assert {each["id"] for each in responses if "result" in each} == stops
     assert all(each["error"]["kind"] != "InternalError" for each in responses if "error" in each)
 
 

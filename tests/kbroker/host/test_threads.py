@@ -47,6 +47,9 @@ def test_two_threads_that_find_the_template_killed_do_not_end_its_successor(monk
     both = threading.Barrier(2)
 
     class Template:
+        def __init__(self, **options):
+            pass
+
         def launch(self):
             if self is killed:
                 with suppress(threading.BrokenBarrierError):
