@@ -8,7 +8,7 @@ import time
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 from kafka.errors import KafkaError
 
-from kbroker.testing import broker, cluster
+from kbroker.testing import CheckFailed, broker, cluster
 
 # Nodes are killed on purpose here, so the warnings about them are not news.
 logging.getLogger("kbroker").setLevel(logging.ERROR)
@@ -183,3 +183,22 @@ with broker(topics=["jobs:1"]) as kafka:
         lost = RECORDS - len(set(done))
         print(f"{f'the consumer commits {commits}':<50} {len(set(done)):>4} {lost:>5}")
         assert (lost > 0) == (commits == "by itself")
+
+
+def check(**settings):
+    """Return the checker's report if it has errors. One request is refused."""
+    try:
+        with broker(topics=["orders:1"], check=True, allow=["risky-setting"]) as kafka:
+            rule = kafka.faults.add(api="Produce", error="NOT_LEADER_OR_FOLLOWER", count=1)
+            shop = KafkaProducer(bootstrap_servers=kafka.bootstrap, client_id="shop", **settings)
+            shop.send("orders", b"1").get()
+            kafka.wait.hits(rule)  # with acks=0, the producer does not wait for the broker
+            shop.close()
+    except CheckFailed as error:
+        return str(error)
+    return None
+
+
+print()
+print(check(acks=0, enable_idempotence=False))
+assert check(acks="all") is None

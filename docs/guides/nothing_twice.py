@@ -6,7 +6,7 @@ from functools import partial
 
 from kafka import KafkaConsumer, KafkaProducer, OffsetAndMetadata
 
-from kbroker.testing import cluster
+from kbroker.testing import CheckFailed, broker, cluster
 
 PAYMENTS = 300
 CRASH_AFTER = 105  # payments; the consumer commits every ten
@@ -15,14 +15,14 @@ CRASH_AFTER = 105  # payments; the consumer commits every ten
 # --- The producer asks again, because a confirmation was lost.
 
 
-def write(topic, broker, **settings):
+def write(topic, node, **settings):
     """The broker hangs three times, and takes in later what it was sent meanwhile."""
-    producer = KafkaProducer(bootstrap_servers=broker.bootstrap, request_timeout_ms=500, **settings)
+    producer = KafkaProducer(bootstrap_servers=node.bootstrap, request_timeout_ms=500, **settings)
     # kafka-python gives up for good if its request for a producer id times out, so that goes first.
     producer.send("warm-up", b"").get()
     for hundred in range(0, PAYMENTS, 100):
-        broker.pause()
-        threading.Timer(0.8, broker.resume).start()
+        node.pause()
+        threading.Timer(0.8, node.resume).start()
         for number in range(hundred, hundred + 100):
             producer.send(topic, b"%d" % number)
         producer.flush()
@@ -180,3 +180,24 @@ with cluster(nodes=1, topics=["warm-up:1", "careless:1", "payments:1", "receipts
     assert tell("isolation_level=read_uncommitted", everything) > PAYMENTS
     committed = count("receipts", isolation_level="read_committed")
     assert tell("isolation_level=read_committed", committed) == PAYMENTS
+
+
+# --- The checker fails the producer without idempotence, and passes the one with it.
+
+
+def check(**settings):
+    """Return the checker's report if it has errors. One confirmation is lost."""
+    try:
+        with broker(topics=["payments:1"], check=True, allow=["risky-setting"]) as kafka:
+            kafka.faults.add(api="Produce", disconnect="after", count=1)
+            shop = KafkaProducer(bootstrap_servers=kafka.bootstrap, client_id="shop", **settings)
+            shop.send("payments", b"1").get()
+            shop.close()
+    except CheckFailed as error:
+        return str(error)
+    return None
+
+
+print()
+print(check(enable_idempotence=False))
+assert check(enable_idempotence=True) is None

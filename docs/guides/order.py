@@ -7,7 +7,7 @@ from collections import defaultdict
 
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, OffsetAndMetadata, TopicPartition
 
-from kbroker.testing import cluster
+from kbroker.testing import CheckFailed, broker, cluster
 
 RECORDS = 1000
 KEYS = 50
@@ -192,3 +192,24 @@ with cluster(
     twice = len(done) - different
     print(f"It dies after 400 records: {RECORDS - different} lost, {twice} done twice.")
     assert different == RECORDS
+
+
+def check(**settings):
+    """Return the checker's report if it has errors. The first of two requests fails."""
+    try:
+        with broker(topics=["orders:1"], check=True, allow=["risky-setting"]) as kafka:
+            rule = kafka.faults.add(api="Produce", error="NOT_ENOUGH_REPLICAS", count=1, delay=1)
+            shop = KafkaProducer(bootstrap_servers=kafka.bootstrap, client_id="shop", **settings)
+            shop.send("orders", key=b"customer 1", value=b"ordered")
+            kafka.wait.hits(rule)
+            shop.send("orders", key=b"customer 1", value=b"cancelled")
+            shop.flush()
+            shop.close()
+    except CheckFailed as error:
+        return str(error)
+    return None
+
+
+print()
+print(check(enable_idempotence=False))
+assert check(enable_idempotence=True) is None
