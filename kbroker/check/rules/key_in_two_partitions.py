@@ -77,9 +77,7 @@ class KeyInTwoPartitions(Rule):
         self._writers: Table[tuple[_Topic, str, str], _Writer] = self.table("writers", WRITERS_MAX)
         self._fewest: Table[str, int] = self.table("topics")  # partitions that clients were told of
         # The partition, batch offset and writer of each key's hash.
-        self._keys: Table[tuple[_Topic, int], tuple[int, int, _Writer]] = self.table(
-            "keys", KEYS_MAX
-        )
+        self._keys: Table[int, tuple[int, int, _Writer]] = self.table("keys", KEYS_MAX)
 
     def on_described(self, described: Described) -> None:
         for name, count in described.counts.items():
@@ -103,17 +101,24 @@ class KeyInTwoPartitions(Rule):
         topic.records += write.batch.header.record_count
         name = (topic, write.by.client_id, write.by.software)
         writer = self._writers.get(name) or self._writers.put(name, _Writer(write.by))
-        here, moved = (place.partition, write.offset, writer), []
-        for key in write.batch.keys():  # noqa: SIM118
-            if len(writer.samples) < SAMPLES_MAX and len(key) <= SAMPLE_BYTES_MAX:
+        keys = write.batch.keys()
+        for key in keys:
+            if len(writer.samples) >= SAMPLES_MAX:
+                break
+            if len(key) <= SAMPLE_BYTES_MAX:
                 writer.samples.add((key, place.partition))
-            first = self._keys.get((topic, hash(key)))
-            if first is None:
-                self._keys.put((topic, hash(key)), here)
-            elif first[0] != place.partition:
-                moved.append((key, first))
+        # Plain integers are cheaper to look up than tuples, and the garbage collector skips them.
+        salt, known = hash((place.topic_id, topic.partition_count)), self._keys
+        new, moved = [], None
+        for key in keys:
+            code = hash(key) ^ salt
+            if code not in known:
+                new.append(code)
+            elif moved is None and known[code][0] != place.partition:
+                moved = (key, known[code])
+        known.put_new(new, (place.partition, write.offset, writer))
         if moved:
-            self._judge(write, topic, writer, *moved[0])
+            self._judge(write, topic, writer, *moved)
 
     def _topic_of(self, write: Written) -> _Topic | None:
         """Start afresh when a topic has grown. Return None if the broker had yet to learn that."""

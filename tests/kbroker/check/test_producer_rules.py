@@ -242,6 +242,17 @@ class TestKeyInTwoPartitions:
             self.put(story, "tea", partition_for_key(b"tea", count))
         assert story.levels() == levels
 
+    @pytest.mark.parametrize(("key", "levels"), [("b", []), ("c", ["warning"])])
+    def test_a_batch_pushes_the_oldest_keys_out_of_a_full_table(self, monkeypatch, key, levels):
+        monkeypatch.setattr(key_in_two_partitions, "KEYS_MAX", 3)
+        story = Story("key-in-two-partitions")
+        for records in ("a:v b:v c:v", "d:v e:v"):
+            assert story.outcome().unchecked == []
+            story.write(records, 0, place=Place("orders", 0, b"id"), partition_count=6)
+        assert "only the last 3 keys" in story.outcome().unchecked[0]
+        self.put(story, key, 1)
+        assert story.levels() == levels
+
     def test_a_busy_topic_is_sampled_and_the_report_says_so(self, story, monkeypatch):
         monkeypatch.setattr(key_in_two_partitions, "RECORDS_IN_FULL", 1)
         self.put(story, "tea", 0)
