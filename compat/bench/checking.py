@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from statistics import median
 from typing import TYPE_CHECKING
 
@@ -10,18 +11,22 @@ from confluent_kafka import Producer
 from compat.bench import admin
 from compat.bench.findings import Findings
 from compat.bench.load import consume, producer_perf
-from compat.bench.process_stats import rss_bytes
+from compat.bench.process_stats import cpu_s, rss_bytes
 from compat.bench.web import beside
 from compat.brokers import Kbroker
+from kbroker.check.rules.key_in_two_partitions import KEYS_MAX, RECORDS_IN_FULL
 
 if TYPE_CHECKING:
     from compat.bench.sizes import Sizes
     from compat.brokers import BrokerProcess
 
 PAIRS = 3
+CATCH_UP_S = 0.2  # the checker works after the response
 PARTITIONS = 3
 RECORD_BYTES = 1000
 KEYS_A_FLUSH = 10_000
+KEYED_RECORDS_MAX = 4 * RECORDS_IN_FULL  # more would dilute the records that are all decoded
+KEYS_TO_FILL = 2 * KEYS_MAX  # a full table still grows once, to make room for its deletions
 
 
 def checker(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
@@ -32,11 +37,17 @@ def checker(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Fin
             (_rates(broker, f"check-{n}", sizes), _rates(checked, f"check-{n}", sizes))
             for n in range(PAIRS)
         ]
+        keyed = median(
+            _keyed_cpu_s(checked, f"keyed-{n}", sizes) / _keyed_cpu_s(broker, f"keyed-{n}", sizes)
+            for n in range(PAIRS)
+        )
     produce, fetch = (median(on[i] / off[i] for off, on in pairs) for i in (0, 1))
     with beside(broker, "--check", "--topic=keys:3", name="keys") as checked:
-        first = _rss_after(checked, range(2 * sizes.keys))
-        growth = _rss_after(checked, range(2 * sizes.keys, 20 * sizes.keys)) / first
-    return Findings({"check.produce": produce, "check.consume": fetch, "check.memory": growth})
+        keys = max(KEYS_TO_FILL, 2 * sizes.keys)
+        first = _rss_after(checked, range(keys))
+        growth = _rss_after(checked, range(keys, 10 * keys)) / first
+    figures = {"produce": produce, "consume": fetch, "keyed": keyed, "memory": growth}
+    return Findings({f"check.{name}": value for name, value in figures.items()})
 
 
 def _rates(broker: BrokerProcess, topic: str, sizes: Sizes) -> tuple[float, float]:
@@ -47,12 +58,30 @@ def _rates(broker: BrokerProcess, topic: str, sizes: Sizes) -> tuple[float, floa
     return written.mb_per_s, consume(broker, topic, PARTITIONS, records).mb_per_s
 
 
+def _keyed_cpu_s(broker: BrokerProcess, topic: str, sizes: Sizes) -> float:
+    """Return the broker's CPU time for records with distinct keys, which producer-perf lacks."""
+    admin.create_topics(broker, {topic: PARTITIONS}, a_request=1)
+    admin.await_leaders(broker, {topic: PARTITIONS})
+    keys = range(min(KEYED_RECORDS_MAX, sizes.gb // RECORD_BYTES))
+    before_s = cpu_s(broker.pid)
+    _write(broker, topic, keys, RECORD_BYTES, {})
+    time.sleep(CATCH_UP_S)
+    return cpu_s(broker.pid) - before_s
+
+
 def _rss_after(broker: BrokerProcess, keys: range) -> int:
     """Write a record for each key in small batches, which soon fill the journal of requests."""
-    producer = Producer({"bootstrap.servers": broker.bootstrap, "batch.num.messages": 20})
+    _write(broker, "keys", keys, 100, {"batch.num.messages": 20})
+    return rss_bytes(broker.pid)
+
+
+def _write(
+    broker: BrokerProcess, topic: str, keys: range, record_bytes: int, config: dict[str, int]
+) -> None:
+    producer = Producer({"bootstrap.servers": broker.bootstrap, **config})
+    value = bytes(record_bytes)
     for key in keys:
-        producer.produce("keys", bytes(100), str(key))
+        producer.produce(topic, value, str(key))
         if key % KEYS_A_FLUSH == 0:
             producer.flush()
     producer.flush()
-    return rss_bytes(broker.pid)

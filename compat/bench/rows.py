@@ -398,6 +398,7 @@ ROWS = (
         for name, title, target in (
             ("produce", "produce 1 KB with --check, over without", _AT_LEAST_HALF),
             ("consume", "consume 1 KB with --check, over without", _AT_LEAST_HALF),
+            ("keyed", "CPU for keyed 1 KB with --check, over without", {"limit": 2}),
             ("memory", "memory with --check, ten times the keys", {"limit": 1.1}),
         )
     ),
