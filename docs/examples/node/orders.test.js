@@ -26,10 +26,9 @@ test("billing catches up although a fetch fails", async (t) => {
   t.after(() => consumer.disconnect());
   const seen = [];
   await consumer.connect();
-  await consumer.subscribe({ topic: "orders" });
+  await consumer.subscribe({ topic: "orders", fromBeginning: true });
   await consumer.run({ eachMessage: async ({ message }) => seen.push(String(message.value)) });
 
-  await kafka.wait.reading("billing"); // or it may begin behind the records
   await kafka.produce("orders", ["a", "b"]);
   await kafka.wait.group("billing", { lag: 0 });
 
