@@ -8,7 +8,7 @@ A test fails on an error, unless its marker `finds` allows it, as `--allow` woul
 from __future__ import annotations
 
 import json
-from contextlib import closing
+from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 from typing import TYPE_CHECKING
 
@@ -16,7 +16,7 @@ from kbroker.check.findings import Finding, report_text
 from kbroker.config.allowances import parse_allowance
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Iterator, Mapping
 
 OPTIONS = ("--check", "--control=0")
 TIMEOUT_S = 120
@@ -29,6 +29,15 @@ class Checks:
         self.is_on = False
         self._running: dict[object, Mapping[str, str]] = {}
         self._found: list[Finding] = []
+
+    @contextmanager
+    def switched_on(self) -> Iterator[None]:
+        """Check the brokers that start in this block, also without --kafka-check."""
+        was_on, self.is_on = self.is_on, True
+        try:
+            yield
+        finally:
+            self.is_on = was_on
 
     def watch(self, broker: object, variables: Mapping[str, str]) -> None:
         if self.is_on:

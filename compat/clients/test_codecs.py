@@ -42,6 +42,7 @@ def written(
     return topics
 
 
+@pytest.mark.finds("key-in-two-partitions", because="the records name their partitions")
 def test_every_client_reads_the_records_of_every_other_client_in_every_codec(
     broker: Broker, client: StockClient, written: dict[str, list[Record]]
 ) -> None:
@@ -60,6 +61,7 @@ def test_a_record_just_under_the_size_limit_is_produced_and_consumed(
     assert_same([big], client.read(broker.bootstrap, {topic: 1})[topic])
 
 
+@pytest.mark.finds("write-abandoned", because="the record is meant to be refused")
 def test_a_record_over_the_topics_limit_is_refused(
     broker: Broker, client: StockClient, new_topic: Callable[..., str]
 ) -> None:

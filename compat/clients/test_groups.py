@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.brokers import Kbroker
+from compat.checking import CHECKS
 from compat.clients.conftest import create_topic
 from compat.clients.librdkafka import Librdkafka
 from compat.clients.member import (
@@ -36,6 +38,18 @@ CI_ASSIGNORS = {
     ("librdkafka", "cooperative-sticky"),
     ("java", "sticky"),
 }
+
+
+@pytest.fixture(scope="module")
+def broker(broker: Broker, request: pytest.FixtureRequest) -> Iterator[Broker]:
+    """Run kbroker with --check even without --kafka-check: rebalances invite false alarms."""
+    if CHECKS.is_on or not isinstance(broker, Kbroker):
+        yield broker
+        return
+    with CHECKS.switched_on():
+        checked = request.getfixturevalue("start_broker")({})
+    yield checked
+    checked.wipe()
 
 
 @pytest.fixture

@@ -31,6 +31,7 @@ RATE = 100  # records a second
 QUIET_S = 40.0  # longer than a killed instance's transaction stays open
 
 
+@pytest.mark.finds("key-in-two-partitions:topic=in", because="Writer spreads one key evenly")
 def test_kafka_streams_processes_each_record_exactly_once_despite_kills(
     request: pytest.FixtureRequest, new_broker: NewBroker, tmp_path: Path
 ) -> None:

@@ -122,6 +122,7 @@ def test_with_the_defaults_for_tests_an_application_waits_for_a_late_source_topi
 
 @pytest.mark.full
 @pytest.mark.parametrize("guarantee", ["at_least_once", "exactly_once_v2"])
+@pytest.mark.finds("key-in-two-partitions:topic=in", because="Writer spreads one key evenly")
 def test_no_record_is_lost_while_instances_come_go_and_die(new_broker, tmp_path, guarantee):
     broker = new_broker(SETTINGS | {"group.streams.session.timeout.ms": "8000"})
     settings = PROTOCOL | {"processing.guarantee": guarantee, "commit.interval.ms": 500}
