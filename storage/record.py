@@ -180,6 +180,10 @@ def keyed(data: bytes, record_count: int) -> Iterator[Keyed]:
             if offset_delta < 0x80:
                 position += 1
                 offset_delta = (offset_delta >> 1) ^ -(offset_delta & 1)
+            elif data[position + 1] < 0x80:  # the records after the first 64 of a batch
+                offset_delta = offset_delta & 0x7F | data[position + 1] << 7
+                offset_delta = (offset_delta >> 1) ^ -(offset_delta & 1)
+                position += 2
             else:
                 offset_delta, position = read_varint(data, position)
             key_size = data[position]

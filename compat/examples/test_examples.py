@@ -11,8 +11,6 @@ from compat.installs.__main__ import ROOT, SOURCES, Install, _copy
 
 pytestmark = pytest.mark.full
 
-RUN = "kbroker run --control 127.0.0.1:0 --topic orders --"
-
 
 @pytest.fixture(scope="module")
 def install(tmp_path_factory):
@@ -23,8 +21,6 @@ def install(tmp_path_factory):
     made.run(sys.executable, "-m", "pip", "wheel", "--no-deps", "-w", work, work / "clone")
     (wheel,) = work.glob("*.whl")
     made.pip_install(wheel, "pytest", "confluent-kafka")
-    refusal = made.run("sh", "-c", f"! {RUN} true 2>&1")
-    made.run("sh", "-ec", refusal.split("needs the extra web. Install it: ")[1])
     return made
 
 
