@@ -35,7 +35,11 @@ if TYPE_CHECKING:
 
     from compat.conftest import NewBroker
 
-pytestmark = [pytest.mark.full, pytest.mark.item(17)]
+pytestmark = [
+    pytest.mark.full,
+    pytest.mark.item(17),
+    pytest.mark.finds("key-in-two-partitions:topic=in", because="Writer spreads one key evenly"),
+]
 
 FOLDER = Path(__file__).parent
 PARTITIONS = 3
