@@ -57,7 +57,7 @@ class EvictionLoop(Rule):
         key = (left.group, left.by.connection)
         if "poll" in left.reason:
             self._lose(left.group)
-        elif key in self._due and left.by.time_s >= self._due[key]:
+        elif not left.reason.strip() and key in self._due and left.by.time_s >= self._due[key]:
             self._late.put(key, None)
 
     def on_dropped(self, dropped: Dropped) -> None:

@@ -171,10 +171,10 @@ class TestPartitionWithoutOwner:
         ]
 
 
-def leave_late(story, pause_s=1):
+def leave_late(story, pause_s=1, reason=""):
     story.tell(Joined, "g", 1)
     story.wait(pause_s)
-    story.tell(Left, "g")
+    story.tell(Left, "g", reason)
     story.tell(Joined, "g", 1)
 
 
@@ -190,6 +190,7 @@ def drop(story):
         ([lambda s: s.tell(Left, "g", "consumer poll timeout has expired.")], 3, ["error"]),
         ([leave_late], 3, ["error"]),
         ([lambda s: leave_late(s, pause_s=0.5)], 3, []),
+        ([lambda s: leave_late(s, reason="the consumer unsubscribed from all topics")], 3, []),
         ([lambda s: s.tell(Left, "g", "the consumer is being closed")], 3, []),
         ([], 3, []),
         ([lambda s: s.tell(Disturbed, "g"), drop], 3, []),
