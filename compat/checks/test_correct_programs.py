@@ -9,8 +9,8 @@ from confluent_kafka.admin import AdminClient
 from tests.kbroker.control.clients import TIMEOUT_S, Clients
 
 from .applications import commit, fill, member, send, take, transactions, until, wait_assigned
-from .test_applications import SETTINGS
 
+SETTINGS = {"offsets.topic.num.partitions": 3, "group.min.session.timeout.ms": 100}
 pytestmark = [pytest.mark.kafka(check=True, settings=SETTINGS), pytest.mark.own_broker]
 
 
