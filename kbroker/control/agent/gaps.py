@@ -28,7 +28,7 @@ def append_gap(services: Services, topic: str, index: int, offsets: int) -> int:
         level=None,
         last_offset_delta=offsets - 1,
         base_timestamp=NO_TIMESTAMP,
-        max_timestamp=now_ms,
+        max_timestamp=NO_TIMESTAMP,  # or a search for the highest one would find no record
         producer_id=NO_PRODUCER_ID,
         producer_epoch=-1,
         base_sequence=-1,

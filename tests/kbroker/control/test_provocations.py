@@ -21,6 +21,7 @@ from tests.kit.batches import batch
 
 from .clients import Clients, ask, send, values
 
+MAX_TIMESTAMP = -3  # in ListOffsets
 SMALL = {"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}
 pytestmark = pytest.mark.kafka(topics={"t": 1, "u": 2}, settings=SMALL)
 
@@ -231,6 +232,21 @@ def test_a_seed_has_its_gaps_and_transactions_at_exact_offsets_also_after_a_cras
         kafka.produce("t", [b"d"])
         assert offsets(kafka, "t") == [(0, b"a"), (8, b"b"), (10, b"c"), (13, b"d")]
         assert offsets(kafka, "t", uncommitted=True)[1:3] == [(4, b"x"), (5, b"y")]
+
+
+def test_a_gap_does_not_hide_the_record_with_the_highest_timestamp(kafka):
+    kafka.produce("t", [{"value": "a", "timestamp": 1000}, {"gap": 3}])
+    (answered,) = ask(kafka, request_for.list_offset("t", MAX_TIMESTAMP), 7).topics
+    assert (answered.partitions[0].offset, answered.partitions[0].timestamp) == (0, 1000)
+
+
+def test_a_log_with_gaps_keeps_its_offsets_when_it_is_compacted(kafka):
+    kafka.create_topics(["c:1:cleanup.policy=compact"])
+    old, new = ({"key": "k", "value": each} for each in ("old", "new"))
+    kafka.produce("c", [{"gap": 1}, old, {"gap": 3}, new, {"gap": 2}])
+    kafka.compact("c")
+    kafka.produce("c", [{"key": "next", "value": "v"}])
+    assert offsets(kafka, "c") == [(5, b"new"), (8, b"v")]
 
 
 def test_gaps_and_transactions_go_to_the_partition_that_they_or_the_call_name(kafka):
