@@ -151,6 +151,7 @@ class Dropped(Event):
     """A client was told that it is no longer a member of its group."""
 
     group: str
+    membership: str  # its member id and generation, which all refusals after one loss share
 
 
 @dataclass

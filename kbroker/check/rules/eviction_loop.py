@@ -43,6 +43,7 @@ class EvictionLoop(Rule):
         # By group and connection: when a member that stops polling would leave at the earliest.
         self._due: Table[tuple[str, str], float] = self.table("members")
         self._late: Table[tuple[str, str], None] = self.table("members")
+        self._dropped: Table[tuple[str, str], None] = self.table("members")
         self._resuming: Table[tuple[Place, str], str] = self.table("partitions")
 
     def on_joined(self, joined: Joined) -> None:
@@ -61,7 +62,11 @@ class EvictionLoop(Rule):
             self._late.put(key, None)
 
     def on_dropped(self, dropped: Dropped) -> None:
-        self._lose(dropped.group)
+        # A member can be refused many times before it notices that it must join again.
+        key = (dropped.group, dropped.membership)
+        if key not in self._dropped:
+            self._dropped.put(key, None)
+            self._lose(dropped.group)
 
     def on_disturbed(self, disturbed: Disturbed) -> None:
         if disturbed.group is None:

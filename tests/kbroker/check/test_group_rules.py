@@ -1,5 +1,7 @@
 """The rules about positions and membership, each with its guards against false alarms."""
 
+import itertools
+
 import pytest
 
 from kbroker.check.events import (
@@ -178,8 +180,11 @@ def leave_late(story, pause_s=1, reason=""):
     story.tell(Joined, "g", 1)
 
 
+GENERATIONS = itertools.count()
+
+
 def drop(story):
-    story.tell(Dropped, "g")
+    story.tell(Dropped, "g", f"member {next(GENERATIONS)}")
 
 
 @pytest.mark.parametrize(
@@ -187,6 +192,7 @@ def drop(story):
     [
         ([drop], 3, ["error"]),
         ([drop], 2, []),
+        ([lambda s: s.tell(Dropped, "g", "member 1")], 9, []),
         ([lambda s: s.tell(Left, "g", "consumer poll timeout has expired.")], 3, ["error"]),
         ([leave_late], 3, ["error"]),
         ([lambda s: leave_late(s, pause_s=0.5)], 3, []),

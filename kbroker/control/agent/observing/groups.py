@@ -48,6 +48,7 @@ if TYPE_CHECKING:
 
 # Kafka Streams assigns tasks, and its members subscribe to more than they read.
 STREAMS_ASSIGNOR: Final = "stream"
+_GENERATIONS: Final = ("generation_id", "member_epoch", "generation_id_or_member_epoch")
 _NO_MEMBER: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH)
 
 Commit = OffsetCommitRequest | TxnOffsetCommitRequest
@@ -222,4 +223,7 @@ def _note_errors(watch: Watch[Any], codes: Iterable[int]) -> None:
     if watch.faults:
         watch.observer.add(Disturbed(watch.origin(), watch.request.group_id))
     elif any(code in _NO_MEMBER for code in codes):
-        watch.observer.add(Dropped(watch.origin(), watch.request.group_id))
+        request = watch.request
+        generation = next((getattr(request, n) for n in _GENERATIONS if hasattr(request, n)), None)
+        membership = f"{request.member_id} {generation}"
+        watch.observer.add(Dropped(watch.origin(), request.group_id, membership))
