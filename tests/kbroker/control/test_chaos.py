@@ -11,8 +11,11 @@ import pytest
 from kbroker.client.errors import Disconnected
 from kbroker.commands import control
 from kbroker.commands.shared.operations import fields_of
+from kbroker.control.chaos.director import GAP_FIRST
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.testing import Chaos, broker
+from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from tests.kit import request_for
 from tests.kit.batches import batch
 
@@ -27,6 +30,10 @@ def send(kafka, request, version=9):
         ask(kafka, request, version, client_id="app")
 
 
+def fates_of(kafka):
+    return [(each.api, each.outcome, each.errors, bool(each.faults)) for each in kafka.requests()]
+
+
 def story(kafka, rounds):
     """Write to one topic and to two, and read. Return what became of each request, and the logs."""
     for number in range(rounds):
@@ -35,19 +42,33 @@ def story(kafka, rounds):
             request.topic_data += request_for.produce("u", batch(b"%d" % number)).topic_data
         send(kafka, request)
         send(kafka, request_for.fetch("t", 0), 12)
-    fates = [(each.api, each.outcome, each.errors, bool(each.faults)) for each in kafka.requests()]
-    return fates, values(kafka, "t"), values(kafka, "u")
+    return fates_of(kafka), values(kafka, "t"), values(kafka, "u")
+
+
+def group_story(kafka, rounds):
+    """Commit as a member that rejoins after each error. Return what became of each request."""
+    ask(kafka, FindCoordinatorRequest(key="g"), 3)
+    beat = ConsumerGroupHeartbeatRequest(
+        group_id="g", member_id="m", rebalance_timeout_ms=60_000, subscribed_topic_names=["t"]
+    )
+    for offset in range(1, 2 * rounds):
+        beat.topic_partitions = None if beat.member_epoch else []
+        beat.member_epoch = max(ask(kafka, beat, 1, client_id="app").member_epoch, 0)
+        commit = request_for.commit("g", "t", {0: offset})
+        commit.member_id, commit.generation_id_or_member_epoch = "m", beat.member_epoch
+        send(kafka, commit)
+    return fates_of(kafka), kafka.groups()["g"].offsets
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 3])
-def test_the_commands_of_chaos_repeat_it_on_a_broker_without_chaos(seed):
-    with broker(topics=["t", "u"], chaos=seed) as kafka:
+@pytest.mark.parametrize(("story", "seed"), [(story, 1), (story, 3), (group_story, 3)])
+def test_the_commands_of_chaos_repeat_it_on_a_broker_without_chaos(story, seed):
+    with broker(topics=["t", "u"], settings=SMALL, chaos=seed) as kafka:
         first, done = story(kafka, 40), kafka.chaos()
     assert done.hits == len(done.commands) == sum(fate[3] for fate in first[0]) >= 7
     parser = argparse.ArgumentParser()
     control.add_arguments(parser)
-    with broker(topics=["t", "u"]) as kafka:
+    with broker(topics=["t", "u"], settings=SMALL | {"kbroker.strict": True}) as kafka:
         for command in done.commands:
             kafka.faults.add(**fields_of(parser.parse_args(shlex.split(command))))
         assert story(kafka, 40) == first
@@ -69,6 +90,14 @@ def test_operations_and_kbrokers_own_commands_are_left_alone(kafka):
     kafka.restore(kafka.snapshot())
     kafka.wait.offset("t", 4)
     assert values(kafka, "t") == [b"a", b"b", b"c"]
+    assert kafka.chaos().hits == 0
+
+
+@pytest.mark.parametrize("epoch", [-1, -2])
+def test_a_member_that_leaves_for_good_or_for_a_while_is_never_hit(kafka, epoch):
+    leave = ConsumerGroupHeartbeatRequest(group_id="g", member_id="m", member_epoch=epoch)
+    for _ in range(GAP_FIRST):
+        send(kafka, leave, 1)
     assert kafka.chaos().hits == 0
 
 

@@ -8,7 +8,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from kbroker.node import strictness
 from kbroker.storage.batch import ATTRIBUTES_AT, CRC_AT, batch_crc
 from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.testing import broker
+from kbroker.testing import broker, cluster
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
@@ -64,6 +64,19 @@ def test_coordinators_are_missing_once_and_load_once_after_each_start(kafka):
     kafka.start()
     assert kafka.groups()["g"].offsets == {("t", 0): 0}  # an operation does not use the error up
     assert twice(kafka, request_for.committed_offsets("g")) == loading
+
+
+@pytest.mark.slow
+def test_a_coordinator_loads_again_when_it_gets_a_group_back():
+    with cluster(nodes=2, topics=["t"], settings=STRICT) as kafka:
+        first = kafka.nodes[0]
+        ask(first, FindCoordinatorRequest(key="g"), 3)
+        kafka.move_coordinator(group="g", to=2)
+        for _ in range(2):
+            kafka.move_coordinator(group="g", to=1)
+            found = twice(first, request_for.committed_offsets("g"))
+            assert found == (["COORDINATOR_LOAD_IN_PROGRESS"], [])
+            kafka.move_coordinator(group="g", to=2)
 
 
 @pytest.mark.parametrize(
