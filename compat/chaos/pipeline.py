@@ -133,6 +133,7 @@ class KafkaPython:
         consumer = self._consumer("copy", "in")
         producer = KafkaProducer(bootstrap_servers=self._bootstrap, transactional_id="copy")
         producer.init_transactions()
+        offsets = {}
         while True:
             if not (polled := consumer.poll(1000)):
                 continue
@@ -141,16 +142,23 @@ class KafkaPython:
                 for records in polled.values():
                     for each in records:
                         producer.send("out", each.value, each.key)
-                offsets = {
+                offsets |= {
                     where: OffsetAndMetadata(records[-1].offset + 1, "", -1)
                     for where, records in polled.items()
                 }
-                producer.send_offsets_to_transaction(offsets, consumer.group_metadata())
+                group = consumer.group_metadata()
+                if group.generation_id < 0:  # a broker accepts that as a commit from outside
+                    raise CommitFailedError("a heartbeat has found that the member is evicted")
+                producer.send_offsets_to_transaction(offsets, group)
                 producer.commit_transaction()
+                offsets = {}
             except (CommitFailedError, IllegalGenerationError, UnknownMemberIdError):
                 producer.abort_transaction()
+                # kafka-python keeps refused offsets, and commits them with the next transaction
+                # unless that has others for the same partitions. Their records would be skipped.
                 for where in consumer.assignment():
-                    consumer.seek(where, consumer.committed(where) or 0)
+                    offsets[where] = OffsetAndMetadata(consumer.committed(where) or 0, "", -1)
+                    consumer.seek(where, offsets[where].offset)
 
     def read(self) -> None:
         from kafka.errors import CommitFailedError
@@ -167,7 +175,7 @@ class KafkaPython:
     def _consumer(self, group: str, topic: str):
         from kafka import KafkaConsumer
 
-        return KafkaConsumer(
+        consumer = KafkaConsumer(
             topic,
             bootstrap_servers=self._bootstrap,
             group_id=group,
@@ -175,6 +183,10 @@ class KafkaPython:
             enable_auto_commit=False,
             isolation_level="read_committed",
         )
+        # If it has joined without the topic's metadata, kafka-python joins again. Should that
+        # outlast a `poll`, it never takes its assignment and sends no more heartbeats.
+        consumer.partitions_for_topic(topic)
+        return consumer
 
 
 def main() -> None:

@@ -23,7 +23,8 @@ pytestmark = pytest.mark.own_broker
 JAVA = Path(__file__).parent / "java"
 JVM = ("java", "-Xmx1G", *apache.SHORT_RUN)
 RECORDS = 60
-TIMEOUT_S = 240
+FEW_RECORDS = 10  # for the cases that CI runs
+STALL_S = 120  # without a new record in "out"; a slow machine may take longer for all of them
 TOPICS = ["in:2", "out:2"]
 full = pytest.mark.full
 
@@ -42,16 +43,19 @@ def running(command, brokers, protocol, output):
     """Run a program during the block. Yields a function that waits for a condition of a broker."""
     addresses = [each.bootstrap for each in brokers]
     environment = os.environ | {"GROUP_PROTOCOL": protocol}
-    deadline = time.monotonic() + TIMEOUT_S
     with output.open("w") as lines:
         program = subprocess.Popen([*command, *addresses], stdout=lines, env=environment)
 
     def wait(kafka, is_done):
+        copied, deadline = -1, 0
         while not is_done():
+            if (count := min(len(kafka.records("out")), RECORDS)) > copied:
+                copied, deadline = count, time.monotonic() + STALL_S
             if program.poll() is not None or time.monotonic() > deadline:
                 errors = [(r.api, r.client_id, r.errors) for r in kafka.requests(failed=True)]
-                ending = "timed out" if program.poll() is None else "failed"
-                pytest.fail(f"{ending}: {kafka.bootstrap} {kafka.chaos()} {errors[-20:]}")
+                ending = "stalled" if program.poll() is None else "failed"
+                state = f"{kafka.bootstrap}\n{kafka.groups()}\n{kafka.chaos()}\n{errors[-20:]}"
+                pytest.fail(f"{ending} after {count} records: {state}")
             time.sleep(0.3)
 
     try:
@@ -62,18 +66,18 @@ def running(command, brokers, protocol, output):
         program.wait()
 
 
-def has_committed_all(kafka, group, topic):
+def has_committed_all(kafka, group, topic, count=RECORDS):
     """Return True if the topic has all records, and the group has committed them."""
     records, found = kafka.records(topic), kafka.groups().get(group)
     offsets = found.offsets if found else {}
-    return len(records) >= RECORDS and all(
+    return len(records) >= count and all(
         each.offset < offsets.get((topic, each.partition), 0) for each in records
     )
 
 
-def assert_once_and_in_order(kafka, topic):
+def assert_once_and_in_order(kafka, topic, count=RECORDS):
     records = sorted(kafka.records(topic), key=lambda each: each.key)
-    expected = [number for key in range(KEYS) for number in range(key, RECORDS, KEYS)]
+    expected = [number for key in range(KEYS) for number in range(key, count, KEYS)]
     assert [int(each.value) for each in records] == expected, kafka.chaos()
 
 
@@ -90,8 +94,8 @@ def effects(brokers):
 
 
 def cases():
-    yield pytest.param("librdkafka", "consumer", 1, range(1), id="librdkafka-1-seed")
-    yield pytest.param("java", "classic", 3, range(1), id="java-1-seed-cluster")
+    yield pytest.param("librdkafka", "consumer", 1, range(1), FEW_RECORDS, id="librdkafka-1-seed")
+    yield pytest.param("java", "classic", 3, range(1), FEW_RECORDS, id="java-1-seed-cluster")
     for client, protocol in [
         ("java", "classic"),
         ("java", "consumer"),
@@ -104,21 +108,23 @@ def cases():
         runs = [(1, range(first, first + step)) for first in range(0, 20, step)]
         for nodes, seeds in [*runs, (3, range(3))]:
             name = f"{client}-{protocol}-{nodes}-{seeds.stop}"
-            yield pytest.param(client, protocol, nodes, seeds, marks=full, id=name)
+            yield pytest.param(client, protocol, nodes, seeds, RECORDS, marks=full, id=name)
 
 
-@pytest.mark.parametrize(("client", "protocol", "nodes", "seeds"), list(cases()))
-def test_a_pipeline_with_transactions_has_right_results(client, protocol, nodes, seeds, tmp_path):
-    command, output = [*command_of(client, tmp_path), str(RECORDS)], tmp_path / "output"
+@pytest.mark.parametrize(("client", "protocol", "nodes", "seeds", "count"), list(cases()))
+def test_a_pipeline_with_transactions_has_right_results(
+    client, protocol, nodes, seeds, count, tmp_path
+):
+    command, output = [*command_of(client, tmp_path), str(count)], tmp_path / "output"
     with under_chaos(seeds, TOPICS, nodes) as brokers:
         with running(command, brokers, protocol, output) as wait:
             for kafka in brokers:
-                wait(kafka, lambda kafka=kafka: has_committed_all(kafka, "read", "out"))
+                wait(kafka, lambda kafka=kafka: has_committed_all(kafka, "read", "out", count))
         for kafka in brokers:
-            assert_once_and_in_order(kafka, "in")
-            assert_once_and_in_order(kafka, "out")
+            assert_once_and_in_order(kafka, "in", count)
+            assert_once_and_in_order(kafka, "out", count)
         handled = {tuple(line.split()) for line in output.read_text().splitlines()}
-        assert handled == {(k.bootstrap, str(n)) for k in brokers for n in range(RECORDS)}
+        assert handled == {(k.bootstrap, str(n)) for k in brokers for n in range(count)}
         assert effects(brokers)["evict"] >= len(seeds)
 
 
