@@ -76,6 +76,10 @@ class Cautions:
         if effect.error == "FETCH_SESSION_ID_NOT_FOUND":
             return facts.has_session
         if kind is Kind.REFUSED:
+            if facts.has_producer_id and not facts.transactional_id:
+                # The next batch would be out of order. Then librdkafka bumps its epoch, and sends
+                # its unacknowledged batches as new ones, which are stored twice.
+                return False
             # A partition that does not know a producer accepts any sequence. So the second batch
             # would overtake the first in spite of idempotence, as it can in Apache Kafka.
             return not facts.has_first_batch

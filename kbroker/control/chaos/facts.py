@@ -20,6 +20,7 @@ class Facts(NamedTuple):
     commits_transaction: bool = False
     has_session: bool = False
     acks: int | None = None
+    has_producer_id: bool = False
     has_first_batch: bool = False  # of an idempotent producer in a partition
     asks_latest: tuple[tuple[str, int], ...] = ()
     offered: Offsets | None = None  # by a commit

@@ -63,7 +63,10 @@ async def _describe(api: str, request: Any, targets: list[Target], ctx: RequestC
     )
     match request:
         case ProduceRequest():
-            return facts._replace(acks=request.acks, has_first_batch=_has_first_batch(request))
+            sequences = _sequences(request)
+            return facts._replace(
+                acks=request.acks, has_producer_id=bool(sequences), has_first_batch=0 in sequences
+            )
         case FetchRequest():
             return facts._replace(has_session=request.session_epoch > 0)
         case EndTxnRequest():
@@ -85,14 +88,15 @@ async def _describe(api: str, request: Any, targets: list[Target], ctx: RequestC
     )
 
 
-def _has_first_batch(request: ProduceRequest) -> bool:
-    return any(
-        BatchHeader(each.records).base_sequence == 0
+def _sequences(request: ProduceRequest) -> list[int]:
+    """Return the base sequence of each batch that has a producer id."""
+    return [
+        BatchHeader(each.records).base_sequence
         for topic in request.topic_data
         for each in topic.partition_data
         if isinstance(each.records, memoryview) and len(each.records) >= HEADER
         if BatchHeader(each.records).producer_id >= 0
-    )
+    ]
 
 
 async def _committed(group: str, services: Services) -> Offsets | None:

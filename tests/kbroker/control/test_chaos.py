@@ -107,15 +107,26 @@ def test_the_rules_of_a_test_come_before_chaos(kafka):
     assert [each.faults for each in kafka.requests(api="Produce")] == [[rule.id]]
 
 
-def test_a_producers_first_batch_is_stored_however_often_it_is_sent(kafka):
-    records = build_batch(
-        [NewRecord(1, None, b"v")], producer_id=1, producer_epoch=0, base_sequence=0
-    )
-    for _ in range(3):
+def test_no_batch_of_an_idempotent_producer_is_refused(kafka):
+    for sequence in range(4):
+        records = build_batch(
+            [NewRecord(1, None, b"v")], producer_id=1, producer_epoch=0, base_sequence=sequence
+        )
         send(kafka, request_for.produce("t", records))
     (command,) = kafka.chaos().commands
     assert "after" in command
-    assert values(kafka, "t") == [b"v"]
+    assert values(kafka, "t") == [b"v"] * 4
+
+
+def test_only_the_later_batches_of_a_transactional_producer_are_refused(kafka):
+    refusals = []
+    for sequence in (0, 0, 0, 1):
+        records = build_batch(
+            [NewRecord(1, None, b"v")], producer_id=1, producer_epoch=0, base_sequence=sequence
+        )
+        send(kafka, request_for.produce("t", records, transactional_id="x"))
+        refusals.append(sum("after" not in each for each in kafka.chaos().commands))
+    assert refusals == [0, 0, 0, 1]
 
 
 @pytest.mark.slow
