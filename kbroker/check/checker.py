@@ -1,10 +1,12 @@
-"""Passes events to all rules, and collects their findings."""
+"""Passes events to all rules, and collects their findings. A rule that raises is switched off."""
 
 from __future__ import annotations
 
+import logging
 import re
 from collections import deque
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from .events import Event
@@ -13,10 +15,11 @@ from .logs import Question
 from .rules import RULES
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Collection, Iterable, Sequence
 
     from kbroker.config.allowances import Allowance
 
+    from .logs import LogPart
     from .rule import Claim, Rule
 
 FINDINGS_MAX: Final = 1000  # of each level, so that notes cannot push out errors
@@ -24,6 +27,8 @@ QUESTIONS_MAX: Final = 1000
 _HANDLERS: Final = {
     kind: "on" + re.sub("([A-Z])", r"_\1", kind.__name__).lower() for kind in Event.__subclasses__()
 }
+
+log = logging.getLogger("kbroker.check")
 
 
 class Outcome(NamedTuple):
@@ -74,20 +79,24 @@ class Checker:
         self._on_new = on_new
         self._tally = _Tally(allowances)
         self._unchecked: dict[str, None] = {}
+        self._reasons_off: dict[str, str] = {}  # by rule; `clear` switches none on again
         self._use([kind() for kind in RULES])
 
     def feed(self, event: Event) -> None:
-        for handle in self._handlers[type(event)]:
-            handle(event)
+        for rule, handle in self._handlers[type(event)]:
+            try:
+                handle(event)
+            except Exception as error:
+                self._fail(rule, error)
 
     def pass_time(self, now_s: float) -> None:
         """Collect what the rules have claimed up to now."""
         for rule in self._rules:
-            rule.pass_time(now_s)
-            self._unchecked |= rule.unchecked
-            claims, rule.claims = rule.claims, []
-            for claim in claims:
-                self.add(claim)
+            try:
+                rule.pass_time(now_s)
+            except Exception as error:
+                self._fail(rule, error)
+            self._collect(rule)
 
     def add(self, claim: Claim) -> None:
         if not isinstance(claim, Question):
@@ -100,7 +109,13 @@ class Checker:
 
     def final_claims(self) -> list[Claim]:
         """Return what would be added if the clients had finished now."""
-        return [claim for rule in self._rules for claim in rule.final_claims()]
+        claims = []
+        for rule in self._rules:
+            try:
+                claims += [self._guarded(rule, claim) for claim in rule.final_claims()]
+            except Exception as error:
+                self._fail(rule, error)
+        return claims
 
     def note_unchecked(self, sentence: str) -> None:
         self._unchecked[sentence] = None
@@ -115,12 +130,22 @@ class Checker:
 
     def limit_to_one_broker(self) -> None:
         """Switch off the rules that would be wrong without the requests to other brokers."""
-        if names := [rule.NAME for rule in self._rules if rule.NEEDS_ALL_BROKERS]:
-            self._use([rule for rule in self._rules if not rule.NEEDS_ALL_BROKERS])
-            self.note_unchecked(
-                f"The cluster has brokers that were started separately, so these rules are off: "
-                f"{', '.join(names)}."
-            )
+        rules = [rule for rule in self._rules if rule.NEEDS_ALL_BROKERS]
+        self._switch_off(rules, "The cluster has brokers that were started separately")
+
+    def do_without(self, kinds: Collection[str], reason: str) -> None:
+        """Switch off the rules that take events of these kinds, which no longer all come."""
+        needy = [
+            rule
+            for kind, handlers in self._handlers.items()
+            if kind.__name__ in kinds
+            for rule, _ in handlers
+        ]
+        self._switch_off(needy, reason)
+
+    def give_up(self, reason: str) -> None:
+        self.questions.clear()
+        self._switch_off(self._rules, reason)
 
     def clear(self) -> None:
         """Drop the findings, and whatever could become one."""
@@ -135,13 +160,46 @@ class Checker:
         for each in (*self._tally.findings(), *final):
             tally.add(each)
         unchecked = list(self._unchecked)
+        for reason in dict.fromkeys(self._reasons_off.values()):
+            names = [name for name, each in self._reasons_off.items() if each == reason]
+            subject = "these rules are" if names[1:] else "this rule is"
+            unchecked.append(f"{reason}, so {subject} off: {', '.join(names)}.")
         if tally.has_overflowed or self._tally.has_overflowed:
             unchecked.append(f"Only the first {FINDINGS_MAX:,} findings of each level are listed.")
         return Outcome(tally.findings(), unchecked, self._tally.allowed + tally.allowed)
 
+    def _collect(self, rule: Rule) -> None:
+        self._unchecked |= rule.unchecked
+        claims, rule.claims = rule.claims, []
+        for claim in claims:
+            self.add(self._guarded(rule, claim))
+
+    def _guarded(self, rule: Rule, claim: Claim) -> Claim:
+        if isinstance(claim, Question):
+            return Question(claim.spans, partial(self._judge, rule, claim))
+        return claim
+
+    def _judge(self, rule: Rule, question: Question, parts: list[LogPart]) -> Finding | None:
+        try:
+            return question.judge(parts)
+        except Exception as error:
+            self._fail(rule, error)
+            return None
+
+    def _fail(self, rule: Rule, error: Exception) -> None:
+        if rule.NAME not in self._reasons_off:
+            log.error("The rule %s has failed, and is switched off.", rule.NAME, exc_info=error)
+            self._collect(rule)  # what it claimed before is still true
+            self._switch_off([rule], f"kbroker has a bug in a rule ({type(error).__name__})")
+
+    def _switch_off(self, rules: list[Rule], reason: str) -> None:
+        if rules:
+            self._reasons_off |= {rule.NAME: reason for rule in rules}
+            self._use([rule for rule in self._rules if rule.NAME not in self._reasons_off])
+
     def _use(self, rules: list[Rule]) -> None:
         self._rules = rules
-        self._handlers: dict[type[Event], list[Callable[[Any], None]]] = {
-            kind: [getattr(rule, name) for rule in rules if hasattr(rule, name)]
+        self._handlers: dict[type[Event], list[tuple[Rule, Callable[[Any], None]]]] = {
+            kind: [(rule, getattr(rule, name)) for rule in rules if hasattr(rule, name)]
             for kind, name in _HANDLERS.items()
         }

@@ -45,6 +45,7 @@ class Checking:
         self._heard: set[int] = set()  # a node that has yet to start has missed nothing
         self._away: set[int] = set()
         self._clock_steps = 0
+        self._has_failed = False
 
     async def run(self) -> None:
         while True:
@@ -80,6 +81,27 @@ class Checking:
             self._checker.forget()
 
     async def _round(self) -> bool:
+        try:
+            return await self._check_new_events()
+        except Exception as error:
+            self._give_up(error)
+            return False
+
+    async def _final(self) -> list[Finding]:
+        try:
+            return await self._judge_final_claims()
+        except Exception as error:
+            self._give_up(error)
+            return []
+
+    def _give_up(self, error: Exception) -> None:
+        """Switch off all rules, since any of them may have missed events. The hub goes on."""
+        if not self._has_failed:
+            self._has_failed = True
+            log.error("The checker has failed, and is switched off.", exc_info=error)
+            self._checker.give_up(f"kbroker has a bug in the checker ({type(error).__name__})")
+
+    async def _check_new_events(self) -> bool:
         # Each node has all its events up to this time, so no earlier one can come later.
         until_s = time.monotonic()
         checker = self._checker
@@ -93,6 +115,10 @@ class Checking:
         self._away = away
         for node_id, each in handed.items():
             events += each["events"]
+            for api, kinds in each["unobserved"].items():
+                checker.do_without(kinds, f"kbroker has a bug in observing {api} requests")
+            if each["has_failed_look_up"]:
+                checker.note_unchecked(f"Some logs of node {node_id}, because of a bug in kbroker.")
             if each["has_overflowed"]:
                 has_gap = True
                 checker.note_unchecked(f"Some requests to node {node_id}, which came too fast.")
@@ -126,7 +152,7 @@ class Checking:
         rules = self._hub.rules.by_id
         return tuple(rules[each].command() for each in rule_ids if each in rules)
 
-    async def _final(self) -> list[Finding]:
+    async def _judge_final_claims(self) -> list[Finding]:
         claims = self._checker.final_claims()
         findings = [each for each in claims if not isinstance(each, Question)]
         left = [each for each in claims if isinstance(each, Question)]

@@ -31,9 +31,10 @@ class Verdict:
         self._has_check = has_check
         self._has_chaos = has_chaos
         self._told: dict[tuple[str | None, ...], int] = {}  # the count of each kind
+        self._told_unchecked: set[str] = set()
 
     def judge(self) -> str:
-        """Return the report if it has new warnings or notes, or else "".
+        """Return the report if it has new warnings, notes or things not checked, or else "".
 
         Raises CheckFailed for new errors, and ControlError if the broker does not respond.
         """
@@ -51,9 +52,11 @@ class Verdict:
             or (each["level"] == "error" and each["count"] > self._told[kind])
         ]
         self._told = {kind: each["count"] for kind, each in kinds.items()}
+        has_new_gaps = not self._told_unchecked.issuperset(result["unchecked"])
+        self._told_unchecked = set(result["unchecked"])
         if errors_of({"findings": new}):
             raise CheckFailed("\n".join([result["report"], *self._chaos()]))
-        return str(result["report"]) if new else ""
+        return str(result["report"]) if new or has_new_gaps else ""
 
     def explain(self) -> str:
         """Return what may explain a failure that the checker did not cause, or ""."""

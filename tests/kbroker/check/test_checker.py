@@ -6,13 +6,14 @@ import pytest
 
 from kbroker.check import checker
 from kbroker.check.batches import Batch
-from kbroker.check.events import LOST
+from kbroker.check.events import LOST, Served
 from kbroker.check.findings import report_text
 from kbroker.check.rules import RULES
+from kbroker.check.rules.commit_past_end import CommitPastEnd
 from kbroker.config.allowances import RULE_NAMES, parse_allowance
 from tests.kit.batches import batch
 
-from .story import Story
+from .story import ORDERS, Story
 
 
 def test_each_rule_can_be_allowed_and_has_a_section_in_the_manual():
@@ -132,3 +133,28 @@ def test_line_breaks_and_terminal_codes_in_names_are_escaped():
     assert r"Group é\x1b[2J has" in finding.message
     assert r'Client "a\nFix: b"' in finding.cause
     assert finding.group == "é\x1b[2J"
+
+
+@pytest.mark.parametrize("method", ["on_served", "pass_time", "verdicts", "_judge"])
+def test_a_rule_that_raises_is_logged_once_and_stays_off(monkeypatch, caplog, method):
+    monkeypatch.setattr(CommitPastEnd, method, lambda *_: 1 / 0)
+    story = Story("")
+    for _ in range(2):
+        story.checker.clear()
+        story.tell(Served, ORDERS, 0, 1)
+        story.commit(11, owner="other")
+        outcome = story.outcome()
+        assert "foreign-commit" in [each.rule for each in outcome.findings]
+        assert outcome.unchecked == [
+            "kbroker has a bug in a rule (ZeroDivisionError), so this rule is off: commit-past-end."
+        ]
+    assert [each.rule for each in outcome.findings] == ["foreign-commit"]
+    assert [each.exc_info[0] for each in caplog.records] == [ZeroDivisionError]
+
+
+def test_rules_that_are_off_on_a_lone_broker_are_still_named_after_clear():
+    story = Story("")
+    story.checker.limit_to_one_broker()
+    story.checker.clear()
+    (sentence,) = story.outcome().unchecked
+    assert "these rules are off: retry-overtaken, write-abandoned" in sentence

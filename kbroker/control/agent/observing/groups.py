@@ -34,7 +34,7 @@ from kbroker.wire.messages.sync_group import SyncGroupRequest
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
-from .watch import Watch, follow, place_of
+from .watch import Watch, place_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -42,9 +42,8 @@ if TYPE_CHECKING:
     from kbroker.check.events import Place, Share
     from kbroker.coordinators.group.classic.group import ClassicGroup
     from kbroker.coordinators.group.shard import GroupShard
-    from kbroker.requests.api import Result
-    from kbroker.requests.services import RequestContext
-    from kbroker.server.dispatch import Handler
+
+    from .watch import Ended
 
 # Kafka Streams assigns tasks, and its members subscribe to more than they read.
 STREAMS_ASSIGNOR: Final = "stream"
@@ -56,7 +55,9 @@ Membership = JoinGroupRequest | HeartbeatRequest | LeaveGroupRequest | ConsumerG
 
 
 class CommitWatch(Watch[Commit]):
-    def serve(self, handler: Handler, request: Commit, ctx: RequestContext) -> Result:
+    EVENTS = (Committed, Disturbed, Dropped)
+
+    def serving(self, request: Commit) -> Ended:
         shard = self.observer.shard_of(request.group_id)
         commits = {} if shard is None else self._commits(shard, request)
 
@@ -70,7 +71,7 @@ class CommitWatch(Watch[Commit]):
                         commit.by = by
                         self.observer.add(commit)
 
-        return follow(lambda: handler(request, ctx), served)
+        return served
 
     def ended(self, response: Any, failure: str | None) -> None:
         topics = response.topics if response else ()
@@ -138,6 +139,8 @@ def _has_plain_consumers(group: ClassicGroup) -> bool:
 
 
 class OffsetFetchWatch(Watch[OffsetFetchRequest]):
+    EVENTS = (Resumed,)
+
     def ended(self, response: Any, failure: str | None) -> None:
         if response is None:
             return
@@ -156,6 +159,8 @@ class OffsetFetchWatch(Watch[OffsetFetchRequest]):
 
 
 class MembershipWatch(Watch[Membership]):
+    EVENTS = (Joined, Left, Disturbed, Dropped)
+
     def arrived(self) -> None:
         request, group = self.request, self.request.group_id
         epoch = getattr(request, "member_epoch", None)
@@ -174,7 +179,9 @@ class MembershipWatch(Watch[Membership]):
 
 
 class SyncWatch(Watch[SyncGroupRequest]):
-    def serve(self, handler: Handler, request: SyncGroupRequest, ctx: RequestContext) -> Result:
+    EVENTS = (Assigned, Disturbed)
+
+    def serving(self, request: SyncGroupRequest) -> Ended | None:
         shard = self.observer.shard_of(request.group_id)
         group = None if shard is None else shard.groups.get(request.group_id)
         if (
@@ -183,7 +190,7 @@ class SyncWatch(Watch[SyncGroupRequest]):
             or (group.state, group.leader_id)
             != (GroupState.COMPLETING_REBALANCE, request.member_id)
         ):
-            return handler(request, ctx)
+            return None
         assignor = group.protocol_name or ""
         given = {each.member_id: bytes(each.assignment) for each in request.assignments}
         shares: list[Share] = [
@@ -195,7 +202,7 @@ class SyncWatch(Watch[SyncGroupRequest]):
             )
             for member_id, member in group.members.items()
         ]
-        topics = ctx.services.image.topics
+        topics = self.ctx.services.image.topics
         counts = {t: len(topics[t].partitions) for s in shares for t in s[1] if t in topics}
 
         def served(response: Any, failure: str | None) -> None:
@@ -203,7 +210,7 @@ class SyncWatch(Watch[SyncGroupRequest]):
                 assigned = Assigned(self.origin(), request.group_id, assignor, shares, counts)
                 self.observer.add(assigned, 64 * sum(counts.values()))
 
-        return follow(lambda: handler(request, ctx), served)
+        return served
 
     def ended(self, response: Any, failure: str | None) -> None:
         _note_errors(self, ())

@@ -1,7 +1,11 @@
-"""Collects the events of one broker until the hub takes them."""
+"""Collects the events of one broker until the hub takes them.
+
+A watch that raises is not used again, and its request is served as if there were no checker.
+"""
 
 from __future__ import annotations
 
+import logging
 import time
 from collections import deque
 from functools import partial
@@ -53,6 +57,8 @@ _WATCHES: Final[dict[str, type[Watch[Any]]]] = {
     "SyncGroup": groups.SyncWatch,
 }
 
+log = logging.getLogger("kbroker.check")
+
 
 class Observer:
     """One for all runs of a broker."""
@@ -65,6 +71,8 @@ class Observer:
         self._events: deque[tuple[Packed, int]] = deque()
         self._size_bytes = 0
         self._has_overflowed = False
+        self._unobserved: dict[str, list[str]] = {}  # the kinds of events that are lost, by API
+        self._has_failed_look_up = False
 
     def set_parts(self, parts: Parts | None) -> None:
         """Note that a run of the broker begins or ends."""
@@ -91,14 +99,26 @@ class Observer:
             events.append(packed)
         has_overflowed, self._has_overflowed = self._has_overflowed, False
         brokers = [] if self._parts is None else list(self._parts.controller.image.brokers)
-        return {"events": events, "has_overflowed": has_overflowed, "brokers": brokers}
+        return {
+            "events": events,
+            "has_overflowed": has_overflowed,
+            "unobserved": dict(self._unobserved),
+            "has_failed_look_up": self._has_failed_look_up,
+            "brokers": brokers,
+        }
 
     async def look_up(self, spans: list[tuple[tuple[str, int, bytes], int, int]]) -> list[Any]:
         found = []
         for place, start, end in spans:
             await trio.lowlevel.checkpoint()
             parts = self._parts
-            found.append(parts and look_up(parts.services, Place(*place), start, end))
+            try:
+                found.append(parts and look_up(parts.services, Place(*place), start, end))
+            except Exception:
+                if not self._has_failed_look_up:
+                    log.exception("The checker has failed to look into a log.")
+                self._has_failed_look_up = True
+                found.append(None)
         return found
 
     def shard_of(self, group_id: str) -> GroupShard | None:
@@ -116,12 +136,40 @@ class Observer:
             if api == "LeaveGroup":
                 self.add(Disturbed(Origin(time.monotonic()), request.group_id))
             return hook(request, ctx, handler)
+        if api in self._unobserved:
+            return hook(request, ctx, handler)
         watch = _WATCHES[api](self, request, ctx)
+        self._guard(api, watch.arrived)
 
         def call() -> Result:
             try:
-                return hook(request, ctx, partial(watch.serve, handler))
+                return hook(request, ctx, partial(self._serve, api, watch, handler))
             finally:
-                watch.faults = self._journal.newest(api)["faults"]
+                self._guard(api, self._note_faults, api, watch)
 
-        return follow(call, watch.ended)
+        return follow(call, partial(self._guard, api, watch.ended))
+
+    def _note_faults(self, api: str, watch: Watch[Any]) -> None:
+        watch.faults = self._journal.newest(api)["faults"]
+
+    def _serve(
+        self, api: str, watch: Watch[Any], handler: Handler, request: Any, ctx: RequestContext
+    ) -> Result:
+        served = self._guard(api, watch.serving, request)
+        try:
+            if served is None:
+                return handler(request, ctx)
+            return follow(partial(handler, request, ctx), partial(self._guard, api, served))
+        finally:
+            self._guard(api, watch.handled)
+
+    def _guard(self, api: str, step: Callable[..., Any], *arguments: Any) -> Any:
+        """Return the result of a step of a watch, or None if the API is not observed any more."""
+        if api in self._unobserved:
+            return None
+        try:
+            return step(*arguments)
+        except Exception:
+            log.exception("The checker has failed to observe a %s request.", api)
+            self._unobserved[api] = [kind.__name__ for kind in _WATCHES[api].EVENTS]
+            return None

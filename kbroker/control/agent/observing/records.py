@@ -26,12 +26,10 @@ from kbroker.wire.messages.list_offsets import ListOffsetsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
 from kbroker.wire.messages.produce import ProduceRequest
 
-from .watch import Watch, follow, place_of
+from .watch import Watch, place_of
 
 if TYPE_CHECKING:
-    from kbroker.requests.api import Result
-    from kbroker.requests.services import RequestContext
-    from kbroker.server.dispatch import Handler
+    from .watch import Ended
 
 LATEST: Final = -1  # as the timestamp of ListOffsets
 READ_COMMITTED: Final = 1
@@ -40,6 +38,8 @@ SLOW_S: Final = 0.02
 
 
 class ProduceWatch(Watch[ProduceRequest]):
+    EVENTS = (Written,)
+
     def arrived(self) -> None:
         self._writes: dict[tuple[str, int], Written] = {}
         request, by = self.request, self.origin()
@@ -60,20 +60,19 @@ class ProduceWatch(Watch[ProduceRequest]):
                         partition_count=1 if topic is None else len(topic.partitions),
                     )
 
-    def serve(self, handler: Handler, request: ProduceRequest, ctx: RequestContext) -> Result:
-        """Tell by the logs what was appended: a response with an error has no offset."""
-        ends = [
+    def serving(self, request: ProduceRequest) -> None:
+        self._ends = [
             (write, partition, partition.log.log_end_offset)
             for key, write in self._writes.items()
-            if (partition := ctx.services.partitions.get(*key)) is not None
+            if (partition := self.ctx.services.partitions.get(*key)) is not None
         ]
-        try:
-            return handler(request, ctx)
-        finally:
-            for write, partition, end_offset in ends:
-                write.is_compacted = partition.log.config.compacts
-                if partition.log.log_end_offset > end_offset:
-                    write.offset, write.leader_epoch = end_offset, partition.leader_epoch
+
+    def handled(self) -> None:
+        """Tell by the logs what was appended: a response with an error has no offset."""
+        for write, partition, end_offset in self._ends:
+            write.is_compacted = partition.log.config.compacts
+            if partition.log.log_end_offset > end_offset:
+                write.offset, write.leader_epoch = end_offset, partition.leader_epoch
 
     def ended(self, response: Any, failure: str | None) -> None:
         is_slow = time.monotonic() - self._arrived_s > SLOW_S
@@ -96,6 +95,8 @@ class ProduceWatch(Watch[ProduceRequest]):
 
 
 class FetchWatch(Watch[FetchRequest]):
+    EVENTS = (Fetching, OutOfRange, Served)
+
     def arrived(self) -> None:
         self._offsets: dict[Place, int] = {}
         by = self.origin()
@@ -134,6 +135,8 @@ class FetchWatch(Watch[FetchRequest]):
 
 
 class ListOffsetsWatch(Watch[ListOffsetsRequest]):
+    EVENTS = (Listed,)
+
     def ended(self, response: Any, failure: str | None) -> None:
         asked = {
             (entry.name, each.partition_index): each.timestamp
@@ -153,6 +156,8 @@ class ListOffsetsWatch(Watch[ListOffsetsRequest]):
 
 
 class MetadataWatch(Watch[MetadataRequest]):
+    EVENTS = (Described,)
+
     def ended(self, response: Any, failure: str | None) -> None:
         asked = self.request.topics
         is_every_topic = asked is None or (not asked and self.ctx.api_version == 0)
@@ -166,13 +171,13 @@ class MetadataWatch(Watch[MetadataRequest]):
 
 
 class TransactionWatch(Watch[EndTxnRequest | InitProducerIdRequest]):
-    def serve(
-        self, handler: Handler, request: EndTxnRequest | InitProducerIdRequest, ctx: RequestContext
-    ) -> Result:
+    EVENTS = (TransactionEnded,)
+
+    def serving(self, request: EndTxnRequest | InitProducerIdRequest) -> Ended:
         def served(response: Any, failure: str | None) -> None:
             if request.transactional_id and response and not response.error_code:
                 is_committed = isinstance(request, EndTxnRequest) and request.committed
                 ended = TransactionEnded(self.origin(), request.transactional_id, is_committed)
                 self.observer.add(ended)
 
-        return follow(lambda: handler(request, ctx), served)
+        return served

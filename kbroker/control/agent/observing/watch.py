@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeAlias, TypeVar
 
 import trio
 
@@ -17,10 +17,10 @@ from kbroker.wire.message import Message
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
+    from kbroker.check.events import Event
     from kbroker.controller.model import TopicImage
     from kbroker.requests.api import Result
     from kbroker.requests.services import RequestContext
-    from kbroker.server.dispatch import Handler
 
     from .observer import Observer
 
@@ -30,23 +30,28 @@ Ended: TypeAlias = "Callable[[Any, str | None], None]"
 
 
 class Watch(Generic[RequestT]):
-    """Sees a request twice: `serve` what the broker does, and `ended` what the client is told.
+    """Sees a request twice: `serving` what the broker does, and `ended` what the client is told.
 
-    Fault rules lie between the two. They can call `serve` with a part of the request, or never.
+    Fault rules lie between the two. They can have a part of the request served, or none.
     """
+
+    EVENTS: ClassVar[tuple[type[Event], ...]]  # all kinds that it adds
 
     def __init__(self, observer: Observer, request: RequestT, ctx: RequestContext) -> None:
         self.observer = observer
         self.request = request
         self.ctx = ctx
         self.faults: list[int] = []
-        self.arrived()
 
     def arrived(self) -> None:
         """Look at the request, which the broker may change afterwards."""
 
-    def serve(self, handler: Handler, request: RequestT, ctx: RequestContext) -> Result:
-        return handler(request, ctx)
+    def serving(self, request: RequestT) -> Ended | None:
+        """Look at the broker just before its handler runs. Return what takes the response."""
+        return None
+
+    def handled(self) -> None:
+        """Look at the broker as soon as the handler returns, which may be before it responds."""
 
     def ended(self, response: Any, failure: str | None) -> None:
         """See `Ended`."""
