@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.registry.errors import Code, InvalidSchema, RegistryError, unsupported
 from kbroker.registry.formats import incompatibilities, parse
+from kbroker.registry.formats.parsed import Mode
 from kbroker.registry.schema import LATEST, NUMBER_MAX, check_size, schema_from
 from kbroker.registry.state import CONFIG, Version
 
@@ -82,7 +83,7 @@ def _given_schema(call: Call) -> Schema:
             each = each._replace(version=versions[-1].number)
         references.append(each)
     schema = schema._replace(references=tuple(references))
-    parsed = parse(schema, call.state.resolve)
+    parsed = parse(schema, call.state.resolve, Mode.NEW)
     check_size(parsed.text)
     schema = schema._replace(text=parsed.text)
     normalizes = call.flag("normalize") or call.state.setting(CONFIG, call.subject).get("normalize")

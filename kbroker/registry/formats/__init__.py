@@ -11,6 +11,8 @@ from kbroker.extras import needs_extra
 from kbroker.registry.errors import Code, InvalidSchema, RegistryError
 from kbroker.registry.schema import AVRO, JSON, SCHEMA_BYTES_MAX, Reference, Schema
 
+from .parsed import Mode
+
 if TYPE_CHECKING:
     from .parsed import Imports, Parsed
 
@@ -22,10 +24,10 @@ REASONS_MAX: Final = 10
 CACHED_MAX: Final = 128
 
 
-def parse(schema: Schema, resolve: Resolve) -> Parsed:
+def parse(schema: Schema, resolve: Resolve, mode: Mode = Mode.STORED) -> Parsed:
     """Parse a schema, whose references only `resolve` finds. Raises RegistryError."""
     try:
-        return _parse(schema.type, schema.text, _imports(schema, resolve))
+        return _parse(schema.type, schema.text, _imports(schema, resolve), mode)
     except RecursionError:
         raise InvalidSchema("it is nested too deeply.") from None
     except ValueError as error:
@@ -70,15 +72,15 @@ def _imports(schema: Schema, resolve: Resolve) -> Imports:
 
 
 @lru_cache(CACHED_MAX)
-def _parse(kind: str, text: str, imports: Imports) -> Parsed:
+def _parse(kind: str, text: str, imports: Imports, mode: Mode) -> Parsed:
     if kind == AVRO:
         from .avro import AvroSchema
 
-        return AvroSchema(text, imports)
+        return AvroSchema(text, imports, mode)
     if kind == JSON:
         from .json_schema import JsonSchema
 
-        return JsonSchema(text, imports)
+        return JsonSchema(text, imports, mode)
     from .protobuf import ProtobufSchema
 
-    return ProtobufSchema(text, imports)
+    return ProtobufSchema(text, imports, mode)

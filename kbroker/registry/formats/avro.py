@@ -20,7 +20,7 @@ from kbroker.registry.schema import compact_json, load_json
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .parsed import Imports
+    from .parsed import Imports, Mode
 
 STEPS_MAX: Final = 200_000
 FIELD_PAIRS_PER_STEP: Final = 200
@@ -32,7 +32,7 @@ _ERRORS: Final = (AvroException, TypeError, AttributeError, LookupError, Arithme
 class AvroSchema:
     """See `Parsed`."""
 
-    def __init__(self, text: str, imports: Imports) -> None:
+    def __init__(self, text: str, imports: Imports, mode: Mode) -> None:
         document, names = load_json(text), Names()
         # Unknown logical types are valid, but a test's filters can turn the warning into an error.
         warnings.simplefilter("ignore", IgnoredLogicalType)

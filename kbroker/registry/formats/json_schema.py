@@ -21,13 +21,13 @@ from .json_compatibility import Comparison, Target
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .parsed import Imports
+    from .parsed import Imports, Mode
 
 
 class JsonSchema:
     """See `Parsed`."""
 
-    def __init__(self, text: str, imports: Imports) -> None:
+    def __init__(self, text: str, imports: Imports, mode: Mode) -> None:
         self._document = load_json(text)
         self.text = self.serialized = compact_json(self._document)
         try:

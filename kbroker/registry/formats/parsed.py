@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from enum import Enum, auto
 from typing import TYPE_CHECKING, Protocol, Self, TypeAlias
 
 if TYPE_CHECKING:
@@ -11,14 +12,24 @@ if TYPE_CHECKING:
 Imports: TypeAlias = tuple[tuple[str, str], ...]
 
 
-class Parsed(Protocol):
-    """A valid schema. Constructors take a text and its Imports, and raise ValueError."""
+class Mode(Enum):
+    """How strictly a parser checks a schema."""
 
-    text: str  # as it is stored
+    NEW = auto()  # as Confluent's registry checks a schema that is being registered
+    NEW_WITH_ANY_DEFAULTS = auto()  # the same, but Avro defaults need not fit their types
+    STORED = auto()  # accepts the above, and all that an earlier release stored
+
+
+class Parsed(Protocol):
+    """A valid schema. Constructors take a text, its Imports and a Mode, and raise ValueError."""
+
+    # Confluent's canonical text, which is stored, returned and compared in lookups.
+    # It does not depend on the mode.
+    text: str
     serialized: str  # as `format=serialized` returns it
 
     def normalized(self) -> str:
-        """Return the text to store with `normalize`."""
+        """Return the text that takes the place of `text` with `normalize`."""
 
     def compare(self, writer: Self) -> Iterator[str]:
         """Yield the reasons why this schema may fail to read the writer's data."""

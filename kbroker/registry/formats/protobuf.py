@@ -23,13 +23,13 @@ from .protoc import FILE_NAME, compile_files
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .parsed import Imports
+    from .parsed import Imports, Mode
 
 
 class ProtobufSchema:
     """See `Parsed`. Its text is printed from the descriptor, so both forms get the same id."""
 
-    def __init__(self, text: str, imports: Imports) -> None:
+    def __init__(self, text: str, imports: Imports, mode: Mode) -> None:
         try:
             if re.fullmatch(r"[A-Za-z0-9+/]+=*", text):
                 text = _descriptor_text(base64.b64decode(text), imports)
