@@ -85,22 +85,30 @@ class Decoder:
         subject = quote(reference.subject, safe="")
         return self._get(f"/subjects/{subject}/versions/{reference.version}?deleted=true")
 
-    def _get(self, path: str) -> Schema:
+    def request(self, method: str, path: str, body: object = None) -> tuple[int, object]:
+        """Return the status and JSON of the registry's response. Blocks. Raises Unreachable."""
         connect = HTTPSConnection if self._url.scheme == "https" else HTTPConnection
-        problem = f"Cannot use the registry at {self._url.geturl()}"
+        content = None if body is None else json.dumps(body)
+        headers = self._headers | ({"Content-Type": "application/json"} if content else {})
         try:
             with closing(connect(*self._address, timeout=TIMEOUT_S)) as connection:
-                connection.request("GET", self._url.path.rstrip("/") + path, None, self._headers)
+                connection.request(method, self._url.path.rstrip("/") + path, content, headers)
                 with connection.getresponse() as response:
                     if response.status == HTTPStatus.UNAUTHORIZED:
                         raise ValueError(f"it needs the right USER:PASSWORD in {LOGIN_VARIABLE}")
-                    fields = json.loads(response.read(RESPONSE_BYTES_MAX))
+                    return response.status, json.loads(response.read(RESPONSE_BYTES_MAX))
         except (OSError, HTTPException, ValueError) as error:
-            raise Unreachable(f"{problem}: {error}.") from error
-        if response.status == HTTPStatus.NOT_FOUND:
+            raise self._unreachable(str(error)) from error
+
+    def _unreachable(self, reason: str) -> Unreachable:
+        return Unreachable(f"Cannot use the registry at {self._url.geturl()}: {reason}.")
+
+    def _get(self, path: str) -> Schema:
+        status, fields = self.request("GET", path)
+        if status == HTTPStatus.NOT_FOUND:
             raise ValueError("the registry does not have it")
-        if response.status != HTTPStatus.OK or not isinstance(fields, dict):
-            raise Unreachable(f"{problem}: HTTP {response.status}, {fields!r:.200}.")
+        if status != HTTPStatus.OK or not isinstance(fields, dict):
+            raise self._unreachable(f"HTTP {status}, {fields!r:.200}")
         return schema_from(fields)
 
 
