@@ -194,16 +194,20 @@ class Reader:
         positions: Mapping[TopicPartition, int],
         isolation: Isolation = Isolation.READ_COMMITTED,
         reset_to: int | None = None,
+        *,
+        markers: bool = False,
     ) -> None:
         """Create a reader that starts at `positions`.
 
         `reset_to` is the ListOffsets timestamp at which to resume if a position is out of range,
-        like auto.offset.reset. If it is None, reading raises BrokerError instead.
+        like auto.offset.reset. If it is None, reading raises BrokerError instead. With `markers`,
+        the batches that end transactions are returned too.
         """
         self.positions = dict(positions)
         self._cluster = cluster
         self._isolation = isolation
         self._reset_to = reset_to
+        self._markers = markers
         self._out_of_range: dict[TopicPartition, int] = {}
         self._is_outdated = False  # the leader metadata is stale
 
@@ -348,6 +352,8 @@ class Reader:
             self.positions[where] = header.last_offset + 1
             if header.is_control:
                 aborting.discard(header.producer_id)
+                if self._markers:
+                    yield FetchedBatch(where, position, header, batch)
             elif not (header.is_transactional and header.producer_id in aborting):
                 yield FetchedBatch(where, position, header, batch)
 

@@ -47,7 +47,8 @@ async def _serve(arguments: argparse.Namespace) -> None:
     token = token_from(CONSOLE_TOKEN_VARIABLE)
     decoder = decoder_from(arguments)
     decode = None if decoder is None else decoder.decode_in_thread
-    console = Console(partial(open_cluster, arguments), decode=decode)
+    registry = None if decoder is None else decoder.request
+    console = Console(partial(open_cluster, arguments), decode=decode, registry=registry)
     host, port = listen_address(arguments.listen, "--listen")
     host = host or arguments.http_host
     with closing(WebServer(host, port, arguments.allowed_hosts or "")) as server:

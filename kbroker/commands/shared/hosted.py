@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from kbroker.local.cluster.running import Task
     from kbroker.node.settings import BrokerSettings
     from kbroker.web.console.context import Decode
+    from kbroker.web.console.schemas import Request
     from kbroker.web.server import WebServer
 
     # Bound servers, each with what creates its application.
@@ -56,6 +57,7 @@ class Hosted:
         self._seed = read_seed(arguments.seed)
         self._started = trio.Event()
         self._decode: Decode | None = None
+        self._registry: Request | None = None
         self.console_url: str | None = None
         self.has_errors = False  # whether the checker has found any, once the brokers have stopped
 
@@ -91,7 +93,7 @@ class Hosted:
     def _bind_registry(self, stack: ExitStack, *, is_secure: bool) -> Services:
         require_registry("--registry")
         from kbroker.registry.api.app import registry_app
-        from kbroker.registry.decoding import decode_stored
+        from kbroker.registry.decoding import Decoder, decode_stored
         from kbroker.registry.login import LOGIN_VARIABLE, configured_login
         from kbroker.registry.store import Store
 
@@ -108,6 +110,7 @@ class Hosted:
                 f"Set {LOGIN_VARIABLE} to USER:PASSWORD."
             )
         self._environment[REGISTRY_URL_VARIABLE] = server.url
+        self._registry = Decoder(server.url).request
         return [(server, create_app)]
 
     def _bind_console(self, stack: ExitStack) -> Services:
@@ -117,11 +120,9 @@ class Hosted:
 
         def create_app(hub: Hub) -> ASGIApp:
             control = None if self._arguments.control is None else hub
-            return console_app(
-                Console(hub.client, control, self._decode, hub if hub.modes.check else None),
-                token,
-                server.hosts,
-            )
+            checked = hub if hub.modes.check else None
+            console = Console(hub.client, control, self._decode, checked, self._registry)
+            return console_app(console, token, server.hosts)
 
         token = token_from(CONSOLE_TOKEN_VARIABLE)
         server = self._bind(stack, "console")

@@ -22,8 +22,9 @@ from kbroker.local.inputs import UserError
 from kbroker.local.records import bytes_json
 from kbroker.web.control import parse_arguments
 from kbroker.web.guards import Guarded, error_response
+from kbroker.wire.errors import ErrorCode
 
-from . import cluster, groups, records, topics
+from . import cluster, groups, records, schemas, security, topics
 from .context import Context
 
 if TYPE_CHECKING:
@@ -48,6 +49,7 @@ CALLS: Final = {
     "topics": Operation(topics.listing),
     "topics.partitions": Operation(topics.partitions),
     "topics.configs": Operation(topics.configs),
+    "topics.configure": Operation(topics.configure),
     "topics.create": Operation(topics.create),
     "topics.delete": Operation(topics.delete),
     "records": Operation(records.read),
@@ -58,6 +60,20 @@ CALLS: Final = {
     "groups.describe": Operation(groups.describe),
     "groups.plan": Operation(groups.plan),
     "groups.reset": Operation(groups.reset),
+    "acls": Operation(security.acls),
+    "acls.add": Operation(security.add_acl),
+    "acls.remove": Operation(security.remove_acl),
+    "users": Operation(security.users),
+    "users.set": Operation(security.set_user),
+    "users.delete": Operation(security.delete_user),
+}
+# These need no broker.
+SCHEMA_CALLS: Final = {
+    "schemas": Operation(schemas.listing),
+    "schemas.describe": Operation(schemas.describe),
+    "schemas.check": Operation(schemas.check),
+    "schemas.register": Operation(schemas.register),
+    "schemas.level": Operation(schemas.set_level),
 }
 _CONTROL: Final = "control."
 _MEDIA_TYPES: Final = {
@@ -85,11 +101,19 @@ class Console:
     control: Hub | None = None
     decode: Decode | None = None
     checked: Hub | None = None  # whose findings it shows, even without `control`
+    registry: schemas.Request | None = None
 
     async def call(self, name: str, arguments: Fields) -> Fields:
         """Carry out a call. Raises ControlError or ClientError."""
         if name == "about":
-            return {"has_control": self.control is not None, "has_check": self.checked is not None}
+            return {
+                "has_control": self.control is not None,
+                "has_check": self.checked is not None,
+                "has_registry": self.registry is not None,
+                "choices": _choices(),
+            }
+        if name in SCHEMA_CALLS:
+            return await self._call_registry(SCHEMA_CALLS[name], arguments)
         if name == "findings":
             if self.checked is None:
                 raise ControlError("This needs a broker that was started with --console --check.")
@@ -108,6 +132,16 @@ class Console:
                 return result | {"warnings": context.warnings}
         raise ControlError(
             f"The cluster did not respond in {CALL_TIMEOUT_S:g} s. A change may still take effect."
+        )
+
+    async def _call_registry(self, operation: Operation, arguments: Fields) -> Fields:
+        if self.registry is None:
+            raise ControlError("This needs --registry, or kbroker console --registry-url URL.")
+        given = operation.checked(arguments)
+        with trio.move_on_after(CALL_TIMEOUT_S):
+            return await operation.function(schemas.Registry(self.registry), **given) or {}
+        raise ControlError(
+            f"The registry did not respond in {CALL_TIMEOUT_S:g} s. A change may still take effect."
         )
 
 
@@ -142,6 +176,17 @@ def console_app(console: Console, token: str, hosts: Hosts) -> ASGIApp:
 def console_url(server_url: str, token: str) -> str:
     """Return the URL to print. The token is in the fragment, which browsers do not send."""
     return f"{server_url}/#token={quote(token, safe='')}"
+
+
+def _choices() -> dict[str, list[str]]:
+    """Return the values that the forms offer, by the name of their field."""
+    from kbroker.apis import APIS  # here, because `kbroker console` starts without the handlers
+
+    return {
+        "api": sorted(each.name for each in APIS if not each.name.startswith("Sasl")),
+        "error": sorted(code.name for code in ErrorCode if code is not ErrorCode.NONE),
+        **{field: list(choices) for field, choices in security.ACL_CHOICES.items()},
+    }
 
 
 def _static_routes() -> list[Route]:

@@ -19,29 +19,35 @@ from kbroker.client.records import BEGINNING, END
 from kbroker.client.share_offsets import set_start_offsets
 from kbroker.control.errors import ControlError, InvalidArgument
 from kbroker.control.messages import Fields
-from kbroker.control.operations.parameters import Group, OnlyPartition, Topic
+from kbroker.control.operations.parameters import Group, OnlyPartition, OnlyTopic, Topic
 from kbroker.control.operations.records import partitions_of
 from kbroker.control.schema import About
 
 from .context import Context, Page, Search, matches, paged
+from .lag import describe_with_lag, readers
 from .records import At, checked_rows
 
 
-async def listing(context: Context, search: Search = "", page: Page = 1) -> Fields:
-    """List the groups of all types with their lag."""
-    found = [each for each in await list_groups(context.cluster) if matches(search, each.group_id)]
-    shown, pager = paged(found, page)
+async def listing(
+    context: Context, search: Search = "", topic: OnlyTopic = None, page: Page = 1
+) -> Fields:
+    """List the groups of all types with their lag, or those of a topic with their lag in it."""
+    if topic is None:
+        found = await list_groups(context.cluster)
+    else:
+        found = (await readers(context)).get(topic, [])
+    shown, pager = paged([each for each in found if matches(search, each.group_id)], page)
     rows = [asdict(each) for each in shown]
     with context.optional("the members and lag of all groups"):
         for row, each in zip(rows, shown, strict=True):
             if each.type in DESCRIBED_TYPES:
-                row |= _summary(await describe_group(context.cluster, each))
+                row |= _summary(await describe_with_lag(context.cluster, each), topic)
     return {"rows": rows, **pager}
 
 
 async def describe(context: Context, group: Group, page: Page = 1) -> Fields:
     """Describe a group with its members, and a page of its partitions."""
-    found = await describe_group(context.cluster, await find_group(context.cluster, group))
+    found = await describe_with_lag(context.cluster, await find_group(context.cluster, group))
     shown, pager = paged(found.partitions, page)
     return {
         **_summary(found),
@@ -102,10 +108,12 @@ async def _find_inactive(context: Context, group: str) -> GroupListing:
     return found
 
 
-def _summary(group: GroupDescription) -> Fields:
-    lags = [each.lag for each in group.partitions if each.lag is not None]
+def _summary(group: GroupDescription, topic: str | None = None) -> Fields:
+    partitions = [each for each in group.partitions if topic in (None, each.topic)]
+    lags = [each.lag for each in partitions if each.lag is not None]
     return {
         "member_count": len(group.members),
         "lag": sum(lags) if lags else None,
+        "without_commit": sum(each.committed is None for each in partitions),
         "topics": sorted({each.topic for each in group.partitions}),
     }

@@ -11,6 +11,7 @@ from kbroker.control.schema import About
 from kbroker.control.seed import parse_given
 
 from .context import ROWS_MAX, Context, Search
+from .outcomes import add_outcomes
 from .rows import DETAIL, PREVIEW, Selector
 from .scan import Range, Scan
 from .topics import parse_pairs
@@ -45,6 +46,8 @@ async def read(
             if index in logs
         ]
     rows, left = await scan.page(ranges)
+    if uncommitted:
+        await add_outcomes(context, topic, rows)
     return {"rows": rows, "rest": left, "ends": [(r.partition, r.end) for r in logs.values()]}
 
 
@@ -67,6 +70,8 @@ async def tail(
         ranges.append(Range(index, position if first <= position <= end else first, end))
         seen[index] = end
     rows, left = await scan.page(ranges)
+    if uncommitted:
+        await add_outcomes(context, topic, rows)
     return {"rows": rows, "ends": [*seen.items()], "skipped": sum(r.end - r.start for r in left)}
 
 
@@ -83,6 +88,7 @@ async def detail(
     rows, _ = await scan.page([Range(partition, offset, offset + 1)])
     if not rows:
         raise ControlError(f"Partition {topic}-{partition} has no record at offset {offset}.")
+    await add_outcomes(context, topic, rows)
     return rows[0]
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import re
 from base64 import b64encode
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -25,6 +27,7 @@ class Limits(NamedTuple):
 
 PREVIEW: Final = Limits(field_bytes=512, headers=4, header_bytes=64)
 DETAIL: Final = Limits(field_bytes=1 << 20, headers=200, header_bytes=4096)
+_JSON_ESCAPES: Final = re.compile(r'(?:\\u[0-9a-fA-F]{4}|\\["\\/bfnrt])+')
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +70,11 @@ def _text(record: ConsumedRecord, *decoded: dict[str, str]) -> str:
     """Join everything that the filter searches, with each header as NAME=VALUE."""
     headers = (name.encode(errors="replace") + b"=" + (v or b"") for name, v in record.headers)
     raw = b"\n".join((record.key or b"", record.value or b"", *headers))
-    return "\n".join((raw.decode(errors="replace"), *(d.get("decoded", "") for d in decoded)))
+    text = "\n".join((raw.decode(errors="replace"), *(d.get("decoded", "") for d in decoded)))
+    if "\\" not in text:
+        return text
+    unescaped = _JSON_ESCAPES.sub(lambda found: json.loads(f'"{found[0]}"'), text)
+    return f"{text}\n{unescaped}"
 
 
 def _field(content: bytes | None, bytes_max: int, decoded: dict[str, str]) -> Fields | None:

@@ -1,4 +1,4 @@
-"""Lists, describes, creates and deletes topics."""
+"""Lists, describes, creates, configures and deletes topics."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -6,7 +6,7 @@ from dataclasses import asdict
 from typing import Annotated
 
 from kbroker.client.cluster import Partition, TopicPartition
-from kbroker.client.configs import Resource, describe_configs
+from kbroker.client.configs import Change, Resource, alter_configs, describe_configs
 from kbroker.client.log_dirs import describe_log_dirs
 from kbroker.client.records import BEGINNING, END, leaders_offsets
 from kbroker.client.topics import create_topic, delete_topic
@@ -15,9 +15,11 @@ from kbroker.control.messages import Fields
 from kbroker.control.operations.parameters import Topic
 from kbroker.control.schema import About
 from kbroker.local.inputs import PARTITION_COUNT_MAX
-from kbroker.wire.codes import ResourceType
+from kbroker.wire.codes import ConfigOperation, ResourceType
 
 from .context import Context, Page, Search, matches, paged
+from .lag import readers
+from .units import plain, readable, units_of
 
 
 async def listing(
@@ -26,7 +28,7 @@ async def listing(
     internal: Annotated[bool, About("include Kafka's own topics")] = False,
     page: Page = 1,
 ) -> Fields:
-    """List the topics with their health and sizes."""
+    """List the topics with their health, sizes, record counts and groups."""
     await context.cluster.refresh(None)
     found = [
         topic
@@ -38,11 +40,17 @@ async def listing(
     sizes: Counter[str] = Counter()
     for (name, _), size in (await _sizes(context, shown)).items():
         sizes[name] += size
+    offsets = await _offsets(context, shown)
+    groups = None
+    with context.optional("the groups of the topics"):
+        groups = await readers(context)
     rows = [
         {
             "name": topic.name,
             "replicas": max((len(each.replicas) for each in topic.partitions), default=0),
             "size": sizes.get(topic.name),
+            "records": _count([offsets[topic.name, each.index] for each in topic.partitions]),
+            "groups": None if groups is None else [g.group_id for g in groups.get(topic.name, ())],
             **health(topic.partitions),
         }
         for topic in topics
@@ -55,11 +63,8 @@ async def partitions(context: Context, topic: Topic, page: Page = 1) -> Fields:
     cluster = context.cluster
     shown, pager = paged((await cluster.topic(topic, needs_leaders=False)).partitions, page)
     rows = {(topic, each.index): asdict(each) for each in shown}
-    with context.optional("offsets"):
-        for name, timestamp in (("start", BEGINNING), ("end", END)):
-            offsets = await leaders_offsets(cluster, dict.fromkeys(rows, timestamp))
-            for where, found in offsets.items():
-                rows[where][name] = found.offset
+    for where, offsets in (await _offsets(context, list(rows))).items():
+        rows[where] |= {**offsets, "records": _count([offsets])}
     sizes = await _sizes(context, list(rows))
     return {"rows": [row | {"size": sizes.get(where)} for where, row in rows.items()], **pager}
 
@@ -69,7 +74,33 @@ async def configs(context: Context, topic: Topic) -> Fields:
     resource = Resource(ResourceType.TOPIC, topic)
     found = (await describe_configs(context.cluster, [resource]))[resource]
     found.sort(key=lambda each: each.source)
-    return {"rows": [{"name": c.name, "value": c.value, "source": c.source.name} for c in found]}
+    rows = [
+        {
+            "name": each.name,
+            "value": each.value,
+            "readable": readable(each.name, each.value),
+            "units": list(units_of(each.name)),
+            "source": each.source.name,
+            "is_read_only": each.is_read_only,
+        }
+        for each in found
+    ]
+    return {"rows": rows}
+
+
+async def configure(
+    context: Context,
+    topic: Topic,
+    name: Annotated[str, About("the name of the config")],
+    value: Annotated[str | None, About("the value, or none for the default")] = None,
+) -> None:
+    """Set or remove one config of a topic."""
+    if value is None:
+        change = Change(ConfigOperation.DELETE, name, None)
+    else:
+        change = Change(ConfigOperation.SET, name, plain(name, value))
+    resource = Resource(ResourceType.TOPIC, topic)
+    await alter_configs(context.cluster, resource, [change], validate_only=False)
 
 
 async def create(
@@ -80,7 +111,7 @@ async def create(
     configs: Annotated[str, About("lines of NAME=VALUE")] = "",
 ) -> None:
     """Create a topic."""
-    settings = {name: value.strip() for name, value in parse_pairs(configs, "config")}
+    settings = {name: plain(name, value) for name, value in parse_pairs(configs, "config")}
     await create_topic(context.cluster, topic, partitions, replicas, settings)
 
 
@@ -107,6 +138,26 @@ def health(partitions: Sequence[Partition]) -> Fields:
         "offline": len(partitions) - len(led),
         "under_replicated": sum(len(each.isr) < len(each.replicas) for each in led),
     }
+
+
+async def _offsets(
+    context: Context, wanted: Sequence[TopicPartition]
+) -> dict[TopicPartition, dict[str, int]]:
+    """Return the `start` and `end` of each partition, as far as its leader responds."""
+    offsets: dict[TopicPartition, dict[str, int]] = {where: {} for where in wanted}
+    with context.optional("offsets"):
+        for name, timestamp in (("start", BEGINNING), ("end", END)):
+            found = await leaders_offsets(context.cluster, dict.fromkeys(wanted, timestamp))
+            for where, each in found.items():
+                offsets[where][name] = each.offset
+    return offsets
+
+
+def _count(offsets: list[dict[str, int]]) -> int | None:
+    """Count the offsets of partitions, or return None if those of one are unknown."""
+    if not all("start" in each and "end" in each for each in offsets):
+        return None
+    return sum(each["end"] - each["start"] for each in offsets)
 
 
 async def _sizes(context: Context, wanted: Sequence[TopicPartition]) -> dict[TopicPartition, int]:

@@ -12,5 +12,5 @@ async def open_numeric(host, port):
     return trio.SocketStream(sock)
 
 
-def call_of(console, name, **fields):
+def call_of(console, name, /, **fields):
     return json.loads(json.dumps(trio.run(console.call, name, fields)))

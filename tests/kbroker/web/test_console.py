@@ -153,9 +153,9 @@ def test_planning_an_offset_reset_commits_nothing_and_executing_it_does(call, ka
     plan = call("groups.plan", group="g", topic="numbers", partition=0, to="time", at=FIRST_MS + 70)
 
     assert [(row["committed"], row["new"]) for row in plan["rows"]] == [(40, 10)]
-    assert call("groups")["rows"][0]["lag"] == 3
+    assert call("groups.describe", group="g")["rows"][0]["lag"] == 3
     call("groups.reset", group="g", topic="numbers", offsets=[[0, 10]])
-    assert call("groups.describe", group="g")["lag"] == 33
+    assert call("groups.describe", group="g")["rows"][0]["lag"] == 33
 
 
 def test_a_page_number_beyond_the_end_shows_the_last_page(call):

@@ -1,34 +1,57 @@
 // The pages of nodes and of open transactions.
 
 import { call } from "./api.js";
-import { nodeControls } from "./control.js";
+import { nodeActions } from "./control.js";
 import { h } from "./dom.js";
 import { UNKNOWN, duration, number, time } from "./format.js";
 import { numeric } from "./route.js";
 import { commas, empty, facts, heading, link, live, numberColumn, pager, section, state, table } from "./widgets.js";
 
-const QUORUM = [
-  ["Node", (each) => each.id],
-  ["Role", (each) => state(each.role)],
-  ["Last fetch", (each) => time(each.fetched_ms)],
-  numberColumn("Log end offset", "end"),
-];
+const BROKERS_WAIT_MS = 1500;
 
 export function clusterPage({ signal, about }) {
-  // The controls load separately: they are needed most when no broker responds.
-  return [heading("Cluster"), live(signal, () => call("cluster"), overview), about.has_control && nodeControls(signal)];
+  let latest = {};
+  let pending = null;
+  // The actions do not wait for the brokers: they are needed most when none responds.
+  async function loadWithControl() {
+    pending ??= call("cluster")
+      .catch((error) => ({ warnings: [error.message] }))
+      .then((found) => ([latest, pending] = [found, null]));
+    await Promise.race([pending, new Promise((resolve) => setTimeout(resolve, BROKERS_WAIT_MS))]);
+    const { nodes } = await call("control.status");
+    return { ...latest, controlled: nodes };
+  }
+  return [heading("Cluster"), live(signal, about.has_control ? loadWithControl : () => call("cluster"), overview)];
 }
 
-function overview({ cluster_id, nodes, quorum, topics, partitions, under_replicated, offline }) {
+/** Join what the brokers, the quorum and --control know about each node. */
+function joinNodes({ nodes = [], quorum, controlled = [] }) {
+  const joined = new Map(nodes.map((each) => [each.id, each]));
+  for (const each of quorum?.members ?? []) joined.set(each.id, { ...joined.get(each.id), ...each });
+  for (const each of controlled) {
+    const node = joined.get(each.id) ?? each;
+    // Brokers cannot tell a stopped node from a paused one, and notice either late.
+    joined.set(each.id, { ...node, process: each.state, state: (each.state === "running" && node.state) || each.state });
+  }
+  return [...joined.values()].sort((one, other) => one.id - other.id);
+}
+
+function overview(found) {
+  const { cluster_id, quorum, topics, partitions, under_replicated, offline } = found;
+  const nodes = joinNodes(found);
   const alarm = (value, tone) => h("span", { class: value > 0 && tone }, number(value));
-  const share = (node) => h("progress", { value: node.leaders, max: partitions || 1, "aria-hidden": "true" });
+  const role = (node) => node.role && h("span", { title: `Last fetch: ${time(node.fetched_ms)}` },
+    state(node.role === "follower" ? "voter" : node.role));
   const columns = [
     ["Node", (node) => node.id],
-    ["State", (node) => state(node.state)],
+    ["State", (node) => node.state && state(node.state)],
     ["Address", (node) => node.address, "mono"],
-    ["Rack", (node) => node.rack],
-    ["Leaders", (node) => [share(node), number(node.leaders)]],
+    nodes.some((node) => node.rack) && ["Rack", (node) => node.rack],
+    numberColumn("Leaders", "leaders"),
     numberColumn("Replicas", "replicas"),
+    ["Quorum", role],
+    numberColumn("Metadata offset", "end"),
+    found.controlled && ["Actions", (node) => node.process && nodeActions(node.id, node.process), "number"],
   ];
   return [
     facts({
@@ -38,10 +61,9 @@ function overview({ cluster_id, nodes, quorum, topics, partitions, under_replica
       Offline: alarm(offline, "bad"),
       "Cluster id": h("code", {}, cluster_id ?? UNKNOWN),
     }),
-    section("Brokers", table(columns, nodes)),
-    quorum && section(
-      ["Quorum ", h("small", {}, `epoch ${quorum.epoch}, high watermark ${number(quorum.committed)}`)],
-      table(QUORUM, quorum.members)),
+    section(
+      ["Nodes ", quorum && h("small", {}, `quorum epoch ${quorum.epoch}, high watermark ${number(quorum.committed)}`)],
+      table(columns.filter(Boolean), nodes)),
   ];
 }
 

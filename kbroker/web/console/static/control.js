@@ -3,8 +3,8 @@
 import { call } from "./api.js";
 import { h } from "./dom.js";
 import { UNITS, duration, json, time } from "./format.js";
-import { askFirst, checkbox, dialog, done, filters, input, numberInput, select, toast } from "./forms.js";
-import { badge, button, empty, facts, heading, live, section, state, table } from "./widgets.js";
+import { askFirst, checkbox, dialog, done, filters, input, numberInput, select, suggesting, toast } from "./forms.js";
+import { badge, button, empty, facts, heading, live, state, table } from "./widgets.js";
 
 const REQUESTS_MAX = 100;
 const WARNINGS = {
@@ -28,22 +28,16 @@ async function operate(name, fields, message) {
   done(message);
 }
 
-export function nodeControls(signal) {
-  function control(verb, node) {
+export function nodeActions(node, state) {
+  return (VERBS[state] ?? Object.keys(WARNINGS)).map((verb) => {
     const label = `${verb} node ${node}`;
     const act = () => operate(verb.toLowerCase(), { node }, `${label}: done.`);
     const onclick = () => (WARNINGS[verb] ? askFirst(`${label}?`, WARNINGS[verb], verb, act) : act().catch(report));
     return button(verb, onclick, { "aria-label": label, class: verb === "Kill" && "danger" });
-  }
-  const columns = [
-    ["Node", (node) => node.id],
-    ["State", (node) => state(node.state)],
-    ["Actions", (node) => (VERBS[node.state] ?? Object.keys(WARNINGS)).map((verb) => control(verb, node.id)), "number"],
-  ];
-  return section("Control", live(signal, () => call("control.status"), ({ nodes }) => table(columns, nodes)));
+  });
 }
 
-export function requestsPage({ signal, query: { api, topic, group, client_id, failed } }) {
+export function requestsPage({ signal, about, query: { api, topic, group, client_id, failed } }) {
   const open = ({ api, body }) => dialog(api, h("pre", { class: "card" }, json(JSON.stringify(body), true)));
   const columns = [
     ["Time", (each) => time(each.time * 1000), "muted"],
@@ -61,7 +55,7 @@ export function requestsPage({ signal, query: { api, topic, group, client_id, fa
   return [
     heading("Requests"),
     filters(
-      input("API", "api", { value: api, placeholder: "Produce", type: "search" }),
+      suggesting("API", "api", about.choices.api, { value: api, placeholder: "Produce", type: "search" }),
       input("Topic", "topic", { value: topic }),
       input("Group", "group", { value: group }),
       input("Client id", "client_id", { value: client_id }),
@@ -70,7 +64,7 @@ export function requestsPage({ signal, query: { api, topic, group, client_id, fa
   ];
 }
 
-export function faultsPage({ signal }) {
+export function faultsPage({ signal, about }) {
   const pairs = (rule, ...names) =>
     names.filter((name) => rule[name] !== null && rule[name] !== false).map((name) => `${name}=${rule[name]}`).join(" ");
   const remove = (rule) => operate("faults.remove", { rule }, `Removed rule ${rule}.`).catch(report);
@@ -84,22 +78,22 @@ export function faultsPage({ signal }) {
   ];
   const none = empty("No fault rule is active", "Add one to see how your clients handle errors, delays and lost responses.");
   return [
-    heading("Faults", button("Add node fault", addNodeFault), button("Add request fault", addRule, { class: "primary" })),
+    heading("Faults", button("Add node fault", addNodeFault), button("Add request fault", () => addRule(about.choices), { class: "primary" })),
     live(signal, () => call("control.faults.list"), ({ rules }) => table(columns, rules, none)),
   ];
 }
 
-function addRule() {
+function addRule(choices) {
   const all = { placeholder: "all" };
   const fields = h("div", { class: "columns" },
-    input("API", "api", { placeholder: "all, or one such as Produce" }),
+    suggesting("API", "api", choices.api, { placeholder: "all, or one such as Produce" }),
     numberInput("Node", "node", all),
     input("Topic", "topic", all),
     numberInput("Partition", "partition", all),
     input("Group", "group", all),
     input("Client id", "client_id", all),
     input("Transactional id", "transactional_id", all),
-    input("Error", "error", { placeholder: "such as NOT_ENOUGH_REPLICAS" }),
+    suggesting("Error", "error", choices.error, { placeholder: "such as NOT_ENOUGH_REPLICAS" }),
     numberInput("Delay in seconds", "delay", { step: "any" }),
     select("Then", "ending", Object.keys(ENDINGS)),
     numberInput("Hits", "count", { min: 1, placeholder: "unlimited" }),

@@ -4,7 +4,7 @@ import { h } from "./dom.js";
 
 export const UNKNOWN = "–";
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"(?:\s*:)?|\{\s*\}|\[\s*\]|[{}[\],]|[^\s{}[\],"]+/g;
-const JSON_TOKENS_MAX = 20_000; // longer JSON is shown as it is
+const JSON_TOKENS_MAX = 20_000; // longer JSON is neither coloured nor indented
 const INDENT_MAX = 32;
 
 const pad = (value, width = 2) => String(value).padStart(width, "0");
@@ -33,6 +33,13 @@ export function time(ms) {
   return `${day} ${date.toTimeString().slice(0, 8)}.${pad(date.getMilliseconds(), 3)}`;
 }
 
+/** Replace the \u escapes of visible characters beyond ASCII. Invisible ones stay escaped. */
+const unescaped = (text) =>
+  text.replace(/\\ud[89ab][0-9a-f]{2}\\ud[c-f][0-9a-f]{2}|\\u[0-9a-f]{4}|\\./gi, (escape) => {
+    const character = /^\\u./.test(escape) && !escape.includes("U") ? JSON.parse(`"${escape}"`) : "";
+    return /^[^\0-\x7f\p{C}\p{Z}]$/u.test(character) ? character : escape;
+  });
+
 /** Colour JSON from its text, since parsed numbers lose digits. Other text stays as it is. */
 export function json(text, isExpanded) {
   try {
@@ -40,8 +47,8 @@ export function json(text, isExpanded) {
   } catch {
     return text;
   }
-  const tokens = text.match(JSON_TOKEN);
-  if (tokens.length > JSON_TOKENS_MAX) return text;
+  const tokens = unescaped(text).match(JSON_TOKEN);
+  if (tokens.length > JSON_TOKENS_MAX) return unescaped(text);
   let depth = 0;
   const line = (change) => (isExpanded ? `\n${"  ".repeat(Math.min((depth += change), INDENT_MAX))}` : "");
   return tokens.map((token) => {
@@ -73,5 +80,8 @@ export function content(field, format = "auto", isExpanded = false) {
   const isBinary = field.decoded === undefined && /[\0-\x08\x0e-\x1f\ufffd]/.test(text);
   const ellipsis = field.is_truncated && "…";
   if (format === "hex" || (format === "auto" && isBinary)) return [hex(bytes, isExpanded), ellipsis];
-  return [format === "text" ? text : json(field.decoded ?? text, isExpanded), ellipsis];
+  if (format === "text") return [text, ellipsis];
+  const shown = field.decoded ?? text;
+  const isCutJson = field.is_truncated && /^\s*[{["]/.test(shown);
+  return [isCutJson ? unescaped(shown) : json(shown, isExpanded), ellipsis];
 }

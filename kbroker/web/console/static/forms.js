@@ -31,6 +31,12 @@ export function select(label, name, choices, chosen) {
   return labelled(label, h("select", { name, "aria-label": label }, options));
 }
 
+/** A text field that suggests `choices`. */
+export function suggesting(label, name, choices, more = {}) {
+  const list = h("datalist", { id: `${name}-choices` }, choices.map((value) => h("option", { value })));
+  return [input(label, name, { list: list.id, ...more }), list];
+}
+
 /** A choice of `choices`, "offset" and "time". The last two get a field, named "at". */
 export function position(label, name, choices, chosen, at) {
   const choice = select(label, name, [...choices, "offset", "time"], chosen);

@@ -1,11 +1,13 @@
 // The list of groups, the page of one, and the reset of its offsets.
 
 import { call } from "./api.js";
-import { UNKNOWN, number } from "./format.js";
+import { h } from "./dom.js";
+import { UNKNOWN, count, number } from "./format.js";
 import { askFirst, dialog, done, filters, input, numberInput, position, search } from "./forms.js";
 import { lagPlot, noteLag } from "./plot.js";
 import { numeric } from "./route.js";
-import { button, commas, empty, facts, heading, link, live, numberColumn, pager, section, state, table } from "./widgets.js";
+import { topicHeading } from "./topics.js";
+import { badge, button, commas, empty, facts, heading, link, live, numberColumn, pager, section, state, table } from "./widgets.js";
 
 const MEMBERS = [
   ["Client id", (each) => each.client_id, "wrap"],
@@ -21,15 +23,26 @@ const PLAN = [
   ["Note", (each) => each.note, "wrap"],
 ];
 
+const GROUPS = [
+  ["Group", (each) => link("group", { group: each.group_id }, each.group_id || '""'), "wrap"],
+  ["Type", (each) => each.type || "classic"],
+  ["State", (each) => state(each.state)],
+  ["Topics", (each) => commas((each.topics ?? []).map((topic) => link("records", { topic }, topic))), "wrap"],
+  numberColumn("Members", "member_count"),
+  ["Lag", (each) => [withoutCommit(each), number(each.lag)], "number"],
+];
+
+const withoutCommit = (group) =>
+  group.without_commit > 0 && h("small", {}, `${count(group.without_commit, "partition")} without a commit · `);
+
+export function readersPage({ signal, query: { topic, page } }) {
+  const none = empty("No group reads this topic", "A group appears when it subscribes to the topic or commits for it.");
+  const load = () => call("groups", { topic, page: numeric(page) });
+  const columns = GROUPS.filter(([title]) => title !== "Topics");
+  return [topicHeading(topic), live(signal, load, (found) => [table(columns, found.rows, none), pager(found)])];
+}
+
 export function groupsPage({ signal, query }) {
-  const columns = [
-    ["Group", (each) => link("group", { group: each.group_id }, each.group_id || '""'), "wrap"],
-    ["Type", (each) => each.type || "classic"],
-    ["State", (each) => state(each.state)],
-    ["Topics", (each) => commas((each.topics ?? []).map((topic) => link("records", { topic }, topic))), "wrap"],
-    numberColumn("Members", "member_count"),
-    numberColumn("Lag", "lag"),
-  ];
   const none = query.search
     ? empty("No group matches", "Change or clear the filter.")
     : empty("There are no groups yet", "A group appears when a consumer with a group.id subscribes or commits.");
@@ -41,7 +54,7 @@ export function groupsPage({ signal, query }) {
   return [
     heading("Groups"),
     filters(search(query.search, "Part of a name")),
-    live(signal, load, (found) => [table(columns, found.rows, none), pager(found)]),
+    live(signal, load, (found) => [table(GROUPS, found.rows, none), pager(found)]),
   ];
 }
 
@@ -63,7 +76,11 @@ function describe(group) {
   const offsets = [
     ["Partition", unread, "wrap"],
     ["Assigned to", (row) => owners(row).map((each) => each.client_id).join(", ") || null, "wrap"],
-    numberColumn(group.type === "share" ? "Start offset" : "Committed offset", "committed"),
+    [
+      group.type === "share" ? "Start offset" : "Committed offset",
+      (row) => (row.committed === null ? badge("none", "warning") : number(row.committed)),
+      "number",
+    ],
     numberColumn("End offset", "end"),
     numberColumn("Lag", "lag"),
   ];

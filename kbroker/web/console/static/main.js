@@ -6,9 +6,11 @@ import { clockPage, faultsPage, requestsPage } from "./control.js";
 import { h, show } from "./dom.js";
 import { findingsPage } from "./findings.js";
 import { dialog, input } from "./forms.js";
-import { groupPage, groupsPage } from "./groups.js";
+import { groupPage, groupsPage, readersPage } from "./groups.js";
 import { recordPage, recordsPage } from "./records.js";
 import { go, href, route } from "./route.js";
+import { schemaPage, schemasPage } from "./schemas.js";
+import { aclsPage, usersPage } from "./security.js";
 import { configsPage, partitionsPage, topicsPage } from "./topics.js";
 import { button, empty, heading, link, problem, table } from "./widgets.js";
 
@@ -18,17 +20,26 @@ const MENU = [
   { title: "Cluster", pages: { cluster: clusterPage } },
   {
     title: "Topics",
-    pages: { topics: topicsPage, records: recordsPage, record: recordPage, partitions: partitionsPage, configs: configsPage },
+    pages: {
+      topics: topicsPage,
+      records: recordsPage,
+      record: recordPage,
+      partitions: partitionsPage,
+      readers: readersPage,
+      configs: configsPage,
+    },
   },
   { title: "Groups", pages: { groups: groupsPage, group: groupPage } },
   { title: "Transactions", pages: { transactions: transactionsPage } },
+  { title: "Schemas", pages: { schemas: schemasPage, schema: schemaPage }, needs: "has_registry" },
+  { title: "Security", pages: { acls: aclsPage, users: usersPage } },
   { title: "Requests", pages: { requests: requestsPage }, needs: "has_control" },
   { title: "Faults", pages: { faults: faultsPage }, needs: "has_control" },
   { title: "Clock", pages: { clock: clockPage }, needs: "has_control" },
   { title: "Findings", pages: { findings: findingsPage }, needs: "has_check" },
 ];
 const KEYS = [
-  ["1 to 8", "Open a page of the menu"],
+  ["1 to 9, 0", "Open a page of the menu"],
   ["/", "Go to the filter"],
   ["j, k", "Go to the next or the previous row"],
   ["Enter", "Open the row, or apply the filter"],
@@ -120,7 +131,7 @@ function onKey(event) {
     event.preventDefault();
     SHORTCUTS[event.key]();
   } else {
-    menu.children[Number(event.key) - 1]?.click();
+    menu.children["1234567890".indexOf(event.key)]?.click();
   }
 }
 

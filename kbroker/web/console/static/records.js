@@ -6,7 +6,7 @@ import { content, count, number, size, time } from "./format.js";
 import { checkbox, dialog, filters, numberInput, position, search, select } from "./forms.js";
 import { href, numeric } from "./route.js";
 import { topicHeading } from "./topics.js";
-import { button, commas, empty, facts, link, problem, repeat, section, table, tableRow, warnings } from "./widgets.js";
+import { button, commas, empty, facts, link, problem, repeat, section, state, table, tableRow, warnings } from "./widgets.js";
 
 const ROWS_MAX = 500; // in the table at a time
 const TAIL_MS = 500;
@@ -111,7 +111,7 @@ class RecordList {
   }
 }
 
-function columns({ topic, format }) {
+function columns({ topic, format, uncommitted }) {
   function offsetLink({ partition, offset }) {
     const query = { topic, partition, offset, format };
     // A dialog keeps the list's position; the link itself can be copied or opened in a new tab.
@@ -127,7 +127,8 @@ function columns({ topic, format }) {
     ["Timestamp", (each) => time(each.timestamp), "muted"],
     ["Partition", (each) => each.partition, "number"],
     ["Offset", offsetLink, "number"],
-    ["Key", (each) => content(each.key, format), "mono clip"],
+    ...(uncommitted ? [["Transaction", (each) => each.transaction && state(each.transaction)]] : []),
+    ["Key", (each) => content(each.key, format), "mono clip key"],
     ["Value", (each) => content(each.value, format), "mono clip wide"],
     ["Headers", (each) => [commas(each.headers.map(header)), each.header_count > each.headers.length && "…"], "mono clip"],
   ];
@@ -145,7 +146,13 @@ function detail({ topic, partition, offset, format }) {
     h("pre", { class: "card" }, content(field, format, true)));
   const headers = [["Name", ([name]) => name, "mono wrap"], ["Value", ([, value]) => content(value, format), "mono wrap"]];
   const render = (record) => [
-    facts({ Partition: record.partition, Offset: number(record.offset), Timestamp: time(record.timestamp) }),
+    warnings(record),
+    facts({
+      Partition: record.partition,
+      Offset: number(record.offset),
+      Timestamp: time(record.timestamp),
+      ...(record.transaction && { Transaction: state(record.transaction) }),
+    }),
     part("Key", record.key),
     part("Value", record.value),
     record.header_count > 0 && section(count(record.header_count, "header"), table(headers, record.headers)),

@@ -4,10 +4,11 @@ import { call } from "./api.js";
 import { h } from "./dom.js";
 import { size } from "./format.js";
 import { askFirst, checkbox, dialog, done, filters, input, lines, numberInput, search, select } from "./forms.js";
-import { href, numeric, route } from "./route.js";
-import { badge, button, empty, heading, link, live, numberColumn, pager, table } from "./widgets.js";
+import { href, numeric } from "./route.js";
+import { badge, button, commas, empty, heading, link, live, numberColumn, pager, problem, table, tabs } from "./widgets.js";
 
-const TABS = { records: "Records", partitions: "Partitions", configs: "Configs" };
+const TABS = { records: "Records", partitions: "Partitions", readers: "Groups", configs: "Configs" };
+const GROUPS_SHOWN = 3;
 const SIZE = ["Size", (each) => size(each.size), "number"];
 
 function health({ offline, under_replicated }) {
@@ -15,12 +16,21 @@ function health({ offline, under_replicated }) {
   return under_replicated ? badge(`${under_replicated} under-replicated`, "warning") : badge("in sync", "good");
 }
 
+function groupLinks({ name, groups }) {
+  if (!groups?.length) return null;
+  const links = groups.slice(0, GROUPS_SHOWN).map((group) => link("group", { group }, group || '""'));
+  const more = groups.length - links.length;
+  return commas(more > 0 ? [...links, link("readers", { topic: name }, `${more} more`)] : links);
+}
+
 export function topicsPage({ signal, query }) {
   const columns = [
     ["Topic", (each) => link("records", { topic: each.name }, each.name), "wrap"],
     ["Health", health],
+    ["Groups", groupLinks, "wrap"],
     numberColumn("Partitions", "partitions"),
     numberColumn("Replicas", "replicas"),
+    numberColumn("Records", "records"),
     SIZE,
   ];
   const none = query.search
@@ -35,13 +45,11 @@ export function topicsPage({ signal, query }) {
 }
 
 export function topicHeading(topic) {
-  const tab = ([path, title]) =>
-    h("a", { href: href(path, { topic }), "aria-current": route().path === path && "page" }, title);
   return [
     heading(topic,
       button("Delete topic", () => remove(topic), { class: "danger" }),
       button("Produce record", () => produce(topic), { class: "primary" })),
-    h("nav", { class: "tabs", "aria-label": "Topic" }, Object.entries(TABS).map(tab)),
+    tabs("Topic", TABS, { topic }),
   ];
 }
 
@@ -54,21 +62,48 @@ export function partitionsPage({ signal, query: { topic, page } }) {
     ["ISR", (each) => badge(each.isr.join(", ") || "none", each.isr.length < each.replicas.length ? "warning" : "good")],
     numberColumn("Start offset", "start"),
     numberColumn("End offset", "end"),
+    numberColumn("Records", "records"),
     SIZE,
   ];
   const load = () => call("topics.partitions", { topic, page: numeric(page) });
   return [topicHeading(topic), live(signal, load, (found) => [table(columns, found.rows), pager(found)])];
 }
 
-export function configsPage({ signal, query: { topic } }) {
+export function configsPage({ signal, query: { topic, search: wanted = "" } }) {
   const source = (name) => name.replace("_CONFIG", "").replaceAll("_", " ").toLowerCase();
-  const columns = [
-    ["Name", (each) => each.name, "mono"],
-    ["Value", (each) => each.value, "mono wrap"],
-    ["Source", (each) => badge(source(each.source), each.source === "DEFAULT_CONFIG" ? "" : "good")],
+  const actions = (each) => !each.is_read_only && [
+    each.source.includes("TOPIC") && button("Reset", () => resetConfig(topic, each), { "aria-label": `Reset ${each.name}` }),
+    button("Edit", () => editConfig(topic, each), { "aria-label": `Edit ${each.name}` }),
   ];
-  const load = () => call("topics.configs", { topic });
-  return [topicHeading(topic), live(signal, load, (found) => table(columns, found.rows))];
+  const columns = [
+    ["Name", (each) => each.name, "mono wrap"],
+    ["Value", (each) => (each.readable ? [each.readable, h("small", {}, ` (${each.value})`)] : each.value), "mono wrap"],
+    ["Source", (each) => badge(source(each.source), each.source === "DEFAULT_CONFIG" ? "" : "good")],
+    ["Actions", actions, "number"],
+  ];
+  const none = empty("No config matches", "Change or clear the filter.");
+  const render = ({ rows }) => table(columns, rows.filter((each) => each.name.includes(wanted.toLowerCase())), none);
+  return [topicHeading(topic), filters(search(wanted, "Part of a name")), live(signal, () => call("topics.configs", { topic }), render)];
+}
+
+function editConfig(topic, { name, value, readable, units }) {
+  const fields = [
+    input("Value", "value", { value: /^\d/.test(readable) ? readable : value }),
+    units.length > 0 && h("small", {}, `A number, with or without a unit: ${units.join(", ")}.`),
+    /retention|cleanup/.test(name) && problem("Records that the new value does not keep are deleted.", "warning"),
+  ];
+  async function action(values) {
+    await call("topics.configure", { topic, name, ...values });
+    done(`Set ${name}.`);
+  }
+  dialog(`Edit ${name}`, fields, { verb: "Save", action });
+}
+
+function resetConfig(topic, { name }) {
+  askFirst(`Reset ${name}?`, "The topic then has the broker's value.", "Reset", async () => {
+    await call("topics.configure", { topic, name });
+    done(`Reset ${name}.`);
+  });
 }
 
 function create() {

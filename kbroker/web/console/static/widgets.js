@@ -2,13 +2,13 @@
 
 import { h, show, update } from "./dom.js";
 import { UNKNOWN, number } from "./format.js";
-import { here, href } from "./route.js";
+import { here, href, route } from "./route.js";
 
 const REFRESH_MS = 2000;
 const IDLE_FACTOR = 5; // a slow page waits so many times its loading time, to spare the broker
-const GOOD = ["running", "leader", "Stable", "done"];
-const NEUTRAL = ["follower", "observer", "Empty", "pending"];
-const BAD = ["stopped", "fenced", "Dead"];
+const GOOD = ["running", "leader", "Stable", "done", "committed", "allow"];
+const NEUTRAL = ["voter", "observer", "Empty", "pending"];
+const BAD = ["stopped", "fenced", "Dead", "aborted", "deny"];
 
 export const link = (path, query, text) => h("a", { href: href(path, query) }, text);
 export const badge = (text, tone = "") => h("span", { class: `badge ${tone}` }, text);
@@ -30,14 +30,20 @@ export function heading(title, ...actions) {
   return h("header", {}, h("h1", {}, title), actions);
 }
 
+/** Links to the pages in `titles`, each with this query. */
+export function tabs(label, titles, query = {}) {
+  const tab = ([path, title]) => h("a", { href: href(path, query), "aria-current": route().path === path && "page" }, title);
+  return h("nav", { class: "tabs", "aria-label": label }, Object.entries(titles).map(tab));
+}
+
 export function facts(values) {
   const fact = ([name, value]) => h("div", {}, h("dt", {}, name), h("dd", {}, value));
   return h("dl", {}, Object.entries(values).map(fact));
 }
 
-/** Each column is [title, function of the row, class]. */
+/** Each column is [title, function of the row, class]. A narrow window shows the title in each cell. */
 export const tableRow = (columns, row) =>
-  h("tr", {}, columns.map(([, cell, kind]) => h("td", { class: kind }, cell(row) ?? UNKNOWN)));
+  h("tr", {}, columns.map(([title, cell, kind]) => h("td", { class: kind, "data-title": title }, cell(row) ?? UNKNOWN)));
 
 export function table(columns, rows, ifEmpty) {
   if (rows.length === 0 && ifEmpty) return ifEmpty;

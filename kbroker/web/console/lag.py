@@ -1,0 +1,60 @@
+"""Describes groups with the lag of all partitions of their topics, also those without a commit."""
+
+from typing import Final
+
+from kbroker.client.cluster import Cluster
+from kbroker.client.groups import (
+    DESCRIBED_TYPES,
+    SHARE_TYPE,
+    GroupDescription,
+    GroupListing,
+    PartitionLag,
+    describe_group,
+    list_groups,
+)
+from kbroker.client.records import BEGINNING, END, leaders_offsets
+
+from .context import Context
+
+GROUPS_MAX: Final = 200  # that are searched for the readers of a topic
+
+
+async def describe_with_lag(cluster: Cluster, listing: GroupListing) -> GroupDescription:
+    """Describe a group. Without a commit, the lag is all records that the partition has."""
+    group = await describe_group(cluster, listing)
+    topics = _topics_of(group)
+    if group.type == SHARE_TYPE or not topics:  # a share group's lag comes from the broker
+        return group
+    await cluster.refresh(topics)
+    rows = {(p.topic, p.partition): p for p in group.partitions if p.committed is not None}
+    unread = [
+        (name, each.index)
+        for name in topics
+        if name in cluster.topics
+        for each in cluster.topics[name].partitions
+        if (name, each.index) not in rows
+    ]
+    starts = await leaders_offsets(cluster, dict.fromkeys(unread, BEGINNING))
+    ends = await leaders_offsets(cluster, dict.fromkeys(unread, END))
+    for where in unread:
+        end = ends[where].offset if where in ends else None
+        lag = end - starts[where].offset if end is not None and where in starts else None
+        rows[where] = PartitionLag(*where, None, end, lag)
+    group.partitions = [rows[where] for where in sorted(rows)]
+    return group
+
+
+async def readers(context: Context) -> dict[str, list[GroupListing]]:
+    """Return the groups that subscribe to each topic, or have offsets or partitions in it."""
+    groups = [each for each in await list_groups(context.cluster) if each.type in DESCRIBED_TYPES]
+    if len(groups) > GROUPS_MAX:
+        context.warnings.append(f"Only the first {GROUPS_MAX} groups are matched with topics.")
+    found: dict[str, list[GroupListing]] = {}
+    for each in groups[:GROUPS_MAX]:
+        for topic in _topics_of(await describe_group(context.cluster, each)):
+            found.setdefault(topic, []).append(each)
+    return found
+
+
+def _topics_of(group: GroupDescription) -> list[str]:
+    return sorted({*group.topics, *(each.topic for each in group.partitions)})

@@ -1,0 +1,96 @@
+// The pages of ACLs and of SCRAM users.
+
+import { call } from "./api.js";
+import { h } from "./dom.js";
+import { askFirst, dialog, done, filters, input, search, select } from "./forms.js";
+import { numeric } from "./route.js";
+import { button, empty, heading, live, numberColumn, pager, state, table, tabs } from "./widgets.js";
+
+const TABS = { acls: "ACLs", users: "Users" };
+const MECHANISMS = ["SCRAM-SHA-256", "SCRAM-SHA-512"];
+
+function listPage({ signal, query }, name, add, columns, ifEmpty) {
+  const none = query.search ? empty("Nothing matches", "Change or clear the filter.") : ifEmpty;
+  const load = () => call(name, { search: query.search, page: numeric(query.page) });
+  return [
+    heading("Security", add),
+    tabs("Security", TABS),
+    filters(search(query.search, "Part of a name")),
+    live(signal, load, (found) => [table(columns, found.rows, none), pager(found)]),
+  ];
+}
+
+export function aclsPage(page) {
+  const columns = [
+    ["Principal", (each) => each.principal, "wrap"],
+    ["Permission", (each) => state(each.permission)],
+    ["Operation", (each) => each.operation],
+    ["Resource", (each) => each.resource_type],
+    ["Name", (each) => each.resource_name, "mono wrap"],
+    ["Pattern", (each) => each.pattern_type],
+    ["Host", (each) => each.host, "mono"],
+    ["Actions", (each) => button("Remove", () => removeAcl(each), { "aria-label": `Remove ${aclText(each)}` }), "number"],
+  ];
+  const add = button("Add ACL", () => addAcl(page.about.choices), { class: "primary" });
+  return listPage(page, "acls", add, columns, empty("There are no ACLs", "Add one here, or with kbroker acls."));
+}
+
+const aclText = (acl) =>
+  `${acl.permission} ${acl.principal} to ${acl.operation} ${acl.resource_type} ${acl.resource_name} (${acl.pattern_type}, host ${acl.host})`;
+
+function addAcl(choices) {
+  const fields = h("div", { class: "columns" },
+    input("Principal", "principal", { placeholder: "User:alice", required: true }),
+    input("Host", "host", { value: "*", required: true }),
+    select("Permission", "permission", choices.permission, "allow"),
+    select("Operation", "operation", choices.operation, "read"),
+    select("Resource", "resource_type", choices.resource_type),
+    select("Pattern", "pattern_type", choices.pattern_type),
+    input("Name", "resource_name", { placeholder: "* for all", required: true }));
+  async function action(acl) {
+    await call("acls.add", { acl });
+    done("Added the ACL.");
+  }
+  dialog("Add ACL", fields, { verb: "Add", action });
+}
+
+function removeAcl(acl) {
+  askFirst("Remove this ACL?", aclText(acl), "Remove", async () => {
+    await call("acls.remove", { acl });
+    done("Removed the ACL.");
+  });
+}
+
+export function usersPage(page) {
+  const columns = [
+    ["User", (each) => each.user, "wrap"],
+    ["Mechanism", (each) => each.mechanism],
+    numberColumn("Iterations", "iterations"),
+    ["Actions", (each) => [
+      button("Set password", () => setUser(each), { "aria-label": `Set the ${each.mechanism} password of ${each.user}` }),
+      button("Delete", () => deleteUser(each), { "aria-label": `Delete ${each.mechanism} of ${each.user}`, class: "danger" }),
+    ], "number"],
+  ];
+  const none = empty("There are no SCRAM users", "Users of PLAIN, OAuth and client certificates are not stored in Kafka.");
+  return listPage(page, "users", button("Add user", () => setUser({}), { class: "primary" }), columns, none);
+}
+
+function setUser({ user, mechanism }) {
+  const fields = [
+    input("User", "user", { value: user, required: true }),
+    select("Mechanism", "mechanism", MECHANISMS, mechanism),
+    input("Password", "password", { type: "password", autocomplete: "new-password", required: true }),
+  ];
+  async function action(values) {
+    await call("users.set", values);
+    done(`Set the password of ${values.user}.`);
+  }
+  dialog(user ? "Set password" : "Add user", fields, { verb: "Save", action });
+}
+
+function deleteUser({ user, mechanism }) {
+  askFirst(`Delete ${user}?`, `The user can no longer log in with ${mechanism}.`, "Delete", async () => {
+    await call("users.delete", { user, mechanism });
+    done(`Deleted the ${mechanism} credential of ${user}.`);
+  });
+}

@@ -1,0 +1,90 @@
+"""The console's calls for schemas, against a registry that needs a login."""
+
+import json
+
+import pytest
+
+from kbroker.control.errors import ControlError
+from kbroker.registry.decoding import Decoder
+from kbroker.web.console import schemas
+from kbroker.web.console.app import Console
+
+from .calls import call_of
+from .serving import fetch, started
+
+pytestmark = pytest.mark.slow
+
+SUBJECT = "a/b ?ë-value"
+OPTIONAL = {"name": "note", "type": "string", "default": ""}
+REQUIRED = {"name": "total", "type": "int"}
+
+
+def draft(*fields):
+    return {"schema": json.dumps({"type": "record", "name": "Order", "fields": fields})}
+
+
+@pytest.fixture(scope="module")
+def served():
+    options = ["--listen=127.0.0.1:0", "--console", "--registry=0"]
+    with started("serve", *options, KBROKER_REGISTRY_LOGIN="app:secret") as found:
+        yield found
+
+
+@pytest.fixture(scope="module")
+def call(served):
+    url = served["KBROKER_CONSOLE_URL"]
+    token = {"Authorization": f"Bearer {url.partition('#token=')[2]}"}
+
+    def call(name, status=200, **fields):
+        response = fetch(url, f"/api/{name}", json.dumps(fields), **token)
+        assert response[0] == status, response
+        return json.loads(response[1])
+
+    for fields in ([], [OPTIONAL], [OPTIONAL, OPTIONAL | {"name": "city"}]):
+        call("schemas.register", subject=SUBJECT, draft=draft(*fields))
+    return call
+
+
+def test_a_version_is_compared_with_the_one_before_it_or_a_chosen_one(call):
+    def added(**fields):
+        found = call("schemas.describe", subject=SUBJECT, **fields)
+        return [line.split('"')[3] for line in found["differences"] if '+      "name' in line]
+
+    assert added() == ["city"]
+    assert added(version=2) == ["note"]
+    assert added(against=1) == ["note", "city"]
+    first = call("schemas.describe", subject=SUBJECT, version=1)
+    assert (first["versions"], first["type"], first["differences"]) == ([1, 2, 3], "AVRO", None)
+
+
+def test_a_check_gives_the_verdict_and_registers_nothing(call):
+    assert call("schemas.check", subject=SUBJECT, draft=draft(OPTIONAL))["is_compatible"]
+    verdict = call("schemas.check", subject=SUBJECT, draft=draft(REQUIRED))
+    assert verdict["is_compatible"] is False
+    assert "total" in str(verdict["messages"])
+    refusal = call("schemas.register", 409, subject=SUBJECT, draft=draft(REQUIRED))
+    assert "total" in refusal["message"]
+    assert call("schemas", search="Ë")["rows"][0]["version"] == 3
+
+
+def test_setting_a_level_changes_only_that_subject(call):
+    call("schemas.register", subject="free", draft=draft())
+    call("schemas.level", subject="free", level="NONE")
+    call("schemas.level", 400, subject="", level="NONE")
+    page = call("schemas")
+    assert {row["subject"]: row["level"] for row in page["rows"]} == {SUBJECT: None, "free": "NONE"}
+    assert page["default_level"] == "BACKWARD"
+
+
+def test_the_console_needs_the_login_of_another_registry(served, call, monkeypatch):
+    def describe(url):
+        console = Console(None, registry=Decoder(url).request)
+        return call_of(console, "schemas.describe", subject=SUBJECT)
+
+    url = served["SCHEMA_REGISTRY_URL"]
+    with pytest.raises(ControlError, match="USER:PASSWORD"):
+        describe(url)
+    monkeypatch.setattr(schemas, "DIFF_LINES_MAX", 3)
+    found = describe(url.replace("//", "//app:secret@"))
+    assert (found["version"], found["differences"]) == (3, None)
+    assert "not compared" in found["warnings"][0]
