@@ -90,7 +90,7 @@ def test_the_registry_client_checks_compatibility_and_deletes_subjects(served):
         assert not registry.test_compatibility("s", narrow)
         with pytest.raises(SchemaRegistryError) as refused:
             registry.register_schema("s", narrow)
-        assert (refused.value.http_status_code, refused.value.error_code) == (409, 409)
+        assert (refused.value.http_status_code, refused.value.error_code) == (409, 40901)
         registry.set_compatibility("s", "FORWARD")
         assert registry.get_compatibility("s") == "FORWARD"
         assert registry.register_schema("s", narrow) == first + 1

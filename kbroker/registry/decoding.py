@@ -1,4 +1,8 @@
-"""Decodes keys and values in Confluent's framing: a zero byte, a 4-byte schema id, the payload."""
+"""Decodes keys and values in Confluent's framing.
+
+The schema id precedes the payload or is in a header. It is a zero byte and a 4-byte number, or, in
+a header, a byte of 1 and a 16-byte GUID. For Protobuf, the indexes of the message follow it.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +13,7 @@ from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from typing import TYPE_CHECKING, Final
 from urllib.parse import quote, unquote_to_bytes, urlsplit
+from uuid import UUID
 
 import trio
 
@@ -18,6 +23,7 @@ from .errors import RegistryError
 from .formats import CACHED_MAX, parse
 from .login import LOGIN_VARIABLE, basic_credentials, configured_login
 from .schema import SCHEMA_BYTES_MAX, compact_json, schema_from
+from .subjects import context_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -27,7 +33,8 @@ if TYPE_CHECKING:
     from .state import State
     from .store import Store
 
-HEADER_BYTES: Final = 5
+ID_BYTES: Final = 5
+GUID_BYTES: Final = 17
 TIMEOUT_S: Final = 30.0
 RESPONSE_BYTES_MAX: Final = 8 * SCHEMA_BYTES_MAX
 
@@ -36,14 +43,17 @@ class Unreachable(ValueError):
     """The registry did not respond properly, so other records would fail too."""
 
 
-async def decode_stored(store: Store, content: bytes) -> str | None:
+async def decode_stored(store: Store, content: bytes, header: bytes | None = None) -> str | None:
     """Decode like `Decoder.decode`, with the registry of this process."""
 
     def decode(state: State) -> str:
-        return _decode(content, lambda number: parse(state.schema(number), state.resolve))
+        def find(schema_id: int | str) -> Parsed:
+            return parse(state.using(schema_id)[0].resolvable(), state.resolve)
+
+        return _decode(content, header, find)
 
     try:
-        return await store.read(decode) if _is_framed(content) else None
+        return await store.read(decode) if _is_framed(content, header) else None
     except RegistryError as error:
         raise ValueError(str(error)) from error
 
@@ -69,17 +79,18 @@ class Decoder:
         self._headers = {"Authorization": f"Basic {basic_credentials(login)}"} if login else {}
         self._find = lru_cache(CACHED_MAX)(self._fetch)
 
-    def decode(self, content: bytes) -> str | None:
+    def decode(self, content: bytes, header: bytes | None = None) -> str | None:
         """Return JSON text, or None if there is no schema id. Blocks. Raises ValueError."""
-        return _decode(content, self._find) if _is_framed(content) else None
+        return _decode(content, header, self._find) if _is_framed(content, header) else None
 
-    async def decode_in_thread(self, content: bytes) -> str | None:
-        if not _is_framed(content):
+    async def decode_in_thread(self, content: bytes, header: bytes | None = None) -> str | None:
+        if not _is_framed(content, header):
             return None
-        return await trio.to_thread.run_sync(self.decode, content, abandon_on_cancel=True)
+        return await trio.to_thread.run_sync(self.decode, content, header, abandon_on_cancel=True)
 
-    def _fetch(self, schema_id: int) -> Parsed:
-        return parse(self._get(f"/schemas/ids/{schema_id}"), self._resolve)
+    def _fetch(self, schema_id: int | str) -> Parsed:
+        kind = "guids" if isinstance(schema_id, str) else "ids"
+        return parse(self._get(f"/schemas/{kind}/{schema_id}"), self._resolve)
 
     def _resolve(self, reference: Reference) -> Schema:
         subject = quote(reference.subject, safe="")
@@ -109,18 +120,31 @@ class Decoder:
             raise ValueError("the registry does not have it")
         if status != HTTPStatus.OK or not isinstance(fields, dict):
             raise self._unreachable(f"HTTP {status}, {fields!r:.200}")
-        return schema_from(fields)
+        return schema_from(fields).in_context(context_of(str(fields.get("subject"))))
 
 
-def _is_framed(content: bytes) -> bool:
+def _is_framed(content: bytes, header: bytes | None) -> bool:
+    if header is not None:
+        return True
     # Ids start at 1, so a small 64-bit integer, which is a common key, does not count.
-    return len(content) >= HEADER_BYTES and content[0] == 0 and any(content[1:HEADER_BYTES])
+    return len(content) >= ID_BYTES and content[0] == 0 and any(content[1:ID_BYTES])
 
 
-def _decode(content: bytes, find: Callable[[int], Parsed]) -> str:
-    schema_id = int.from_bytes(content[1:HEADER_BYTES])
+def _split(framed: bytes, available: int) -> tuple[int | str, bytes]:
+    """Separate the id, which must be within the first `available` bytes, from what follows."""
+    if available >= ID_BYTES and framed[0] == 0:
+        return int.from_bytes(framed[1:ID_BYTES]), framed[ID_BYTES:]
+    if available >= GUID_BYTES and framed[0] == 1:
+        return str(UUID(bytes=framed[1:GUID_BYTES])), framed[GUID_BYTES:]
+    raise ValueError("Cannot decode: the header has neither a schema id nor a GUID.")
+
+
+def _decode(content: bytes, header: bytes | None, find: Callable[[int | str], Parsed]) -> str:
+    schema_id, payload = _split(
+        (header or b"") + content, len(content if header is None else header)
+    )
     try:
-        text = compact_json(find(schema_id).decode(content[HEADER_BYTES:]))
+        text = compact_json(find(schema_id).decode(payload))
     except Unreachable:
         raise
     except (ValueError, RecursionError, RegistryError) as error:

@@ -1,12 +1,15 @@
-"""A schema as requests, responses and records carry it, and when two schemas are the same."""
+"""A schema as requests, responses and records carry it, and its GUID."""
 
 from __future__ import annotations
 
 import hashlib
 import json
 from typing import Any, Final, NamedTuple, TypeAlias
+from uuid import UUID
 
+from .contracts import hashed_parts, metadata_from, rule_set_from
 from .errors import Code, InvalidSchema, RegistryError
+from .subjects import in_context
 
 Fields: TypeAlias = dict[str, Any]
 
@@ -15,7 +18,6 @@ LATEST: Final = -1
 NUMBER_MAX: Final = 2**31 - 1  # of ids and versions
 SCHEMA_BYTES_MAX: Final = 1 << 20
 DEPTH_MAX: Final = 100
-_PRIMITIVES: Final = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
 
 
 class Reference(NamedTuple):
@@ -28,25 +30,38 @@ class Schema(NamedTuple):
     type: str
     text: str
     references: tuple[Reference, ...] = ()
+    metadata: Fields | None = None
+    rule_set: Fields | None = None
 
     def fields(self) -> Fields:
-        """Return the JSON fields, without those that have their default values."""
-        found: Fields = {} if self.type == AVRO else {"schemaType": self.type}
-        if self.references:
-            found["references"] = [each._asdict() for each in self.references]
-        return found | {"schema": self.text}
+        """Return the JSON fields that are set."""
+        found = {
+            "schemaType": self.type,
+            "references": [each._asdict() for each in self.references] or None,
+            "metadata": self.metadata,
+            "ruleSet": self.rule_set,
+            "schema": self.text,
+        }
+        return {name: value for name, value in found.items() if value is not None}
 
-    def fingerprint(self) -> bytes:
-        """Hash a valid schema, ignoring spacing, key order and how Avro names are qualified."""
-        content = self.text if self.type == PROTOBUF else json.loads(self.text)
-        if self.type == AVRO:
-            content = _qualified(content, "")
-        identity = json.dumps([self.type, content, sorted(self.references)], sort_keys=True)
-        return hashlib.sha256(identity.encode()).digest()
+    def guid(self) -> str:
+        """Hash the content as Confluent's registry does, so that both give it the same GUID."""
+        digest = hashlib.md5(self.text.encode(), usedforsecurity=False)
+        for name, subject, version in self.references:
+            digest.update(f"{name}{subject}".encode() + (version % 2**32).to_bytes(4))
+        for part in (self.metadata, self.rule_set):
+            if part is not None:
+                digest.update("".join(["\1", *hashed_parts(part)]).encode())
+        return str(UUID(bytes=digest.digest()))
+
+    def in_context(self, context: str) -> Schema:
+        """Put the references that name no context into `context`."""
+        full = (r._replace(subject=in_context(context, r.subject)) for r in self.references)
+        return self._replace(references=tuple(full))
 
 
 def schema_from(fields: Fields) -> Schema:
-    """Read `schema`, `schemaType` and `references`. Raises RegistryError if one is malformed."""
+    """Read the fields of a schema. Raises RegistryError if one is malformed."""
     text, kind = fields.get("schema"), fields.get("schemaType") or AVRO
     if not isinstance(text, str) or not text.strip():
         raise InvalidSchema("the field 'schema' must be a string that is not empty.")
@@ -55,7 +70,8 @@ def schema_from(fields: Fields) -> Schema:
     listed = fields.get("references") or []
     if not isinstance(listed, list):
         raise InvalidSchema("the field 'references' must be a list.")
-    return Schema(kind, text, tuple(map(_reference, listed)))
+    metadata, rules = metadata_from(fields.get("metadata")), rule_set_from(fields.get("ruleSet"))
+    return Schema(kind, text, tuple(map(_reference, listed)), metadata, rules)
 
 
 def check_size(text: str) -> None:
@@ -89,24 +105,3 @@ def _reference(fields: object) -> Reference:
         case {"name": str(name), "subject": str(subject), "version": int(version)}:
             return Reference(name, subject, int(version))
     raise InvalidSchema("each reference needs a name, a subject and a version number.")
-
-
-def _qualified(node: Any, namespace: str) -> Any:
-    """Rewrite an Avro schema with full names, and {"type": T} as T."""
-    if isinstance(node, str):
-        return node if node in _PRIMITIVES or "." in node else f"{namespace}.{node}"
-    if isinstance(node, list):
-        return [_qualified(each, namespace) for each in node]
-    if len(node) == 1:
-        return _qualified(node["type"], namespace)
-    node, kind = dict(node), node["type"]
-    if kind in ("record", "error", "enum", "fixed"):
-        own = node.pop("namespace", None)
-        node["name"] = _qualified(node["name"], namespace if own is None else own)
-        namespace = node["name"].rpartition(".")[0]
-    if kind in ("record", "error"):
-        node["fields"] = [f | {"type": _qualified(f["type"], namespace)} for f in node["fields"]]
-    elif kind in ("array", "map"):
-        key = "items" if kind == "array" else "values"
-        node[key] = _qualified(node[key], namespace)
-    return node

@@ -5,12 +5,15 @@ The state changes only in `replay`.
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from .errors import Code, InvalidSchema, RegistryError
 from .schema import LATEST, Fields, Reference, Schema, schema_from
+from .spelling import outline
+from .subjects import DEFAULT_CONTEXT, GLOBAL_CONTEXT, context_of, in_context, is_within
 
 Record: TypeAlias = tuple[Fields, Fields | None]  # a key, and a value or a tombstone
+Place: TypeAlias = tuple[str, int]  # a subject and a version's number
 
 CONFIG: Final = "CONFIG"
 MODE: Final = "MODE"
@@ -18,6 +21,9 @@ DEFAULTS: Final[dict[str, Fields]] = {
     CONFIG: {"compatibilityLevel": "BACKWARD"},
     MODE: {"mode": "READWRITE"},
 }
+GLOBAL_SCOPE: Final = in_context(GLOBAL_CONTEXT, "")
+# The only fields that a subject with a config of its own takes from the registry's.
+_INHERITED: Final = ("normalize", "validateNewSchemas", "compatibilityGroup")
 
 
 class Version(NamedTuple):
@@ -28,6 +34,17 @@ class Version(NamedTuple):
     id: int
     schema: Schema
     is_deleted: bool = False
+    # False if kbroker 0.4 or earlier, or another registry, chose the spelling of the text.
+    is_canonical: bool = True
+    timestamp_ms: int | None = None
+
+    @property
+    def context(self) -> str:
+        return context_of(self.subject)
+
+    def resolvable(self) -> Schema:
+        """Return the schema with the full names of the subjects that it refers to."""
+        return self.schema.in_context(self.context)
 
     def place(self) -> Fields:
         return {"subject": self.subject, "version": self.number}
@@ -37,31 +54,41 @@ class Version(NamedTuple):
 
     def record(self) -> Record:
         value = {**self.place(), "id": self.id, **self.schema.fields(), "deleted": self.is_deleted}
-        return self.key(), value
+        return self.key(), value | {"canonical": self.is_canonical}
 
 
 def setting_record(kind: str, subject: str | None, value: Fields | None) -> Record:
-    """Build a CONFIG or MODE record. The subject None stands for the whole registry."""
+    """Build a CONFIG or MODE record. The subject None stands for the default context."""
     return {"keytype": kind, "subject": subject, "magic": 0}, value
 
 
-def writer_record(writer: str | None, last_id: int) -> Record:
-    """Build the record that names the writer, and keeps the highest id through compaction."""
-    return {"keytype": "NOOP", "magic": 0}, {"writer": writer, "lastId": last_id}
+def context_record(context: str, *, exists: bool) -> Record:
+    fields = {"tenant": "default", "context": context}
+    return {"keytype": "CONTEXT", **fields, "magic": 0}, fields if exists else None
+
+
+def writer_record(writer: str | None, last_ids: dict[str, int]) -> Record:
+    """Build the record that names the writer, and keeps the highest ids through compaction."""
+    others = dict(last_ids)
+    value = {"writer": writer, "lastId": others.pop(DEFAULT_CONTEXT, 0), "lastIds": others}
+    return {"keytype": "NOOP", "magic": 0}, value
 
 
 class State:
-    """Subjects, ids and settings."""
+    """Subjects, ids and settings. Each context has ids of its own."""
 
-    def __init__(self) -> None:
+    def __init__(self, cluster_id: str | None = None) -> None:
+        self.cluster_id = cluster_id
         self.subjects: dict[str, dict[int, Version]] = {}
-        self.ids: dict[bytes, int] = {}  # by fingerprint
-        self.uses: dict[int, dict[tuple[str, int], Version]] = {}  # by id
+        self.uses: dict[tuple[str, int], dict[Place, Version]] = {}  # by context and id
+        self.guids: dict[str, dict[Place, Version]] = {}
+        self.outlines: dict[bytes, dict[Place, Version]] = {}  # those that are not canonical
         self.settings: dict[tuple[str, str | None], Fields] = {}  # by kind and subject
-        self.last_id = 0
+        self.contexts = {DEFAULT_CONTEXT}
+        self.last_ids: dict[str, int] = {}  # by context
         self.writer: str | None = None
 
-    def replay(self, key: object, value: Fields | None) -> None:
+    def replay(self, key: object, value: Fields | None, timestamp_ms: int | None = None) -> None:
         """Apply a record. Raises ValueError or RegistryError if it is not a registry's."""
         match key, value:
             case {"keytype": "SCHEMA", "subject": str(subject), "version": int(number)}, None:
@@ -69,27 +96,57 @@ class State:
             case {"keytype": "SCHEMA"}, {"subject": str(), "version": int(), "id": int()}:
                 assert value is not None
                 place = value["subject"], value["version"], value["id"]
-                self._add(Version(*place, schema_from(value), bool(value.get("deleted"))))
-            case {"keytype": "CONFIG" | "MODE" as kind, "subject": str() | None as scope}, None:
-                self.settings.pop((kind, scope), None)
-            case {"keytype": "CONFIG" | "MODE" as kind, "subject": str() | None as scope}, dict(
-                fields
-            ):
-                self.settings[kind, scope] = fields
-            case {"keytype": "NOOP"}, {"writer": str(writer), "lastId": int(last_id)}:
-                self.writer, self.last_id = writer, max(self.last_id, last_id)
+                flags = bool(value.get("deleted")), bool(value.get("canonical"))
+                self._add(Version(*place, schema_from(value), *flags, timestamp_ms))
+            case {"keytype": "CONFIG" | "MODE" as kind, **rest}, None:
+                self.settings.pop((kind, rest.get("subject")), None)
+            case {"keytype": "CONFIG" | "MODE" as kind, **rest}, dict(fields):
+                kept = {n: v for n, v in fields.items() if n != "subject" and v is not None}
+                self.settings[kind, rest.get("subject")] = kept
+            case {"keytype": "DELETE_SUBJECT"}, {"subject": str(subject), "version": int(last)}:
+                for each in self.versions(subject):
+                    if each.number <= last:
+                        self._add(each._replace(is_deleted=True))
+            case {"keytype": "CLEAR_SUBJECT"}, dict(fields):
+                for each in self.versions_within(fields.get("subject")):
+                    if each.is_deleted:
+                        self._remove(each.subject, each.number)
+            case {"keytype": "CONTEXT", "context": str(context)}, None:
+                self.contexts -= {context} - {DEFAULT_CONTEXT}
+            case {"keytype": "CONTEXT", "context": str(context)}, _:
+                self.contexts.add(context)
+            case {"keytype": "NOOP"}, {"writer": str(writer), "lastId": int(last), **rest}:
+                self.writer = writer
+                for context, number in {DEFAULT_CONTEXT: last, **rest.get("lastIds", {})}.items():
+                    self._count_id(context, number)
+            case {"keytype": "NOOP" | "DELETE_SUBJECT" | "CLEAR_SUBJECT"}, None:
+                pass  # Confluent's registry writes these, and they change nothing
             case _:
                 raise ValueError("unknown kind of record")
 
     def setting(self, kind: str, subject: str | None) -> Fields:
-        """Return the config or the mode that is in effect for a subject."""
-        overall = DEFAULTS[kind] | self.settings.get((kind, None), {})
-        return overall | self.settings.get((kind, subject), {})
+        """Return the config or the mode that is in effect for a subject.
+
+        As in Confluent's registry, the nearest one applies as a whole, except for `_INHERITED`.
+        """
+        if subject is not None and (kind, subject) in self.settings:
+            overall = self.settings.get((kind, None), {})
+            inherited = {name: overall[name] for name in _INHERITED if name in overall}
+            return DEFAULTS[kind] | inherited | self.settings[kind, subject]
+        for scope in (in_context(context_of(subject), "") or None, GLOBAL_SCOPE):
+            if (kind, scope) in self.settings:
+                return DEFAULTS[kind] | self.settings[kind, scope]
+        return DEFAULTS[kind]
 
     def versions(self, subject: str, *, deleted: bool = False) -> list[Version]:
         """List a subject's versions, oldest first. `deleted` includes soft-deleted ones."""
         found = sorted(self.subjects.get(subject, {}).values())
         return [each for each in found if deleted or not each.is_deleted]
+
+    def versions_within(self, scope: str | None) -> list[Version]:
+        """List all versions of a subject, a context or the registry, also soft-deleted ones."""
+        names = [name for name in self.subjects if is_within(name, scope)]
+        return [each for name in names for each in self.versions(name, deleted=True)]
 
     def existing_versions(self, subject: str, *, deleted: bool = False) -> list[Version]:
         """List versions like `versions`. Raises RegistryError if there are none."""
@@ -104,18 +161,22 @@ class State:
                 return each
         raise RegistryError(Code.VERSION_NOT_FOUND, f"Version {number} not found.")
 
-    def schema(self, schema_id: int) -> Schema:
-        """Find a schema, even if it is soft-deleted. Raises RegistryError if there is none."""
-        if schema_id not in self.uses:
+    def using(self, schema_id: int | str, context: str = DEFAULT_CONTEXT) -> list[Version]:
+        """List the versions with an id or a GUID. Raises RegistryError if there are none."""
+        if isinstance(schema_id, str):
+            found = self.guids.get(schema_id)
+        else:
+            found = self.uses.get((context, schema_id))
+        if found is None:
             raise RegistryError(Code.SCHEMA_NOT_FOUND, f"Schema {schema_id} not found.")
-        return next(iter(self.uses[schema_id].values())).schema
+        return list(found.values())
 
     def resolve(self, reference: Reference) -> Schema:
         """Find the target of a reference. Raises InvalidSchema if there is none."""
         name, subject, number = reference
         if number not in self.subjects.get(subject, {}):
             raise InvalidSchema(f"reference '{name}': '{subject}' has no version {number}.")
-        return self.subjects[subject][number].schema
+        return self.subjects[subject][number].resolvable()
 
     def referrers(self, targets: list[Version], *, deleted: bool = False) -> list[Version]:
         """List the other versions that refer to any of `targets`."""
@@ -124,17 +185,30 @@ class State:
             each
             for uses in self.uses.values()
             for place, each in uses.items()
-            if place not in places and (deleted or not each.is_deleted)
-            if any((r.subject, r.version) in places for r in each.schema.references)
+            if each.schema.references and place not in places and (deleted or not each.is_deleted)
+            if any((r.subject, r.version) in places for r in each.resolvable().references)
         ]
 
+    def _count_id(self, context: str, schema_id: int) -> None:
+        self.last_ids[context] = max(self.last_ids.get(context, 0), schema_id)
+
+    def _indexes(self, version: Version) -> list[tuple[dict[Any, dict[Place, Version]], object]]:
+        found: list[tuple[dict[Any, dict[Place, Version]], object]] = [
+            (self.uses, (version.context, version.id)),
+            (self.guids, version.schema.guid()),
+        ]
+        if not version.is_canonical:
+            found.append((self.outlines, outline(version.schema)))
+        return found
+
     def _add(self, version: Version) -> None:
-        fingerprint = version.schema.fingerprint()
+        indexes = self._indexes(version)  # first, since it fails on a malformed text
         self._remove(version.subject, version.number)
         self.subjects.setdefault(version.subject, {})[version.number] = version
-        self.uses.setdefault(version.id, {})[version.subject, version.number] = version
-        self.ids[fingerprint] = version.id
-        self.last_id = max(self.last_id, version.id)
+        for index, key in indexes:
+            index.setdefault(key, {})[version.subject, version.number] = version
+        self.contexts.add(version.context)
+        self._count_id(version.context, version.id)
 
     def _remove(self, subject: str, number: int) -> None:
         version = self.subjects.get(subject, {}).pop(number, None)
@@ -142,8 +216,7 @@ class State:
             return
         if not self.subjects[subject]:
             del self.subjects[subject]
-        del self.uses[version.id][subject, number]
-        if not self.uses[version.id]:
-            del self.uses[version.id]
-            if self.ids.get(fingerprint := version.schema.fingerprint()) == version.id:
-                del self.ids[fingerprint]
+        for index, key in self._indexes(version):
+            del index[key][subject, number]
+            if not index[key]:
+                del index[key]

@@ -116,13 +116,14 @@ class Store:
         source = self._hub.resets, (await cluster.topic(TOPIC)).topic_id
         if source != self._source:
             await cluster.retry(lambda: _check_topic(cluster))
-            self._source, self._state, self._position = source, State(), 0
+            self._state = State((await cluster.refresh([TOPIC])).cluster_id)
+            self._source, self._position = source, 0
             self._loaded_at, self._is_certain = None, False
         await self._catch_up(cluster)
         if self._loaded_at is not None:
             self._check_writer()
         if not self._is_certain:
-            await self._append(cluster, [writer_record(self._name, self._state.last_id)])
+            await self._append(cluster, [writer_record(self._name, self._state.last_ids)])
         self._loaded_at = self._hub.resets
 
     async def _create_topic(self, cluster: Cluster) -> None:
@@ -170,7 +171,7 @@ class Store:
             writer = dict(record.headers).get("writer")
             is_fenced = writer is not None and self._state.writer not in (None, writer.decode())
             if not is_fenced or key["keytype"] == "NOOP":
-                self._state.replay(key, value)
+                self._state.replay(key, value, record.timestamp_ms)
         except (ValueError, LookupError, TypeError, RecursionError, RegistryError) as error:
             logger.warning(
                 "Skipping the record at offset %d of %s: %s", record.offset, TOPIC, error

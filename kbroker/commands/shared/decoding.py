@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.local.inputs import UserError
-from kbroker.registry import REGISTRY_URL_VARIABLE, require_registry
+from kbroker.registry import REGISTRY_URL_VARIABLE, require_registry, schema_header
 
 from .output import printable
 
@@ -52,9 +52,11 @@ async def decode_records(decoder: Decoder, records: list[ConsumedRecord]) -> lis
     """
     from kbroker.registry.decoding import Unreachable
 
-    def decode(record: ConsumedRecord, content: bytes | None) -> bytes | None:
+    def decode(record: ConsumedRecord, part: str, content: bytes | None) -> bytes | None:
+        if content is None:
+            return None
         try:
-            text = decoder.decode(content or b"")
+            text = decoder.decode(content, schema_header(record.headers, part))
         except Unreachable as error:
             raise UserError(str(error)) from error
         except ValueError as error:
@@ -64,6 +66,9 @@ async def decode_records(decoder: Decoder, records: list[ConsumedRecord]) -> lis
         return content if text is None else text.encode()
 
     def decode_all() -> list[ConsumedRecord]:
-        return [replace(r, key=decode(r, r.key), value=decode(r, r.value)) for r in records]
+        return [
+            replace(r, key=decode(r, "key", r.key), value=decode(r, "value", r.value))
+            for r in records
+        ]
 
     return await trio.to_thread.run_sync(decode_all, abandon_on_cancel=True)

@@ -17,7 +17,7 @@ from kbroker.control.reports import chaos_text, errors_of
 from kbroker.control.seed import read_seed
 from kbroker.local.inputs import UserError
 from kbroker.local.secure import SECURE_DIR
-from kbroker.registry import REGISTRY_URL_VARIABLE, require_registry
+from kbroker.registry import REGISTRY_URL_VARIABLE, require_registry, validates_new_schemas
 from kbroker.web import (
     CONSOLE_TOKEN_VARIABLE,
     CONSOLE_URL_VARIABLE,
@@ -100,9 +100,9 @@ class Hosted:
         def create_app(hub: Hub) -> ASGIApp:
             store = Store(hub)
             self._decode = partial(decode_stored, store)
-            return registry_app(store, server.hosts, login)
+            return registry_app(store, server.hosts, login, validates=validates)
 
-        login = configured_login()
+        login, validates = configured_login(), validates_new_schemas()
         server = self._bind(stack, "registry")
         if is_secure and login is None and not server.hosts.is_local:
             raise UserError(

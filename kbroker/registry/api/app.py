@@ -45,15 +45,21 @@ _MODE: Final[Methods] = {
 }
 ROUTES: Final[dict[str, Methods]] = {
     "": {"GET": lambda _: {}},
-    "contexts": {"GET": lambda _: ["."]},
+    "contexts": {"GET": reads.list_contexts},
+    "contexts/:context": {"GET": lambda _: {}, "DELETE": deletion.delete_context},
+    "v1/metadata/id": {"GET": reads.get_cluster_ids},
+    "v1/metadata/version": {"GET": reads.get_server_version},
     "schemas": {"GET": reads.list_schemas},
     "schemas/types": {"GET": lambda _: TYPES},
     "schemas/ids/:id": {"GET": reads.get_schema},
     "schemas/ids/:id/schema": {"GET": lambda call: reads.get_schema(call)["schema"]},
     "schemas/ids/:id/subjects": {"GET": reads.list_subjects_of_id},
     "schemas/ids/:id/versions": {"GET": reads.list_versions_of_id},
+    "schemas/guids/:guid": {"GET": reads.get_schema_by_guid},
+    "schemas/guids/:guid/ids": {"GET": reads.list_ids_of_guid},
     "subjects": {"GET": reads.list_subjects},
     "subjects/:subject": {"POST": registration.look_up, "DELETE": deletion.delete_subject},
+    "subjects/:subject/metadata": {"GET": reads.get_latest_with_metadata},
     "subjects/:subject/versions": {"GET": reads.list_versions, "POST": registration.register},
     "subjects/:subject/versions/:version": {
         "GET": reads.get_version,
@@ -66,9 +72,9 @@ ROUTES: Final[dict[str, Methods]] = {
     "compatibility/subjects/:subject/versions": {"POST": registration.check_compatibility},
     "compatibility/subjects/:subject/versions/:version": {"POST": registration.check_compatibility},
     "config": _CONFIG,
-    "config/:subject": _CONFIG,
+    "config/:scope": _CONFIG,
     "mode": _MODE,
-    "mode/:subject": _MODE,
+    "mode/:scope": _MODE,
 }
 
 
@@ -85,12 +91,17 @@ class _Guarded(Guarded):
         return response
 
 
-def registry_app(store: Store, hosts: Hosts = LOOPBACK, login: bytes | None = None) -> ASGIApp:
-    """Create the application, which is open to all unless it has a `login`."""
+def registry_app(
+    store: Store, hosts: Hosts = LOOPBACK, login: bytes | None = None, *, validates: bool = True
+) -> ASGIApp:
+    """Create the application, which is open to all unless it has a `login`.
+
+    `validates` is the default of the config `validateNewSchemas`.
+    """
 
     async def respond(request: Request) -> Response:
         try:
-            return await _respond(store, request)
+            return await _respond(store, request, validates)
         except RegistryError as error:
             return _error(error.status, error.code, str(error))
 
@@ -103,18 +114,22 @@ def find_route(raw_path: str) -> tuple[Methods, dict[str, str]]:
     """Return a path's handlers and parameters. Raises RegistryError if it is out of scope."""
     # Split before decoding: the subjects of Protobuf imports contain slashes.
     segments = list(map(unquote, raw_path.strip("/").split("/")))
+    outer = {}
+    match segments:
+        case ["contexts", context, _, *_]:
+            outer, segments = {"context": context}, segments[2:]
     for pattern, methods in ROUTES.items():
         names = pattern.split("/")
         if len(names) == len(segments):
             pairs = list(zip(names, segments, strict=True))
             if all(name.startswith(":") or name == given for name, given in pairs):
-                return methods, {name[1:]: given for name, given in pairs if name.startswith(":")}
-    if segments[0] in ("contexts", "exporters", "dek-registry"):
+                return methods, outer | {n[1:]: given for n, given in pairs if n.startswith(":")}
+    if segments[0] in ("exporters", "dek-registry"):
         raise unsupported(segments[0])
     return {}, {}
 
 
-async def _respond(store: Store, request: Request) -> Response:
+async def _respond(store: Store, request: Request, validates: bool) -> Response:
     methods, path = find_route(request.scope["raw_path"].decode(errors="replace"))
     method = "GET" if request.method == "HEAD" else request.method
     if not methods:
@@ -124,11 +139,13 @@ async def _respond(store: Store, request: Request) -> Response:
     content = await request.body()
 
     def decide(state: State) -> tuple[str, list[Record]]:
-        call = Call(state, path, request.query_params, content)
+        call = Call(state, path, request.query_params, content, validates)
         result = methods[method](call)
         return result if isinstance(result, str) else json.dumps(result), call.records
 
     text = (await store.read(decide))[0] if method == "GET" else await store.change(decide)
+    if text == "null":
+        return Response(status_code=HTTPStatus.NO_CONTENT)
     return Response(text, media_type=MEDIA_TYPE)
 
 

@@ -11,12 +11,21 @@ from typing import TYPE_CHECKING, Final, TypeVar
 from kbroker.registry.errors import Code, RegistryError, unsupported
 from kbroker.registry.formats import parse
 from kbroker.registry.schema import LATEST, NUMBER_MAX, PROTOBUF, compact_json
-from kbroker.registry.state import MODE
+from kbroker.registry.state import CONFIG, GLOBAL_SCOPE, MODE
+from kbroker.registry.subjects import (
+    DEFAULT_CONTEXT,
+    GLOBAL_CONTEXT,
+    context_of,
+    in_context,
+    split_subject,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.registry.schema import Fields, Schema
+    from starlette.datastructures import QueryParams
+
+    from kbroker.registry.schema import Fields
     from kbroker.registry.state import Record, State, Version
 
 T = TypeVar("T")
@@ -30,8 +39,9 @@ class Call:
 
     state: State
     path: Mapping[str, str]
-    query: Mapping[str, str]
+    query: QueryParams
     content: bytes
+    validates_new_schemas: bool = True  # unless a config says otherwise
     records: list[Record] = field(default_factory=list)
 
     @cached_property
@@ -46,19 +56,33 @@ class Call:
         return body
 
     @property
+    def context(self) -> str:
+        """The context that the path begins with, as in `/contexts/NAME/subjects`."""
+        return "." + self.path.get("context", "").strip(":").removeprefix(".")
+
+    @cached_property
     def subject(self) -> str:
-        name = self.path["subject"].removeprefix(":.:")  # the default context
-        if name.startswith(":."):
-            raise unsupported("contexts")
-        if not 0 < len(name) <= SUBJECT_LENGTH_MAX or not name.isprintable():
-            message = f"A subject must have 1 to {SUBJECT_LENGTH_MAX} printable characters."
-            raise RegistryError(Code.INVALID_SUBJECT, message)
+        """The full name of the subject, or of the one for which it is an alias."""
+        name = self._unaliased(self._checked_name(self.path["subject"]))
+        context, rest = split_subject(name)
+        if context == GLOBAL_CONTEXT or rest in ("", "__GLOBAL", "__EMPTY"):
+            raise RegistryError(Code.INVALID_SUBJECT, f"The name '{name}' is not a subject's.")
         return name
 
     @property
     def scope(self) -> str | None:
-        """The subject, or None if the request is about the whole registry."""
-        return self.subject if "subject" in self.path else None
+        """The subject or context that a setting is for. None is the default context."""
+        if "scope" in self.path:
+            return self._checked_name(self.path["scope"]) or None
+        return self.subject if "subject" in self.path else in_context(self.context, "") or None
+
+    @property
+    def config(self) -> Fields:
+        return self.state.setting(CONFIG, self.scope)
+
+    def subject_in_each_context(self) -> list[str]:
+        """List where to search for the subject: everywhere, if it names no context."""
+        return self._in_each_context(self.subject)
 
     @property
     def version(self) -> int:
@@ -69,18 +93,23 @@ class Call:
             raise RegistryError(Code.INVALID_VERSION, message)
         return number
 
-    @property
-    def schema_id(self) -> int:
+    def uses_of_id(self) -> list[Version]:
+        """List the versions with the path's id, those of the parameter `subject` first."""
         number = _integer(self.path["id"])
-        if number is None or number not in self.state.uses:
+        if number is None:
             raise RegistryError(Code.SCHEMA_NOT_FOUND, f"Schema {self.path['id']} not found.")
-        return number
+        subject = self._unaliased(in_context(self.context, self.query.get("subject", "")))
+        for name in self._in_each_context(subject):
+            uses = self.state.uses.get((context_of(name), number), {}).values()
+            if any(each.subject == name for each in uses):
+                return sorted(uses, key=lambda each: each.subject != name)
+        return self.state.using(number, context_of(subject))
 
     @property
     def mode(self) -> str:
-        overall = self.state.setting(MODE, None)["mode"]
-        own = self.state.setting(MODE, self.scope)["mode"]
-        return str(overall if overall == "READONLY_OVERRIDE" else own)
+        scopes = (GLOBAL_SCOPE, in_context(context_of(self.scope), "") or None, self.scope)
+        modes = [str(self.state.setting(MODE, each)["mode"]) for each in scopes]
+        return "READONLY_OVERRIDE" if "READONLY_OVERRIDE" in modes else modes[-1]
 
     def check_writable(self) -> None:
         if self.mode.startswith("READONLY"):
@@ -98,18 +127,36 @@ class Call:
             raise RegistryError(Code.BAD_REQUEST, "offset and limit must be whole numbers.")
         return items[offset : None if limit < 0 else offset + limit]
 
-    def schema_fields(self, schema: Schema) -> Fields:
-        """Describe a schema in the requested `format`."""
-        style = self.query.get("format")
+    def version_fields(self, version: Version) -> Fields:
+        """Describe a version, with its schema in the requested `format`."""
+        schema, style = version.schema, self.query.get("format")
+        if self.query.get("referenceFormat") == "qualified":
+            schema = version.resolvable()
         if style == "serialized" and schema.type == PROTOBUF:
-            schema = schema._replace(text=parse(schema, self.state.resolve).serialized)
+            text = parse(version.resolvable(), self.state.resolve).serialized
+            schema = schema._replace(text=text)
         elif style == "ignore_extensions" or (style == "resolved" and schema.references):
             raise unsupported(f"format={style}")
-        return schema.fields()
+        fields = {**version.place(), "id": version.id, "guid": version.schema.guid()}
+        if version.timestamp_ms is not None:
+            fields["ts"] = version.timestamp_ms
+        return fields | schema.fields() | {"deleted": version.is_deleted}
 
-    def version_fields(self, version: Version) -> Fields:
-        fields = {**version.place(), "id": version.id, **self.schema_fields(version.schema)}
-        return fields | {"deleted": True} if version.is_deleted else fields
+    def _checked_name(self, given: str) -> str:
+        name = in_context(self.context, given)
+        if not given or len(name) > SUBJECT_LENGTH_MAX or not name.isprintable():
+            message = f"A subject must have 1 to {SUBJECT_LENGTH_MAX} printable characters."
+            raise RegistryError(Code.INVALID_SUBJECT, message)
+        return name
+
+    def _unaliased(self, name: str) -> str:
+        alias = self.state.settings.get((CONFIG, name), {}).get("alias")
+        return self._checked_name(in_context(context_of(name), alias)) if alias else name
+
+    def _in_each_context(self, name: str) -> list[str]:
+        if context_of(name) != DEFAULT_CONTEXT:
+            return [name]
+        return [in_context(each, name) for each in sorted(self.state.contexts)]
 
 
 def _integer(text: str) -> int | None:

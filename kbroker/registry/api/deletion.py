@@ -1,4 +1,4 @@
-"""Deletes subjects and versions: first softly, which keeps their ids readable, then for good."""
+"""Deletes contexts, subjects and versions. A soft delete keeps the ids readable."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 from kbroker.registry.errors import Code, RegistryError
 from kbroker.registry.schema import LATEST
-from kbroker.registry.state import CONFIG, MODE, setting_record, writer_record
+from kbroker.registry.state import CONFIG, MODE, context_record, setting_record, writer_record
+from kbroker.registry.subjects import DEFAULT_CONTEXT, context_of
 
 if TYPE_CHECKING:
     from kbroker.registry.state import Version
@@ -28,6 +29,29 @@ def delete_version(call: Call) -> int:
     return version.number
 
 
+def delete_context(call: Call) -> None:
+    if call.context == DEFAULT_CONTEXT:
+        raise RegistryError(Code.NOT_PERMITTED, "The default context cannot be deleted.")
+    if any(context_of(name) == call.context for name in call.state.subjects):
+        message = f"The context {call.context} has subjects. Delete them permanently first."
+        raise RegistryError(Code.CONTEXT_NOT_EMPTY, message)
+    call.records.append(context_record(call.context, exists=False))
+
+
+def erase(call: Call, versions: list[Version], what: str) -> None:
+    """Delete versions permanently. Raises RegistryError if another refers to one of them."""
+    # A soft-deleted schema still decodes records, for which it needs its references.
+    _check_unreferenced(call.state.referrers(versions, deleted=True), what)
+    call.records.append(writer_record(call.state.writer, call.state.last_ids))
+    call.records += [(each.key(), None) for each in versions]
+
+
+def _check_unreferenced(referrers: list[Version], what: str) -> None:
+    if referrers:
+        message = f"{what} is referenced by version {referrers[0].number} of "
+        raise RegistryError(Code.REFERENCE_EXISTS, f"{message}'{referrers[0].subject}'.")
+
+
 def _delete(
     call: Call, versions: list[Version], what: str, if_deleted: Code, if_live: Code
 ) -> list[int]:
@@ -38,15 +62,11 @@ def _delete(
         raise RegistryError(if_live, f"{what} must be soft deleted first.")
     if not is_permanent and not live:
         raise RegistryError(if_deleted, f"{what} was soft deleted. Set permanent=true.")
-    # A soft-deleted schema still decodes records, for which it needs its references.
-    if referrers := state.referrers(versions, deleted=is_permanent):
-        message = f"{what} is referenced by version {referrers[0].number} of "
-        raise RegistryError(Code.REFERENCE_EXISTS, f"{message}'{referrers[0].subject}'.")
     if is_permanent:
-        call.records.append(writer_record(state.writer, state.last_id))
-        call.records += [(each.key(), None) for each in versions]
+        erase(call, versions, what)
+        if len(versions) == len(state.subjects[call.subject]):
+            call.records += [setting_record(kind, call.subject, None) for kind in (CONFIG, MODE)]
         return [each.number for each in versions]
+    _check_unreferenced(state.referrers(versions), what)
     call.records += [each._replace(is_deleted=True).record() for each in live]
-    if live == state.versions(call.subject):
-        call.records += [setting_record(kind, call.subject, None) for kind in (CONFIG, MODE)]
     return [each.number for each in live]

@@ -27,7 +27,7 @@ CACHED_MAX: Final = 128
 def parse(schema: Schema, resolve: Resolve, mode: Mode = Mode.STORED) -> Parsed:
     """Parse a schema, whose references only `resolve` finds. Raises RegistryError."""
     try:
-        return _parse(schema.type, schema.text, _imports(schema, resolve), mode)
+        return _parse(schema.type, schema.text, imports_of(schema, resolve), mode)
     except RecursionError:
         raise InvalidSchema("it is nested too deeply.") from None
     except ValueError as error:
@@ -47,7 +47,8 @@ def incompatibilities(reader: Schema, writer: Schema, resolve: Resolve) -> list[
         return ["compatibility cannot be decided, because the schemas are too complex"]
 
 
-def _imports(schema: Schema, resolve: Resolve) -> Imports:
+def imports_of(schema: Schema, resolve: Resolve) -> Imports:
+    """Collect the direct and indirect references. Raises ValueError or RegistryError."""
     seen: set[Reference] = set()
     texts: dict[str, str] = {}
 

@@ -61,7 +61,8 @@ def test_users_acls_quotas_tokens_groups_and_schemas_of_a967a02_open_whole(
     with broker(settings=settings, registry=True) as kafka:
         assert_records_are_whole(f"127.0.0.1:{ports[0]}", tmp_path)
         assert trio.run(more_state.observe, *ports) == state
-        assert more_state.observe_registry(kafka.registry_url) == schemas
+        for now, then in zip(more_state.observe_registry(kafka.registry_url), schemas, strict=True):
+            assert then.items() <= now.items()
 
     # The stored dynamic value of kbroker.scram.users has created no user.
     assert state["users"] == ["alice"]

@@ -3,7 +3,8 @@
 import json
 from contextlib import closing
 from http.client import HTTPConnection
-from urllib.parse import parse_qsl
+
+from starlette.datastructures import QueryParams
 
 from kbroker.registry.api.app import find_route
 from kbroker.registry.api.call import Call
@@ -50,7 +51,7 @@ class Direct(Client):
         path, _, query = target.partition("?")
         try:
             methods, parameters = find_route(path)
-            call = Call(self.state, parameters, dict(parse_qsl(query)), content)
+            call = Call(self.state, parameters, QueryParams(query), content)
             result = methods[method](call)
         except RegistryError as error:
             return {"error_code": error.code, "message": str(error)}

@@ -37,14 +37,24 @@ def test_a_schema_has_one_id_under_all_subjects_and_spellings(api):
         ("POST /subjects/s", {"schema": V1, "schemaType": "XML"}, 42201),
         ("POST /subjects/s", {"schema": V1 | {"doc": "x" * 2**20}}, 42209),
         ("POST /subjects/s/versions", {"schema": V2, "id": 7}, 42205),
-        ("POST /subjects/s/versions", {"schema": {}, "schemaType": "JSON"}, 409),
-        ("POST /subjects/s/versions", {"schema": V2, "ruleSet": {"domainRules": [{}]}}, 422),
-        ("GET /subjects/:.context:s/versions", {}, 422),
+        ("POST /subjects/s/versions", {"schema": {}, "schemaType": "JSON"}, 40901),
+        ("POST /subjects/s/versions", {"schema": V2, "ruleSet": {"domainRules": [{}]}}, 42210),
+        ("GET /subjects/:.context:s/versions", {}, 40401),
+        ("GET /subjects/:.__GLOBAL:s/versions", {}, 42208),
+        ("GET /subjects/:.context:/versions", {}, 42208),
+        ("GET /schemas/guids/none", {}, 40403),
+        ("POST /subjects/s/versions", {"schema": V2, "version": 3}, 42201),
+        ("POST /subjects/s/versions", {"schema": V2, "metadata": {"tags": 1}}, 400),
+        ("POST /subjects/s/versions", {"schemaTagsToAdd": [{}]}, 422),
+        ("POST /subjects/none/versions", {}, 42201),
+        ("POST /compatibility/subjects/none/versions/1", {"schema": V1}, 40402),
+        ("POST /compatibility/subjects/s/versions", {"schema": "{"}, 42201),
         ("GET /exporters", {}, 422),
         ("GET /config/s", {}, 40408),
         ("GET /mode/s", {}, 40409),
         ("PUT /config", {"compatibility": "SIDEWAYS"}, 42203),
-        ("PUT /config", {"alias": "t"}, 422),
+        ("PUT /config", {"alias": 1}, 400),
+        ("PUT /config", {"validateFields": True}, 422),
         ("PUT /mode", {"mode": 1}, 42204),
         ("PUT /mode", {"mode": "IMPORT"}, 42205),
         ("DELETE /subjects/s?permanent=true", {}, 40405),
@@ -99,7 +109,7 @@ def test_each_compatibility_level_accepts_only_the_matching_avro_changes(api, le
     check = "POST /compatibility/subjects/s/versions"
     found = [name for name, each in candidates.items() if api(check, schema=each)["is_compatible"]]
     assert "".join(found) == accepted
-    assert api.register("s", candidates["d"]) == (3 if "d" in accepted else 409)
+    assert api.register("s", candidates["d"]) == (3 if "d" in accepted else 40901)
 
 
 def test_an_unknown_logical_type_is_valid(api):
@@ -110,7 +120,7 @@ def test_an_unknown_logical_type_is_valid(api):
 def test_a_compatibility_check_that_would_take_too_long_is_refused(api):
     fields = {f"f{number}": "int" for number in range(6500)}
     api.register("s", record(last="int", **fields))
-    assert api.register("s", record(**fields)) == 409
+    assert api.register("s", record(**fields)) == 40901
     assert "cannot be decided" in api.message
 
 
@@ -126,8 +136,10 @@ def test_soft_deleted_schemas_stay_readable_by_id_until_they_are_permanently_del
     assert api("DELETE /subjects/s") == [1, 3]
     assert api("DELETE /subjects/s") == 40404
     assert (api("GET /subjects"), api("GET /subjects?deleted=true")) == ([], ["s"])
+    assert api("GET /config/s") == {"compatibilityLevel": "FULL"}
+    # Version 3 has replaced the deleted version 2, which had the same id.
+    assert api("DELETE /subjects/s?permanent=true") == [1, 3]
     assert api("GET /config/s") == 40408
-    assert api("DELETE /subjects/s?permanent=true") == [1, 2, 3]
     assert api("GET /schemas/ids/2") == 40403
     assert api.register("s", V1) == 3
 

@@ -1,0 +1,80 @@
+"""Recognizes a schema in another spelling than the stored one."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from typing import TYPE_CHECKING, Any, Final
+
+from .errors import InvalidSchema
+from .formats import imports_of, parse
+from .schema import AVRO, PROTOBUF
+
+if TYPE_CHECKING:
+    from .formats import Resolve
+    from .schema import Fields, Schema
+
+_PRIMITIVES: Final = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
+_NAMED: Final = ("record", "error", "enum", "fixed")
+
+
+def outline(schema: Schema) -> bytes:
+    """Hash what all spellings of a valid schema share, without the parser of its format."""
+    content: object
+    if schema.type == PROTOBUF:
+        names = re.findall(r"^message (\w+)", schema.text, re.MULTILINE)
+        content = sorted(names)
+    elif schema.type == AVRO:
+        definitions: Fields = {}
+        content = _flattened(json.loads(schema.text), "", definitions), definitions
+    else:
+        content = json.loads(schema.text)
+    identity = json.dumps([schema.type, content, sorted(schema.references)], sort_keys=True)
+    return hashlib.sha256(identity.encode()).digest()
+
+
+def is_respelt(one: Schema, other: Schema, resolve: Resolve) -> bool:
+    """Tell whether two schemas with the same outline differ only in their spelling."""
+    if one.type != PROTOBUF:
+        return True
+    try:
+        first, second = parse(one, resolve), parse(other, resolve)
+    except InvalidSchema:  # an unreadable stored text must not block the registration of others
+        return False
+    return first.serialized == second.serialized or first.normalized() == second.normalized()
+
+
+def avro_structure(schema: Schema, resolve: Resolve) -> str:
+    """Describe an Avro schema the same way whether its named types are inline or referenced."""
+    definitions: Fields = {}
+    for _, text in imports_of(schema, resolve):
+        _flattened(json.loads(text), "", definitions)
+    root = _flattened(json.loads(schema.text), "", definitions)
+    return json.dumps([root, definitions], sort_keys=True)
+
+
+def _flattened(node: Any, namespace: str, definitions: Fields) -> Any:
+    """Replace each named Avro type with its full name, and move it to `definitions`."""
+    if isinstance(node, str):
+        return node if node in _PRIMITIVES or "." in node else f"{namespace}.{node}"
+    if isinstance(node, list):
+        return [_flattened(each, namespace, definitions) for each in node]
+    if len(node) == 1:
+        return _flattened(node["type"], namespace, definitions)
+    node, kind = dict(node), node["type"]
+    if kind in ("array", "map"):
+        key = "items" if kind == "array" else "values"
+        node[key] = _flattened(node[key], namespace, definitions)
+    if kind not in _NAMED:
+        return node
+    own, name = node.pop("namespace", None), node.pop("name")
+    if "." not in name:
+        name = f"{namespace if own is None else own}.{name}"
+    if kind in ("record", "error"):
+        inner = name.rpartition(".")[0]
+        node["fields"] = [
+            each | {"type": _flattened(each["type"], inner, definitions)} for each in node["fields"]
+        ]
+    definitions[name] = node
+    return name
