@@ -19,7 +19,7 @@ def run(folder, *command):
 
 def test_franz_go_registers_checks_and_deletes_schemas_of_every_format(served):
     seen = run(GO_MODULE, go(), "run", "./registry", served.registry_url)
-    each = {"version": 1, "compatible": False, "refusal": 409, "level": "NONE", "deleted": [1, 2]}
+    each = {"version": 1, "compatible": False, "refusal": 40901, "level": "NONE", "deleted": [1, 2]}
     assert seen == dict.fromkeys(FORMATS, each)
 
 

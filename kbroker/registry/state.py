@@ -74,6 +74,14 @@ def writer_record(writer: str | None, last_ids: dict[str, int]) -> Record:
     return {"keytype": "NOOP", "magic": 0}, value
 
 
+def _scope(key: Any) -> str | None:
+    """Return the subject of a key. Confluent's registry may leave it out if it is null."""
+    subject = key.get("subject")
+    if not isinstance(subject, str | None):
+        raise ValueError("the subject is not a string")
+    return subject
+
+
 class State:
     """Subjects, ids and settings. Each context has ids of its own."""
 
@@ -98,26 +106,27 @@ class State:
                 place = value["subject"], value["version"], value["id"]
                 flags = bool(value.get("deleted")), bool(value.get("canonical"))
                 self._add(Version(*place, schema_from(value), *flags, timestamp_ms))
-            case {"keytype": "CONFIG" | "MODE" as kind, **rest}, None:
-                self.settings.pop((kind, rest.get("subject")), None)
-            case {"keytype": "CONFIG" | "MODE" as kind, **rest}, dict(fields):
+            case {"keytype": "CONFIG" | "MODE" as kind}, None:
+                self.settings.pop((kind, _scope(key)), None)
+            case {"keytype": "CONFIG" | "MODE" as kind}, dict(fields):
                 kept = {n: v for n, v in fields.items() if n != "subject" and v is not None}
-                self.settings[kind, rest.get("subject")] = kept
+                self.settings[kind, _scope(key)] = kept
             case {"keytype": "DELETE_SUBJECT"}, {"subject": str(subject), "version": int(last)}:
                 for each in self.versions(subject):
                     if each.number <= last:
                         self._add(each._replace(is_deleted=True))
-            case {"keytype": "CLEAR_SUBJECT"}, dict(fields):
-                for each in self.versions_within(fields.get("subject")):
+            case {"keytype": "CLEAR_SUBJECT"}, dict():
+                for each in self.versions_within(_scope(key)):
                     if each.is_deleted:
                         self._remove(each.subject, each.number)
             case {"keytype": "CONTEXT", "context": str(context)}, None:
                 self.contexts -= {context} - {DEFAULT_CONTEXT}
             case {"keytype": "CONTEXT", "context": str(context)}, _:
                 self.contexts.add(context)
-            case {"keytype": "NOOP"}, {"writer": str(writer), "lastId": int(last), **rest}:
+            case {"keytype": "NOOP"}, {"writer": str(writer), "lastId": int(last)}:
+                assert value is not None
                 self.writer = writer
-                for context, number in {DEFAULT_CONTEXT: last, **rest.get("lastIds", {})}.items():
+                for context, number in {DEFAULT_CONTEXT: last, **value.get("lastIds", {})}.items():
                     self._count_id(context, number)
             case {"keytype": "NOOP" | "DELETE_SUBJECT" | "CLEAR_SUBJECT"}, None:
                 pass  # Confluent's registry writes these, and they change nothing

@@ -40,7 +40,7 @@ def list_schemas(call: Call) -> list[Fields]:
 
 def list_contexts(call: Call) -> list[str]:
     prefix = call.query.get("contextPrefix", "")
-    return call.page(sorted(each for each in call.state.contexts if each.startswith(prefix)))
+    return call.page([each for each in sorted(call.state.contexts) if each.startswith(prefix)])
 
 
 def get_version(call: Call) -> Fields:

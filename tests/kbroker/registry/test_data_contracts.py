@@ -57,7 +57,11 @@ def test_a_subject_with_its_own_config_inherits_normalize_but_not_the_level(api)
 def test_a_known_schema_can_be_registered_again_in_readonly_mode(api):
     api.register("s", V1)
     api("PUT /mode", mode="READONLY")
-    assert [api.register("s", V1), api.register("s", V2), api.register("t", V1)] == [1, 42205, 42205]
+    assert [api.register("s", V1), api.register("s", V2), api.register("t", V1)] == [
+        1,
+        42205,
+        42205,
+    ]
 
 
 def test_import_mode_erases_soft_deleted_versions(api):

@@ -45,7 +45,7 @@ def closed(**properties):
 )
 def test_a_schema_may_widen_but_not_narrow(api, narrow, wide):
     assert [api.register("widened", each, "JSON") for each in (narrow, wide)] == [1, 2]
-    assert [api.register("narrowed", each, "JSON") for each in (wide, narrow)] == [2, 409]
+    assert [api.register("narrowed", each, "JSON") for each in (wide, narrow)] == [2, 40901]
 
 
 @pytest.mark.parametrize(
@@ -53,7 +53,7 @@ def test_a_schema_may_widen_but_not_narrow(api, narrow, wide):
 )
 def test_a_json_schema_change_whose_compatibility_is_undecidable_is_refused(api, new):
     api.register("s", STRING, "JSON")
-    assert api.register("s", new, "JSON") == 409
+    assert api.register("s", new, "JSON") == 40901
     assert "cannot be decided" in api.message
 
 
@@ -62,7 +62,7 @@ def test_an_incompatible_change_in_a_referenced_schema_is_detected(api):
     api.register("n", INTEGER, "JSON")
     api.register("n", NUMBER, "JSON")
     assert api.register("s", outer, "JSON", references=reference("n.json", "n", 2)) == 3
-    assert api.register("s", outer, "JSON", references=reference("n.json", "n", 1)) == 409
+    assert api.register("s", outer, "JSON", references=reference("n.json", "n", 1)) == 40901
 
 
 @pytest.mark.parametrize(
@@ -77,7 +77,7 @@ def test_each_json_schema_draft_is_validated_and_checked_for_compatibility(api, 
     base = closed(a={"$ref": "#/$defs/a"}) | {"dependencies": {"a": {}, "b": ["a"]}}
     targets = INTEGER, NUMBER, STRING, {"items": {"type": 1}}
     versions = (base | {"$schema": draft, "$defs": {"a": each}} for each in targets)
-    assert [api.register("s", each, "JSON") for each in versions] == [1, 2, 409, 42201]
+    assert [api.register("s", each, "JSON") for each in versions] == [1, 2, 40901, 42201]
 
 
 def test_a_ref_to_a_local_file_is_refused(api, tmp_path):

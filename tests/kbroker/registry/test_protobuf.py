@@ -74,7 +74,7 @@ def test_only_incompatible_protobuf_changes_are_reported_with_their_reasons(api)
         for side in (0, 1)
     )
     api.register("s", old, "PROTOBUF")
-    assert api.register("s", new, "PROTOBUF") == 409
+    assert api.register("s", new, "PROTOBUF") == 40901
     for number, (_, _, reason) in enumerate(changes):
         name = f": .M{number:02}"
         assert f"{reason}{name}" in api.message if reason else name not in api.message
@@ -82,7 +82,7 @@ def test_only_incompatible_protobuf_changes_are_reported_with_their_reasons(api)
 
 def test_changing_the_protobuf_package_is_incompatible(api):
     api.register("s", "package old; message M {}", "PROTOBUF")
-    assert api.register("s", "package new; message M {}", "PROTOBUF") == 409
+    assert api.register("s", "package new; message M {}", "PROTOBUF") == 40901
     assert "PACKAGE_CHANGED" in api.message
 
 

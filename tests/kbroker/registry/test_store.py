@@ -2,6 +2,7 @@
 
 import json
 from concurrent.futures import ThreadPoolExecutor
+from uuid import UUID
 
 import pytest
 
@@ -122,3 +123,21 @@ def test_the_registry_keeps_working_when_the_leader_of_its_topic_stops():
 def test_the_registry_works_with_an_in_process_broker():
     with testing.broker(registry=True, in_process=True) as kafka:
         assert Http(kafka.registry_url).register("a", record()) == 1
+
+
+def test_a_value_is_decoded_with_the_guid_or_the_id_in_its_header(api, shared):
+    api.register("s", '"int"')
+    api.register(":.c:inner", record("Inner", n="int"))
+    api.register(":.c:s", record(a="Inner"), references=reference("Inner", "inner"))
+    guid = b"\1" + UUID(api("GET /subjects/:.c:s/versions/1")["guid"]).bytes
+    decode = Decoder(shared.registry_url).decode
+    assert (decode(b"\4", guid), decode(b"\4", b"\0\0\0\0\1")) == ('{"a":{"n":2}}', "2")
+    with pytest.raises(ValueError, match="neither a schema id nor a GUID"):
+        decode(b"\4", guid[:-1])
+    with pytest.raises(ValueError, match="does not have it"):
+        decode(b"\4", b"\1" + bytes(16))
+
+
+def test_the_registry_names_its_cluster_and_version(api):
+    assert len(api("GET /v1/metadata/id")["scope"]["clusters"]["kafka-cluster"]) == 22
+    assert api("GET /v1/metadata/version")["commitId"].startswith("kbroker-")
