@@ -1,4 +1,4 @@
-"""Avro, with Apache Avro's parser, compatibility checker and reader."""
+"""Avro. Schemas follow the rules of Apache Avro for Java; its Python library decodes the data."""
 
 from __future__ import annotations
 
@@ -7,23 +7,25 @@ import math
 import struct
 import warnings
 from datetime import date, time
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, Self
 
-from avro.compatibility import ReaderWriterCompatibilityChecker, SchemaCompatibilityType
 from avro.errors import AvroException, IgnoredLogicalType
 from avro.io import BinaryDecoder, DatumReader
-from avro.name import Names
-from avro.schema import RecordSchema, Schema, make_avsc_object
+from avro.schema import Schema, make_avsc_object
 
 from kbroker.registry.schema import compact_json, load_json
+
+from .avro_compatibility import Comparison
+from .avro_model import ELEMENT_KEYS, Parser, Type
+from .avro_text import Printer
+from .parsed import Mode
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .parsed import Imports, Mode
+    from .parsed import Imports
 
-STEPS_MAX: Final = 200_000
-FIELD_PAIRS_PER_STEP: Final = 200
 VALUES_MAX: Final = 200_000  # in a record: a few bytes can announce an endless array of nulls
 # The library lets Python's own errors through when its input has an unexpected shape.
 _ERRORS: Final = (AvroException, TypeError, AttributeError, LookupError, ArithmeticError)
@@ -33,33 +35,32 @@ class AvroSchema:
     """See `Parsed`."""
 
     def __init__(self, text: str, imports: Imports, mode: Mode) -> None:
-        document, names = load_json(text), Names()
-        # Unknown logical types are valid, but a test's filters can turn the warning into an error.
-        warnings.simplefilter("ignore", IgnoredLogicalType)
-        try:
-            for imported in dict.fromkeys(content for _, content in imports):
-                make_avsc_object(load_json(imported), names)
-            self._schema = make_avsc_object(document, names)
-        except _ERRORS as error:
-            raise ValueError(str(error)) from error
-        self.text = self.serialized = compact_json(document)
+        parser = Parser()
+        for imported in dict.fromkeys(content for _, content in imports):
+            parser.parse(imported, Mode.STORED)
+        self._imported = list(parser.named)
+        self._root = parser.parse(text, mode)
+        self.text = self.serialized = self._print(normalize=False)
+        if mode is not Mode.STORED:
+            load_json(self.text)  # a definition moves to its first use, which can be too deep
+
+    def _print(self, *, normalize: bool) -> str:
+        return Printer(self._imported, normalize=normalize).text(self._root)
 
     def normalized(self) -> str:
-        return self.text  # `Schema.fingerprint` already ignores the spelling
+        return self._print(normalize=True)
 
     def compare(self, writer: Self) -> Iterator[str]:
-        checker = _BoundedChecker()  # type: ignore[no-untyped-call]
-        try:
-            result = checker.get_compatibility(self._schema, writer._schema)
-        except _ERRORS as error:
-            yield f"compatibility cannot be decided: {error}"
-            return
-        if result.compatibility is not SchemaCompatibilityType.compatible:
-            kinds = sorted({each.name.upper() for each in result.incompatibilities})
-            yield f"{', '.join(kinds)}: {', '.join(sorted(result.messages))}"
+        yield from Comparison().check(self._root, writer._root)
+
+    @cached_property
+    def _schema(self) -> Schema:
+        # Unknown logical types are valid, but a test's filters can turn the warning into an error.
+        warnings.simplefilter("ignore", IgnoredLogicalType)
+        return make_avsc_object(_for_decoding(self._root, {}), validate_enum_symbols=False)
 
     def decode(self, payload: bytes) -> object:
-        if self._schema.type == "bytes":  # serializers write these without a length
+        if self._root.kind == "bytes":  # serializers write these without a length
             return _json_value(payload)
         stream = io.BytesIO(payload)
         try:
@@ -71,18 +72,29 @@ class AvroSchema:
         return _json_value(value)
 
 
-class _BoundedChecker(ReaderWriterCompatibilityChecker):
-    """Raises RecursionError after STEPS_MAX: wide unions and records take quadratic time."""
-
-    _steps = 0
-
-    def calculate_compatibility(self, reader: Schema, writer: Schema, location: list[str]) -> Any:
-        self._steps += 1
-        if isinstance(reader, RecordSchema) and isinstance(writer, RecordSchema):
-            self._steps += len(reader.fields) * len(writer.fields) // FIELD_PAIRS_PER_STEP
-        if self._steps > STEPS_MAX:
-            raise RecursionError
-        return super().calculate_compatibility(reader, writer, location)
+def _for_decoding(node: Type, names: dict[Type, str]) -> Any:
+    """Describe a type without the names and properties that the Python library might refuse."""
+    if node in names:
+        return names[node]
+    if node.kind == "union":
+        return [_for_decoding(each, names) for each in node.members]
+    found: dict[str, Any] = {"type": node.kind}
+    if isinstance(node.properties.get("logicalType"), str):
+        keys = ("logicalType", "precision", "scale")
+        found |= {key: node.properties[key] for key in keys if key in node.properties}
+    if node.name:
+        found["name"] = names[node] = f"T{len(names)}"
+    if node.kind == "record":
+        found["fields"] = [
+            {"name": each.name, "type": _for_decoding(each.type, names)} for each in node.fields
+        ]
+    elif node.kind == "enum":
+        found["symbols"] = node.symbols
+    elif node.kind == "fixed":
+        found["size"] = node.size
+    elif node.members:
+        found[ELEMENT_KEYS[node.kind]] = _for_decoding(node.members[0], names)
+    return found
 
 
 class _BoundedReader(DatumReader):

@@ -1,47 +1,38 @@
-"""Decides whether a reader's JSON Schema accepts every document that a writer's accepts.
+"""Compares JSON schemas by the rules of Confluent's schema diff, and with its names for conflicts.
 
-Each constraint of the reader must follow from the writer's; what cannot be shown is a conflict.
-Two of Confluent's rules are more lenient: a new required property may have a default instead, and
-oneOf is compared like anyOf.
+The diff compares like with like, keyword by keyword. It therefore refuses some changes that lose
+no document, such as const to enum, and overlooks others, such as a changed `if`. "Old" is the
+writer's schema and "new" the reader's.
 """
 
 from __future__ import annotations
 
-import math
-from dataclasses import dataclass
+import re
 from fractions import Fraction
-from typing import TYPE_CHECKING, Any, Final
+from itertools import islice
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 import re2
 
+from .json_model import COMBINED, Node, value_key
+
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
 
     from kbroker.registry.schema import Fields
 
+Conflict: TypeAlias = tuple[str, str]  # its kind, and its path below the compared schemas
+
 STEPS_MAX: Final = 200_000
-_TYPES: Final[dict[type, str]] = {
-    type(None): "null",
-    bool: "boolean",
-    int: "integer",
-    float: "number",
-    str: "string",
-    list: "array",
-    dict: "object",
+CONFLICTS_MAX: Final = 10
+_ANYTHING: Final = ("true", "empty")
+_TRUE: Final = Node("true")
+_BOUNDS: Final = {
+    "string": ("minLength", "maxLength"),
+    "number": ("minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum"),
+    "array": ("minItems", "maxItems", "minContains", "maxContains"),
+    "object": ("minProperties", "maxProperties"),
 }
-_SIZES: Final = {"string": "Length", "array": "Items", "object": "Properties"}
-# Groups of keywords that are only known to be compatible while they stay the same.
-_OPAQUE: Final = (("if", "then", "else"), ("contains", "minContains", "maxContains"))
-# Their meaning depends on all the keywords around them.
-_CONTEXTUAL: Final = ("unevaluatedProperties", "unevaluatedItems")
-_DYNAMIC: Final = ("$dynamicRef", "$recursiveRef")
-
-
-@dataclass(eq=False, repr=False, slots=True)
-class Target:
-    """The schema that a `$ref` leads to."""
-
-    schema: Any
 
 
 class Comparison:
@@ -49,200 +40,246 @@ class Comparison:
 
     def __init__(self) -> None:
         self._steps = 0
-        self._open: dict[tuple[int, int], str] = {}  # the pairs being compared, with their paths
+        self._known: dict[tuple[Node, Node], list[Conflict]] = {}
+        self._assumed: list[tuple[Node, Node]] = []
 
-    def check(self, reader: Any, writer: Any, path: str) -> str | None:
-        """Return the first conflict, or None."""
-        self._step()
-        if reader is True or writer is False:
-            return None
-        if reader is False:
-            return f"{path}: the writer allows this and the reader does not"
-        pair = id(reader), id(writer)
-        if pair in self._open:  # a recursive type, unless the cycle consumes no data
-            return _undecided(path, "a cycle of $ref") if self._open[pair] == path else None
-        self._open[pair] = path
-        try:
-            return self._split_writer(reader, {} if writer is True else writer, path)
-        finally:
-            del self._open[pair]
+    def reasons(self, old: Node, new: Node) -> list[str]:
+        """List the first reasons why `new` may not follow `old`."""
+        # A pair that meets itself is assumed to be compatible. If it then is not, the results
+        # that may rest on the assumption are computed again.
+        while True:
+            try:
+                conflicts = self._check(old, new)
+            except re2.error:
+                return ["compatibility cannot be decided for a pattern in patternProperties"]
+            if conflicts or not any(self._known[pair] for pair in self._assumed):
+                return [f"{kind} at #{path or '/'}" for kind, path in conflicts]
+            self._known = {pair: found for pair, found in self._known.items() if found}
+            self._assumed.clear()
 
-    def _step(self) -> None:
-        self._steps += 1
+    def _step(self, count: int = 1) -> None:
+        self._steps += count
         if self._steps > STEPS_MAX:
             raise RecursionError
 
-    def _split_writer(self, reader: Fields, writer: Fields, path: str) -> str | None:
-        if self._same(reader, writer, set()):
-            return None
-        if isinstance(writer.get("$ref"), Target):
-            return self.check(reader, writer["$ref"].schema, path)
-        reason = _first(self._conflicts(reader, writer, path))
-        if reason is None:
-            return None
-        # The writer's data satisfies each of these unions, so it is enough that one of them fits.
-        unions = [writer[key] for key in ("anyOf", "oneOf") if key in writer]
-        unions += [[each] for each in writer.get("allOf", ())]
-        if isinstance(writer.get("type"), list) and reader.keys() & {"anyOf", "oneOf"}:
-            unions.append([writer | {"type": each} for each in writer["type"]])
-        for union in unions:
-            if (reason := _first(self.check(reader, each, path) for each in union)) is None:
-                break
-        return reason
+    def _check(self, old: Node, new: Node, path: str = "") -> list[Conflict]:
+        self._step()
+        pair = _target(old), _target(new)
+        if pair not in self._known:
+            self._known[pair] = []
+            self._known[pair] = list(islice(self._conflicts(*pair), CONFLICTS_MAX))
+        elif not self._known[pair]:
+            self._assumed.append(pair)
+        return [(kind, path + below) for kind, below in self._known[pair]]
 
-    def _conflicts(self, reader: Fields, writer: Fields, path: str) -> Iterator[str | None]:
-        if (target := reader.get("$ref")) is not None:
-            is_linked = isinstance(target, Target)
-            yield self.check(target.schema, writer, path) if is_linked else _undecided(path, "$ref")
-        for each in reader.get("allOf", ()):
-            yield self.check(each, writer, path)
-        for key in ("anyOf", "oneOf"):
-            if key in reader:
-                for branch in writer.get("anyOf") or writer.get("oneOf") or [writer]:
-                    if all(self.check(each, branch, path) for each in reader[key]):
-                        yield f"{path}: no branch of {key} is known to accept the writer's data"
-        if "not" in reader and self.check(writer.get("not", False), reader["not"], f"{path}/not"):
-            yield _undecided(path, "not")
-        for group in _OPAQUE:
-            ours, theirs = ([side.get(key) for key in group] for side in (reader, writer))
-            if group[0] in reader and not self._same(ours, theirs, set()):
-                yield _undecided(path, group[0])
-        yield from (_undecided(path, key) for key in (*_CONTEXTUAL, *_DYNAMIC) if key in reader)
-        types = _types(writer)
-        if lost := types - _types(reader):
-            yield f"{path}: the reader does not accept the type {', '.join(sorted(lost))}"
-        if (allowed := _values(reader)) is not None:
-            written = _values(writer)
-            if written is None or not set(map(repr, written)) <= set(map(repr, allowed)):
-                yield f"{path}: the reader's enum or const lacks values of the writer"
-        for key in _tightened(reader, writer, types):
-            yield f"{path}: the reader's {key} is new, stricter or different"
-        if "object" in types:
-            yield from self._properties(reader, writer, path)
-            yield from self._requirements(reader, writer, path)
-        if "array" in types:
-            yield from self._items(reader, writer, path)
+    def _conflicts(self, old: Node, new: Node) -> Iterator[Conflict]:
+        if old.kind in COMBINED and new.kind in COMBINED:
+            yield from self._combinations(old, new)
+        elif old.kind != new.kind:
+            if not self._may_change_kind(old, new):
+                yield "TYPE_CHANGED", ""
+        elif old.kind in ("enum", "const"):
+            yield from _values(old, new)
+        elif old.kind == "not":
+            if self._check(new.members[0], old.members[0]):
+                yield "NOT_TYPE_EXTENDED", "/not"
+        else:
+            yield from _constraints(old.kind, old.keywords, new.keywords)
+            if old.kind == "object":
+                yield from self._properties(old.keywords, new.keywords)
+                yield from self._dependencies(old.keywords, new.keywords)
+                yield from self._remainder(old.keywords, new.keywords, "Properties")
+            elif old.kind == "array":
+                yield from self._items(old.keywords, new.keywords)
+                yield from self._remainder(old.keywords, new.keywords, "Items")
 
-    def _properties(self, reader: Fields, writer: Fields, path: str) -> Iterator[str | None]:
-        ours, theirs = (side.get("patternProperties", {}) for side in (reader, writer))
-        our_rest, their_rest = (side.get("additionalProperties", True) for side in (reader, writer))
-        for name in reader.get("properties", {}) | writer.get("properties", {}):
-            where = f"{path}/properties/{name}"
-            try:
-                needed, given = self._schemas_of(reader, name), self._schemas_of(writer, name)
-            except re2.error:
-                yield _undecided(path, "patternProperties")
-                return
-            for schema in needed:
-                if all(reasons := [self.check(schema, each, where) for each in given]):
-                    opened = f"{where}: the property is added to an open content model"
-                    yield opened if given == [True] else reasons[0]
-        for pattern in ours | theirs:
-            sources = [theirs[pattern]] if pattern in theirs else [their_rest, *theirs.values()]
-            for source in sources:
-                where = f"{path}/patternProperties/{pattern}"
-                yield self.check(ours.get(pattern, our_rest), source, where)
-        for key in ("additionalProperties", "propertyNames"):
-            yield self.check(reader.get(key, True), writer.get(key, True), f"{path}/{key}")
+    def _may_change_kind(self, old: Node, new: Node) -> bool:
+        if old.kind == "false" or new.kind in _ANYTHING or (old.is_bytes and new.is_bytes):
+            return True
+        if new.kind in COMBINED and (new.kind != "allOf" or len(new.members) == 1):
+            return not all(self._check(old, each) for each in new.members)
+        if old.kind in COMBINED and (old.kind == "allOf" or len(old.members) == 1):
+            return not all(self._check(each, new) for each in old.members)
+        return False
 
-    def _schemas_of(self, schema: Fields, name: str) -> list[Any]:
-        """List the schemas that apply to a property."""
-        found = [schema["properties"][name]] if name in schema.get("properties", {}) else []
-        for pattern, each in schema.get("patternProperties", {}).items():
+    def _combinations(self, old: Node, new: Node) -> Iterator[Conflict]:
+        if not (
+            new.kind in (old.kind, "anyOf")
+            or (len(old.members) == 1 and (new.kind == "oneOf" or len(new.members) == 1))
+            or (len(new.members) == 1 and old.kind == "allOf")
+        ):
+            yield "COMBINED_TYPE_CHANGED", ""
+            return
+        before, after = ({m.identity: m for m in each.members}.values() for each in (old, new))
+        if len(after) > len(before) and new.kind == "allOf":
+            yield "PRODUCT_TYPE_EXTENDED", ""
+        if len(after) < len(before) and old.kind != "allOf":
+            yield "SUM_TYPE_NARROWED", ""
+        # Each member of the shorter list needs a compatible partner of its own in the other.
+        candidates = {a: [b for b in after if not self._check(a, b)] for a in before}
+        partners: dict[Node, Node] = {}
+
+        def pair_off(member: Node, tried: set[Node]) -> bool:
+            for each in sorted(candidates[member], key=partners.__contains__):
+                self._step()
+                if each not in tried:
+                    tried.add(each)
+                    if each not in partners or pair_off(partners[each], tried):
+                        partners[each] = member
+                        return True
+            return False
+
+        if sum(pair_off(each, set()) for each in before) < min(len(before), len(after)):
+            yield "COMBINED_TYPE_SUBSCHEMAS_CHANGED", ""
+
+    def _properties(self, old: Fields, new: Fields) -> Iterator[Conflict]:
+        before, after = (side.get("properties", {}) for side in (old, new))
+        for name in before | after:
+            path = f"/properties/{name}"
+            is_required = name in new.get("required", ())
+            lacks_default = is_required and name in after and not after[name].has_default
+            if name not in after:
+                yield from self._removed("PROPERTY", before[name], self._cover(new, name), path)
+            elif name in before:
+                if lacks_default and name not in old.get("required", ()):
+                    yield "REQUIRED_ATTRIBUTE_ADDED", f"/required/{name}"
+                yield from self._check(before[name], after[name], path)
+            elif (cover := self._cover(old, name)) is not _TRUE:
+                yield from self._added("PROPERTY", cover, after[name], path)
+                if lacks_default:
+                    yield "REQUIRED_PROPERTY_ADDED_TO_UNOPEN_CONTENT_MODEL", path
+            elif after[name].kind not in _ANYTHING:
+                what = "REQUIRED_PROPERTY" if is_required else "OPTIONAL_PROPERTY"
+                what += "_WITH_DEFAULT" if is_required and not lacks_default else ""
+                yield f"{what}_ADDED_TO_OPEN_CONTENT_MODEL", path
+
+    def _cover(self, keywords: Fields, name: str) -> Node | None:
+        """Return the schema for a property that is not listed, as `_rest` does."""
+        patterns = keywords.get("patternProperties", {})
+        for pattern, schema in patterns.items():
             self._step()
             if re2.search(pattern, name):
-                found.append(each)
-        return found or [schema.get("additionalProperties", True)]
+                return schema  # type: ignore[no-any-return]
+        rest = _rest(keywords, "Properties")
+        return None if patterns and rest is _TRUE else rest
 
-    def _requirements(self, reader: Fields, writer: Fields, path: str) -> Iterator[str | None]:
-        for name in sorted(set(reader.get("required", ())) - set(writer.get("required", ()))):
-            described = reader.get("properties", {}).get(name)
-            if not isinstance(described, dict) or "default" not in described:
-                yield f"{path}: the reader requires '{name}', which has no default"
+    def _added(self, what: str, cover: Node | None, new: Node, path: str) -> Iterator[Conflict]:
+        if cover and (conflicts := self._check(cover, new, path)):
+            yield from conflicts
+            yield f"{what}_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", path
+
+    def _removed(self, what: str, old: Node, cover: Node | None, path: str) -> Iterator[Conflict]:
+        if cover is None:
+            if old.kind != "false":
+                yield f"{what}_REMOVED_FROM_CLOSED_CONTENT_MODEL", path
+        elif conflicts := self._check(old, cover, path):
+            yield from conflicts
+            yield f"{what}_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", path
+
+    def _dependencies(self, old: Fields, new: Fields) -> Iterator[Conflict]:
         for key in ("dependencies", "dependentRequired", "dependentSchemas"):
-            for name, needed in reader.get(key, {}).items():
-                sides = needed, writer.get(key, {}).get(name, True)
-                ours, theirs = ({"required": s} if isinstance(s, list) else s for s in sides)
-                yield self.check(ours, theirs, f"{path}/{key}/{name}")
+            # Names and schemas are compared apart, under the keyword of either draft.
+            for name, after in new.get(key, {}).items():
+                self._step()
+                path, is_schema = f"/dependencies/{name}", isinstance(after, Node)
+                modern = "dependentSchemas" if is_schema else "dependentRequired"
+                before = (old.get("dependencies") or old.get(modern, {})).get(name)
+                if type(before) is not type(after):
+                    if after:
+                        yield f"DEPENDENCY_{'SCHEMA' if is_schema else 'ARRAY'}_ADDED", path
+                elif is_schema:
+                    yield from self._check(before, after, path)
+                elif not after <= before:
+                    yield f"DEPENDENCY_ARRAY_{'EXTENDED' if after > before else 'CHANGED'}", path
 
-    def _items(self, reader: Fields, writer: Fields, path: str) -> Iterator[str | None]:
-        ours, theirs = _item_schemas(reader), _item_schemas(writer)
-        for index in range(max(len(ours), len(theirs))):
-            needed, given = (side[min(index, len(side) - 1)] for side in (ours, theirs))
-            yield self.check(needed, given, f"{path}/items/{index}")
+    def _items(self, old: Fields, new: Fields) -> Iterator[Conflict]:
+        if "items" in new and "items" in old:
+            yield from self._check(old["items"], new["items"], "/items")
+        elif "items" in new:
+            yield "SCHEMA_ADDED", "/items"
+        before, after = (side.get("prefixItems", []) for side in (old, new))
+        for index in range(max(len(before), len(after))):
+            path = f"/items/{index}"
+            if index >= len(after):
+                yield from self._removed("ITEM", before[index], _rest(new, "Items"), path)
+            elif index < len(before):
+                yield from self._check(before[index], after[index], path)
+            elif (cover := _rest(old, "Items")) is not _TRUE:
+                yield from self._added("ITEM", cover, after[index], path)
+            elif after[index].kind not in _ANYTHING:
+                yield "ITEM_ADDED_TO_OPEN_CONTENT_MODEL", path
 
-    def _same(self, left: Any, right: Any, seen: set[tuple[int, int]]) -> bool:
-        """Compare for equality, following each `$ref`."""
-        self._step()
-        if type(left) is not type(right):
-            return False
-        if isinstance(left, Target):
-            if (pair := (id(left.schema), id(right.schema))) in seen:
-                return True
-            seen.add(pair)
-            return self._same(left.schema, right.schema, seen)
-        if isinstance(left, dict):
-            if left.keys() != right.keys() or left.keys() & _DYNAMIC:
-                return False
-            return all(self._same(left[key], right[key], seen) for key in left)
-        if isinstance(left, list):
-            pairs = zip(left, right, strict=True)
-            return len(left) == len(right) and all(self._same(a, b, seen) for a, b in pairs)
-        return bool(left == right)
-
-
-def _first(reasons: Iterator[str | None]) -> str | None:
-    return next(filter(None, reasons), None)
-
-
-def _undecided(path: str, what: str) -> str:
-    return f"{path}: compatibility cannot be decided for '{what}'"
-
-
-def _values(schema: Fields) -> list[Any] | None:
-    return [schema["const"]] if "const" in schema else schema.get("enum")
-
-
-def _types(schema: Fields) -> set[str]:
-    named = schema.get("type", _TYPES.values())
-    types = {named} if isinstance(named, str) else set(named)
-    if "type" not in schema and (values := _values(schema)) is not None:
-        types = {_TYPES[type(each)] for each in values}
-    return types | {"integer"} if "number" in types else types
+    def _remainder(self, old: Fields, new: Fields, what: str) -> Iterator[Conflict]:
+        """Compare the keywords for the properties or items that are not listed."""
+        for prefix, absent, unlimited in (
+            ("additional", _TRUE, ("true",)),
+            ("unevaluated", None, _ANYTHING),
+        ):
+            key = prefix + what
+            before, after = old.get(key, absent), new.get(key, absent)
+            if after is None or (before and before.kind == "false"):
+                continue
+            if after.kind == "false":
+                yield f"{_constant(key)}_REMOVED", f"/{key}"
+            elif before is None or (before.kind in unlimited and after.kind not in unlimited):
+                yield f"{_constant(key)}_NARROWED", f"/{key}"
+            else:
+                yield from self._check(before, after, f"/{key}")
 
 
-def _item_schemas(schema: Fields) -> list[Any]:
-    """List the schemas of an array's positions. The last one is for all further items."""
-    items = schema.get("items", True)
-    if isinstance(items, list):
-        return [*items, schema.get("additionalItems", True)]
-    return [*schema.get("prefixItems", ()), items]
+def _target(node: Node) -> Node:
+    """Follow one `$ref`. Like Confluent, this does not follow a `$ref` that it leads to."""
+    return node.members[0] if node.kind == "$ref" and node.members else node
 
 
-def _tightened(reader: Fields, writer: Fields, types: set[str]) -> Iterator[str]:
-    """Yield the reader's simple constraints on `types` that do not follow from the writer's."""
-    for size in (size for kind, size in _SIZES.items() if kind in types):
-        if reader.get(f"min{size}", 0) > writer.get(f"min{size}", 0):
-            yield f"min{size}"
-        if reader.get(f"max{size}", math.inf) < writer.get(f"max{size}", math.inf):
-            yield f"max{size}"
-    for kind, key in (("string", "pattern"), ("array", "uniqueItems")):
-        if kind in types and reader.get(key) and reader[key] != writer.get(key):
-            yield key
-    if "integer" in types:
-        for key, sign in (("minimum", 1), ("maximum", -1)):
-            if _bound(reader, key, sign) > _bound(writer, key, sign):
-                yield key
-        if "multipleOf" in reader:
-            step = writer.get("multipleOf", None if "number" in types else 1)
-            if step is None or Fraction(str(step)) % Fraction(str(reader["multipleOf"])):
-                yield "multipleOf"
+def _rest(keywords: Fields, what: str) -> Node | None:
+    """Return the schema of unlisted properties or items: _TRUE if open, and None if closed."""
+    rest: Node = keywords.get(f"additional{what}", _TRUE)
+    if rest.kind == "true":
+        rest = keywords.get(f"unevaluated{what}", _TRUE)
+        if rest.kind in _ANYTHING:
+            return _TRUE
+    return None if rest.kind == "false" else rest
 
 
-def _bound(schema: Fields, key: str, sign: int) -> tuple[float, bool]:
-    """Return a limit and whether it is exclusive, such that a stricter bound is greater."""
-    limit = sign * schema[key] if key in schema else -math.inf
-    exclusive = schema.get(f"exclusive{key.title()}", False)
-    if isinstance(exclusive, bool):  # as in draft 4
-        return limit, exclusive
-    return max((limit, False), (sign * exclusive, True))
+def _values(old: Node, new: Node) -> Iterable[Conflict]:
+    before, after = (
+        set(map(value_key, each.source if each.kind == "enum" else [each.source]))
+        for each in (old, new)
+    )
+    if not before <= after:
+        yield f"ENUM_ARRAY_{'NARROWED' if after < before else 'CHANGED'}", f"/{old.kind}"
+
+
+def _constraints(kind: str, old: Fields, new: Fields) -> Iterator[Conflict]:
+    """Compare the keywords that hold no schemas."""
+    for key in (*_BOUNDS.get(kind, ()), "pattern", "multipleOf"):
+        if key in new and (change := _tightening(key, old, new)):
+            yield f"{_constant(key)}_{change}", f"/{key}"
+    if new.get("uniqueItems") and not old.get("uniqueItems"):
+        yield "UNIQUE_ITEMS_ADDED", "/uniqueItems"
+    if "integer" in new and "integer" not in old:
+        yield "TYPE_NARROWED", ""
+
+
+def _tightening(key: str, old: Fields, new: Fields) -> str | None:
+    if key not in old:
+        return "ADDED"
+    before, after = old[key], new[key]
+    if before == after:
+        return None
+    if key == "pattern":
+        return "CHANGED"
+    if key == "multipleOf":
+        # Through float, because a Fraction of 1e-999999999 would not fit in memory.
+        before, after = (Fraction(n if type(n) is int else str(float(n))) for n in (before, after))
+        if before and not after % before:
+            return "EXPANDED"
+        return None if after and not before % after else "CHANGED"
+    if "min" in key.lower():
+        return "INCREASED" if after > before else None
+    return "DECREASED" if after < before else None
+
+
+def _constant(keyword: str) -> str:
+    return re.sub("(?=[A-Z])", "_", keyword).upper()

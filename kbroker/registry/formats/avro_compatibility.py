@@ -1,0 +1,82 @@
+"""Decides whether an Avro reader can read a writer's data, as Java's `SchemaCompatibility` does."""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import TYPE_CHECKING, Final
+
+from .avro_model import ELEMENT_KEYS, NO_DEFAULT, STEPS_MAX, Type
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+CONFLICTS_MAX: Final = 10
+FIELD_PAIRS_PER_STEP: Final = 200
+_ALSO_READS: Final = {
+    "long": ("int",),
+    "float": ("int", "long"),
+    "double": ("int", "long", "float"),
+    "bytes": ("string",),
+    "string": ("bytes",),
+}
+
+
+class Comparison:
+    """One comparison. Raises RecursionError if it is too deep or takes too many steps."""
+
+    def __init__(self) -> None:
+        self._steps = 0
+        self._known: dict[tuple[Type, Type], list[str]] = {}
+
+    def check(self, reader: Type, writer: Type, path: str = "") -> list[str]:
+        """List the first conflicts, each with Avro's name for its kind."""
+        self._step(1)
+        if (pair := (reader, writer)) not in self._known:
+            self._known[pair] = []  # a recursive type is compatible where it meets itself
+            self._known[pair] = list(islice(self._conflicts(reader, writer, path), CONFLICTS_MAX))
+        return self._known[pair]
+
+    def _step(self, count: int) -> None:
+        self._steps += count
+        if self._steps > STEPS_MAX:
+            raise RecursionError
+
+    def _conflicts(self, reader: Type, writer: Type, path: str) -> Iterator[str]:
+        at, written = f"at {path or '/'}", writer.name or writer.kind
+        if writer.kind == "union":
+            for each in writer.members:
+                yield from self.check(reader, each, path)
+        elif reader.kind == "union":
+            if all(self.check(each, writer, path) for each in reader.members):
+                yield f"MISSING_UNION_BRANCH {at}: no branch of the reader can read {written}"
+        elif reader.kind != writer.kind:
+            if writer.kind not in _ALSO_READS.get(reader.kind, ()):
+                yield f"TYPE_MISMATCH {at}: {reader.name or reader.kind} cannot read {written}"
+        elif reader.members:
+            where = f"{path}/{ELEMENT_KEYS[reader.kind]}"
+            yield from self.check(reader.members[0], writer.members[0], where)
+        elif _simple(reader) != _simple(writer) and writer.name not in reader.aliases:
+            yield f"NAME_MISMATCH {at}: {reader.name} has no alias {written}"
+        elif reader.size != writer.size:
+            yield f"FIXED_SIZE_MISMATCH {at}: {reader.size} bytes instead of {writer.size}"
+        elif reader.kind == "record":
+            yield from self._fields(reader, writer, path)
+        elif reader.default is None and (lost := set(writer.symbols) - set(reader.symbols)):
+            yield f"MISSING_ENUM_SYMBOLS {at}: the reader lacks {', '.join(sorted(lost))}"
+
+    def _fields(self, reader: Type, writer: Type, path: str) -> Iterator[str]:
+        self._step(len(reader.fields) * len(writer.fields) // FIELD_PAIRS_PER_STEP)
+        written = {each.name: each for each in writer.fields}
+        for index, field in enumerate(reader.fields):
+            where = f"{path}/fields/{index}"
+            sources = [written[name] for name in (field.name, *field.aliases) if name in written]
+            if len(sources) > 1:
+                yield f"at {where}: '{field.name}' matches several fields of the writer"
+            elif sources:
+                yield from self.check(field.type, sources[0].type, f"{where}/type")
+            elif field.default is NO_DEFAULT:
+                yield f"READER_FIELD_MISSING_DEFAULT_VALUE at {where}: {field.name}"
+
+
+def _simple(named: Type) -> str:
+    return named.name.rpartition(".")[2]

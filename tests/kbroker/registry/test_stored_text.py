@@ -1,0 +1,81 @@
+"""Every accepted Avro or JSON schema can be parsed again from the text that is stored."""
+
+import json
+from random import Random
+
+import pytest
+
+from kbroker.registry.formats.avro import AvroSchema
+from kbroker.registry.formats.json_schema import JsonSchema
+from kbroker.registry.formats.parsed import Mode
+
+VALUES = (None, True, 1, 2**70, 1.5, 1e-9, "A", "1e3", "\x1f\\u00e9é/*", [], [1], {"b": 1, "a": {}})
+NAMES = ("A", "B", "n.A", "n.B", "m.A", "n.int", "n.map", ".A", "a-b.A")
+
+
+def some(random, **choices):
+    return {key: random.choice(values) for key, values in choices.items() if random.random() < 0.2}
+
+
+def avro_schema(random, depth=3):
+    def child():
+        return avro_schema(random, depth - 1)
+
+    name = random.choice(NAMES)
+    extra = some(random, doc=VALUES, x=VALUES, aliases=[NAMES[:3], NAMES[4:]], namespace=["", "n"])
+    match random.randrange(9 if depth else 5):
+        case 0 | 1:
+            return {"type": random.choice(("null", "long", "double", "string"))} | extra
+        case 2:
+            return random.choice((name, {"type": name}))
+        case 3:
+            return {"type": "enum", "name": name, "symbols": ["A"]} | extra
+        case 4:
+            return {"type": "fixed", "name": name, "size": 1, "logicalType": "decimal"} | extra
+        case 5:
+            return [child(), {"type": "array", "items": child()} | extra]
+    fields = [{"name": each, "type": child()} | some(random, default=VALUES) for each in "ab"]
+    return {"type": random.choice(("record", "error")), "name": name, "fields": fields} | extra
+
+
+def json_schema(random, depth=3):
+    if not depth:
+        return random.choice((True, {}, {"type": "string"}, {"$ref": "#"}))
+    a, b = (json_schema(random, depth - 1) for _ in range(2))
+    choices = {
+        "$schema": [
+            "https://json-schema.org/draft/2020-12/schema",
+            "http://json-schema.org/schema",
+        ],
+        "$id": ["a.json", "http://example.com/b", "#c"],
+        "$ref": ["#", "#", "#/$defs/a"],
+        "type": ["object", ["integer", "null"]],
+        "minimum": [1, 1e22, -0.0],
+        **dict.fromkeys(("default", "const"), VALUES),
+        **dict.fromkeys(("properties", "definitions"), ({"b": b, "a": a},)),
+        **dict.fromkeys(("oneOf", "items"), ([a, b],)),
+    }
+    return some(random, **choices)
+
+
+@pytest.mark.parametrize(
+    ("parser", "generate", "mode"),
+    [
+        (AvroSchema, avro_schema, Mode.NEW),
+        (AvroSchema, avro_schema, Mode.NEW_WITH_ANY_DEFAULTS),
+        (JsonSchema, json_schema, Mode.NEW),
+    ],
+)
+def test_an_accepted_schema_is_parsed_again_from_its_stored_text(parser, generate, mode):
+    random, accepted = Random(mode.name), 0
+    for _ in range(120):
+        try:
+            parsed = parser(json.dumps(generate(random)), (), mode)
+        except ValueError:
+            continue
+        accepted += 1
+        for text in (parsed.text, parsed.normalized()):
+            again = parser(text, (), Mode.STORED)
+            assert (again.text, again.normalized()) == (text, parsed.normalized())
+            assert list(again.compare(parsed)) == []
+    assert accepted > 30
