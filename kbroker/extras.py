@@ -48,7 +48,7 @@ def _requirements(extra: str) -> list[str]:
     if not found:  # it runs from a checkout
         found = [f"{os.path.dirname(os.path.dirname(__file__))}[{extra}]"]
     if extra == "registry":
-        # Otherwise pip takes the newest grpcio-tools, and replaces the user's protobuf to suit it.
+        # Otherwise pip may replace the user's protobuf to suit googleapis-common-protos.
         with suppress(PackageNotFoundError):
             found.append(f"protobuf=={version('protobuf').partition('.')[0]}.*")
     return found

@@ -17,9 +17,8 @@ from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerialize
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer, ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
+from google.protobuf.descriptor_pb2 import FileDescriptorSet
 from google.protobuf.message_factory import GetMessages
-
-from kbroker.registry.formats.protoc import compile_files
 
 ORDER = {"count": 3, "item": {"name": "thé"}}
 
@@ -27,6 +26,16 @@ ORDER = {"count": 3, "item": {"name": "thé"}}
 def client(served):
     """Create a client with an empty cache."""
     return SchemaRegistryClient({"url": served.registry_url})
+
+
+def compiled(directory, texts):
+    """Return protoc's descriptors of .proto files, given by path, and of their imports."""
+    for path, text in texts.items():
+        (directory / path).parent.mkdir(exist_ok=True)
+        (directory / path).write_text(text)
+    protoc = [sys.executable, "-m", "grpc_tools.protoc", "-I.", "--include_imports", "-oout"]
+    subprocess.run([*protoc, *texts], cwd=directory, check=True)
+    return FileDescriptorSet.FromString((directory / "out").read_bytes()).file
 
 
 def avro_record(title, **types):
@@ -66,7 +75,7 @@ def test_json_schema_records_with_a_reference_round_trip_through_the_registry(se
         check_round_trip(served, "json", *pair, ORDER)
 
 
-def test_protobuf_records_with_imports_round_trip_through_the_registry(served):
+def test_protobuf_records_with_imports_round_trip_through_the_registry(served, tmp_path):
     item = 'syntax = "proto3"; package shop; message Item { string name = 1; }'
     text = """
         syntax = "proto3"; import "shop/item.proto"; import "google/protobuf/timestamp.proto";
@@ -77,7 +86,9 @@ def test_protobuf_records_with_imports_round_trip_through_the_registry(served):
           map<string, int32> after = 2;
         }
     """
-    order = GetMessages(compile_files(text, (("shop/item.proto", item),)))["Outer"].Order
+    order = GetMessages(compiled(tmp_path, {"shop/item.proto": item, "outer.proto": text}))[
+        "Outer"
+    ].Order
     with client(served) as writer, client(served) as reader:
         pair = ProtobufSerializer(order, writer), ProtobufDeserializer(order, {}, reader)
         check_round_trip(served, "protobuf", *pair, order(**ORDER))

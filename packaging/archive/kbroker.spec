@@ -8,7 +8,7 @@ from PyInstaller.utils.hooks import collect_data_files, copy_metadata
 BUILD_TOOLS = {"altgraph", "macholib", "pip", "pyinstaller", "pyinstaller-hooks-contrib", "setuptools"}
 # What the libraries import only for features that kbroker does not use.
 UNUSED = [
-    *("grpc", "setuptools", "pkg_resources", "pytest", "tkinter", "unittest", "pydoc", "doctest"),
+    *("setuptools", "pkg_resources", "pytest", "tkinter", "unittest", "pydoc", "doctest"),
     *("sqlite3", "curses", "readline", "pygments", "kbroker.pytest_plugin"),
     *("zstandard._cffi", "zstandard.backend_cffi"),
 ]
@@ -22,14 +22,11 @@ def modules_of(package):
 
 
 data = collect_data_files("kbroker") + collect_data_files("avro", excludes=["test"])
-data += collect_data_files("grpc_tools", includes=["_proto/**/*.proto"])
-data += collect_data_files("google.type", includes=["*.proto"])
 for each in distributions():  # their metadata has their licences
     if each.name.lower().replace("_", "-") not in BUILD_TOOLS:
         data += copy_metadata(each.name)
 
-by_name = [*modules_of("kbroker"), *modules_of("google.type"), "grpc_tools.protoc"]
-by_name += ["grpc_tools.grpc_version"]  # imported by its extension module
+by_name = [*modules_of("kbroker"), *modules_of("google.type")]
 by_name += [each for each in modules_of("google.protobuf") if each.endswith("_pb2")]
 analysis = Analysis(
     [f"{SPECPATH}/main.py"],

@@ -25,11 +25,6 @@ def main() -> int:
         from kbroker.testing.template import main as run_template
 
         run_template()
-    if sys.argv[1:3] == [MODULE_OPTION, "grpc_tools.protoc"]:
-        from runpy import run_module
-
-        del sys.argv[1:3]
-        run_module("grpc_tools.protoc", run_name="__main__")
     from kbroker.cli import main as run_command
 
     return run_command()

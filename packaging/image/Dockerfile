@@ -22,8 +22,6 @@ RUN --mount=type=secret,id=pip,target=/etc/pip.conf --mount=type=secret,id=ca,ta
     && pip="/build/bin/pip --quiet --no-cache-dir --disable-pip-version-check" \
     && $pip install --no-compile 'setuptools>=77' \
     && $pip --python /opt/kbroker/bin/python install --no-compile -r /requirements.txt \
-    # grpcio-tools asks for grpcio, but its compiler of .proto files does not use it.
-    && $pip --python /opt/kbroker/bin/python uninstall --yes grpcio \
     && rm -rf /opt/kbroker/lib/*/site-packages/*/tests /opt/kbroker/lib/*/site-packages/*/_tests \
     && python3 -m compileall -q -j 0 /opt/kbroker/lib
 

@@ -3,88 +3,81 @@
 from __future__ import annotations
 
 import base64
-import io
+import binascii
 import re
-from typing import TYPE_CHECKING, Any, Self
+from functools import cached_property
+from typing import TYPE_CHECKING, Final, Self
 
-from avro.errors import AvroException
-from avro.io import BinaryDecoder
-from google.protobuf import json_format
-from google.protobuf.descriptor_pb2 import FileDescriptorProto
-from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message import DecodeError
-from google.protobuf.message_factory import GetMessageClass
 
-from .protobuf_compatibility import compare_files
-from .protobuf_order import sorted_file
-from .protobuf_text import Printer, import_lines
-from .protoc import FILE_NAME, compile_files
+from .parsed import Mode
+from .protobuf_built_in import built_in_files, descriptor_class
+from .protobuf_compatibility import Comparison
+from .protobuf_decoding import Decoder
+from .protobuf_from_descriptor import file_tree
+from .protobuf_normal import normal_form
+from .protobuf_parser import parse_file
+from .protobuf_text import file_text
+from .protobuf_to_descriptor import Builder
+from .protobuf_tree import Names
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .parsed import Imports, Mode
+    from .parsed import Imports
+    from .protobuf_tree import Block
+
+FILE_NAME: Final = "default"  # what Confluent's clients call the schema's own file
+_OWN_PATH: Final = "<schema>"  # the same among its references, one of which may be named `default`
 
 
 class ProtobufSchema:
-    """See `Parsed`. Its text is printed from the descriptor, so both forms get the same id."""
+    """See `Parsed`."""
 
     def __init__(self, text: str, imports: Imports, mode: Mode) -> None:
+        is_stored = mode is Mode.STORED
+        self._file = _read(text, is_stored=is_stored)
+        self._files = dict(built_in_files(is_stored=is_stored))
+        for path, imported in imports:
+            self._files[path] = _read(imported, is_stored=True)
+        self._files[_OWN_PATH] = self._file
+        self._names = Names(self._files.items())
+        self.text = file_text(self._file)
         try:
-            if re.fullmatch(r"[A-Za-z0-9+/]+=*", text):
-                text = _descriptor_text(base64.b64decode(text), imports)
-            self._files = compile_files(text, imports)
-            self._pool = _pool(self._files)
-            self.text = Printer(self._files[-1], self._pool).text()
-            if "map_entry" in text:  # protoc has not checked those entries as maps yet
-                compile_files(self.text, imports)
-        except (DecodeError, TypeError, LookupError) as error:  # pools raise TypeError
-            raise ValueError(f"it is neither .proto text nor a descriptor: {error}") from error
-        self.serialized = base64.b64encode(self._files[-1].SerializeToString()).decode()
+            self._normalized = file_text(normal_form(self._file, self._names))
+        except ValueError:
+            if not is_stored:
+                raise
+            self._normalized = self.text
+        if not is_stored:
+            parse_file(self._normalized, is_stored=True)  # its options can be nested more deeply
+        # Releases up to 0.4.0 stored another layout, in which each map stands where its writer's
+        # descriptor had the entry message. Records name nested messages by those positions.
+        self._counts_entries = is_stored and text not in (self.text, self._normalized)
+        builder = Builder(self._names, self._file, counts_entries=self._counts_entries)
+        descriptor = builder.fill(descriptor_class()(), FILE_NAME)
+        self.serialized = base64.b64encode(descriptor.SerializeToString()).decode()
 
     def normalized(self) -> str:
-        return Printer(sorted_file(self._files[-1]), self._pool).text()
+        return self._normalized
 
     def compare(self, writer: Self) -> Iterator[str]:
-        return compare_files(self._files, writer._files)
+        return Comparison(self._names, writer._names).reasons(self._file, writer._file)
 
     def decode(self, payload: bytes) -> object:
-        stream = io.BytesIO(payload)
+        return self._decoder.decode(payload)
+
+    @cached_property
+    def _decoder(self) -> Decoder:
+        return Decoder(self._files, self._names, _OWN_PATH, counts_entries=self._counts_entries)
+
+
+def _read(text: str, *, is_stored: bool) -> Block:
+    if re.fullmatch(r"[A-Za-z0-9+/]+=*", text):
         try:
-            descriptor = self._pool.FindMessageTypeByName(self._read_message_name(stream))
-            message = GetMessageClass(descriptor).FromString(stream.read())
-            return json_format.MessageToDict(
-                message,
-                always_print_fields_with_no_presence=True,
-                preserving_proto_field_name=True,
-                descriptor_pool=self._pool,
-            )
-        except (DecodeError, json_format.Error, AvroException, TypeError) as error:
-            raise ValueError(str(error)) from error
-
-    def _read_message_name(self, stream: io.BytesIO) -> str:
-        """Read the path to a nested message: a count and indexes, as zigzag varints like Avro's."""
-        varints = BinaryDecoder(stream)
-        count = varints.read_long()
-        name, messages = self._files[-1].package, self._files[-1].message_type
-        for _ in range(max(count, 1)):
-            index = varints.read_long() if count else 0  # the path [0] is written as empty
-            if not 0 <= index < len(messages):
-                raise ValueError("the schema has no message with the record's index")
-            name, messages = f"{name}.{messages[index].name}", messages[index].nested_type
-        return str(name).lstrip(".")
-
-
-def _pool(files: list[Any]) -> Any:
-    pool = DescriptorPool()
-    for file in files:
-        pool.Add(file)
-    return pool
-
-
-def _descriptor_text(serialized: bytes, imports: Imports) -> str:
-    file = FileDescriptorProto.FromString(serialized)
-    file.name = FILE_NAME
-    # Custom options can only be printed with the files that define them.
-    imported = compile_files("\n".join(import_lines(file)), imports)[:-1] if file.dependency else []
-    return Printer(file, _pool([*imported, file])).text()
+            file = descriptor_class().FromString(base64.b64decode(f"{text}=="))
+            # A descriptor's names can be anything, so its text is checked like any other.
+            text = file_text(file_tree(file))
+        except (DecodeError, LookupError, TypeError, AttributeError, binascii.Error) as error:
+            raise ValueError(f"it is neither .proto text nor a descriptor: {error}") from error
+    return parse_file(text, is_stored=is_stored)

@@ -3,99 +3,134 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
-from google.protobuf.descriptor_pb2 import FeatureSet
-from google.protobuf.descriptor_pb2 import FieldDescriptorProto as Field
-
-from .protobuf_text import oneof_index, type_name
+from .protobuf_tree import SCALAR_KINDS, Field, qualified
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-_INTERCHANGEABLE: Final = (
-    {"int32", "uint32", "int64", "uint64", "bool", "enum"},
-    {"sint32", "sint64"},
-    {"string", "bytes"},
-    {"fixed32", "sfixed32"},
-    {"fixed64", "sfixed64"},
-)
-_LENGTH_DELIMITED: Final = (Field.TYPE_STRING, Field.TYPE_BYTES, Field.TYPE_MESSAGE)
+    from .protobuf_tree import Block, Definition, Names
+
+_DESCRIPTIONS: Final = {
+    "PACKAGE_CHANGED": "The packages differ",
+    "MESSAGE_REMOVED": "The reader lacks the writer's message",
+    "FIELD_KIND_CHANGED": "A field changes between a scalar, a message and a map",
+    "FIELD_SCALAR_KIND_CHANGED": "The scalar types have different encodings",
+    "FIELD_NAMED_TYPE_CHANGED": "The message types differ",
+    "FIELD_NUMERIC_LABEL_CHANGED": "The labels of a numeric field differ",
+    "REQUIRED_FIELD_ADDED": "The writer lacks the reader's required field",
+    "REQUIRED_FIELD_REMOVED": "The reader lacks the writer's required field",
+    "ONEOF_FIELD_REMOVED": "The reader lacks a field of the writer's oneof",
+    "MULTIPLE_FIELDS_MOVED_TO_ONEOF": "Several of the writer's plain fields are in one oneof",
+    "FIELD_MOVED_TO_EXISTING_ONEOF": "Fields that the writer may set together are in one oneof",
+}
 
 
-def compare_files(reader: list[Any], writer: list[Any]) -> Iterator[str]:
-    """Yield the conflicts between two schemas, each given as its imports and then its own file."""
-    if reader[-1].package != writer[-1].package:
-        yield f"PACKAGE_CHANGED: '{writer[-1].package}' to '{reader[-1].package}'"
-        return
-    if _encoding(reader[-1]) != _encoding(writer[-1]):
-        yield "compatibility cannot be decided for a change of features.message_encoding"
-    ours, theirs = _messages(reader), _messages(writer)
-    pairs = [(name, name) for name, m in _messages(writer[-1:]).items() if not m.options.map_entry]
-    seen = set(pairs)
-    for our_name, name in pairs:  # grows by the maps and imported messages that fields use
-        if our_name not in ours:
-            yield f"MESSAGE_REMOVED: {name}"
-            continue
-        new, old = ({f.number: f for f in m.field} for m in (ours[our_name], theirs[name]))
-        yield from _compare_presence(new, old, name)
-        for number in sorted(new.keys() & old.keys()):
-            field, before = new[number], old[number]
-            pair = field.type_name, before.type_name
-            if field.type != Field.TYPE_MESSAGE or before.type != Field.TYPE_MESSAGE:
-                yield from _compare_scalars(field, before, f"{name}.{before.name}")
-                continue
-            are_maps = ours[pair[0]].options.map_entry and theirs[pair[1]].options.map_entry
-            if (pair[0] != pair[1] and not are_maps) or _encoding(field) != _encoding(before):
-                yield f"FIELD_NAMED_TYPE_CHANGED: {name}.{before.name}"
-            elif pair not in seen:
-                seen.add(pair)
-                pairs.append(pair)
+class Comparison:
+    """Compares a reader's schema (new) with a writer's (old)."""
+
+    def __init__(self, new: Names, old: Names) -> None:
+        self._new, self._old = new, old
+        # The messages that are left to compare: the new one and the old one, each with its full
+        # name, and their path. Fields add the imported messages that they use.
+        self._pairs: list[tuple[Block, str, Block, str, str]] = []
+        self._seen: set[tuple[int, int]] = set()
+
+    def reasons(self, new_file: Block, old_file: Block) -> Iterator[str]:
+        if new_file.name != old_file.name:
+            yield _reason("PACKAGE_CHANGED", "")
+        self._pairs.append((new_file, new_file.name, old_file, old_file.name, ""))
+        for new, new_scope, old, old_scope, path in self._pairs:
+            yield from _compare_presence(new, old, path)
+            before = {each.number: each for _, each in old.members()}
+            for number, (oneof, field) in sorted(_by_number(new).items()):
+                if number in before and (
+                    kind := self._change(field, new_scope, before[number], old_scope)
+                ):
+                    yield _reason(kind, path, oneof, str(number))
+            kept = {each.name: each for each in new.children("message")}
+            for name, each in {each.name: each for each in old.children("message")}.items():
+                if name in kept:
+                    scopes = qualified(new_scope, name), qualified(old_scope, name)
+                    self._add(kept[name], scopes[0], each, scopes[1], f"{path}/{name}")
+                elif not each.is_map_entry():
+                    yield _reason("MESSAGE_REMOVED", path, name)
+
+    def _add(self, new: Block, new_scope: str, old: Block, old_scope: str, path: str) -> None:
+        if (id(new), id(old)) not in self._seen:
+            self._seen.add((id(new), id(old)))
+            self._pairs.append((new, new_scope, old, old_scope, path))
+
+    def _change(self, new: Field, new_scope: str, old: Field, old_scope: str) -> str | None:
+        """Return the kind of an incompatible change of a field, if there is one."""
+        new_map, old_map = self._new.map_types(new, new_scope), self._old.map_types(old, old_scope)
+        if new_map and old_map:
+            changes = (
+                self._type_change(Field("", 0, ours), new_scope, Field("", 0, theirs), old_scope)
+                for ours, theirs in zip(new_map, old_map, strict=True)
+            )
+            return next(filter(None, changes), None)
+        if new_map or old_map:
+            return "FIELD_KIND_CHANGED"
+        return self._type_change(new, new_scope, old, old_scope)
+
+    def _type_change(self, new: Field, new_scope: str, old: Field, old_scope: str) -> str | None:
+        ours = self._new.find_type(new.type, new_scope)
+        theirs = self._old.find_type(old.type, old_scope)
+        new_kind, old_kind = _scalar_kind(new, ours), _scalar_kind(old, theirs)
+        if new_kind != old_kind:
+            return "FIELD_SCALAR_KIND_CHANGED" if new_kind and old_kind else "FIELD_KIND_CHANGED"
+        if new_kind:
+            # A field without a label, as in proto3 or in a oneof, matches every label.
+            is_relabelled = new.label and old.label and new.label != old.label
+            return "FIELD_NUMERIC_LABEL_CHANGED" if is_relabelled and new_kind != "bytes" else None
+        if ours is None or theirs is None:
+            return None if new.type == old.type else "FIELD_NAMED_TYPE_CHANGED"
+        # An imported message may move to another package.
+        if (name := _local_name(ours)) != _local_name(theirs):
+            return "FIELD_NAMED_TYPE_CHANGED"
+        self._add(ours.block, ours.name, theirs.block, theirs.name, f"/{name.replace('.', '/')}")
+        return None
 
 
-def _messages(files: list[Any]) -> dict[str, Any]:
-    found = {}
-    scopes = [(f".{file.package}".rstrip("."), file.message_type) for file in files]
-    for scope, messages in scopes:
-        for message in messages:
-            found[f"{scope}.{message.name}"] = message
-            scopes.append((f"{scope}.{message.name}", message.nested_type))
-    return found
-
-
-def _compare_scalars(new: Any, old: Any, where: str) -> Iterator[str]:
-    kinds = {"enum" if f.type == Field.TYPE_ENUM else type_name(f) for f in (new, old)}
-    is_relabelled = (new.label == Field.LABEL_REPEATED) != (old.label == Field.LABEL_REPEATED)
-    if len(kinds) > 1 and not any(kinds <= group for group in _INTERCHANGEABLE):
-        yield f"FIELD_KIND_CHANGED: {where}, {type_name(old)} to {type_name(new)}"
-    elif is_relabelled and new.type not in _LENGTH_DELIMITED:
-        yield f"FIELD_NUMERIC_LABEL_CHANGED: {where}"
-
-
-def _compare_presence(new: dict[int, Any], old: dict[int, Any], name: str) -> Iterator[str]:
+def _compare_presence(new_message: Block, old_message: Block, path: str) -> Iterator[str]:
     """Check which fields must be set, and which may be set together."""
-    # For each of the reader's oneofs: the writer's oneofs and plain fields that feed it.
-    sources: defaultdict[int, set[int]] = defaultdict(set)
-    for number, field in new.items():
-        if _is_required(field) and not (number in old and _is_required(old[number])):
-            yield f"REQUIRED_FIELD_ADDED: {name}.{field.name}"
-        if number in old and (index := oneof_index(field)) is not None:
-            before = oneof_index(old[number])
-            sources[index].add(-number if before is None else before)
-    if any(len(each) > 1 for each in sources.values()):
-        yield f"MULTIPLE_FIELDS_MOVED_TO_ONEOF: {name}"
-    kept = {source for each in sources.values() for source in each}
-    for number, field in old.items():
-        if number not in new and _is_required(field):
-            yield f"REQUIRED_FIELD_REMOVED: {name}.{field.name}"
-        if number not in new and oneof_index(field) in kept:
-            yield f"ONEOF_FIELD_REMOVED: {name}.{field.name}"
+    new, old = _by_number(new_message), _by_number(old_message)
+    # For each of the reader's oneofs: the writer's oneofs (names) and plain fields (numbers) in it.
+    sources: defaultdict[str, set[str | int]] = defaultdict(set)
+    for number, (oneof, field) in new.items():
+        if number not in old and field.label == "required":
+            yield _reason("REQUIRED_FIELD_ADDED", path, str(number))
+        elif number in old and oneof:
+            sources[oneof].add(old[number][0] or number)
+    for oneof, merged in sources.items():
+        if len(merged & old.keys()) > 1:
+            yield _reason("MULTIPLE_FIELDS_MOVED_TO_ONEOF", path, oneof)
+        elif len(merged) > 1:
+            yield _reason("FIELD_MOVED_TO_EXISTING_ONEOF", path, oneof)
+    # A oneof may be removed as a whole: its name and all of its fields.
+    kept = {each.name for each in new_message.children("oneof")}
+    kept |= {oneof for number, (oneof, _) in old.items() if oneof and number in new}
+    for number, (oneof, field) in old.items():
+        if number not in new and oneof in kept:
+            yield _reason("ONEOF_FIELD_REMOVED", path, oneof, str(number))
+        elif number not in new and field.label == "required":
+            yield _reason("REQUIRED_FIELD_REMOVED", path, str(number))
 
 
-def _is_required(field: Any) -> bool:
-    presence = field.options.features.field_presence
-    return bool(field.label == Field.LABEL_REQUIRED or presence == FeatureSet.LEGACY_REQUIRED)
+def _by_number(message: Block) -> dict[int, tuple[str, Field]]:
+    return {field.number: (oneof, field) for oneof, field in message.members()}
 
 
-def _encoding(element: Any) -> int:
-    return int(element.options.features.message_encoding)
+def _scalar_kind(field: Field, found: Definition | None) -> str | None:
+    return SCALAR_KINDS.get("int32" if found and found.block.kind == "enum" else field.type)
+
+
+def _local_name(found: Definition) -> str:
+    return found.name.removeprefix(f"{found.package}.")
+
+
+def _reason(kind: str, path: str, *steps: str) -> str:
+    where = "/".join(filter(None, (path[1:], *steps)))
+    return f"""{{errorType:"{kind}", description:"{_DESCRIPTIONS[kind]} at path '#/{where}'"}}"""

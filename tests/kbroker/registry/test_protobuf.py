@@ -1,125 +1,382 @@
-"""Protobuf schemas as text and as descriptors, and their compatibility."""
+"""Which Protobuf schemas are valid, their texts and descriptors, and decoding with them."""
+
+import base64
+from textwrap import dedent
 
 import pytest
+from hypothesis import Phase, given, reject, settings
+from hypothesis import strategies as st
 
-from kbroker.registry.formats import parse
+from kbroker.registry.formats.parsed import Mode
 from tests.kbroker.registry.clients import reference
 
-pytest.importorskip("grpc_tools", reason="needs the extra registry")
-pytestmark = pytest.mark.slow
+pytest.importorskip("google.type", reason="needs the extra registry")
 
-PROTO3 = """
-syntax = "proto3"; package shop.v1;
-import "google/protobuf/timestamp.proto"; import "google/type/money.proto";
-import "confluent/meta.proto";
-option java_package = "é.shop"; option optimize_for = SPEED;
+from google.protobuf import text_format
+from google.protobuf.descriptor_pb2 import FileDescriptorProto
+
+from kbroker.registry.formats.protobuf import ProtobufSchema
+
+P3 = 'syntax = "proto3";'
+SUBMITTED = r"""
+// A comment.
+syntax = 'proto3'; package shop.v1;
+import public "google/type/money.proto"; import "z.proto"; import "a.proto";
+option optimize_for = SPEED; option java_package = "é\x41\101" '\n';
+enum State { NEW = 0; BACK = -1 [deprecated = true]; reserved 0x10; }
 message Order {
-  message Line { sint32 count = 1; }
-  optional string note = 1 [json_name = "n", (confluent.field_meta) = { tags: ["A", "B"] }];
-  map<string, Line> by_name = 2;
-  oneof paid { google.protobuf.Timestamp at = 3; google.type.Money due = 4; }
-  repeated int32 old_ids = 5 [packed = false];
-  reserved 8, 10 to max; reserved "gone";
-  enum State { option allow_alias = true; NEW = 0; FRESH = 0 [deprecated = true]; reserved 5; }
+  message Line { sint32 count = 1; } /* Another. */
+  oneof paid { google.type.Money due = 4; State state = 3; }
+  optional string note = 2 [json_name = "n", (confluent.field_meta).tags = "A",
+    (confluent.field_meta) = { tags: "B" doc: "d" }, (a) = 1.50];
+  map<string, Line> by_name = 1;
+  reserved 10 to max, 8 to 8; reserved "gone";
 }
 service Shop { rpc Watch(Order) returns (stream Order) { option deprecated = true; } }
 """
-PROTO2 = r"""
-message M {
-  required string s = 1 [default = "a\"\n"]; optional bytes b = 2 [default = "\001"];
-  oneof o { double d = 3 [default = -inf]; } extensions 100 to max;
+CANONICAL = r"""syntax = "proto3";
+package shop.v1;
+
+import "z.proto";
+import "a.proto";
+import public "google/type/money.proto";
+
+option optimize_for = SPEED;
+option java_package = "éAA\n";
+
+message Order {
+  reserved 10 to max, 8 to 8;
+  reserved "gone";
+
+  optional string note = 2 [
+    (confluent.field_meta).tags = "A",
+    (confluent.field_meta) = {
+      tags: "B",
+      doc: "d"
+    },
+    (a) = 1.50,
+    json_name = "n"
+  ];
+  map<string, Line> by_name = 1;
+
+  oneof paid {
+    google.type.Money due = 4;
+    State state = 3;
+  }
+
+  message Line {
+    sint32 count = 1;
+  }
 }
-extend M { optional M more = 100; }
+enum State {
+  reserved 16;
+  NEW = 0;
+  BACK = -1 [deprecated = true];
+}
+
+service Shop {
+  rpc Watch (Order) returns (stream Order) {
+    option deprecated = true;
+  };
+}
 """
-EDITION = 'edition = "2023"; message M { int32 a = 1 [features.field_presence = IMPLICIT]; }'
+NORMALIZED = r"""syntax = "proto3";
+package shop.v1;
+
+import "a.proto";
+import "z.proto";
+import public "google/type/money.proto";
+
+option java_package = "éAA\n";
+option optimize_for = SPEED;
+
+message Order {
+  reserved 8;
+  reserved 10 to max;
+  reserved "gone";
+
+  map<string, .shop.v1.Order.Line> by_name = 1;
+  optional string note = 2 [
+    (a) = 1.5,
+    (confluent.field_meta) = {
+      doc: "d",
+      tags: [
+        "A",
+        "B"
+      ]
+    },
+    json_name = "n"
+  ];
+
+  oneof paid {
+    .shop.v1.State state = 3;
+    .google.type.Money due = 4;
+  }
+
+  message Line {
+    sint32 count = 1;
+  }
+}
+enum State {
+  reserved 16;
+  BACK = -1 [deprecated = true];
+  NEW = 0;
+}
+
+service Shop {
+  rpc Watch (.shop.v1.Order) returns (stream .shop.v1.Order) {
+    option deprecated = true;
+  };
+}
+"""
 
 
-@pytest.mark.parametrize("text", [PROTO3, PROTO2, EDITION], ids=["proto3", "proto2", "edition"])
-def test_a_stored_protobuf_schema_has_the_same_descriptor_as_the_submitted_text(api, text):
-    assert api.register("s", text, "PROTOBUF") == 1, api.message
-    given = parse(api.state.schema(1)._replace(text=text), api.state.resolve)
-    assert api("GET /schemas/ids/1/schema?format=serialized") == given.serialized
-    assert api.register("t", given.serialized, "PROTOBUF") == 1
+def new(text, *imports):
+    return ProtobufSchema(text, imports, Mode.NEW)
 
 
-def test_a_map_field_and_its_explicit_entry_message_are_the_same_schema(api):
+def stored(text, *imports):
+    return ProtobufSchema(text, imports, Mode.STORED)
+
+
+def in_base64(descriptor_text):
+    file = text_format.Parse(descriptor_text, FileDescriptorProto())
+    return base64.b64encode(file.SerializeToString()).decode()
+
+
+def test_a_schema_has_confluents_canonical_and_normalized_texts():
+    schema = new(SUBMITTED)
+    assert schema.text == CANONICAL
+    assert schema.normalized() == NORMALIZED
+
+
+def test_the_normal_form_of_proto2_has_no_syntax_and_merges_extensions():
+    text = """syntax = "proto2"; message M { extensions 9, 5 to 6; optional group G = 1 {} }
+        extend M { optional int32 b = 6 [default = 0x10]; } extend .M { optional M a = 5; }"""
+    assert new(text).normalized() == dedent("""
+        message M {
+          optional group G = 1 {}
+
+          extensions 5 to 6;
+          extensions 9;
+        }
+
+        extend .M {
+          optional .M a = 5;
+          optional int32 b = 6 [default = 16];
+        }
+    """)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        'message M { int32 a = 1 [(confluent.field_meta) = {params: [{key: "k", value: "v"}]}]; }',
+        "package my-db.orders; message M { M m = 1; }",
+        'package a.confluent; message M { int32 a = 1 [(.confluent.field_meta).doc = "d"]; }',
+        "message M { google.protobuf.Timestamp a = 1; confluent.type.Decimal b = 2; }",
+        'import "absent.proto"; option (unknown) = 1; option java_package = 1;',
+        "message M { int32 a = 0; int32 a = 0; reserved 0; } enum E { A = 1; }",
+        "message M { map<string, Unknown> a = 1; }",
+    ],
+)
+def test_a_schema_that_only_protoc_refuses_is_valid(text):
+    schema = new(P3 + text)
+    assert new(schema.text).text == schema.text
+
+
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [
+        ("nonsense", "neither .proto text nor a descriptor"),
+        ("\nmessage {", "line 2:9: expected a name"),
+        ("message M {", "found the end"),
+        ("message M { int32 a = 1; }", "expected optional, required or repeated"),
+        ("message M { optional Unknown a = 1; }", "'Unknown' is not defined"),
+        ("message M { optional N a = 1; } message O { message N {} }", "'N' is not defined"),
+        ("service S { rpc R(A) returns (A); }", "'A' is not defined"),
+        ("extend A { optional int32 a = 1; }", "'A' is not defined"),
+        ("message M { optional int32 a = 2147483648; }", "32 bits"),
+        ("message M { map<bytes, int32> a = 1; }", "key of a map"),
+        ("message M { repeated map<int32, int32> a = 1; }", "cannot have a label"),
+        ("message M { option map_entry = true; } message N { repeated M m = 1; }", "key and value"),
+        (P3 + "message M { required int32 a = 1; }", "label of proto3"),
+        ("package a; package b;", "expected a declaration"),
+        ("package a;" + P3, "expected a declaration"),
+        ('syntax = "proto4";', "unknown"),
+        ('edition = "2023";', "editions are not supported"),
+        ("message M {" * 101 + "}" * 101, "nested too deeply"),
+        ("option a = " + "[" * 101, "nested too deeply"),
+        (f"package {'a' * 1001};", "more than 1000 characters"),
+        (f"message {'a' * 501} {{ enum {'a' * 500} {{}} }}", "more than 1000 characters"),
+        (f"option a = {'[' * 99}{'1,' * 25_000}{']' * 99};", "canonical text exceeds"),
+        (in_base64('message_type { name: "a b" }'), "expected '{'"),
+    ],
+    ids=lambda value: value[:30],
+)
+def test_an_invalid_schema_is_refused_with_the_reason(text, reason):
+    with pytest.raises(ValueError, match=reason):
+        new(text)
+
+
+def test_a_descriptor_is_stored_as_text_with_its_map_entries():
+    descriptor = in_base64("""
+        syntax: "proto3" dependency: "a.proto" public_dependency: 0
+        options { go_package: "g" optimize_for: SPEED java_multiple_files: true }
+        message_type {
+          name: "M" oneof_decl { name: "o" } oneof_decl { name: "_c" }
+          reserved_range { start: 7 end: 8 }
+          field { name: "a" number: 1 label: LABEL_REPEATED type_name: ".M.AEntry" }
+          field { name: "b" number: 2 type: TYPE_BOOL oneof_index: 0 json_name: "b" }
+          field { name: "c" number: 3 type: TYPE_BYTES oneof_index: 1 proto3_optional: true }
+          nested_type {
+            name: "AEntry" options { map_entry: true }
+            field { name: "key" number: 1 type: TYPE_STRING }
+            field { name: "value" number: 2 type: TYPE_INT32 }
+          }
+        }""")
+    head = f"""{P3} import public "a.proto";
+        option java_multiple_files = true; option optimize_for = SPEED; option go_package = "g";
+        message M {{ reserved 7; oneof o {{ bool b = 2 [json_name = "b"]; }}"""
     entry = "message AEntry { option map_entry = true; string key = 1; int32 value = 2; }"
-    for body in (f"repeated AEntry a = 1; {entry}", "map<string, int32> a = 1;"):
-        assert api.register("s", f'syntax = "proto3"; message M {{ {body} }}', "PROTOBUF") == 1
+    explicit = new(f"{head} repeated .M.AEntry a = 1; optional bytes c = 3; {entry} }}")
+    short = new(f"{head} map<string, int32> a = 1; optional bytes c = 3; }}")
+    assert new(descriptor).text == explicit.text != short.text
+    assert explicit.normalized() == short.normalized()
 
 
-def test_only_incompatible_protobuf_changes_are_reported_with_their_reasons(api):
-    a, b = "int32 a = 1;", "int32 b = 2;"
-    changes = [
-        (f"optional {a}", "optional uint64 renamed = 1; optional string new = 2;", None),
-        (f"optional {a}", "", None),
-        (f"optional {a}", "optional int32 a = 2;", None),
-        (f"optional {a}", f"oneof o {{ {a} {b} }}", None),
-        (f"oneof o {{ {a} {b} }}", f"oneof o {{ {a} }} optional {b}", None),
-        ("optional string a = 1;", "repeated bytes a = 1;", None),
-        ("map<int32, int32> a = 1;", "map<int32, int64> b = 1;", None),
-        ("map<int32, int32> a = 1;", "map<int32, string> a = 1;", "FIELD_KIND_CHANGED"),
-        (f"optional {a}", "optional sint32 a = 1;", "FIELD_KIND_CHANGED"),
-        (f"repeated {a}", f"optional {a}", "FIELD_NUMERIC_LABEL_CHANGED"),
-        ("optional M00 a = 1;", "optional M01 a = 1;", "FIELD_NAMED_TYPE_CHANGED"),
-        ("", f"required {a}", "REQUIRED_FIELD_ADDED"),
-        (f"required {a}", "", "REQUIRED_FIELD_REMOVED"),
-        (f"oneof o {{ {a} {b} }}", f"oneof o {{ {a} }}", "ONEOF_FIELD_REMOVED"),
-        (f"optional {a} optional {b}", f"oneof o {{ {a} {b} }}", "MULTIPLE_FIELDS_MOVED_TO_ONEOF"),
-        ("message Inner {}", "", "MESSAGE_REMOVED"),
-    ]
-    # All changes share two files, since each file costs a run of protoc.
-    old, new = (
-        "".join(f"message M{n:02} {{ {each[side]} }}" for n, each in enumerate(changes))
-        for side in (0, 1)
-    )
-    api.register("s", old, "PROTOBUF")
-    assert api.register("s", new, "PROTOBUF") == 40901
-    for number, (_, _, reason) in enumerate(changes):
-        name = f": .M{number:02}"
-        assert f"{reason}{name}" in api.message if reason else name not in api.message
+@pytest.mark.parametrize(
+    "text",
+    [
+        SUBMITTED.replace(", (a) = 1.50", ""),
+        r"""message M { required string s = 1 [default = "a\"\n"]; extensions 100 to max;
+            optional bytes b = 2 [default = "\001\377"]; optional double d = 3 [default = -inf]; }
+            extend M { optional M more = 100; }""",
+    ],
+    ids=["proto3", "proto2"],
+)
+def test_the_serialized_form_describes_the_same_schema(text):
+    assert new(new(text).serialized).normalized() == new(text).normalized()
 
 
-def test_changing_the_protobuf_package_is_incompatible(api):
-    api.register("s", "package old; message M {}", "PROTOBUF")
-    assert api.register("s", "package new; message M {}", "PROTOBUF") == 40901
-    assert "PACKAGE_CHANGED" in api.message
+def test_the_parameters_of_a_decimal_in_a_descriptor_are_printed_value_first():
+    meta = '{params: [{value: "2", key: "scale"}, {key: "a", value: "b"}]}'
+    schema = new(f"{P3} message M {{ bytes a = 1 [(confluent.field_meta) = {meta}]; }}")
+    assert new(schema.serialized).text == schema.text
 
 
-def test_protobuf_imports_resolve_to_registry_references_and_never_to_files(api, tmp_path):
+def test_a_lookup_with_other_qualification_matches_only_with_normalize(api):
+    short, full = (f"{P3} package p; message A {{ {name} a = 1; }}" for name in ("A", "/**/ .p.A"))
+    assert api.register("s", full, "PROTOBUF") == 1
+    assert api("POST /subjects/s", schema=short, schemaType="PROTOBUF") == 40403
+    assert api("POST /subjects/s?normalize=true", schema=short, schemaType="PROTOBUF")["id"] == 1
+    serialized = api("GET /schemas/ids/1?format=serialized")["schema"]
+    assert api.register("t", serialized, "PROTOBUF") == 1
+
+
+def test_types_resolve_to_registry_references_and_never_to_files(api, tmp_path):
     file = tmp_path / "a.proto"
     file.write_text("message A {}")
     api.register("a", file.read_text(), "PROTOBUF")
-    for name in (file, f"google/type/{'../' * 20}{file}", "x/a.proto"):
-        assert api.register("s", f'import "{name}";', "PROTOBUF") == 42201
-    text = 'import "x/a.proto"; message B { optional A a = 1; }'
-    assert api.register("s", text, "PROTOBUF", references=reference("../a.proto", "a")) == 42201
-    assert api.register("s", text, "PROTOBUF", references=reference("x/a.proto", "a")) == 2
+    text = f'import "{file}"; message B {{ optional A a = 1; }}'
+    assert api.register("s", text, "PROTOBUF") == 42201
+    assert api.register("s", text, "PROTOBUF", references=reference(str(file), "a")) == 2
 
 
-def test_an_invalid_schema_is_refused(api):
-    for text in ("nonsense", "message M {" * 5000 + "}" * 5000, "message {"):
-        assert api.register("s", text, "PROTOBUF") == 42201
-    assert "line 1:9" in api.message
-
-
-def test_normalize_ignores_the_order_of_imports_fields_and_enum_values(api):
-    imports = ['import "google/protobuf/any.proto";', 'import public "google/type/money.proto";']
-    fields = ["map<int32, int32> a = 1;", "message N {}", "map<int32, N> b = 2;"]
-    others = ["int32 c = 3;", 'reserved 8; reserved "x";', 'reserved 9; reserved "y";']
-    template = 'syntax = "proto3"; {} message M {{ {} {} enum E {{ Z = 0; {} }} }}'
-    forward, backward = (
-        template.format(
-            *(" ".join(each[::step]) for each in (imports, fields, others, ["A = -1;", "B = 2;"]))
-        )
-        for step in (1, -1)
+def test_records_of_a_schema_that_only_protoc_refuses_are_decoded():
+    schema = new(
+        f"""{P3} package my-db.1st; enum E {{ B = -1; A = 0; }} enum F {{ C = 1; }}
+        message M {{ google.protobuf.Duration a-b = 1; R r = 2; E e = 3; F f = 4; }}""",
+        ("default", f"{P3} message R {{ map<string, int32> m = 1; }}"),
     )
-    body = {"schema": backward, "schemaType": "PROTOBUF"}
-    assert api.register("s", forward, "PROTOBUF") == 1, api.message
-    assert api("POST /subjects/s", **body) == 40403
-    assert api("POST /subjects/s?normalize=true", **body)["id"] == 1
-    assert api("POST /subjects/t/versions?normalize=true", **body)["id"] == 1
-    assert api.register("before", backward, "PROTOBUF") == 2
-    api("PUT /config", normalize=True)
-    assert api.register("after", backward, "PROTOBUF") == 1
-    assert api.register("before", backward, "PROTOBUF") == 2
+    payload = b"\0" + b"\x0a\x02\x08\x05" + b"\x12\x07\x0a\x05\x0a\x01k\x10\x07" + b"\x20\x01"
+    assert schema.decode(payload) == {"a_b": "5s", "r": {"m": {"k": 7}}, "e": "A", "f": "C"}
+
+
+def test_decoding_fails_with_a_reason_if_two_fields_have_one_number():
+    with pytest.raises(ValueError, match="cannot be used for decoding"):
+        new(P3 + "message M { int32 a = 1; int32 b = 1; }").decode(b"\0")
+
+
+def test_a_map_counts_in_a_message_index_only_where_the_writer_counted_it():
+    text = P3 + "message M { map<int32, int32> m = 1; message A { int32 a = 1; } %s }"
+    two, first, second = text % "message B { int32 b = 1; }", b"\4\0\0", b"\4\0\2"
+    assert stored(new(two).text).decode(first) == {"a": 0}
+    assert stored(new(two).text).decode(second) == {"b": 0}
+    assert stored(two).decode(second) == {"a": 0}  # not canonical, so an earlier release stored it
+    assert stored(new(text % "").normalized()).decode(second) == {"a": 0}
+    with pytest.raises(ValueError, match="no message with the record's index"):
+        stored(two).decode(b"\2\2")
+
+
+def test_an_edition_that_an_earlier_release_stored_still_decodes():
+    schema = stored("""edition = "2023";\n\nimport "google/type/localized_text.proto";
+        message M {
+          int32 a = 1 [features = { field_presence: IMPLICIT }];
+          int32 b = 2; .google.type.LocalizedText c = 3; reserved gone;
+        }""")
+    assert schema.decode(b"\0\x1a\0") == {"a": 0, "c": {"text": "", "language_code": ""}}
+
+
+def joined(*parts):
+    choices = (st.sampled_from(each.split("|")) if type(each) is str else each for each in parts)
+    return st.tuples(*choices).map(" ".join)
+
+
+def several(part):
+    return st.lists(part, max_size=3).map(" ".join)
+
+
+NAME = "A|B|a-b|confluent|map|option|key|value|group|max"
+TYPE = "int32|string|bytes|A|.A|B|google.protobuf.Any|map<string, A>|map<int32, bytes>"
+NUMBER = "1|2|0|-1|0x1F|536870911|2147483647"
+QUOTED = st.text("a\"'\\\n\r\0é/* ", max_size=4).map(
+    lambda text: '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
+)
+VALUE = st.recursive(
+    QUOTED | joined(r'true|A|-inf|1e+9|010|0.00001|"\377"|{}|[]'),
+    lambda inner: (
+        joined("{", several(joined("doc:|tags:|params:|[a.b]:", inner)), "}")
+        | joined("[", inner, ",", inner, "]")
+    ),
+    max_leaves=3,
+)
+OPTION = joined(
+    "default|json_name|deprecated|map_entry|(a).b.(c)|(confluent.field_meta)"
+    "|(.confluent.field_meta)|(confluent.field_meta).tags|(message_meta)",
+    "=",
+    VALUE,
+)
+OPTIONS = st.just("") | joined("[", OPTION, "]") | joined("[", OPTION, ",", OPTION, "]")
+FIELD = joined(TYPE, NAME, "=", NUMBER, OPTIONS, ";")
+LABELLED = joined("optional|repeated", "int32|bytes|A|B", NAME, "=", NUMBER, OPTIONS, ";")
+MEMBER = st.one_of(
+    LABELLED,
+    joined("map<string, A>|map<bool, C>", NAME, "=", NUMBER, ";"),
+    joined("option", OPTION, ";"),
+    joined("oneof", NAME, "{", several(FIELD), "}"),
+    joined("reserved|extensions", NUMBER, "|to max|to 5|, 7", ";"),
+    joined("reserved", QUOTED, ";"),
+    joined("enum", NAME, "{", several(joined("X|Y", "=", NUMBER, OPTIONS, ";")), "}"),
+    joined("extend A {|optional group G = 3 {|message A {", several(LABELLED), "}"),
+)
+FILE = joined(
+    f'|{P3}|syntax = "proto2";',
+    "|package a.confluent;|package my-db;",
+    '|import "confluent/meta.proto";|import weak "a";',
+    joined("message A {", several(MEMBER), "} message B {", several(MEMBER), "}"),
+    "|service S { rpc R(stream A) returns (B) {} }",
+)
+
+
+@pytest.mark.slow
+@settings(max_examples=150, phases=[Phase.generate])  # shrinking a failure takes minutes
+@given(FILE)
+def test_every_accepted_schema_can_be_parsed_again_from_its_stored_text(text):
+    try:
+        schema = new(text)
+    except ValueError:
+        reject()
+    assert new(schema.text).text == stored(schema.text).text == schema.text
+    assert not list(stored(schema.text).compare(schema))
+    assert stored(schema.normalized()).normalized() == schema.normalized()

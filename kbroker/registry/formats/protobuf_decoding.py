@@ -1,0 +1,107 @@
+"""Decodes Protobuf records, also for valid schemas that the protobuf library would refuse."""
+
+from __future__ import annotations
+
+import io
+import re
+from typing import TYPE_CHECKING, Any
+
+from avro.errors import AvroException
+from avro.io import BinaryDecoder
+from google.protobuf import json_format
+from google.protobuf.descriptor_pb2 import FileDescriptorProto
+from google.protobuf.descriptor_pool import DescriptorPool
+from google.protobuf.message import DecodeError
+from google.protobuf.message_factory import GetMessageClass
+
+from .protobuf_to_descriptor import Builder
+from .protobuf_tree import qualified
+
+if TYPE_CHECKING:
+    from .protobuf_tree import Block, Names
+
+
+class Decoder:
+    """Decodes the messages of the file at `path`. `Builder` explains `counts_entries`."""
+
+    def __init__(
+        self, files: dict[str, Block], names: Names, path: str, *, counts_entries: bool
+    ) -> None:
+        self._files, self._names, self._counts_entries = files, names, counts_entries
+        self._pool: Any = DescriptorPool()
+        self._started: set[str] = set()
+        try:
+            self._file = self._load(path)
+        except TypeError as error:  # which is what a pool raises
+            raise ValueError(f"its schema cannot be used for decoding: {error}") from error
+
+    def decode(self, payload: bytes) -> object:
+        stream = io.BytesIO(payload)
+        try:
+            descriptor = self._pool.FindMessageTypeByName(self._read_message_name(stream))
+            message = GetMessageClass(descriptor).FromString(stream.read())
+            return json_format.MessageToDict(
+                message,
+                always_print_fields_with_no_presence=True,
+                preserving_proto_field_name=True,
+                descriptor_pool=self._pool,
+            )
+        except (DecodeError, json_format.Error, AvroException, TypeError) as error:
+            raise ValueError(str(error)) from error
+
+    def _load(self, path: str) -> Any:
+        """Add a file to the pool, after those that it imports or takes types from."""
+        self._started.add(path)
+        builder = Builder(self._names, self._files[path], counts_entries=self._counts_entries)
+        file = builder.fill(FileDescriptorProto(), path)
+        needed = sorted(builder.used_paths.union(file.dependency) & self._files.keys() - {path})
+        for each in needed:
+            if each not in self._started:
+                self._load(each)
+        file.dependency[:] = needed
+        del file.public_dependency[:], file.service[:]
+        if file.package:
+            file.package = _identifier(file.package)
+        _repair(file, file.message_type, is_proto3=file.syntax == "proto3")
+        self._pool.Add(file)
+        return file
+
+    def _read_message_name(self, stream: io.BytesIO) -> str:
+        """Read the path to a nested message: a count and indexes, as zigzag varints like Avro's."""
+        varints = BinaryDecoder(stream)
+        count = varints.read_long()
+        name, messages = self._file.package, self._file.message_type
+        for _ in range(max(count, 1)):
+            index = varints.read_long() if count else 0  # the path [0] is written as empty
+            if not 0 <= index < len(messages):
+                raise ValueError("the schema has no message with the record's index")
+            if messages[index].options.map_entry:
+                # No record is a map entry. Its writer counted entries that `normalize` removed.
+                messages = sorted(messages, key=lambda each: not each.options.map_entry)
+            name, messages = qualified(name, messages[index].name), messages[index].nested_type
+        return str(name)
+
+
+def _repair(parent: Any, messages: Any, *, is_proto3: bool) -> None:
+    """Change the names and enums that a pool would refuse."""
+    for enum in parent.enum_type:
+        enum.name = _identifier(enum.name)
+        for value in enum.value:
+            value.name = _identifier(value.name)
+        if is_proto3:
+            if all(value.number for value in enum.value):
+                enum.value.add(name=f"{enum.name}_UNSPECIFIED", number=0)
+            enum.value.sort(key=lambda value: value.number != 0)
+    for field in (*parent.extension, *(each for message in messages for each in message.field)):
+        for attribute in ("name", "type_name", "extendee"):
+            if field.HasField(attribute):
+                setattr(field, attribute, _identifier(getattr(field, attribute)))
+        field.ClearField("default_value")  # a field that is not set is not printed
+    for message in messages:
+        for each in (message, *message.oneof_decl):
+            each.name = _identifier(each.name)
+        _repair(message, message.nested_type, is_proto3=is_proto3)
+
+
+def _identifier(name: str) -> str:
+    return re.sub(r"-|(?<![^.])(?=\d)", "_", name)
