@@ -35,7 +35,15 @@ class AvroSchema:
     """See `Parsed`."""
 
     def __init__(self, text: str, imports: Imports, mode: Mode) -> None:
-        parser = Parser()
+        try:
+            self._parse(Parser(), text, imports, mode)
+        except ValueError:
+            if mode is not Mode.STORED:
+                raise
+            # Up to 0.4.0, the fields of an `error` were in the namespace around it.
+            self._parse(Parser(errors_have_namespaces=False), text, imports, mode)
+
+    def _parse(self, parser: Parser, text: str, imports: Imports, mode: Mode) -> None:
         for imported in dict.fromkeys(content for _, content in imports):
             parser.parse(imported, Mode.STORED)
         self._imported = list(parser.named)

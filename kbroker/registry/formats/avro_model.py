@@ -57,7 +57,8 @@ class Field:
 class Parser:
     """Parses a schema after those that it refers to, and keeps their named types."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, errors_have_namespaces: bool = True) -> None:
+        self._errors_have_namespaces = errors_have_namespaces
         self.named: dict[str, Type] = {}
         self._mode = Mode.STORED
         self._defaulted: list[Field] = []
@@ -91,7 +92,7 @@ class Parser:
 
     def _type(self, node: Any, namespace: str) -> Type:
         if isinstance(node, list):
-            return _union([self._type(each, namespace) for each in node])
+            return self._union([self._type(each, namespace) for each in node])
         if isinstance(node, str):
             return Type(node) if node in PRIMITIVES else self._find(node, namespace)
         kind = _get(node, "type", str)
@@ -111,9 +112,17 @@ class Parser:
             return self.named[name]
         return self.named.setdefault(full, Type("", full))
 
-    def _define(self, node: Fields, namespace: str) -> Type:
+    def _union(self, members: list[Type]) -> Type:
+        if any(each.kind == "union" for each in members):
+            raise ValueError("a union may not contain a union.")
+        _check_unique([each.kind for each in members if not each.name], "branch")
+        if self._mode is not Mode.STORED:
+            _check_unique([each.name for each in members if each.name], "branch")
+        return Type("union", members=members)
+
+    def _define(self, node: Fields, outer: str) -> Type:
         own = _text(node, "namespace")
-        name = _full_name(_get(node, "name", str), namespace if own is None else own)
+        name = _full_name(_get(node, "name", str), outer if own is None else own)
         namespace, _, simple = name.rpartition(".")
         for part in name.split(".") if self._mode is Mode.NEW else [simple]:
             self._check_name(part)
@@ -126,7 +135,8 @@ class Parser:
         found.doc, found.properties = _text(node, "doc"), _without(node, _TYPE_KEYS)
         found.aliases = list(dict.fromkeys(_full_name(a, namespace) for a in self._aliases(node)))
         if found.kind == "record":
-            found.fields = [self._field(each, namespace) for each in _get(node, "fields", list)]
+            inner = outer if found.is_error and not self._errors_have_namespaces else namespace
+            found.fields = [self._field(each, inner) for each in _get(node, "fields", list)]
             _check_unique([each.name for each in found.fields], "field")
         elif found.kind == "enum":
             self._read_symbols(node, found)
@@ -238,13 +248,6 @@ def _is_real(value: object) -> bool:
 
 def _identity(named: Type) -> object:
     return named.kind, named.symbols, named.size, named.properties
-
-
-def _union(members: list[Type]) -> Type:
-    if any(each.kind == "union" for each in members):
-        raise ValueError("a union may not contain a union.")
-    _check_unique([f"'{each.name}'" if each.name else each.kind for each in members], "branch")
-    return Type("union", members=members)
 
 
 def _check_unique(names: list[str], what: str) -> None:

@@ -76,6 +76,8 @@ def test_a_default_must_fit_its_type_only_in_the_strictest_mode(kind, good, bad)
         (record(**{"a-b": "int"}), 1),
         (record("1R"), 1),
         (enum("A-B"), 1),
+        ([fixed(1), "F"], 1),
+        (record("n.R", a=record("R")) | {"type": "error"}, 1),
         (enum("A", default="B"), 1),
         (fixed(-1), 1),
         (with_field(order="up"), 1),
