@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.registry import contracts
@@ -219,13 +220,15 @@ def _conflicts(call: Call, schema: Schema, earlier: list[Version]) -> list[str]:
         own = property_of(schema.metadata, group)
         earlier = [each for each in earlier if property_of(each.schema.metadata, group) == own]
     schema = schema.in_context(context_of(call.subject))
+    is_lenient = call.config.get("compatibilityPolicy") == "LENIENT"
+    check = partial(incompatibilities, resolve=call.state.resolve, is_lenient=is_lenient)
     for old in reversed(earlier if transitive else earlier[-1:]):
         reasons = []
         if direction in ("BACKWARD", "FULL"):
-            found = incompatibilities(schema, old.resolvable(), call.state.resolve)
+            found = check(schema, old.resolvable())
             reasons += [f"reading version {old.number} with the new schema: {r}" for r in found]
         if direction in ("FORWARD", "FULL"):
-            found = incompatibilities(old.resolvable(), schema, call.state.resolve)
+            found = check(old.resolvable(), schema)
             reasons += [f"reading the new schema with version {old.number}: {r}" for r in found]
         if reasons:
             return reasons

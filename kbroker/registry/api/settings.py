@@ -28,7 +28,6 @@ _PLAIN_FIELDS: Final = {
 # These are accepted only with the value that describes what the registry does anyway.
 _FIXED_FIELDS: Final = {
     "aliasForDeks": "",
-    "compatibilityPolicy": "STRICT",
     "validateFields": False,
     "validateRules": False,
 }
@@ -88,6 +87,11 @@ def _config_changes(call: Call) -> Fields:
         elif name in ("defaultRuleSet", "overrideRuleSet"):
             changes[name] = rule_set_from(value)
             check_rules(changes[name])
+        elif name == "compatibilityPolicy":
+            policies = ("STRICT", "LENIENT")
+            changes[name] = (
+                None if value is None else _choice(call, name, policies, Code.INVALID_LEVEL)
+            )
         elif name in _PLAIN_FIELDS:
             if _PLAIN_FIELDS[name] is bool and value in ("true", "false"):
                 value = value == "true"

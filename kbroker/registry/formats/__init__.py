@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import islice
 from typing import TYPE_CHECKING, Final, TypeAlias
 
@@ -36,12 +36,17 @@ def parse(schema: Schema, resolve: Resolve, mode: Mode = Mode.STORED) -> Parsed:
         raise RegistryError(Code.UNPROCESSABLE, needs_extra(schema.type, "registry")) from error
 
 
-def incompatibilities(reader: Schema, writer: Schema, resolve: Resolve) -> list[str]:
+def incompatibilities(
+    reader: Schema, writer: Schema, resolve: Resolve, *, is_lenient: bool = False
+) -> list[str]:
     """List the reasons why `reader` may fail on data that was written with `writer`."""
     if reader.type != writer.type:
         return [f"the schema types {reader.type} and {writer.type} differ"]
     try:
-        reasons = parse(reader, resolve).compare(parse(writer, resolve))
+        compare = parse(reader, resolve).compare
+        if is_lenient and reader.type == JSON:  # the other formats have one policy
+            compare = partial(compare, is_lenient=True)  # type: ignore[call-arg]
+        reasons = compare(parse(writer, resolve))
         return [f"{each:.500}" for each in islice(reasons, REASONS_MAX)]
     except RecursionError:
         return ["compatibility cannot be decided, because the schemas are too complex"]

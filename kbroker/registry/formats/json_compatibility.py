@@ -27,6 +27,16 @@ STEPS_MAX: Final = 200_000
 CONFLICTS_MAX: Final = 10
 _ANYTHING: Final = ("true", "empty")
 _TRUE: Final = Node("true")
+# The conflicts that `compatibilityPolicy=LENIENT` allows.
+_TOLERATED: Final = (
+    "ADDITIONAL_PROPERTIES_NARROWED",
+    "ADDITIONAL_PROPERTIES_REMOVED",
+    "UNEVALUATED_PROPERTIES_NARROWED",
+    "UNEVALUATED_PROPERTIES_REMOVED",
+    "OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
+    "REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL",
+    "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
+)
 _BOUNDS: Final = {
     "string": ("minLength", "maxLength"),
     "number": ("minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum"),
@@ -38,7 +48,8 @@ _BOUNDS: Final = {
 class Comparison:
     """One comparison. Raises RecursionError if it is too deep or takes too many steps."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_lenient: bool) -> None:
+        self._tolerated = _TOLERATED if is_lenient else ()
         self._steps = 0
         self._known: dict[tuple[Node, Node], list[Conflict]] = {}
         self._assumed: list[tuple[Node, Node]] = []
@@ -67,7 +78,8 @@ class Comparison:
         pair = _target(old), _target(new)
         if pair not in self._known:
             self._known[pair] = []
-            self._known[pair] = list(islice(self._conflicts(*pair), CONFLICTS_MAX))
+            found = (each for each in self._conflicts(*pair) if each[0] not in self._tolerated)
+            self._known[pair] = list(islice(found, CONFLICTS_MAX))
         elif not self._known[pair]:
             self._assumed.append(pair)
         return [(kind, path + below) for kind, below in self._known[pair]]
@@ -135,6 +147,7 @@ class Comparison:
     def _properties(self, old: Fields, new: Fields) -> Iterator[Conflict]:
         before, after = (side.get("properties", {}) for side in (old, new))
         for name in before | after:
+            self._step()
             path = f"/properties/{name}"
             is_required = name in new.get("required", ())
             lacks_default = is_required and name in after and not after[name].has_default

@@ -36,8 +36,8 @@ class JsonSchema:
     def normalized(self) -> str:
         return print_json(self._document, sort=True)
 
-    def compare(self, writer: Self) -> Iterator[str]:
-        yield from Comparison().reasons(writer._root, self._root)
+    def compare(self, writer: Self, *, is_lenient: bool = False) -> Iterator[str]:
+        yield from Comparison(is_lenient=is_lenient).reasons(writer._root, self._root)
 
     def decode(self, payload: bytes) -> object:
         return json.loads(payload)

@@ -240,3 +240,13 @@ def test_each_json_schema_draft_is_validated_and_checked_for_compatibility(api, 
 def test_a_ref_to_a_local_file_is_refused(api, tmp_path):
     (tmp_path / "s.json").write_text("{}")
     assert api.register("s", {"$ref": (tmp_path / "s.json").as_uri()}, "JSON") == 42201
+
+
+def test_the_lenient_policy_lets_optional_properties_be_added_to_an_open_schema(api):
+    api.register("s", opened(a=STRING), "JSON")
+    assert api.register("s", opened(b=STRING), "JSON") == 40901
+    assert api("PUT /config/s", compatibilityPolicy="LAX") == 42203
+    api("PUT /config/s", compatibilityPolicy="LENIENT", compatibility="FULL")
+    assert api.register("s", opened(b=STRING), "JSON") == 2
+    assert api.register("s", opened(b=INTEGER), "JSON") == 40901
+    assert api.register("s", opened(a=STRING) | NEEDS_A, "JSON") == 40901
