@@ -41,14 +41,13 @@ _FIRST_DRAFT: Final = (
 )
 _NOT_MODERN: Final = ("additionalItems", "dependencies", "format")
 _SCHEMA_MAPS: Final = ("properties", "patternProperties", "dependentSchemas", "$defs")
-_DEPENDENCIES: Final = ("dependencies", "dependentRequired")
 _SCHEMAS: Final = (
     *("items", "additionalItems", "unevaluatedItems", "contains", "not", "if", "then", "else"),
     *("additionalProperties", "unevaluatedProperties", "propertyNames"),
 )
 _NUMBER: Final = (int, Decimal)
 _VALUE_TYPES: Final[dict[str, tuple[type, ...]]] = {
-    **dict.fromkeys((*_SCHEMA_MAPS, *_DEPENDENCIES), (dict,)),
+    **dict.fromkeys((*_SCHEMA_MAPS, "dependencies", "dependentRequired"), (dict,)),
     **dict.fromkeys((*COMBINED, "prefixItems", "enum", "required"), (list,)),
     **dict.fromkeys(("$ref", "title", "description", "pattern", "format"), (str,)),
     **dict.fromkeys(("uniqueItems", "readOnly", "writeOnly"), (bool,)),
@@ -199,7 +198,9 @@ class Loader:
     def _value(self, key: str, value: Any, child: Callable[[Any], Node]) -> Any:
         if key in _SCHEMA_MAPS:
             return {name: child(each) for name, each in value.items()}
-        if key in _DEPENDENCIES:
+        if key == "dependentRequired":
+            return {name: self._names(each) for name, each in value.items()}
+        if key == "dependencies":
             return {n: self._names(v) if type(v) is list else child(v) for n, v in value.items()}
         if key == "required":
             return self._names(value)
@@ -211,10 +212,11 @@ class Loader:
             return Node("true" if value else "false")
         return child(value) if key in _SCHEMAS else value
 
-    def _names(self, names: list[Any]) -> set[str]:
-        if not all(isinstance(each, str) for each in names):
-            self._refuse("the names of required properties must be strings.")
-        return set(map(str, names))
+    def _names(self, names: Any) -> set[str]:
+        if isinstance(names, list) and all(isinstance(each, str) for each in names):
+            return set(names)
+        self._refuse("the names of required properties must be strings in a list.")
+        return set()
 
     def _arrange_items(self, keywords: Fields) -> None:
         """Leave `items` for all items, and `prefixItems` and `additionalItems` for a tuple."""

@@ -178,6 +178,7 @@ def test_a_json_comparison_that_takes_too_many_steps_is_refused(api, monkeypatch
         {"$ref": "#/nothing"},
         draft4(opened(a=True)),
         modern(TUPLE),
+        modern({"dependentRequired": {"a": {}}}),
         modern({"$defs": {"unused": {"type": "text"}}}),
     ],
 )
