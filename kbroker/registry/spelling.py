@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import re
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from .errors import InvalidSchema
 from .formats import imports_of, parse
@@ -13,6 +13,7 @@ from .schema import AVRO, PROTOBUF
 
 if TYPE_CHECKING:
     from .formats import Resolve
+    from .formats.protobuf import ProtobufSchema
     from .schema import Fields, Schema
 
 _PRIMITIVES: Final = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
@@ -35,14 +36,14 @@ def outline(schema: Schema) -> bytes:
 
 
 def is_respelt(one: Schema, other: Schema, resolve: Resolve) -> bool:
-    """Tell whether two schemas with the same outline differ only in their spelling."""
+    """Tell whether a schema differs only in spelling from a stored one with its outline."""
     if one.type != PROTOBUF:
         return True
     try:
         first, second = parse(one, resolve), parse(other, resolve)
     except InvalidSchema:  # an unreadable stored text must not block the registration of others
         return False
-    return first.serialized == second.serialized or first.normalized() == second.normalized()
+    return cast("ProtobufSchema", first).is_respelling_of(cast("ProtobufSchema", second))
 
 
 def avro_structure(schema: Schema, resolve: Resolve) -> str:

@@ -14,6 +14,7 @@ from .parsed import Mode
 from .protobuf_built_in import built_in_files, descriptor_class
 from .protobuf_compatibility import Comparison
 from .protobuf_decoding import Decoder
+from .protobuf_earlier import are_same_for_earlier_releases
 from .protobuf_from_descriptor import file_tree
 from .protobuf_normal import normal_form
 from .protobuf_parser import parse_file
@@ -63,6 +64,10 @@ class ProtobufSchema:
 
     def compare(self, writer: Self) -> Iterator[str]:
         return Comparison(self._names, writer._names).reasons(self._file, writer._file)
+
+    def is_respelling_of(self, earlier: Self) -> bool:
+        """Tell whether the release that stored `earlier` gave this schema the same id."""
+        return are_same_for_earlier_releases(self._normalized, earlier._normalized)
 
     def decode(self, payload: bytes) -> object:
         return self._decoder.decode(payload)

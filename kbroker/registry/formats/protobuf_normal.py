@@ -120,7 +120,7 @@ class _Scope:
             for key, each in value.items():
                 entries.setdefault(key, []).append(each)
         found = self._names.find_type(field.type, self._scope)
-        members = {each.name: each for _, each in found.block.members()} if found else {}
+        members = found.members if found else {}
         return {key: self._merged(members.get(key), each) for key, each in entries.items()}
 
     def _value(self, value: Value, *, is_option: bool = False) -> Value:

@@ -9,7 +9,7 @@ import re
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, NoReturn
 
-from .protobuf_tree import NUMBER_MAX, Block, Field, Method, Option, Word, check_map_key
+from .protobuf_tree import NUMBER_MAX, Block, Field, Method, Option, Word, check_map_key, qualified
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from .protobuf_tree import Span, Value
 
 DEPTH_MAX: Final = 100
-NAME_LENGTH_MAX: Final = 1000  # of a package or a type's full name
+NAME_LENGTH_MAX: Final = 1000  # of a package, and of a type's name within it
 WORD: Final = re.compile(r"(?:[A-Za-z0-9_.-]|(?<=[0-9][eE])\+)++")
 _TOKEN: Final = re.compile(
     r"(?:[ \t\r\n]++|//[^\n]*+|/\*.*?\*/)*+"
@@ -47,7 +47,7 @@ class _Parser:
         self._match = next(self._tokens)
         self._next: str = self._match[1]
         self._depth = 0
-        self._name_length = 0
+        self._scope = ""
         self._file = Block("file")
 
     def file(self) -> Block:
@@ -66,7 +66,7 @@ class _Parser:
         while self._next:
             if not file.name and self._accept("package"):
                 file.name = self._word()
-                self._check_length(len(file.name))
+                self._check_name(file.name)
                 self._expect(";")
             elif self._accept("import"):
                 modifier = self._take() if self._next in ("public", "weak") else ""
@@ -78,15 +78,15 @@ class _Parser:
 
     def _body(self, block: Block) -> Block:
         self._expect("{")
-        self._name_length += len(block.name)
-        self._check_length(self._name_length)
+        outer, self._scope = self._scope, qualified(self._scope, block.name)
+        self._check_name(self._scope)
         messages = 0
         with self._nested():
             while not self._accept("}"):
                 is_message = self._next == "message"
                 self._declaration(block, messages)
                 messages += is_message
-        self._name_length -= len(block.name)
+        self._scope = outer
         return block
 
     def _declaration(self, block: Block, messages_before: int) -> None:
@@ -287,9 +287,12 @@ class _Parser:
         yield
         self._depth -= 1
 
-    def _check_length(self, length: int) -> None:
-        if length > NAME_LENGTH_MAX and not self._is_stored:
-            raise ValueError(f"a name has more than {NAME_LENGTH_MAX} characters.")
+    def _check_name(self, name: str) -> None:
+        """Bound the cost of looking up types in a scope."""
+        if not self._is_stored and (len(name) > NAME_LENGTH_MAX or name.count(".") > DEPTH_MAX):
+            raise ValueError(
+                f"a name has more than {NAME_LENGTH_MAX} characters or {DEPTH_MAX} dots."
+            )
 
     def _fail(self, expected: str) -> NoReturn:
         at = self._match.start(1)

@@ -17,11 +17,6 @@ if TYPE_CHECKING:
 _INT32_MAX: Final = 2**31 - 1
 
 
-def entry_name(field: Field) -> str:
-    """Return the name that protoc gives to the entry message of a map."""
-    return re.sub(r"(?:^_*|_+)(.?)", lambda match: match[1].upper(), field.name) + "Entry"
-
-
 class Builder:
     """Fills an empty descriptor with a file. Groups and options without a definition are left out.
 
@@ -95,7 +90,7 @@ class Builder:
             field = target.field.add()
             self._field(field, each, scope)
             if each.key_type:
-                entry = Block("message", entry_name(each))
+                entry = Block("message", _entry_name(each))
                 entry.options = [Option("map_entry", Word("true"))]
                 entry.fields = [Field("key", 1, each.key_type), Field("value", 2, each.type)]
                 position = 2 * each.messages_before if self._counts_entries else _INT32_MAX
@@ -164,3 +159,8 @@ def _reserve(target: Any, block: Block, past_end: int) -> None:
 def _range(span: Span, past_end: int) -> dict[str, int]:
     first, last = span if isinstance(span, tuple) else (int(span), int(span))
     return {"start": first, "end": min(last + past_end, _INT32_MAX)}
+
+
+def _entry_name(field: Field) -> str:
+    """Return the name that protoc gives to the entry message of a map."""
+    return re.sub(r"(?:^_*|_+)(.?)", lambda match: match[1].upper(), field.name) + "Entry"

@@ -96,6 +96,8 @@ class Definition(NamedTuple):
     block: Block
     package: str
     path: str  # of its file
+    members: dict[str, Field]  # by name
+    is_map_entry: bool
 
 
 class Names:
@@ -112,7 +114,10 @@ class Names:
                         self.extensions |= {qualified(scope, f.name): f for f in block.fields}
                     elif block.kind in ("message", "enum"):
                         name = qualified(scope, block.name)
-                        self.types[name] = Definition(name, block, file.name, path)
+                        members = {each.name: each for _, each in block.members()}
+                        self.types[name] = Definition(
+                            name, block, file.name, path, members, block.is_map_entry()
+                        )
                         scopes.append((name, block))
 
     def find_type(self, name: str, scope: str) -> Definition | None:
@@ -127,12 +132,11 @@ class Names:
         if member.key_type:
             return member.key_type, member.type
         found = self.find_type(member.type, scope)
-        if found is None or not found.block.is_map_entry():
+        if found is None or not found.is_map_entry:
             return None
-        types = {each.name: each.type for each in found.block.fields}
-        if not types.keys() >= {"key", "value"}:
+        if not found.members.keys() >= {"key", "value"}:
             raise ValueError(f"the map entry '{found.name}' needs the fields key and value.")
-        return types["key"], types["value"]
+        return found.members["key"].type, found.members["value"].type
 
 
 def qualified(scope: str, name: str) -> str:

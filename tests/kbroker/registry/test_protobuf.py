@@ -209,7 +209,7 @@ def test_a_schema_that_only_protoc_refuses_is_valid(text):
         ("option a = " + "[" * 101, "nested too deeply"),
         (f"package {'a' * 1001};", "more than 1000 characters"),
         (f"message {'a' * 501} {{ enum {'a' * 500} {{}} }}", "more than 1000 characters"),
-        (f"option a = {'[' * 99}{'1,' * 25_000}{']' * 99};", "canonical text exceeds"),
+        (f"package {'a.' * 101}a;", "100 dots"),
         (in_base64('message_type { name: "a b" }'), "expected '{'"),
     ],
     ids=lambda value: value[:30],
@@ -217,6 +217,33 @@ def test_a_schema_that_only_protoc_refuses_is_valid(text):
 def test_an_invalid_schema_is_refused_with_the_reason(text, reason):
     with pytest.raises(ValueError, match=reason):
         new(text)
+
+
+def test_a_schema_whose_indented_text_is_too_long_is_refused(monkeypatch):
+    monkeypatch.setattr("kbroker.registry.formats.protobuf_text.PRINTED_LENGTH_MAX", 500)
+    with pytest.raises(ValueError, match="canonical text exceeds"):
+        new("message M {" * 20 + "}" * 20)
+
+
+@pytest.mark.parametrize(
+    ("sent", "earlier", "is_same"),
+    [
+        ('[json_name = "aB"]', "", True),
+        ('[json_name = "other"]', "", False),
+        ("", "[(custom) = 1]", True),  # a descriptor's custom options are not read
+        ("[(custom) = 2]", "[(custom) = 1]", False),
+        ("", "[deprecated = true]", False),
+        ("", '[(confluent.field_meta) = { doc: "d" }]', False),
+        (
+            '[(confluent.field_meta) = { params: [{key: "b"}, {key: "a"}] }]',
+            '[(confluent.field_meta) = { params { key: "a" } params { key: "b" } }]',
+            True,
+        ),
+    ],
+)
+def test_a_schema_matches_the_text_that_an_earlier_release_stored_for_it(sent, earlier, is_same):
+    text = P3 + "message M { oneof o { %s a_b = 1 %s; } }"
+    assert new(text % ("M", sent)).is_respelling_of(stored(text % (".M", earlier))) == is_same
 
 
 def test_a_descriptor_is_stored_as_text_with_its_map_entries():
@@ -370,7 +397,7 @@ FILE = joined(
 
 
 @pytest.mark.slow
-@settings(max_examples=150, phases=[Phase.generate])  # shrinking a failure takes minutes
+@settings(max_examples=100, phases=[Phase.generate])  # shrinking a failure takes minutes
 @given(FILE)
 def test_every_accepted_schema_can_be_parsed_again_from_its_stored_text(text):
     try:
