@@ -12,6 +12,7 @@ from confluent_kafka.schema_registry import (
     SchemaReference,
     SchemaRegistryClient,
     SchemaRegistryError,
+    header_schema_id_serializer,
 )
 from confluent_kafka.schema_registry.avro import AvroDeserializer, AvroSerializer
 from confluent_kafka.schema_registry.json_schema import JSONDeserializer, JSONSerializer
@@ -21,6 +22,10 @@ from google.protobuf.descriptor_pb2 import FileDescriptorSet
 from google.protobuf.message_factory import GetMessages
 
 ORDER = {"count": 3, "item": {"name": "thé"}}
+ID_PLACES = pytest.mark.parametrize(
+    ("place", "conf"),
+    [("prefix", {}), ("header", {"schema.id.serializer": header_schema_id_serializer})],
+)
 
 
 def client(served):
@@ -44,10 +49,10 @@ def avro_record(title, **types):
 
 
 def check_round_trip(served, topic, serializer, deserializer, value):
-    context = SerializationContext(topic, MessageField.VALUE)
+    context = SerializationContext(topic, MessageField.VALUE, [])
     served.create_topics([topic])
     producer = Producer(served.client_settings())
-    producer.produce(topic, serializer(value, context))
+    producer.produce(topic, serializer(value, context), headers=context.headers)
     assert producer.flush(60) == 0
     assert [deserializer(each.value, context) for each in served.records(topic)] == [value]
 
@@ -57,13 +62,14 @@ def check_round_trip(served, topic, serializer, deserializer, value):
     assert json.loads(subprocess.check_output(command, env=environment, timeout=120)) == ORDER
 
 
-def test_avro_records_with_a_schema_reference_round_trip_through_the_registry(served):
+@ID_PLACES
+def test_avro_records_with_a_schema_reference_round_trip_through_the_registry(served, place, conf):
     with client(served) as writer, client(served) as reader:
         writer.register_schema("item", Schema(avro_record("Item", name="string"), "AVRO"))
         text = avro_record("Order", count="int", item="Item")
         schema = Schema(text, "AVRO", [SchemaReference("Item", "item", 1)])
-        pair = AvroSerializer(writer, schema), AvroDeserializer(reader)
-        check_round_trip(served, "avro", *pair, ORDER)
+        pair = AvroSerializer(writer, schema, conf=conf), AvroDeserializer(reader)
+        check_round_trip(served, f"avro-{place}", *pair, ORDER)
 
 
 def test_json_schema_records_with_a_reference_round_trip_through_the_registry(served):
@@ -75,7 +81,10 @@ def test_json_schema_records_with_a_reference_round_trip_through_the_registry(se
         check_round_trip(served, "json", *pair, ORDER)
 
 
-def test_protobuf_records_with_imports_round_trip_through_the_registry(served, tmp_path):
+@ID_PLACES
+def test_protobuf_records_with_imports_round_trip_through_the_registry(
+    served, tmp_path, place, conf
+):
     item = 'syntax = "proto3"; package shop; message Item { string name = 1; }'
     text = """
         syntax = "proto3"; import "shop/item.proto"; import "google/protobuf/timestamp.proto";
@@ -90,8 +99,8 @@ def test_protobuf_records_with_imports_round_trip_through_the_registry(served, t
         "Outer"
     ].Order
     with client(served) as writer, client(served) as reader:
-        pair = ProtobufSerializer(order, writer), ProtobufDeserializer(order, {}, reader)
-        check_round_trip(served, "protobuf", *pair, order(**ORDER))
+        pair = ProtobufSerializer(order, writer, conf), ProtobufDeserializer(order, {}, reader)
+        check_round_trip(served, f"protobuf-{place}", *pair, order(**ORDER))
 
 
 def test_the_registry_client_checks_compatibility_and_deletes_subjects(served):
@@ -103,6 +112,7 @@ def test_the_registry_client_checks_compatibility_and_deletes_subjects(served):
             registry.register_schema("s", narrow)
         assert (refused.value.http_status_code, refused.value.error_code) == (409, 40901)
         registry.set_compatibility("s", "FORWARD")
+        registry.set_config("s", registry.get_config("s"))
         assert registry.get_compatibility("s") == "FORWARD"
         assert registry.register_schema("s", narrow) == first + 1
     with client(served) as registry:

@@ -60,6 +60,10 @@ class ConsumedRecord:
     value: bytes | None
     headers: tuple[tuple[str, bytes | None], ...]
 
+    def schema_header(self, part: str) -> bytes | None:
+        """Return the header in which a serializer put the schema id of the "key" or "value"."""
+        return dict(self.headers).get(f"__{part}_schema_id")
+
 
 class FoundOffset(NamedTuple):
     """A ListOffsets result. Both fields are -1 if no record is that recent."""

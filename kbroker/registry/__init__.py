@@ -7,13 +7,9 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING
 
 from kbroker.extras import why_missing
 from kbroker.local.inputs import UserError
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
 
 REGISTRY_URL_VARIABLE = "SCHEMA_REGISTRY_URL"
 VALIDATE_VARIABLE = "KBROKER_REGISTRY_VALIDATE_NEW_SCHEMAS"
@@ -25,11 +21,6 @@ def validates_new_schemas() -> bool:
     if value not in ("true", "false"):
         raise UserError(f"{VALIDATE_VARIABLE} must be true or false.")
     return value == "true"
-
-
-def schema_header(headers: Iterable[tuple[str, bytes | None]], part: str) -> bytes | None:
-    """Return the header with the schema id of a record's "key" or "value", if it has one."""
-    return dict(headers).get(f"__{part}_schema_id")
 
 
 def require_registry(option: str) -> None:

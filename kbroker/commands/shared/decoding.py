@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.local.inputs import UserError
-from kbroker.registry import REGISTRY_URL_VARIABLE, require_registry, schema_header
+from kbroker.registry import REGISTRY_URL_VARIABLE, require_registry
 
 from .output import printable
 
@@ -56,7 +56,7 @@ async def decode_records(decoder: Decoder, records: list[ConsumedRecord]) -> lis
         if content is None:
             return None
         try:
-            text = decoder.decode(content, schema_header(record.headers, part))
+            text = decoder.decode(content, record.schema_header(part))
         except Unreachable as error:
             raise UserError(str(error)) from error
         except ValueError as error:

@@ -19,8 +19,9 @@ OPTIONAL_TIMEOUT_S: Final = 3.0
 
 Page = Annotated[int, About("the number of the page", minimum=1)]
 Search = Annotated[str, About("text to search for, in any case")]
-# Returns a key or value as JSON text, or None if it has no schema. Raises ValueError.
-Decode = Callable[[bytes], Awaitable[str | None]]
+# Takes a key or value and the header with its schema id, if any. Returns JSON text, or None if it
+# has no schema. Raises ValueError.
+Decode = Callable[[bytes, bytes | None], Awaitable[str | None]]
 
 
 @dataclass(slots=True)

@@ -38,7 +38,8 @@ class Selector:
 
     async def select(self, record: ConsumedRecord) -> Fields | None:
         """Return the row of a record, or None if it does not contain `search`."""
-        key, value = await self._decoded(record.key), await self._decoded(record.value)
+        key = await self._decoded(record.key, record.schema_header("key"))
+        value = await self._decoded(record.value, record.schema_header("value"))
         if self.search and not matches(self.search, _text(record, key, value)):
             return None
         field_bytes, headers, header_bytes = self.limits
@@ -55,12 +56,12 @@ class Selector:
             ],
         }
 
-    async def _decoded(self, content: bytes | None) -> dict[str, str]:
+    async def _decoded(self, content: bytes | None, header: bytes | None) -> dict[str, str]:
         """Return the field "decoded" or "error", or neither if the content has no schema."""
         if self.decode is None or content is None:
             return {}
         try:
-            text = await self.decode(content)
+            text = await self.decode(content, header)
         except ValueError as error:
             return {"error": str(error)}
         return {} if text is None else {"decoded": text}

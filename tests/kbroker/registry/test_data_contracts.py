@@ -198,3 +198,17 @@ def test_a_json_schema_with_reordered_keys_is_another_schema(api):
     reordered = {"title": "t", "type": "string"}
     assert api("POST /subjects/s", schema=reordered, schemaType="JSON") == 40403
     assert api.register("s", reordered, "JSON") == 2
+
+
+def test_avro_defaults_are_not_checked_with_validate_new_schemas_off(api):
+    wrong = record(a=("string", None))
+    assert api.register("s", wrong) == 42201
+    api("PUT /config", validateNewSchemas=False)
+    assert api.register("s", wrong) == 1
+    assert api.register("t", record(**{"a-b": "int"})) == 42201
+
+
+def test_a_new_schema_cannot_refer_to_a_deleted_version(api):
+    api.register("s", V1)
+    api("DELETE /subjects/s")
+    assert api.register("outer", record("O", r="R"), references=reference("R", "s")) == 42201

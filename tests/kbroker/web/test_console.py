@@ -119,7 +119,7 @@ def test_the_record_list_truncates_a_large_value_but_searches_all_of_it(call):
 
 
 def test_decoded_text_is_searched_and_a_failure_to_decode_is_shown(console):
-    async def decode(content):
+    async def decode(content, _header):
         if content == b"n0":
             raise ValueError("no schema")
         return '"seven"' if content == b"n7" else None
