@@ -56,5 +56,6 @@ async def _start_registry(hub: Hub) -> str:
     from kbroker.web.server import WebServer
 
     with closing(WebServer(HOST, 0)) as server:
-        await hub.nursery.start(server.serve, registry_app(Store(hub)))
+        app = registry_app(Store(hub), validates=validates_new_schemas())
+        await hub.nursery.start(server.serve, app)
     return server.url
