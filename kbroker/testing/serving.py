@@ -51,6 +51,7 @@ def run_hub(port: HubPort, wait_for_end: Callable[[], object]) -> None:
 
 async def _start_registry(hub: Hub) -> str:
     """Serve a schema registry on a free port for as long as the hub runs, and return its URL."""
+    from kbroker.registry import validates_new_schemas
     from kbroker.registry.api.app import registry_app
     from kbroker.registry.store import Store
     from kbroker.web.server import WebServer
