@@ -23,7 +23,7 @@ DEFAULTS: Final[dict[str, Fields]] = {
 }
 GLOBAL_SCOPE: Final = in_context(GLOBAL_CONTEXT, "")
 # The only fields that a subject with a config of its own takes from the registry's.
-_INHERITED: Final = ("normalize", "validateNewSchemas", "compatibilityGroup")
+_INHERITED: Final = ("normalize", "validateNewSchemas", "compatibilityGroup", "compatibilityPolicy")
 
 
 class Version(NamedTuple):
