@@ -88,3 +88,13 @@ def test_the_console_needs_the_login_of_another_registry(served, call, monkeypat
     found = describe(url.replace("//", "//app:secret@"))
     assert (found["version"], found["differences"]) == (3, None)
     assert "not compared" in found["warnings"][0]
+
+
+def test_the_console_command_lists_the_subjects_at_its_registry_url(served, call):
+    registry = served["SCHEMA_REGISTRY_URL"].replace("//", "//app:secret@")
+    options = [f"--bootstrap={served['KAFKA_BOOTSTRAP_SERVERS']}", f"--registry-url={registry}"]
+    with started("console", *options, ready="url") as found:
+        token = {"Authorization": f"Bearer {found['url'].partition('#token=')[2]}"}
+        page = json.loads(fetch(found["url"], "/api/schemas", "", **token)[1])
+        assert page["rows"][0]["subject"] == SUBJECT
+        assert fetch(found["url"], "/api/schemas.register", "")[0] == 401
