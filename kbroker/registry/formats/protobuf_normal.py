@@ -143,8 +143,8 @@ def _number(word: Word) -> Word:
         return Word(int(word, 16))
     if re.fullmatch(r"-?0[0-7]{1,32}", word):
         return Word(int(word, 8))
-    if re.fullmatch(r"-?\d{1,32}(\.\d*|(\.\d*)?[eE][-+]?\d{1,2})", word):
-        return Word(f"{Decimal(word):.3f}".rstrip("0").rstrip("."))
+    if match := re.fullmatch(r"(-?\d{1,32}(?:\.\d*)?(?:[eE][-+]?\d{1,2})?)[fFdD]?", word):
+        return Word(f"{Decimal(match[1]):.3f}".rstrip("0").rstrip("."))
     return word
 
 

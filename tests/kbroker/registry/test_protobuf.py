@@ -246,6 +246,12 @@ def test_a_schema_matches_the_text_that_an_earlier_release_stored_for_it(sent, e
     assert new(text % ("M", sent)).is_respelling_of(stored(text % (".M", earlier))) == is_same
 
 
+def test_the_normal_form_writes_numbers_in_decimal_with_at_most_three_places():
+    written = {"010": "8", "100": "100", "0": "0", "1.0f": "1", "-2e3": "-2000", ".5x": ".5x"}
+    for given_number, normal in (written | {"0.12345": "0.123"}).items():
+        assert new(f"option a = {given_number};").normalized() == f"\noption a = {normal};\n"
+
+
 def test_a_descriptor_is_stored_as_text_with_its_map_entries():
     descriptor = in_base64("""
         syntax: "proto3" dependency: "a.proto" public_dependency: 0
