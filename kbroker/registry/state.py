@@ -22,8 +22,6 @@ DEFAULTS: Final[dict[str, Fields]] = {
     MODE: {"mode": "READWRITE"},
 }
 GLOBAL_SCOPE: Final = in_context(GLOBAL_CONTEXT, "")
-# The only fields that a subject with a config of its own takes from the registry's.
-_INHERITED: Final = ("normalize", "validateNewSchemas", "compatibilityGroup", "compatibilityPolicy")
 
 
 class Version(NamedTuple):
@@ -136,13 +134,9 @@ class State:
     def setting(self, kind: str, subject: str | None) -> Fields:
         """Return the config or the mode that is in effect for a subject.
 
-        As in Confluent's registry, the nearest one applies as a whole, except for `_INHERITED`.
+        As in Confluent's registry, the nearest one applies as a whole.
         """
-        if subject is not None and (kind, subject) in self.settings:
-            overall = self.settings.get((kind, None), {})
-            inherited = {name: overall[name] for name in _INHERITED if name in overall}
-            return DEFAULTS[kind] | inherited | self.settings[kind, subject]
-        for scope in (in_context(context_of(subject), "") or None, GLOBAL_SCOPE):
+        for scope in (subject, in_context(context_of(subject), "") or None, GLOBAL_SCOPE):
             if (kind, scope) in self.settings:
                 return DEFAULTS[kind] | self.settings[kind, scope]
         return DEFAULTS[kind]

@@ -118,7 +118,7 @@ def _given_schema(call: Call, subject: str, fallback: Version | None = None) -> 
 def _canonical(call: Call, schema: Schema, subject: str) -> Schema:
     """Return a schema as it would be stored. This does not check it as a new one."""
     parsed = parse(schema.in_context(context_of(subject)), call.state.resolve)
-    normalizes = call.mode != "IMPORT" and (call.flag("normalize") or call.config.get("normalize"))
+    normalizes = call.flag("normalize") or call.config.get("normalize")
     text = parsed.normalized() if normalizes else parsed.text
     check_size(text)
     return schema._replace(text=text)

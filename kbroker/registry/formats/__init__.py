@@ -55,6 +55,7 @@ def incompatibilities(
 def imports_of(schema: Schema, resolve: Resolve) -> Imports:
     """Collect the direct and indirect references. Raises ValueError or RegistryError."""
     seen: set[Reference] = set()
+    first: dict[str, Reference] = {}  # of those with one name, as in Confluent's registry
     texts: dict[str, str] = {}
 
     def visit(referrer: Schema) -> None:
@@ -67,9 +68,9 @@ def imports_of(schema: Schema, resolve: Resolve) -> Imports:
             target = resolve(reference)
             if target.type != schema.type:
                 raise ValueError(f"reference '{reference.name}' has the type {target.type}.")
-            visit(target)
-            if texts.setdefault(reference.name, target.text) != target.text:
-                raise ValueError(f"reference '{reference.name}' names two different schemas.")
+            if first.setdefault(reference.name, reference) == reference:
+                visit(target)
+                texts[reference.name] = target.text
 
     visit(schema)
     if sum(map(len, texts.values())) > REFERENCED_LENGTH_MAX:

@@ -8,7 +8,6 @@ writer's schema and "new" the reader's.
 from __future__ import annotations
 
 import re
-from fractions import Fraction
 from itertools import islice
 from typing import TYPE_CHECKING, Final, TypeAlias
 
@@ -284,11 +283,13 @@ def _tightening(key: str, old: Fields, new: Fields) -> str | None:
     if key == "pattern":
         return "CHANGED"
     if key == "multipleOf":
-        # Through float, because a Fraction of 1e-999999999 would not fit in memory.
-        before, after = (Fraction(n if type(n) is int else str(float(n))) for n in (before, after))
-        if before and not after % before:
+        # Confluent divides only the whole parts. Through float, which bounds the exponent.
+        before, after = (n if type(n) is int else int(float(n)) for n in (before, after))
+        if not before:
+            return "CHANGED"
+        if not after % before:
             return "EXPANDED"
-        return None if after and not before % after else "CHANGED"
+        return "CHANGED" if before % after else None
     if "min" in key.lower():
         return "INCREASED" if after > before else None
     return "DECREASED" if after < before else None

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from typing import TYPE_CHECKING, Final
 
 from .protobuf_tree import SCALAR_KINDS, Field, qualified
@@ -43,10 +42,12 @@ class Comparison:
         self._pairs.append((new_file, new_file.name, old_file, old_file.name, ""))
         for new, new_scope, old, old_scope, path in self._pairs:
             yield from _compare_presence(new, old, path)
-            before = {each.number: each for _, each in old.members()}
+            before = _by_number(old)
             for number, (oneof, field) in sorted(_by_number(new).items()):
-                if number in before and (
-                    kind := self._change(field, new_scope, before[number], old_scope)
+                # A field that enters or leaves a oneof is not compared with what it was.
+                old_oneof, old_field = before.get(number, (None, field))
+                if old_oneof == oneof and (
+                    kind := self._change(field, new_scope, old_field, old_scope)
                 ):
                     yield _reason(kind, path, oneof, str(number))
             kept = {each.name: each for each in new.children("message")}
@@ -97,23 +98,19 @@ class Comparison:
 def _compare_presence(new_message: Block, old_message: Block, path: str) -> Iterator[str]:
     """Check which fields must be set, and which may be set together."""
     new, old = _by_number(new_message), _by_number(old_message)
-    # For each of the reader's oneofs: the writer's oneofs (names) and plain fields (numbers) in it.
-    sources: defaultdict[str, set[str | int]] = defaultdict(set)
-    for number, (oneof, field) in new.items():
-        if number not in old and field.label == "required":
+    for block in new_message.children("oneof"):
+        sources = [old[each.number][0] for each in block.fields if each.number in old]
+        if sources.count("") > 1:
+            yield _reason("MULTIPLE_FIELDS_MOVED_TO_ONEOF", path, block.name)
+        elif "" in sources and len(sources) > 1:
+            yield _reason("FIELD_MOVED_TO_EXISTING_ONEOF", path, block.name)
+    for number, (_, field) in new.items():
+        if field.label == "required" and (number not in old or old[number][0]):
             yield _reason("REQUIRED_FIELD_ADDED", path, str(number))
-        elif number in old and oneof:
-            sources[oneof].add(old[number][0] or number)
-    for oneof, merged in sources.items():
-        if len(merged & old.keys()) > 1:
-            yield _reason("MULTIPLE_FIELDS_MOVED_TO_ONEOF", path, oneof)
-        elif len(merged) > 1:
-            yield _reason("FIELD_MOVED_TO_EXISTING_ONEOF", path, oneof)
-    # A oneof may be removed as a whole: its name and all of its fields.
+    # A oneof that is removed or renamed may lose any of its fields.
     kept = {each.name for each in new_message.children("oneof")}
-    kept |= {oneof for number, (oneof, _) in old.items() if oneof and number in new}
     for number, (oneof, field) in old.items():
-        if number not in new and oneof in kept:
+        if oneof in kept and (number not in new or new[number][0] != oneof):
             yield _reason("ONEOF_FIELD_REMOVED", path, oneof, str(number))
         elif number not in new and field.label == "required":
             yield _reason("REQUIRED_FIELD_REMOVED", path, str(number))

@@ -93,7 +93,7 @@ class _Scope:
             extension = self._names.extensions.get(name)
             if extension is not None and extension.label != "repeated":
                 values = [each.value for each in same]
-                same = [same[-1]._replace(value=self._merged(extension, values))]
+                same = [same[-1]._replace(value=_merged(values))]
             result += same
         return [each._replace(value=self._value(each.value, is_option=True)) for each in result]
 
@@ -105,23 +105,6 @@ class _Scope:
         for key in reversed(option.path):
             value = {key.replace("(", "[").replace(")", "]"): value}
         return Option(name, value, is_custom=True)
-
-    def _merged(self, field: Field | None, values: list[Value]) -> Value:
-        """Combine the values that several options give to one field, which may be unknown."""
-        if len(values) == 1:
-            return values[0]
-        if field is None or field.label == "repeated":
-            items = (i for each in values for i in (each if isinstance(each, list) else [each]))
-            return list({repr(each): each for each in items}.values())
-        entries: dict[str, list[Value]] = {}
-        for value in values:
-            if not isinstance(value, dict):
-                return values[-1]
-            for key, each in value.items():
-                entries.setdefault(key, []).append(each)
-        found = self._names.find_type(field.type, self._scope)
-        members = found.members if found else {}
-        return {key: self._merged(members.get(key), each) for key, each in entries.items()}
 
     def _value(self, value: Value, *, is_option: bool = False) -> Value:
         if isinstance(value, dict):
@@ -135,6 +118,22 @@ class _Scope:
     def _key(self, key: str) -> str:
         name = self._names.find_extension(key[1:-1], self._scope) if key[0] == "[" else None
         return key if name is None else f"[{name}]"
+
+
+def _merged(values: list[Value]) -> Value:
+    """Combine the options that set one extension. A key that several of them set gets a list."""
+    entries: dict[str, list[Value]] = {}
+    for value in values:
+        if not isinstance(value, dict):
+            return values[-1]
+        for key, each in value.items():
+            entries.setdefault(key, []).append(each)
+    return {key: each[0] if len(each) == 1 else _distinct(each) for key, each in entries.items()}
+
+
+def _distinct(values: list[Value]) -> list[Value]:
+    items = (i for each in values for i in (each if isinstance(each, list) else [each]))
+    return list({repr(each): each for each in items}.values())
 
 
 def _number(word: Word) -> Word:

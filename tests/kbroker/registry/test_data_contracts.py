@@ -44,12 +44,11 @@ def test_a_config_that_was_read_can_be_written_back_and_null_removes_a_field(api
     assert api("GET /config/s") == {"compatibilityLevel": "FULL"}
 
 
-def test_a_subject_with_its_own_config_inherits_normalize_but_not_the_level(api):
+def test_a_subject_with_its_own_config_inherits_nothing(api):
     api("PUT /config", compatibility="NONE", normalize=True)
     api("PUT /config/s", compatibilityGroup="g")
     assert api("GET /config/s?defaultToGlobal=true") == {
         "compatibilityLevel": "BACKWARD",
-        "normalize": True,
         "compatibilityGroup": "g",
     }
 
@@ -69,6 +68,22 @@ def test_import_mode_erases_soft_deleted_versions(api):
     api("DELETE /subjects/s")
     api("PUT /mode", mode="IMPORT")
     assert api.register("t", V2, id=1) == 1
+
+
+def test_normalize_applies_in_import_mode(api):
+    api("PUT /mode", mode="IMPORT")
+    schema = {"type": "string", "title": "t"}
+    api("POST /subjects/s/versions?normalize=true", schema=schema, schemaType="JSON", id=7)
+    assert api("GET /schemas/ids/7/schema") == '{"title":"t","type":"string"}'
+
+
+def test_the_first_reference_wins_if_two_versions_have_one_name(api):
+    api.register("s", V1)
+    api.register("s", V2)
+    api.register("middle", record("M", r="R"), references=reference("R", "s", 1))
+    both = reference("R", "s", 2) + reference("M", "middle")
+    assert api.register("outer", record("O", r="R", m="M"), references=both) == 4
+    assert api("POST /subjects/outer", schema=record("O", r=V2, m=record("M", r="R")))["id"] == 4
 
 
 def test_a_verbose_check_reports_an_invalid_schema_as_incompatible(api):

@@ -150,6 +150,13 @@ def test_a_schema_has_confluents_canonical_and_normalized_texts():
     assert schema.normalized() == NORMALIZED
 
 
+def test_the_normal_form_lists_the_values_that_several_options_give_to_one_key():
+    text = """message M {
+        optional int32 a = 1 [(confluent.field_meta).doc = "x", (confluent.field_meta).doc = "y"];
+    }"""
+    assert 'doc:["x","y"]' in "".join(new(text).normalized().split())
+
+
 def test_the_normal_form_of_proto2_has_no_syntax_and_merges_extensions():
     text = """syntax = "proto2"; message M { extensions 9, 5 to 6; optional group G = 1 {} }
         extend M { optional int32 b = 6 [default = 0x10]; } extend .M { optional M a = 5; }"""

@@ -47,7 +47,12 @@ def conflicts(old, new, old_imports=(), new_imports=()):
         (f"oneof o {{ {A} {B} }}", f"oneof p {{ {A} {B} }}", ""),
         (f"oneof o {{ {A} {B} }}", "", ""),
         (f"oneof o {{ {A} }}", f"oneof o {{ {B} }}", "ONEOF_FIELD_REMOVED /M/o/1"),
-        (f"oneof o {{ {A} {B} }}", f"optional {A}", "ONEOF_FIELD_REMOVED /M/o/2"),
+        (f"oneof o {{ {A} {B} }}", f"optional {A}", ""),
+        (f"oneof o {{ {A} {B} }}", f"oneof o {{ {A} }} optional {B}", "ONEOF_FIELD_REMOVED /M/o/2"),
+        (f"oneof o {{ {A} }} oneof p {{ {B} }}", f"oneof o {{ {A} {B} }}", ""),
+        (f"oneof o {{ {A} }}", f"required {A}", "REQUIRED_FIELD_ADDED /M/1"),
+        (f"required {A}", "oneof o { string a = 1; }", ""),
+        (f"oneof o {{ {A} }}", "oneof o { string a = 1; }", "FIELD_SCALAR_KIND_CHANGED /M/o/1"),
         (
             f"optional {A} optional {B}",
             f"oneof o {{ {A} {B} }}",
