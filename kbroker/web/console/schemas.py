@@ -1,6 +1,7 @@
 """Lists, compares, checks and registers schemas, through the REST API of any schema registry."""
 
 import json
+import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from difflib import unified_diff
@@ -17,6 +18,9 @@ from kbroker.control.schema import About
 from .context import Page, Search, matches, paged
 
 DIFF_LINES_MAX: Final = 5000  # of each version; comparing takes quadratic time at worst
+# Contexts, whose settings apply to many subjects, and path segments that a proxy would resolve.
+_NOT_A_SUBJECT: Final = re.compile(r"\.\.?|:[.*][^:]*:?")
+_STRING_OR_FLOAT: Final = re.compile(r'"(?:[^"\\]|\\.)*"|(?<![0-9])([0-9]+)\.0')
 
 Subject = Annotated[str, About("the name of the subject")]
 Version = Annotated[int | None, About("a version", minimum=1)]
@@ -55,6 +59,9 @@ async def listing(registry: Registry, search: Search = "", page: Page = 1) -> Fi
     default = await _level(registry, "/config")
     rows = []
     for subject in shown:
+        if _NOT_A_SUBJECT.fullmatch(subject):
+            rows.append({"subject": subject})
+            continue
         try:
             latest = await registry.ask("GET", f"/subjects/{_quoted(subject)}/versions/latest")
         except NotFound:
@@ -125,6 +132,8 @@ async def _level(registry: Registry, path: str) -> object:
 def _quoted(subject: str) -> str:
     if not subject:  # /config/ would be the level of all subjects
         raise InvalidArgument("Enter a subject.")
+    if _NOT_A_SUBJECT.fullmatch(subject):
+        raise InvalidArgument(f"{subject!r} is a context or a relative path, not a subject.")
     return quote(subject, safe="", errors="replace")
 
 
@@ -136,10 +145,18 @@ def _summary(found: Fields) -> Fields:
 def _text(found: Fields) -> str:
     """Return the schema, indented if it is JSON: registries store that on one line."""
     text = str(found.get("schema", ""))
+    numbers: list[str] = []
+
+    def set_aside(digits: str) -> float:
+        """Replace a number with its index: a float would round it, also in a new version."""
+        numbers.append(digits)
+        return float(len(numbers) - 1)
+
     try:
-        return json.dumps(json.loads(text), indent=2, ensure_ascii=False)
+        indented = json.dumps(json.loads(text, parse_float=set_aside), indent=2, ensure_ascii=False)
     except (ValueError, RecursionError):
         return text
+    return _STRING_OR_FLOAT.sub(lambda m: numbers[int(m[1])] if m[1] else m[0], indented)
 
 
 def _lines(found: Fields) -> list[str]:

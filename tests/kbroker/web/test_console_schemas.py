@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kbroker.control.errors import ControlError
+from kbroker.control.errors import ControlError, InvalidArgument
 from kbroker.registry.decoding import Decoder
 from kbroker.web.console import schemas
 from kbroker.web.console.app import Console
@@ -98,3 +98,40 @@ def test_the_console_command_lists_the_subjects_at_its_registry_url(served, call
         page = json.loads(fetch(found["url"], "/api/schemas", "", **token)[1])
         assert page["rows"][0]["subject"] == SUBJECT
         assert fetch(found["url"], "/api/schemas.register", "")[0] == 401
+
+
+@pytest.mark.parametrize("subject", ["", ".", "..", ":.:", ":.", ":.team:", ":.__GLOBAL:", ":*:"])
+def test_a_name_that_would_address_more_than_one_subject_is_not_sent(subject):
+    console = Console(None, registry=lambda *request: pytest.fail(f"Sent {request}"))
+    with pytest.raises(InvalidArgument, match="subject"):
+        call_of(console, "schemas.level", subject=subject, level="NONE")
+
+
+def answering(responses):
+    """Return a console whose registry has these responses by path, and 404 for other paths."""
+    responses = {"/config": {"compatibilityLevel": "FULL"}, **responses}
+
+    def request(_method, path, _body):
+        return (200, responses[path]) if path in responses else (404, {})
+
+    return Console(None, registry=request)
+
+
+def test_a_subject_that_cannot_be_addressed_is_listed_without_details():
+    latest = {"/subjects/%3A.team%3Aa/versions/latest": {"version": 4}}
+    page = call_of(answering({"/subjects": ["..", ":.team:a", "deleted"], **latest}), "schemas")
+    assert [(row["subject"], row.get("version")) for row in page["rows"]] == [
+        ("..", None),
+        (":.team:a", 4),
+    ]
+
+
+def test_numbers_keep_their_digits_and_changed_references_are_differences():
+    schema = '{"enum":[99999999999999999999.99,1.50,1E+400,-7,"\\"2.0"]}'
+    first = {"version": 1, "schema": schema}
+    second = first | {"version": 2, "references": [{"name": "a", "subject": "b", "version": 1}]}
+    path = "/subjects/s/versions"
+    console = answering({path: [1, 2], f"{path}/1": first, f"{path}/latest": second})
+    found = call_of(console, "schemas.describe", subject="s")
+    assert "".join(found["text"].split()) == schema
+    assert found["differences"][-1].startswith('+reference: {"name": "a"')
