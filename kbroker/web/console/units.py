@@ -12,6 +12,8 @@ _UNITS: Final = {
 }
 _SHORT: Final = {"d": "day", "h": "hour", "min": "minute", "s": "second", "b": "byte"}
 _LONG_MAX: Final = str(2**63 - 1)
+# Kafka adds this one to the current time, so the largest value would overflow.
+_ALWAYS_LIMITED: Final = "delete.retention.ms"
 
 
 def units_of(name: str) -> dict[str, int]:
@@ -23,7 +25,7 @@ def readable(name: str, value: str | None) -> str | None:
     """Return the value in the largest unit that suits it, or None if it has no unit."""
     if not (units := units_of(name)) or value is None:
         return None
-    if value == _LONG_MAX or (value == "-1" and "retention." in name):
+    if value in (_LONG_MAX, _unlimited(name)) and name != _ALWAYS_LIMITED:
         return "unlimited"
     if not re.fullmatch(r"[1-9][0-9]{0,18}", value):
         return None
@@ -37,7 +39,9 @@ def plain(name: str, text: str) -> str:
     """Return the value for Kafka of a text that may have a unit. Raises InvalidArgument."""
     text, units = text.strip(), units_of(name)
     if units and text.lower() == "unlimited":
-        return "-1" if "retention." in name and not name.startswith("delete.") else _LONG_MAX
+        if name == _ALWAYS_LIMITED:
+            raise InvalidArgument(f"{name} cannot be unlimited. Enter a time, such as 36500 days.")
+        return _unlimited(name)
     found = re.fullmatch(r"([0-9]{1,19}(?:\.[0-9]{1,19})?) *([A-Za-z]+)", text)
     if not units or found is None:
         return text
@@ -49,3 +53,7 @@ def plain(name: str, text: str) -> str:
     if value.denominator != 1:
         raise InvalidArgument(f"{text} is not a whole number of {[*units][-1]}.")
     return str(value)
+
+
+def _unlimited(name: str) -> str:
+    return "-1" if "retention." in name else _LONG_MAX

@@ -9,8 +9,10 @@ from confluent_kafka import Consumer, TopicPartition
 from kbroker import testing
 from kbroker.client.cluster import connect
 from kbroker.client.errors import ClientError
+from kbroker.client.groups import GroupDescription
 from kbroker.control.errors import ControlError, InvalidArgument
-from kbroker.web.console import lag, scan
+from kbroker.security.model.credentials import SCRAM_BY_NAME
+from kbroker.web.console import lag, scan, security
 from kbroker.web.console.app import Console
 from kbroker.web.console.units import plain, readable
 from kbroker.wire.messages.delete_records import (
@@ -87,6 +89,14 @@ def test_a_topic_has_its_record_count_and_its_groups_with_their_lag_in_it(call):
     assert call("groups", topic="unread")["rows"] == []
 
 
+def test_a_subscribed_topic_has_lag_before_anything_is_assigned_or_committed(call, monkeypatch):
+    async def describe_joining(_cluster, _listing):
+        return GroupDescription("g", "Assigning", "consumer", 1, "", [], [], topics=["read", "no"])
+
+    monkeypatch.setattr(lag, "describe_group", describe_joining)
+    assert column(call("groups", topic="read"), "lag", "without_commit") == [(17, 3)]
+
+
 def test_the_topics_page_warns_if_it_leaves_out_groups(call, monkeypatch):
     monkeypatch.setattr(lag, "GROUPS_MAX", 0)
     page = call("topics", search="other")
@@ -160,6 +170,17 @@ def test_a_readable_value_converts_back_to_the_same_value(name, value, text):
     assert (readable(name, value), plain(name, text)) == (text, value)
 
 
+def test_a_topic_is_created_with_a_config_that_has_a_unit(call):
+    call("topics.create", topic="sized", configs="retention.bytes = 2 MiB")
+    assert column(call("topics.configs", topic="sized"), "value")[0] == ("2097152",)
+
+
+def test_tombstones_cannot_be_given_an_unlimited_retention():
+    with pytest.raises(InvalidArgument, match="cannot be unlimited"):
+        plain("delete.retention.ms", "unlimited")
+    assert readable("delete.retention.ms", str(2**63 - 1)) != "unlimited"
+
+
 def test_a_rounded_value_says_so_and_other_values_have_no_unit():
     assert readable("max.message.bytes", "1048588") == "about 1 MiB"
     assert readable("local.retention.ms", "-2") is readable("min.insync.replicas", "2") is None
@@ -184,6 +205,20 @@ def test_removing_an_acl_leaves_those_that_differ_in_one_field(call):
     assert call("acls", search="DENY")["rows"] == others[2:]
     with pytest.raises(ControlError, match="no such ACL"):
         call("acls.remove", acl=ACL)
+
+
+def test_the_credential_that_is_sent_is_made_from_the_password(call, monkeypatch):
+    sent = []
+
+    async def note(_cluster, change):
+        sent.append(change)
+
+    monkeypatch.setattr(security, "set_credential", note)
+    response = call("users.set", user="bob", mechanism="SCRAM-SHA-512", password=" sëcret ")
+    (change,) = sent
+    scram = SCRAM_BY_NAME["SCRAM-SHA-512"]
+    assert change.salted_password == scram.salt_password(" sëcret ", change.salt, change.iterations)
+    assert response == {"warnings": []}
 
 
 def test_a_users_credentials_are_set_and_deleted_by_mechanism(call):
