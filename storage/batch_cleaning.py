@@ -15,6 +15,7 @@ from .batch import (
     CODEC_MASK,
     CONTROL_MASK,
     DELETE_HORIZON_MASK,
+    INT64_MAX,
     MAGIC,
     NO_LEADER_EPOCH,
     NO_TIMESTAMP,
@@ -88,7 +89,7 @@ class BatchCleaner:
         self._high_watermark = high_watermark
         self._now_ms = now_ms
         self._decompressed_bytes_max = decompressed_bytes_max
-        self._horizon_ms = now_ms + delete_retention_ms
+        self._horizon_ms = min(now_ms + delete_retention_ms, INT64_MAX)
         self.aborted: list[AbortedTransaction] = []  # those whose markers were seen and kept
 
     def clean(self, header: BatchHeader, batch: memoryview) -> Kept | None:

@@ -299,6 +299,18 @@ def test_a_tombstone_is_removed_only_after_delete_retention_ms() -> None:
         assert left(log) == expected
 
 
+def test_the_largest_delete_retention_ms_keeps_tombstones_and_compaction_continues() -> None:
+    disk = new_disk()
+    log = open_at(disk, replace(COMPACT, delete_retention_ms=2**63 - 1))
+    write(log, (b"a", b"1"), (b"a", None), (b"b", b"1"))
+    log.roll(NOW_MS)
+    for age_ms in (0, 1000 * HOUR_MS):
+        log.cleaned_to = None
+        assert clean(disk, log, NOW_MS + age_ms)
+        assert left(log) == [1, 2]
+    assert {record.timestamp for batch in log.batches(0) for record in records(batch)} == {NOW_MS}
+
+
 def test_a_marker_is_removed_only_after_its_records_are_gone_and_delete_retention_ms() -> None:
     disk = new_disk()
     log = open_at(disk, COMPACT)
