@@ -57,7 +57,7 @@ async def listing(registry: Registry, search: Search = "", page: Page = 1) -> Fi
     subjects = sorted(map(str, await registry.ask("GET", "/subjects", kind=list)))
     shown, pager = paged([each for each in subjects if matches(search, each)], page)
     default = await _level(registry, "/config")
-    rows = []
+    rows: list[Fields] = []
     for subject in shown:
         if _NOT_A_SUBJECT.fullmatch(subject):
             rows.append({"subject": subject})
