@@ -172,3 +172,10 @@ def test_a_new_avro_schema_reads_old_data_but_not_the_reverse(old, new, conflict
 )
 def test_an_incompatible_avro_change_names_its_reason(old, new, reason):
     assert reason in next(parse(new).compare(parse(old)))
+
+
+def test_a_record_with_bytes_after_its_value_is_not_decoded():
+    schema = AvroSchema('"int"', (), Mode.STORED)
+    assert schema.decode(b"\2") == 1
+    with pytest.raises(ValueError, match="bytes after the end"):
+        schema.decode(b"\2\2")

@@ -70,6 +70,40 @@ def test_import_mode_erases_soft_deleted_versions(api):
     assert api.register("t", V2, id=1) == 1
 
 
+def test_setting_import_mode_again_keeps_the_imported_schemas(api):
+    api("PUT /mode", mode="IMPORT")
+    api.register("s", V1, id=7)
+    assert api("PUT /mode", mode="IMPORT") == {"mode": "IMPORT"}
+    assert api("GET /subjects/s/versions") == [1]
+
+
+def test_registering_a_deleted_schema_again_keeps_its_old_version_only_for_a_referrer(api):
+    for subject in ("used", "unused"):
+        api.register(subject, V1)
+    api.register("outer", record("O", r="R"), references=reference("R", "used"))
+    for subject in ("outer", "used", "unused"):
+        api(f"DELETE /subjects/{subject}")
+    assert api.register("used", V1) == api.register("unused", V1) == 1
+    assert api("GET /subjects/used/versions?deleted=true") == [1, 2]
+    assert api("GET /subjects/unused/versions?deleted=true") == [2]
+
+
+def test_a_subject_keeps_its_config_until_its_last_version_is_erased(api):
+    api.register("s", V1)
+    api.register("s", V2)
+    api("PUT /config/s", compatibility="FULL")
+    api("DELETE /subjects/s")
+    api("DELETE /subjects/s/versions/1?permanent=true")
+    assert api("GET /config/s") == {"compatibilityLevel": "FULL"}
+    api("DELETE /subjects/s/versions/2?permanent=true")
+    assert api("GET /config/s") == 40408
+
+
+def test_other_rules_make_a_new_version_of_the_same_text(api):
+    ids = [api.register("s", V1, ruleSet={"domainRules": [rule(name)]}) for name in "aba"]
+    assert ids == [1, 2, 1]
+
+
 def test_normalize_applies_in_import_mode(api):
     api("PUT /mode", mode="IMPORT")
     schema = {"type": "string", "title": "t"}

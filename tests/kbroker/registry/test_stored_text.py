@@ -58,24 +58,44 @@ def json_schema(random, depth=3):
     return some(random, **choices)
 
 
+AVRO_IMPORTS = (
+    ("n.B", '{"type":"enum","name":"B","namespace":"n","symbols":["A"]}'),
+    ("A", '{"type":"record","name":"A","fields":[{"name":"b","type":"n.B"}]}'),
+)
+JSON_IMPORTS = (("other.json", '{"definitions":{"a":{"type":"string"}},"items":{"$ref":"#"}}'),)
+
+
+def avro_referrer(random):
+    types = avro_schema(random, 1), random.choice(("A", "n.B", {"type": "n.B"}))
+    fields = [{"name": name, "type": each} for name, each in zip("ab", types, strict=True)]
+    return {"type": "record", "name": random.choice(("R", "n.R")), "fields": fields}
+
+
+def json_referrer(random):
+    target = random.choice(("other.json", "other.json#/definitions/a"))
+    return json_schema(random, 2) | {"additionalProperties": {"$ref": target}}
+
+
 @pytest.mark.parametrize(
-    ("parser", "generate", "mode"),
+    ("parser", "generate", "imports", "mode"),
     [
-        (AvroSchema, avro_schema, Mode.NEW),
-        (AvroSchema, avro_schema, Mode.NEW_WITH_ANY_DEFAULTS),
-        (JsonSchema, json_schema, Mode.NEW),
+        (AvroSchema, avro_schema, (), Mode.NEW),
+        (AvroSchema, avro_schema, (), Mode.NEW_WITH_ANY_DEFAULTS),
+        (AvroSchema, avro_referrer, AVRO_IMPORTS, Mode.NEW),
+        (JsonSchema, json_schema, (), Mode.NEW),
+        (JsonSchema, json_referrer, JSON_IMPORTS, Mode.NEW),
     ],
 )
-def test_an_accepted_schema_is_parsed_again_from_its_stored_text(parser, generate, mode):
+def test_an_accepted_schema_is_parsed_again_from_its_stored_text(parser, generate, imports, mode):
     random, accepted = Random(mode.name), 0
     for _ in range(120):
         try:
-            parsed = parser(json.dumps(generate(random)), (), mode)
+            parsed = parser(json.dumps(generate(random)), imports, mode)
         except ValueError:
             continue
         accepted += 1
         for text in (parsed.text, parsed.normalized()):
-            again = parser(text, (), Mode.STORED)
+            again = parser(text, imports, Mode.STORED)
             assert (again.text, again.normalized()) == (text, parsed.normalized())
             assert list(again.compare(parsed)) == []
     assert accepted > 30
