@@ -52,6 +52,7 @@ class Written(Event):
     leader_epoch: int = 0
     partition_count: int = 1
     is_compacted: bool = False
+    has_followers: bool = False  # so that a new leader can truncate the batch
 
     @cached_property
     def batch(self) -> Batch:

@@ -107,6 +107,11 @@ class StoredTwice(Rule):
 
         # A new leader may have truncated the first copy, and then the retry was needed.
         spans = [Span(write.place, offset, offset + 1) for offset, _ in copies]
-        is_certain = doubt.leader_epoch == write.leader_epoch
-        self.claims.append(finding if is_certain else Question(spans, judge))
+        if doubt.leader_epoch != write.leader_epoch:
+            self.claims.append(Question(spans, judge))
+        elif write.has_followers and (write.failure is not None or write.acks != -1):
+            # The leader may be about to lose its place, and both copies with it.
+            self.suspect((write.place, *copies), write.by.time_s, Question(spans, judge))
+        else:
+            self.claims.append(finding)
         return True

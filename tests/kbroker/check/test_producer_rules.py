@@ -299,3 +299,14 @@ def test_a_risky_setting_is_one_note_with_the_fix_for_the_library(options, fixes
     story.write("a", 0, **options)
     story.write("b", 1, **options)
     assert [(e.level, e.count, e.fix) for e in story.findings()] == [("note", 1, f) for f in fixes]
+
+
+@pytest.mark.parametrize("retry", [{"failure": "REQUEST_TIMED_OUT"}, {"acks": 1}])
+@pytest.mark.parametrize(("epoch", "levels"), [(0, ["error"]), (1, [])])
+def test_copies_that_followers_may_lack_are_stored_twice_only_if_they_stay(retry, epoch, levels):
+    story = Story("stored-twice")
+    story.write("a", 0, "REQUEST_TIMED_OUT", has_followers=True)
+    story.write("a", 1, has_followers=True, **retry)
+    assert story.levels(is_final=False) == []
+    story.log = [each._replace(leader_epoch=epoch) for each in story.log]
+    assert story.levels() == levels

@@ -73,6 +73,7 @@ class ProduceWatch(Watch[ProduceRequest]):
             write.is_compacted = partition.log.config.compacts
             if partition.log.log_end_offset > end_offset:
                 write.offset, write.leader_epoch = end_offset, partition.leader_epoch
+                write.has_followers = len(partition.replicas) > 1
 
     def ended(self, response: Any, failure: str | None) -> None:
         is_slow = time.monotonic() - self._arrived_s > SLOW_S
