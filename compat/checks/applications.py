@@ -272,7 +272,7 @@ def assign_with_a_faulty_assignor(kafka, is_faulty):
         assert consumer.poll(TIMEOUT_S * 1000)
 
 
-@application("eviction-loop", "error", "KIP-848")
+@application("eviction-loop", "warning", "KIP-848")
 def take_longer_than_the_poll_interval(kafka, is_faulty, protocol="consumer", **options):
     fill(kafka, 1)
     options |= {"max_poll_interval_ms": 500 if is_faulty else 60_000, "group_protocol": protocol}
@@ -286,7 +286,7 @@ def take_longer_than_the_poll_interval(kafka, is_faulty, protocol="consumer", **
             commit(consumer, 1)
 
 
-@application("eviction-loop", "error")
+@application("eviction-loop", "warning")
 def take_longer_than_the_poll_interval_of_a_classic_group(kafka, is_faulty):
     take_longer_than_the_poll_interval(kafka, is_faulty, "classic", session_timeout_ms=500)
 
@@ -324,7 +324,7 @@ def read_uncommitted(kafka, is_faulty):
         _poll_until_reading(kafka, consumer, "in", 0, 3)
 
 
-@application("no-rewind-after-abort", "error")
+@application("no-rewind-after-abort", "warning")
 def go_on_after_an_abort(kafka, is_faulty):
     fill(kafka, 3)
     with transactions(kafka) as (producer, consumer):

@@ -43,7 +43,8 @@ def test_each_rule_has_an_application():
 
 @pytest.mark.parametrize("is_faulty", [True, False], ids=["faulty", "corrected"])
 @pytest.mark.parametrize(
-    "key", cases(lambda key: LONG.isdisjoint(key) and key != ("eviction-loop", "error", "KIP-848"))
+    "key",
+    cases(lambda key: LONG.isdisjoint(key) and key != ("eviction-loop", "warning", "KIP-848")),
 )
 def test_only_the_faulty_application_is_caught(kafka, key, is_faulty):
     judge(kafka, key, is_faulty)

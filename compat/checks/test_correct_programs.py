@@ -118,3 +118,95 @@ def test_members_come_and_go_while_leaders_and_the_coordinator_move(kafka_cluste
         kafka.kill(kafka.wait.leader("in", 0))
         pass_records("killed")
     assert errors(kafka) == []
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    "options",
+    [{"session_timeout_ms": 2000}, {"group_protocol": "consumer"}],
+    ids=["classic", "KIP-848"],
+)
+def test_a_consumer_replays_a_topic_by_subscribing_again(kafka, options):
+    fill(kafka, 1)
+    with member(kafka, max_poll_interval_ms=2000, **options) as consumer:
+        take(consumer, 1)
+        for _ in range(3):
+            for _ in range(21):
+                assert consumer.poll(0.1) is None
+            consumer.unsubscribe()
+            until(lambda: consumer.poll(0.02) is None and not kafka.groups()["billing"].members)
+            consumer.subscribe(["in"])
+            take(consumer, 1)
+    found = [(each.rule, each.level) for each in kafka.findings(clear=True)]
+    assert found == [("eviction-loop", "warning")]
+
+
+def test_a_consumer_resumes_at_an_offset_that_compaction_has_removed(kafka):
+    kafka.create_topics(["in:2:cleanup.policy=compact"])
+    producer = Clients(kafka).producer(enable_idempotence=True)
+    for partition, key in enumerate("ab"):
+        send(producer, "in", "1", "2", "3", key=key, partition=partition)
+    with member(kafka) as consumer:
+        take(consumer, 6)
+        for partition in range(2):
+            commit(consumer, 1, partition)
+    kafka.compact("in")
+    with member(kafka, auto_offset_reset="latest") as consumer:
+        for record in take(consumer, 2):
+            assert record.offset() == 2
+            commit(consumer, 3, record.partition())
+    assert kafka.findings() == []
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {},
+        pytest.param(
+            {"partition_assignment_strategy": "cooperative-sticky"}, marks=pytest.mark.full
+        ),
+        pytest.param({"group_protocol": "consumer"}, marks=pytest.mark.full),
+    ],
+    ids=["eager", "cooperative", "KIP-848"],
+)
+def test_members_subscribe_to_different_topics(kafka, options):
+    fill(kafka, 1)
+    kafka.create_topics(["audit"])
+    with member(kafka, **options) as first, member(kafka, "audit", **options) as second:
+        wait_assigned(kafka, first, second)
+        commit(first, 1)
+        first.subscribe(["audit"])
+        second.subscribe(["in"])
+
+        def have_swapped():
+            for each in (first, second):
+                each.poll(0.01)
+            return [[p.topic for p in c.assignment()] for c in (first, second)] == [
+                ["audit"],
+                ["in"],
+            ]
+
+        until(have_swapped)
+        assert kafka.findings() == []
+
+
+@pytest.mark.full
+@pytest.mark.kafka(
+    settings=SETTINGS | {"broker.session.timeout.ms": 2000, "broker.heartbeat.interval.ms": 200}
+)
+def test_a_retry_is_no_duplicate_if_the_first_copy_is_truncated(kafka_cluster):
+    kafka = kafka_cluster
+    fill(kafka, 1)
+    producer = Clients(kafka).producer(request_timeout_ms=300, retry_backoff_ms=200)
+    send(producer, "in", "before")
+    old = kafka.wait.leader("in", 0)
+    with kafka.faults.isolate(old):
+        producer.produce("in", "retried")
+        until(lambda: any(each.errors for each in kafka.requests(api="Produce")))
+        until(lambda: kafka.wait.leader("in", 0) != old)
+    assert producer.flush(TIMEOUT_S) == 0
+    with member(kafka) as consumer:
+        assert [each.value() for each in take(consumer, 3)] == [b"0-0", b"before", b"retried"]
+        commit(consumer, 3)
+    assert len(kafka.records("in")) == 3
+    assert errors(kafka) == []

@@ -1,4 +1,7 @@
-"""After an abort, an application goes on from where it was, so that the aborted input is lost."""
+"""After an abort, an application goes on from where it was, so that the aborted input is lost.
+
+It is only a warning: later output with other keys and values may include that input.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,6 @@ from kbroker.check.rule import Rule
 
 if TYPE_CHECKING:
     from kbroker.check.events import Committed, Fetching, Place, TransactionEnded, Written
-    from kbroker.check.findings import Level
     from kbroker.check.rule import Table
 
 PRODUCERS_MAX: Final = 1000
@@ -22,7 +24,6 @@ OUTPUTS_MAX: Final = 200  # the first records of a transaction, by which a repea
 class _Transaction:
     inputs: dict[tuple[str, Place], Committed] = field(default_factory=dict)
     outputs: set[int] = field(default_factory=set)
-    keys: set[int | None] = field(default_factory=set)  # of the outputs, until written again
 
 
 @dataclass(slots=True)
@@ -47,9 +48,6 @@ class NoRewindAfterAbort(Rule):
         outputs, aborted = producer.open.outputs, producer.aborted
         if len(outputs) < OUTPUTS_MAX:
             outputs.update(each.content for each in write.batch.digests[:OUTPUTS_MAX])
-            producer.open.keys.update(each.key for each in write.batch.digests[:OUTPUTS_MAX])
-        if aborted:
-            aborted.keys -= {each.key for each in write.batch.digests} - {None}
         # The application may repeat the transaction from memory.
         if aborted and any(each.content in aborted.outputs for each in write.batch.digests):
             self._make_up(write.transactional_id)
@@ -88,9 +86,7 @@ class NoRewindAfterAbort(Rule):
                 del producer.aborted.inputs[key]
                 # The same offset again is a retry, or input that is skipped on purpose.
                 if later.member == lost.member and later.previous < lost.offset < later.offset:
-                    # A later value for each key may be a total that includes the aborted input.
-                    level: Level = "error" if producer.aborted.keys else "warning"
-                    self._suspect(level, ended, lost, later)
+                    self._suspect(ended, lost, later)
 
     def _producer(self, name: str) -> _Producer:
         return self._producers.put(name, self._producers.get(name) or _Producer())
@@ -99,16 +95,14 @@ class NoRewindAfterAbort(Rule):
         self._producers[name].aborted = None
         self.dismiss(name)
 
-    def _suspect(
-        self, level: Level, ended: TransactionEnded, lost: Committed, later: Committed
-    ) -> None:
+    def _suspect(self, ended: TransactionEnded, lost: Committed, later: Committed) -> None:
         start = f"from offset {lost.previous} " if lost.previous >= 0 else ""
         finding = self.finding(
-            level,
+            "warning",
             later.by,
             later.place,
-            f"The input of {later.place} {start}up to offset {lost.offset - 1} has no output, "
-            f"although group {later.group} has committed offset {later.offset}.",
+            f"The input of {later.place} {start}up to offset {lost.offset - 1} seems to have no "
+            f"output, although group {later.group} has committed offset {later.offset}.",
             f"Client {client_text(later.by)} aborted the transaction for that input, and went on "
             "without reading it again.",
             "after an abort, seek the consumer back to its committed offsets",

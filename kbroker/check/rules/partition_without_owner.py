@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.check.clients import client_text
 from kbroker.check.events import Place
@@ -11,7 +11,16 @@ from kbroker.text import count_text
 
 if TYPE_CHECKING:
     from kbroker.check.events import Assigned, Described
+    from kbroker.check.findings import Level
     from kbroker.check.rule import Table
+
+
+class _Told(NamedTuple):
+    """The partition counts of a topic that a client id was told. Clients can share an id."""
+
+    fewest: int = 0  # while the topic existed: a leader may still believe in those
+    latest: int = 0
+    was_missing: bool = False
 
 
 class PartitionWithoutOwner(Rule):
@@ -20,8 +29,7 @@ class PartitionWithoutOwner(Rule):
 
     def __init__(self) -> None:
         super().__init__()
-        # The fewest partitions that a client id was told of: a leader may still believe in those.
-        self._told: Table[tuple[str, str], int] = self.table("topics of clients")
+        self._told: Table[tuple[str, str], _Told] = self.table("topics of clients")
         self._has_listed_all: Table[str, None] = self.table("clients")
         self._owned: Table[str, set[tuple[str, int]]] = self.table("groups")
         self._orphans: Table[str, tuple[str, int]] = self.table("groups")
@@ -29,10 +37,13 @@ class PartitionWithoutOwner(Rule):
     def on_described(self, described: Described) -> None:
         client_id = described.by.client_id
         # A topic that a list of all topics lacked was created later.
-        unlisted = 0 if client_id in self._has_listed_all else None
+        unlisted = _Told(was_missing=client_id in self._has_listed_all)
         for topic, count in described.counts.items():
             before = self._told.get((client_id, topic), unlisted)
-            self._told.put((client_id, topic), count if before is None else min(count, before))
+            fewest = min(count, before.fewest) or max(count, before.fewest)
+            self._told.put(
+                (client_id, topic), _Told(fewest, count, before.was_missing or not count)
+            )
         if described.is_every_topic:
             self._has_listed_all.put(client_id, None)
 
@@ -47,30 +58,46 @@ class PartitionWithoutOwner(Rule):
         self._owned.put(group, everything)
         if self._orphans.get(group) in owned:
             self.dismiss(group)
-        orphans = [
-            (topic, index)
-            for topic, count in assigned.counts.items()
-            for index in range(min(count, self._known_count(assigned.by.client_id, topic, count)))
-            if (topic, index) not in owned and (topic, index) not in waiting - everything
-        ]
-        if orphans:
-            self._orphans.put(group, orphans[0])
-            self._suspect(assigned, orphans, is_misassigned=orphans[0] in everything)
+        between = waiting - everything
+        given = {topic for _, _, _, partitions in shares for topic, _ in partitions}
+        orphans: dict[bool, list[tuple[str, int]]] = {True: [], False: []}  # by certainty
+        for topic, count in assigned.counts.items():
+            known, is_certain = self._known(assigned.by.client_id, topic, count, given)
+            orphans[is_certain] += [
+                (topic, index)
+                for index in range(min(count, known))
+                if (topic, index) not in owned and (topic, index) not in between
+            ]
+        if found := orphans[True] or orphans[False]:
+            self._orphans.put(group, found[0])
+            level: Level = "error" if orphans[True] else "warning"
+            self._suspect(level, assigned, found, is_misassigned=found[0] in everything)
 
-    def _known_count(self, client_id: str, topic: str, count: int) -> int:
-        """Return how many partitions of the topic the leader must have known of."""
+    def _known(self, client_id: str, topic: str, count: int, given: set[str]) -> tuple[int, bool]:
+        """Return how many partitions the leader knew of, and whether that is certain."""
         if self._told.has_overflowed or self._has_listed_all.has_overflowed:
-            return 0
-        return self._told.get((client_id, topic), 0 if client_id in self._has_listed_all else count)
+            return 0, True
+        told = self._told.get((client_id, topic))
+        if told is None:
+            return 0 if client_id in self._has_listed_all else count, True
+        # A leader that gives out a partition of a topic does not take the topic for missing.
+        if not told.was_missing or topic in given:
+            return told.fewest, True
+        return min(told.fewest, told.latest), False
 
     def _suspect(
-        self, assigned: Assigned, orphans: list[tuple[str, int]], *, is_misassigned: bool
+        self,
+        level: Level,
+        assigned: Assigned,
+        orphans: list[tuple[str, int]],
+        *,
+        is_misassigned: bool,
     ) -> None:
         place = Place(*orphans[0])
         others = f" and {count_text(len(orphans) - 1, 'other partition')}" if orphans[1:] else ""
         whom = "a member that did not subscribe to the topic" if is_misassigned else "nobody"
         finding = self.finding(
-            "error",
+            level,
             assigned.by,
             place,
             f"No member of group {assigned.group} reads {place}{others}.",

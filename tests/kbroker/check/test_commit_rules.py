@@ -230,7 +230,7 @@ class TestNoRewindAfterAbort:
     @pytest.mark.parametrize(
         ("second", "levels"),
         [
-            ({}, ["error"]),
+            ({}, ["warning"]),
             ({"output": "a b"}, []),
             ({"offset": 5}, []),
             ({"previous": 5}, []),  # the first transaction was committed after all
@@ -243,7 +243,7 @@ class TestNoRewindAfterAbort:
         self.run(story, **{"output": "b", "offset": 6} | second)
         assert story.levels() == levels
 
-    @pytest.mark.parametrize(("offset", "levels"), [(4, []), (5, ["error"])])
+    @pytest.mark.parametrize(("offset", "levels"), [(4, []), (5, ["warning"])])
     def test_a_fetch_of_the_aborted_input_explains_it(self, story, offset, levels):
         self.run(story, "a", 5, commits=False)
         story.tell(Fetching, ORDERS, offset)
@@ -251,12 +251,12 @@ class TestNoRewindAfterAbort:
         assert story.levels() == levels
 
     @pytest.mark.parametrize(
-        ("aborted", "level"), [("a:1 b:1", "warning"), ("a:1 c:1", "error"), ("a:1 1", "error")]
+        ("aborted", "merged"), [("a:1", "a:2"), ("1", "1+2"), ("batch-1:1", "batch-2:1+2")]
     )
-    def test_new_values_for_all_aborted_keys_make_it_a_warning(self, story, aborted, level):
+    def test_output_that_is_changed_and_merged_is_no_error(self, story, aborted, merged):
         self.run(story, aborted, 5, commits=False)
-        self.run(story, "a:2 b:2 2", 6)
-        assert story.levels() == [level]
+        self.run(story, merged, 6)
+        assert story.levels() == ["warning"]
 
     def test_the_groups_of_a_partition_are_bounded(self, story):
         for group in range(101):

@@ -153,16 +153,28 @@ class TestPartitionWithoutOwner:
         self.assign(story, 0, 1)
         assert story.levels() == []
 
-    @pytest.mark.parametrize("before", [({"orders": 1}, False), ({"orders": 0}, False), ({}, True)])
-    @pytest.mark.parametrize("is_told_again", [True, False])
-    def test_a_partition_that_is_new_to_the_leader_is_not_reported(
-        self, story, before, is_told_again
-    ):
-        story.tell(Described, *before)
-        if is_told_again:
-            story.tell(Described, {"orders": 2})
-        self.assign(story, 0)
-        assert story.levels() == []
+    @pytest.mark.parametrize(
+        ("counts", "indexes", "levels"),
+        [
+            ([1], [0], []),
+            ([1, 2], [0], []),
+            ([0, 1, 2], [0], []),
+            ([0], [], []),
+            ([None], [], []),
+            ([2, 0], [], []),
+            ([0, 2], [0], ["error"]),
+            ([None, 2], [0], ["error"]),
+            ([2, 0, 2], [0], ["error"]),
+            ([2], [], ["error"]),
+            ([0, 2], [], ["warning"]),
+            ([None, 2], [], ["warning"]),
+        ],
+    )
+    def test_the_level_depends_on_what_the_leader_must_know(self, story, counts, indexes, levels):
+        for count in counts:  # None is a list of all topics that lacks this one
+            story.tell(Described, {} if count is None else {"orders": count}, count is None)
+        self.assign(story, *indexes)
+        assert story.levels() == levels
 
     def test_nothing_is_reported_once_the_table_of_metadata_has_overflowed(self, story):
         story.tell(Described, {"orders": 1} | dict.fromkeys(map(str, range(10_000)), 1))
@@ -194,7 +206,9 @@ def drop(story):
         ([drop], 2, []),
         ([lambda s: s.tell(Dropped, "g", "member 1")], 9, []),
         ([lambda s: s.tell(Left, "g", "consumer poll timeout has expired.")], 3, ["error"]),
-        ([leave_late], 3, ["error"]),
+        ([leave_late], 3, ["warning"]),
+        ([leave_late, drop], 3, ["warning"]),
+        ([lambda s: leave_late(s, pause_s=0.5), drop], 3, []),
         ([lambda s: leave_late(s, pause_s=0.5)], 3, []),
         ([lambda s: leave_late(s, reason="the consumer unsubscribed from all topics")], 3, []),
         ([lambda s: s.tell(Left, "g", "the consumer is being closed")], 3, []),
@@ -214,6 +228,16 @@ def test_an_eviction_loop_is_three_losses_without_progress_or_a_fault(steps, rou
         story.tell(Resumed, "g", ORDERS, 1)
         story.tell(Served, ORDERS, 1, 10)
     assert story.levels() == levels
+
+
+@pytest.mark.parametrize("steps", [[leave_late, drop, drop], [drop, drop, leave_late]])
+def test_one_doubtful_loss_makes_an_eviction_loop_a_warning(steps):
+    story = Story("eviction-loop")
+    for step in [lambda _: None, *steps]:
+        step(story)
+        story.tell(Resumed, "g", ORDERS, 1)
+        story.tell(Served, ORDERS, 1, 10)
+    assert story.levels() == ["warning"]
 
 
 def test_members_that_close_and_are_replaced_are_no_eviction_loop():
