@@ -109,3 +109,22 @@ def test_a_refused_commit_and_an_open_transaction_are_no_mistakes(kafka):
         with pytest.raises(KafkaException, match="METADATA_TOO_LARGE"):
             consumer.commit(offsets=[refused], asynchronous=False)
     assert kafka.findings() == []
+
+
+@pytest.mark.slow
+@pytest.mark.kafka(topics=["orders"], check=True)
+def test_a_wrong_offset_in_a_transaction_counts_only_if_the_producer_commits_it(kafka):
+    clients = Clients(kafka)
+    with closing(Consumer(clients.consumer_config("g", enable_auto_commit=False))) as consumer:
+        kafka.produce("orders", ["one"])
+        consumer.subscribe(["orders"])
+        assert len(consumer.consume(1, TIMEOUT_S)) == 1
+        for _ in range(2):  # the second producer aborts the transaction of the first
+            producer = clients.producer(transactional_id="t")
+            producer.init_transactions(TIMEOUT_S)
+            producer.begin_transaction()
+            offsets, group = [TopicPartition("orders", 0, 9)], consumer.consumer_group_metadata()
+            producer.send_offsets_to_transaction(offsets, group, TIMEOUT_S)
+        assert kafka.findings() == []
+        producer.commit_transaction(TIMEOUT_S)
+    assert [each.rule for each in kafka.findings(clear=True)] == ["commit-past-end"]
