@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from kbroker.requests.services import RequestContext
     from kbroker.wire.message import Message
 
-OPERATION_S_MAX: Final = 5.0  # then the request goes on, well before its client gives up
+OPERATION_S_MAX: Final = 20.0  # then the request goes on, before its client gives up after 30 s
 
 log = logging.getLogger("kbroker.control")
 
