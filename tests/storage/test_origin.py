@@ -11,8 +11,8 @@ from kbroker.storage.origin import Origin
 from kbroker.storage.validation import prepare
 
 
-def test_the_four_append_origins_are_distinct() -> None:
-    names = ["REPLICATION", "COORDINATOR", "CLIENT", "RAFT_LEADER"]
+def test_the_append_origins_are_distinct() -> None:
+    names = ["REPLICATION", "COORDINATOR", "CLIENT", "RAFT_LEADER", "GAP"]
     assert [origin.name for origin in Origin] == names
 
 

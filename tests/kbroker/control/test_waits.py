@@ -82,7 +82,7 @@ def test_produce_writes_nothing_if_one_record_is_invalid(kafka):
 
 
 def test_the_control_socket_closes_a_connection_with_the_wrong_secret(kafka):
-    port, secret = kafka._remote._address
+    port, secret = kafka._remote.address
     with socket.create_connection((kafka.host, port), TIMEOUT_S) as connection:
         connection.sendall(b"x" * len(secret))
         assert connection.recv(1) == b""
