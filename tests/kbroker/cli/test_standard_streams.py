@@ -109,7 +109,11 @@ CONTROL_WORDS = {
     "topics list": "",
     "wait hits": "{rule}",
     "control faults get": "{rule}",
+    "control faults release": "{rule}",
     "control faults remove": "{rule}",
+    "control findings": "",
+    "control chaos": "",
+    "control redeliver": "nobody",
     "control produce": "u one",
     "control records": "u",
     "control requests": "",
@@ -339,6 +343,9 @@ def test_every_control_command_works(monkeypatch, capfd):
                 errors[leaf] = err
             elif leaf == "control faults add":
                 rule = json.loads(out)["id"]
+    assert "holds no requests" in errors.pop("control faults release")
+    assert "--check" in errors.pop("control findings")
+    assert "nobody" in errors.pop("control redeliver")
     assert "nobody" in errors.pop("control evict")
     assert "nobody" in errors.pop("wait reading")
     for verb in ("add", "list", "remove"):
