@@ -61,6 +61,7 @@ class Processes:
         self._ahead = ahead
         self._brokers: list[BrokerProcess] = []  # that were started ahead
         self.is_exit_awaited = True
+        self.is_log_wanted = True
 
     def directory(self) -> KeptDirectory:
         return KeptDirectory(self, self._ahead or surroundings())
@@ -256,7 +257,7 @@ class BrokerProcess:
             message = None
         if message is None:
             message = {"failed": None, "log": [], "is_gone": True}
-        for each in message["log"]:
+        for each in message["log"] if self._processes.is_log_wanted else ():
             record = logging.makeLogRecord(each)
             logger = logging.getLogger(record.name)
             if logger.isEnabledFor(record.levelno):

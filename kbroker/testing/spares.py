@@ -109,5 +109,6 @@ def _fits(spare: _Begun, plan: Plan, where: Surroundings) -> bool:
 
 def _discard(spare: _Begun) -> None:
     spare.processes.let_go()
+    spare.processes.is_log_wanted = False  # it would be taken for that of the next test's broker
     with suppress(BrokerFailed):  # no test has used it
         spare.start.discard()

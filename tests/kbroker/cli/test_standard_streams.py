@@ -368,7 +368,7 @@ def expected(fine: Ended, streams: Streams) -> Ended:
     return Ended(status, out, "" if streams.stderr else err)
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("leaf", COMMON)
 def test_every_command_handles_closed_full_and_broken_standard_streams(
     leaf: str, table: Table
@@ -386,7 +386,7 @@ def test_every_command_handles_closed_full_and_broken_standard_streams(
         assert bool(ended.out) == bool(wanted.out), streams
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("leaf", COMMON)
 def test_a_usage_error_exits_with_status_1_even_if_stderr_is_unusable(
     leaf: str, table: Table
@@ -398,7 +398,7 @@ def test_a_usage_error_exits_with_status_1_even_if_stderr_is_unusable(
         assert table.ended(leaf, MISTAKE, streams) == expected(fine, streams), streams
 
 
-@pytest.mark.slow
+@pytest.mark.full
 @pytest.mark.parametrize("leaf", [*COMMON, *SERVERS])
 def test_help_fails_cleanly_if_stdout_is_unwritable(leaf: str, table: Table) -> None:
     fine = table.ended(leaf, HELP, FINE)
@@ -408,7 +408,7 @@ def test_help_fails_cleanly_if_stdout_is_unwritable(leaf: str, table: Table) -> 
         assert table.ended(leaf, HELP, streams) == expected(fine, streams), streams
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_produce_handles_closed_endless_and_empty_standard_input(table: Table) -> None:
     sent = "Before that, 0 records were sent.\n"
     wanted = {
@@ -421,7 +421,7 @@ def test_produce_handles_closed_endless_and_empty_standard_input(table: Table) -
         assert table.ended("produce", None, streams) == wanted[str(streams.stdin)]
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_users_set_fails_without_a_password_on_standard_input(table: Table) -> None:
     for streams in UNREADABLE:
         status, out, err = table.ended("users set", None, streams)
@@ -429,7 +429,7 @@ def test_users_set_fails_without_a_password_on_standard_input(table: Table) -> N
         assert "password" in err
 
 
-@pytest.mark.slow
+@pytest.mark.full
 def test_kbroker_run_keeps_its_commands_status_with_unusable_standard_streams(table: Table) -> None:
     for streams in (FINE, *UNWRITABLE, *OTHERS):
         assert table.ended("run", None, streams) == Ended(7, "", ""), streams

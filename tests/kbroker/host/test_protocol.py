@@ -227,6 +227,12 @@ def test_a_report_leaves_the_later_log_of_another_broker_to_that_broker(host, st
     assert "\nLog:\n" in host.ask("report", broker=started["broker"])["text"]
 
 
+def test_the_log_of_an_unused_spare_is_not_in_the_report_of_the_next_broker(host, start):
+    noisy = start(settings={"zookeeper.connect": "z:1"})
+    host.call(noisy["broker"], "snapshot")  # meanwhile the spare starts, and logs its warning
+    assert host.ask("report", broker=start()["broker"]) == {"text": ""}
+
+
 def store_twice(host, started):
     host.call(started["broker"], "faults/add", api="Produce", disconnect="after", count=1)
     producer = Producer({"bootstrap.servers": started["bootstrap"], "log_level": 0})
