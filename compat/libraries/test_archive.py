@@ -11,6 +11,8 @@ import kbroker
 from tests.kbroker.host.caller import Caller
 from tests.kit.waiting import until
 
+pytestmark = pytest.mark.full  # the build takes over a minute
+
 SCHEMAS = {
     "AVRO": '{"type": "record", "name": "R", "fields": [{"name": "a", "type": "int"}]}',
     "JSON": '{"type": "object", "properties": {"a": {"type": "integer"}}}',
@@ -76,7 +78,6 @@ def test_it_serves_the_console_and_the_metrics(user):
         assert "kafka_server_" in fetch(metrics)
 
 
-@pytest.mark.full
 def test_two_hundred_brokers_leave_the_hosts_memory_and_descriptors_flat(user):
     def usage(pids):
         folders = [Path(f"/proc/{pid}") for pid in pids]

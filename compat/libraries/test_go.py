@@ -93,7 +93,8 @@ def test_a_variable_for_the_run_is_not_hidden_by_a_cached_result(tmp_path):
     assert "kbroker.release" in attempt(project, "go", "test", ".", KBROKER_TEST_RELEASE="1").stdout
 
 
-@pytest.mark.parametrize("to_group", [False, pytest.param(True, marks=pytest.mark.full)])
+@pytest.mark.full
+@pytest.mark.parametrize("to_group", [False, True])
 def test_nothing_is_left_after_sigkill_to_the_test_binary(stranger, archive, to_group):
     project = new_project(stranger.home / "project", WAITING_TEST)
     run(project, "go", "test", "-c", GOPROXY="off")

@@ -72,6 +72,7 @@ def test_the_platform_package_has_copies_in_place_of_links(tmp_path):
     assert found.startswith("127.0.0.1:")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("to_group", [False, True])
 def test_nothing_is_left_after_sigkill_to_the_runner(stranger, archive, to_group):
     copy("packaging/node", stranger.home / "node")
