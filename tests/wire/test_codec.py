@@ -27,6 +27,7 @@ EVERY_VERSION = pytest.mark.parametrize(
 @EVERY_VERSION
 @settings(max_examples=4, deadline=None, database=None)
 @given(seed=st.integers(0, 2**32))
+@pytest.mark.slow
 def test_every_message_round_trips_and_the_compiled_and_reference_codecs_agree(
     cls: type[Message], version: int, seed: int
 ) -> None:

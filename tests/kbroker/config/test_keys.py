@@ -120,6 +120,7 @@ DIGITS = "9" * 5000  # more digits than int() accepts
     "text",
     [DIGITS, f"a:{DIGITS}", f"PLAINTEXT://a:{DIGITS}", f"1@a:{DIGITS}", f"by_duration:P{DIGITS}D"],
 )
+@pytest.mark.slow
 def test_a_number_of_5000_digits_is_parsed_or_rejected_for_every_key(text: str) -> None:
     for resource, key in ALL_KEYS:
         try:

@@ -125,6 +125,7 @@ def test_an_integer_of_5000_digits_is_rejected_as_not_a_number(digits: str) -> N
 
 
 @given(st.text())
+@pytest.mark.slow
 def test_arbitrary_text_parses_as_a_value_or_raises_a_config_error(text: str) -> None:
     for config_type in ConfigType:
         with suppress(ConfigError):

@@ -40,6 +40,7 @@ async def send(cluster, producer, leader, value, **options):
 
 @pytest.mark.parametrize("coordinator_id", [1, 5], ids=["local markers", "WriteTxnMarkers"])
 @pytest.mark.parametrize("commits_first", [True, False])
+@pytest.mark.slow
 def test_a_transaction_marker_that_is_truncated_in_a_leader_change_is_written_again(
     commits_first, coordinator_id
 ):

@@ -130,6 +130,7 @@ def test_a_helper_process_is_started_only_if_a_test_needs_a_broker_process(
 
 
 @pytest.mark.parametrize("how", ["--collect-only", "--setup-plan"])
+@pytest.mark.slow
 def test_a_pytest_session_that_runs_no_test_exits_and_leaves_no_data(
     tmp_path: Path, how: str
 ) -> None:
