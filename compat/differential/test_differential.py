@@ -79,6 +79,7 @@ def test_kbrokers_responses_match_the_recording_of_apache_kafka(replayed: Run) -
 
 
 @pytest.mark.parametrize(("old", "new"), list(itertools.pairwise(NAMES)))
+@pytest.mark.full
 def test_recordings_of_two_releases_differ_only_where_the_release_data_explains_it(
     old: str, new: str
 ) -> None:

@@ -123,6 +123,7 @@ def folders(maker: Maker, tmp_path_factory: pytest.TempPathFactory) -> dict[str,
 
 
 @pytest.mark.parametrize(("stop", "indexes"), STATES)
+@pytest.mark.full
 def test_kbroker_and_apache_kafka_serve_the_same_records_from_old_format_logs(
     folders: dict[str, Path], tmp_path: Path, stop: str, indexes: str, java_classes: Path
 ) -> None:

@@ -21,6 +21,7 @@ TOPIC = "mixed"
 PARTITIONS = 3
 
 
+@pytest.mark.full
 def test_killing_kbroker_and_apache_kafka_leaders_under_load_loses_no_record(
     tmp_path: Path, java_classes: Path
 ) -> None:

@@ -97,8 +97,8 @@ def test_cluster_start_reports_a_killed_node_and_its_return_and_keeps_serving(fo
     assert sum(each["leaders"] for each in status["brokers"]) == 6
     assert [each["replicas"] for each in status["brokers"]] == [6, 6, 6]
     assert [each["lag"] for each in status["controllers"]] == [0, 0, 0]
-    # Each node gets some partitions, and the only node of a rack gets more.
-    alone = run("topics", "create", "alone:12", "--replicas=1", f"--bootstrap={cluster.bootstrap}")
+    # Placement within a rack is random, so it takes many partitions for each node to get some.
+    alone = run("topics", "create", "alone:96", "--replicas=1", f"--bootstrap={cluster.bootstrap}")
     assert alone.returncode == 0, alone.stderr
     gone = status["controller"]
     (topic,) = cluster.ask("topics", "describe", "alone")
