@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import socket
 import subprocess
 from itertools import product
@@ -27,8 +26,6 @@ SAMPLE = (
 
 @pytest.fixture(scope="module")
 def java():
-    if shutil.which("java") is None:
-        pytest.skip("Java is not installed")
     source = Path(__file__).with_name("Handshakes.java")
     command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", source]
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}

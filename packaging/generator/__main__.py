@@ -24,7 +24,7 @@ from kbroker.host.brokers import METHODS
 from kbroker.web.openapi import describe
 
 HERE = Path(__file__).resolve().parent
-LANGUAGES = [each for each in ("java", "go", "node") if (HERE / f"{each}.py").exists()]
+LANGUAGES = ("java", "go", "node")
 
 
 def current_model() -> Model:

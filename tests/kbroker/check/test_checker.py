@@ -111,7 +111,7 @@ def test_too_many_questions_are_reported(monkeypatch):
         ("clear", []),
     ],
 )
-def test_what_is_kept_when_the_checker_has_not_seen_everything(action, rules):
+def test_after_missed_events_only_certain_findings_are_reported(action, rules):
     story = Story("")
     story.commit(5, owner="other")
     story.write("a", 0, LOST)

@@ -123,7 +123,7 @@ class TestCommitPastEnd:
         assert story.levels() == levels
 
     @pytest.mark.parametrize(("offset", "levels"), [(20, []), (21, ["error"])])
-    def test_what_was_served_before_a_truncation_or_reset_is_allowed(self, offset, levels):
+    def test_a_commit_of_an_offset_served_before_a_truncation_is_not_reported(self, offset, levels):
         story = Story("commit-past-end")
         story.tell(Served, ORDERS, 0, 20)
         story.checker.forget()

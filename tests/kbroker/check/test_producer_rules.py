@@ -229,7 +229,9 @@ class TestKeyInTwoPartitions:
             ({}, {"partition_count": 5}),
         ],
     )
-    def test_what_is_not_one_key_in_one_layout_is_not_reported(self, story, both, second):
+    def test_records_without_a_shared_key_and_partition_layout_are_not_reported(
+        self, story, both, second
+    ):
         self.put(story, **{"key": "tea", "partition": 0} | both)
         self.put(story, **{"key": "tea", "partition": 1, "client": "other"} | both | second)
         assert story.levels() == []
