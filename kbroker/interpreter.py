@@ -1,4 +1,4 @@
-"""Starts a module as a process. In the self-contained archive, `sys.executable` is not Python."""
+"""Facts about the self-contained archive, in which `sys.executable` is not Python."""
 
 from __future__ import annotations
 
@@ -8,7 +8,3 @@ from typing import Final
 IS_ARCHIVE: Final[bool] = getattr(sys, "frozen", False)
 # packaging/archive/main.py has the modules that the archive can run.
 MODULE_OPTION: Final = "--internal-module"
-
-
-def module_command(name: str) -> list[str]:
-    return [sys.executable, MODULE_OPTION if IS_ARCHIVE else "-m", name]

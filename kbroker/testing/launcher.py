@@ -20,7 +20,7 @@ import threading
 from contextlib import suppress
 
 from kbroker.control.messages import Fields, encode, receive
-from kbroker.interpreter import IS_ARCHIVE, module_command
+from kbroker.interpreter import IS_ARCHIVE, MODULE_OPTION
 from kbroker.local.systems import why_unsupported
 
 from .kafka import START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerFailed
@@ -98,7 +98,7 @@ def _template_command() -> list[str]:
     of the test's that is called `types.py` must not be taken for Python's.
     """
     if IS_ARCHIVE:
-        return module_command(f"{__package__}.template")
+        return [sys.executable, MODULE_OPTION, f"{__package__}.template"]
     # Imports leave little garbage, so the collector is off until the template has finished them.
     code = (
         "import gc, sys; gc.disable(); sys.path += sys.argv[1:]; "
