@@ -16,7 +16,7 @@ import pytest
 from tests.kbroker.testing.inner import processes, wait_until_ended
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
     from pathlib import Path
 
 TIMEOUT_S = 120
@@ -87,9 +87,26 @@ def folder(tmp_path: Path) -> Iterator[Path]:
             os.kill(each.pid, signal.SIGKILL)
 
 
+@pytest.fixture
+def launch(folder: Path) -> Iterator[Callable[..., Launcher]]:
+    """Yield a function that starts a launcher. An unclosed pipe would fail a later test."""
+    started: list[Launcher] = []
+
+    def start(*words: str, nodes: int = 3) -> Launcher:
+        started.append(Launcher(folder, *words, nodes=nodes))
+        return started[-1]
+
+    yield start
+    for each in started:
+        with each.process:
+            each.process.kill()
+
+
 @pytest.mark.slow
-def test_cluster_start_reports_a_killed_node_and_its_return_and_keeps_serving(folder: Path) -> None:
-    cluster = Launcher(folder, "--rack=a,b", "--topic=orders:6", "--set=num.partitions=2")
+def test_cluster_start_reports_a_killed_node_and_its_return_and_keeps_serving(
+    folder: Path, launch
+) -> None:
+    cluster = launch("--rack=a,b", "--topic=orders:6", "--set=num.partitions=2")
     status = cluster.ask("cluster", "status")
     assert [(each["rack"], each["fenced"]) for each in status["brokers"]] == [
         *(("a", False), ("b", False), ("a", False))
@@ -130,11 +147,13 @@ def test_cluster_start_reports_a_killed_node_and_its_return_and_keeps_serving(fo
 
 
 @pytest.mark.slow
-def test_a_restarted_cluster_keeps_its_id_and_topics_and_applies_new_settings(folder: Path) -> None:
-    cluster = Launcher(folder, "--topic=orders", nodes=2)
+def test_a_restarted_cluster_keeps_its_id_and_topics_and_applies_new_settings(
+    folder: Path, launch
+) -> None:
+    cluster = launch("--topic=orders", nodes=2)
     first = cluster.ask("cluster", "status")
     assert cluster.end()[0] == 0
-    cluster = Launcher(folder, "--topic=orders", "--topic=new", "--set=num.partitions=5", nodes=2)
+    cluster = launch("--topic=orders", "--topic=new", "--set=num.partitions=5", nodes=2)
     second = cluster.ask("cluster", "status")
     topics = {each["name"]: each["partitions"] for each in cluster.ask("topics", "list")}
     # A second launcher on the same directory would remove the files of the first.
@@ -175,8 +194,8 @@ def test_a_node_that_cannot_start_fails_the_cluster_start_and_leaves_no_process(
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux tells of a parent's end")
-def test_no_node_outlives_a_launcher_that_was_killed(folder: Path) -> None:
-    cluster = Launcher(folder, nodes=1)
+def test_no_node_outlives_a_launcher_that_was_killed(folder: Path, launch) -> None:
+    cluster = launch(nodes=1)
     node = cluster.pid(1)
     assert len(running(folder)) == 2
     cluster.process.kill()
