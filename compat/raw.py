@@ -30,11 +30,14 @@ class RawClient:
 
     # While a test runs, this is called with the API key and version of every request.
     noting: ClassVar[Callable[[int, int], None] | None] = None
+    # The last request of any connection, its version and its response, for reports.
+    latest: ClassVar[tuple[Message, int, Message | None] | None] = None
 
     def __init__(self, host: str, port: int, timeout_s: float = 60) -> None:
         self._socket = socket.create_connection((host, port), timeout=timeout_s)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._correlation_id = 0
+        self._sent: dict[int, Message] = {}  # by correlation id, until the response is read
 
     def __enter__(self) -> Self:
         return self
@@ -69,6 +72,8 @@ class RawClient:
         if noting is not None:
             noting(request.API_KEY or 0, version)
         self._correlation_id += 1
+        self._sent[self._correlation_id] = request
+        RawClient.latest = request, version, None
         header = request_header(request.API_KEY or 0, version, self._correlation_id, CLIENT_ID)
         self.send_frame(header + encode(request, version))
         return self._correlation_id
@@ -78,11 +83,15 @@ class RawClient:
         from kbroker.wire.codec import decode
         from kbroker.wire.frame import parse_response_header
 
+        request = self._sent.pop(correlation_id, None)
+        RawClient.latest = request and (request, version, None)
         frame = self.read_frame()
         answered, position = parse_response_header(response.API_KEY or 0, version, frame)
         if answered != correlation_id:
             raise ValueError(f"an answer to {answered}, not to {correlation_id}")
-        return decode(response, version, frame, position)
+        decoded = decode(response, version, frame, position)
+        RawClient.latest = request and (request, version, decoded)
+        return decoded
 
     def exchange(self, frame: bytes) -> bytes:
         """Send one request frame and read one response frame."""

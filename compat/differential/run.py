@@ -188,7 +188,7 @@ def _compare_scenario(
     recorded: bool,
 ) -> None:
     """Compare two transcripts. Steps are matched by name, since a recording may lack some."""
-    numbered_left, numbered_right = _numbered(left.transcript), _numbered(right.transcript)
+    numbered_left, numbered_right = numbered(left.transcript), numbered(right.transcript)
     common = [key for key in numbered_right if key in numbered_left]
     lefts = [numbered_left[key] for key in common]
     rights = [numbered_right[key] for key in common]
@@ -225,7 +225,7 @@ def _compare_scenario(
             report.partings.append(_parting(name, step, ("", ""), (said[0], said[1]), ending))
 
 
-def _numbered(transcript: Sequence[Entry]) -> dict[tuple[str, str, int, int], Entry]:
+def numbered(transcript: Sequence[Entry]) -> dict[tuple[str, str, int, int], Entry]:
     """Index steps by name, API and version, and number the repeated ones."""
     seen: Counter[tuple[str, str, int]] = Counter()
     found = {}

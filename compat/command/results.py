@@ -1,0 +1,92 @@
+"""The results of `kbroker compat`: a run, its checks, and their differences. All can be pickled.
+
+A check is a test, or the steps of one scenario that use one version of one API:
+
+    behaviour.fetch/test_every_fetch_version_returns_the_records[6]
+    clients.commits/test_the_last_committed_offset_and_metadata_are_returned[aiokafka]
+    fetch.offsets/Fetch/v12
+
+`scenario_checks.py` and `pytest_checks.py` make checks, `areas.py` has the areas, and
+`reports.conclude` prints and writes a finished run and returns the exit status.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from compat.differential.tree import Tree
+
+
+class Outcome(StrEnum):
+    EQUAL = "equal"
+    DIFFERENT = "different"
+    NOT_SUPPORTED = "not supported"  # the broker does not advertise what the check needs
+    NOT_JUDGED = "not judged"
+
+
+@dataclass(frozen=True, slots=True)
+class Field:
+    """A value that differs. `path` is empty if it is the whole outcome, such as a disconnect."""
+
+    path: str
+    expected: Tree
+    actual: Tree
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Difference:
+    """A step with another outcome than on Apache Kafka, or a failed test.
+
+    `expected` and `actual` are normalised responses. A test has a `failure`, and no recorded
+    response: its `request` and `actual` are its last exchange, if it had one.
+    """
+
+    step: str
+    api: str = ""
+    version: int = 0
+    request: Tree = None
+    expected: Tree = None
+    actual: Tree = None
+    fields: tuple[Field, ...] = ()
+    failure: str = ""
+
+
+@dataclass(slots=True)
+class Check:
+    """A check and its outcome. `reason` says why it is not supported or not judged."""
+
+    id: str
+    area: str
+    outcome: Outcome = Outcome.NOT_JUDGED
+    reason: str = ""
+    differences: list[Difference] = field(default_factory=list)
+    steps: int = 1
+    steps_not_compared: int = 0
+
+
+@dataclass(slots=True, kw_only=True)
+class Run:
+    """A finished run. `checks` has every selected check, also those that were never started.
+
+    `command` is the start of a command line that repeats a check: the program and the options
+    that choose the broker, the release, the login and the safety, without any selection.
+    `ended` says why the run stopped early, if it did. `notes` are sentences for the reader.
+    """
+
+    target: str
+    reference: str  # such as "Apache Kafka 4.4.0"
+    command: list[str]
+    disposable: bool = False
+    seconds: float = 0
+    checks: list[Check] = field(default_factory=list)
+    ended: str | None = None
+    left_behind: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+
+
+def selects(word: str, check_id: str) -> bool:
+    """Return whether `word` is the id, or its start up to a dot, slash or opening bracket."""
+    return check_id == word or check_id.startswith((f"{word}.", f"{word}/", f"{word}["))
