@@ -1,14 +1,14 @@
 """The API table. Each row is one API that the broker serves.
 
 No other place says which APIs are served: ApiVersions, dispatch, docs/apis.md and the tests
-read this table. A broker that answers as an older release serves what that release has of it.
+read this table. A broker that answers as an older release serves what that release has of it,
+and the versions below a row's minimum that Kafka has removed since (KIP-896).
 
 An API's handler and messages are imported at its first request, which keeps the start short.
 """
 
 from __future__ import annotations
 
-from dataclasses import replace
 from functools import cache, partial
 from importlib import import_module
 from typing import TYPE_CHECKING
@@ -147,11 +147,10 @@ APIS: tuple[Api, ...] = (
 
 
 @cache
-@cache
 def apis_of(release: Release) -> tuple[Api, ...]:
-    """Return the APIs that `release` has, each capped at that release's latest version."""
+    """Return the APIs that `release` has, each with that release's versions."""
     return tuple(
-        api if api.max_version <= versions[1] else replace(api, max_version=versions[1])
+        api.within(*versions)
         for api in sorted(APIS, key=lambda row: row.key)  # the order of Kafka's ApiVersions
         if (versions := release.api_versions(api.key)) is not None
     )

@@ -102,9 +102,9 @@ CONTROLLER_APIS: tuple[Api, ...] = (
 
 @cache
 def controller_apis_of(release: Release) -> tuple[Api, ...]:
-    """Return the APIs that `release` has, each capped at that release's latest version."""
+    """Return the APIs that `release` has, each with that release's versions."""
     return tuple(
-        replace(api, max_version=min(api.max_version, versions[1]))
+        api.within(*versions)
         for api in CONTROLLER_APIS
         if (versions := release.api_versions(api.key, "CONTROLLER")) is not None
     )

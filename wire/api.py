@@ -10,7 +10,10 @@ if TYPE_CHECKING:
 
 
 class Api:
-    """A row of API_TABLE. Versions are those the definitions have, not those a broker serves."""
+    """A row of API_TABLE. Versions are those the definitions have, not those a broker serves.
+
+    `min_version` is the newest release's. Older releases also have the `removed_versions`.
+    """
 
     __slots__ = (
         "_request",
@@ -22,6 +25,7 @@ class Api:
         "max_version",
         "min_version",
         "name",
+        "removed_versions",
     )
 
     def __init__(
@@ -33,6 +37,7 @@ class Api:
         first_flexible_version: int | None,
         latest_version_unstable: bool,
         listeners: tuple[str, ...],
+        removed_versions: range = range(0),
     ) -> None:
         self.key = key
         self.name = name
@@ -41,6 +46,7 @@ class Api:
         self.first_flexible_version = first_flexible_version
         self.latest_version_unstable = latest_version_unstable
         self.listeners = listeners
+        self.removed_versions = removed_versions
         self._request: type[Message] | None = None
         self._response: type[Message] | None = None
 

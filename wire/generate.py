@@ -1,7 +1,9 @@
 """Writes messages/, records/ and api_keys.py from Kafka's own definitions.
 
-    python -m kbroker.wire.generate --jars DIR [--check]      DIR holds Kafka's jars
-    python -m kbroker.wire.generate --schemas DIR [--check]   DIR/<jar's name>/*.json, extracted
+    python -m kbroker.wire.generate --jars DIR [OLD] [--check]      DIR holds Kafka's jars
+    python -m kbroker.wire.generate --schemas DIR [OLD] [--check]   DIR/<jar's name>/*.json
+
+DIR is the newest release. OLD is the oldest one, which supplies the API versions removed since.
 
 Only names, types, versions and defaults are taken, not the text of the definitions. `--check`
 writes nothing and fails if a file differs. Definitions without valid versions are listed in
@@ -18,6 +20,7 @@ import zipfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from .removed_versions import LayoutConflict, add_removed_versions
 from .schema_json import Definition, definition_from_json, snake_case
 from .source_text import api_keys_module, message_module, record_tables_module
 
@@ -31,14 +34,22 @@ def main(argv: list[str] | None = None) -> int:
     """Run the generator and return the exit status: 1 if `--check` finds a difference."""
     parser = argparse.ArgumentParser(prog="kbroker.wire.generate", description=__doc__)
     source = parser.add_mutually_exclusive_group(required=True)
-    source.add_argument("--jars", type=Path, help="folder with Kafka's jars")
-    source.add_argument("--schemas", type=Path, help="folder with extracted definitions")
+    source.add_argument("--jars", type=Path, nargs="+", help="folders with Kafka's jars")
+    source.add_argument("--schemas", type=Path, nargs="+", help="folders with JSON definitions")
     parser.add_argument("--check", action="store_true", help="only say what differs")
     options = parser.parse_args(argv)
-    texts = texts_of_jars(options.jars) if options.jars else texts_of_folder(options.schemas)
-    definitions = definitions_of(texts)
-    if not definitions:
+    folders = options.jars or options.schemas
+    if len(folders) > 2:
+        parser.error("give at most two folders: the newest release and the oldest")
+    read = texts_of_jars if options.jars else texts_of_folder
+    definitions, *older = [definitions_of(read(folder)) for folder in folders]
+    if not all((definitions, *older)):
         print("no definitions found", file=sys.stderr)
+        return 1
+    try:
+        add_removed_versions(definitions, older[0] if older else [])
+    except LayoutConflict as conflict:
+        print(conflict, file=sys.stderr)
         return 1
     files = generate(definitions)
     stale = [name for name in existing_files() if name not in files]

@@ -66,6 +66,8 @@ class Message(Struct):
     API_KEY: ClassVar[int | None] = None  # for records: the record type
     MIN_VERSION: ClassVar[int] = 0
     MAX_VERSION: ClassVar[int] = 0
+    # Versions below MIN_VERSION that only older releases serve. The codecs know them too.
+    REMOVED_VERSIONS: ClassVar[range] = range(0)
     FLEXIBLE: ClassVar[int | None] = None  # the first flexible version
 
 

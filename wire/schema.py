@@ -132,10 +132,15 @@ def is_flexible(cls: type[Message], version: int) -> bool:
     return cls.FLEXIBLE is not None and version >= cls.FLEXIBLE
 
 
+def versions_of(cls: type[Message]) -> range:
+    """Return the versions that the codecs know, including those that only older releases have."""
+    return range(cls.MIN_VERSION - len(cls.REMOVED_VERSIONS), cls.MAX_VERSION + 1)
+
+
 def check_version(cls: type[Message], version: int) -> None:
     """Raise ValueError if the message lacks this version, which is the caller's mistake."""
-    if not cls.MIN_VERSION <= version <= cls.MAX_VERSION:
-        known = f"{cls.MIN_VERSION} to {cls.MAX_VERSION}"
+    if version not in versions_of(cls):
+        known = f"{versions_of(cls).start} to {cls.MAX_VERSION}"
         raise ValueError(f"{cls.__name__} has versions {known}, not {version}")
 
 

@@ -28,6 +28,7 @@ class FieldDefinition:
     ignorable: bool
     flexible: str | None  # differs from the message's only in RequestHeader's client id
     default: Default  # for arrays and structs: None if null, "" if empty
+    is_removed: bool = False  # only versions that the newest release has removed have it
 
     @property
     def is_struct(self) -> bool:
@@ -54,6 +55,7 @@ class Definition:
     listeners: list[str]
     latest_unstable: bool
     structs: list[StructDefinition] = field(default_factory=list)
+    removed: range = range(0)  # versions below `versions` that an older release has
 
     @property
     def api_name(self) -> str:

@@ -75,6 +75,8 @@ def api_keys_module(definitions: list[Definition]) -> str:
         listeners = ", ".join(f'"{name}"' for name in d.listeners)
         row = f'{key}, "{d.api_name}", {d.versions[0]}, {d.versions[1]}, {d.flexible}'
         row += f", {d.latest_unstable}, ({listeners}{',' if len(d.listeners) == 1 else ''})"
+        if d.removed:
+            row += f", {d.removed}"
         lines.append(f"        Api({row}),\n")
     lines.append("    )\n}\n")
     return "".join(lines)
@@ -112,16 +114,20 @@ def _class_text(struct: StructDefinition, definition: Definition, names: dict[st
             lines.append(f"    API_KEY: ClassVar[int] = {definition.api_key}\n")
         lines.append(f"    MIN_VERSION: ClassVar[int] = {definition.versions[0]}\n")
         lines.append(f"    MAX_VERSION: ClassVar[int] = {definition.versions[1]}\n")
+        if definition.removed:
+            lines.append(f"    REMOVED_VERSIONS: ClassVar[range] = {definition.removed}\n")
         if definition.flexible is not None:
             lines.append(f"    FLEXIBLE: ClassVar[int] = {definition.flexible}\n")
         lines.append("\n")
-    lines += _tuple_lines("__slots__", [f'"{each.name}"' for each in struct.fields])
+    # Only FIELDS is in wire order: a removed field must not shift positional arguments.
+    attributes = sorted(struct.fields, key=lambda each: each.is_removed)
+    lines += _tuple_lines("__slots__", [f'"{each.name}"' for each in attributes])
     lines += _tuple_lines("FIELDS", [_field_tuple(each, names) for each in struct.fields])
     if struct.fields:
         lines.append("\n    def __init__(\n        self,\n")
-        lines += [f"        {_parameter(each, names)},\n" for each in struct.fields]
+        lines += [f"        {_parameter(each, names)},\n" for each in attributes]
         lines.append("    ) -> None:\n")
-        lines += [f"        {_assignment(each, names)}\n" for each in struct.fields]
+        lines += [f"        {_assignment(each, names)}\n" for each in attributes]
     return "".join(lines)
 
 

@@ -54,7 +54,7 @@ EVERY_VERSION = pytest.mark.parametrize(
     [
         pytest.param(cls, version, id=f"{cls.__name__}-{version}")
         for cls, version in all_versions()
-        if version <= latest_version(cls)
+        if cls.MIN_VERSION <= version <= latest_version(cls)
     ],
 )
 
@@ -141,4 +141,5 @@ def test_converting_a_message_to_another_version_matches_kafka(
 
 
 def test_the_generated_files_match_the_schemas_in_kafkas_jars() -> None:
-    assert generate.main(["--jars", str(apache.libs(NEWEST.version)), "--check"]) == 0
+    jars = [str(apache.libs(version)) for version in (NEWEST.version, "3.9.1")]
+    assert generate.main(["--jars", *jars, "--check"]) == 0

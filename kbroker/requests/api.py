@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
@@ -73,6 +73,17 @@ class Api:
         """As advertised: `0-13`, or `0` alone."""
         low, high = self.advertised_min_version, self.max_version
         return f"{low}-{high}" if low < high else str(high)
+
+    def within(self, oldest: int, latest: int) -> Api:
+        """Return this row for a release that has the versions from `oldest` to `latest`."""
+        if oldest == self.min_version and latest >= self.max_version:
+            return self
+        return replace(
+            self,
+            min_version=oldest,
+            max_version=min(self.max_version, latest),
+            advertised_min_version=min(self.advertised_min_version, oldest),
+        )
 
 
 RequestT = TypeVar("RequestT", bound="Message")

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, cast
 
 from kbroker.wire import messages, records
 from kbroker.wire.message import Message, Request
-from kbroker.wire.schema import fields_of
+from kbroker.wire.schema import fields_of, versions_of
 
 if TYPE_CHECKING:
     import random
@@ -37,11 +37,7 @@ def all_classes() -> list[type[Message]]:
 
 
 def all_versions() -> list[tuple[type[Message], int]]:
-    return [
-        (cls, version)
-        for cls in all_classes()
-        for version in range(cls.MIN_VERSION, cls.MAX_VERSION + 1)
-    ]
+    return [(cls, version) for cls in all_classes() for version in versions_of(cls)]
 
 
 def random_message(cls: type[Message], version: int, rng: random.Random) -> Message:

@@ -149,5 +149,39 @@ def test_the_generator_writes_from_jars_or_folders_and_detects_stale_files(
     assert generate.main([*by_folder, "--check"]) == 0
 
 
+def folders_of(root: Path, *definitions: dict[str, object]) -> list[str]:
+    """Write each definition as the only one of a release."""
+    for number, definition in enumerate(definitions):
+        (root / str(number) / "kafka-clients").mkdir(parents=True)
+        (root / str(number) / "kafka-clients" / "Small.json").write_text(json.dumps(definition))
+    return [str(root / str(number)) for number in range(len(definitions))]
+
+
+def older(*fields: dict[str, object]) -> dict[str, object]:
+    """Return REQUEST as a release with versions 0 and 1 has it, with `fields` in second place."""
+    ids, *others = REQUEST["fields"]
+    return REQUEST | {"validVersions": "0-1", "fields": [ids, *fields, *others]}
+
+
+def test_an_older_release_adds_removed_versions_and_their_fields(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(generate, "HERE", tmp_path)
+    old = older({"name": "Gone", "type": "int8", "versions": "0"})
+    assert generate.main(["--schemas", *folders_of(tmp_path, REQUEST, old)]) == 0
+    request = load((tmp_path / "messages" / "small.py").read_text())["SmallRequest"]
+    assert (range(1), 1) == (request.REMOVED_VERSIONS, request.MIN_VERSION)
+    assert request.__slots__ == ("ids", "class_", "part", "gone")
+    assert [name for name, *_ in request.FIELDS] == ["ids", "gone", "class_", "part"]
+
+
+def test_releases_that_encode_a_shared_version_differently_are_refused(
+    tmp_path, monkeypatch, capsys
+) -> None:
+    monkeypatch.setattr(generate, "HERE", tmp_path)
+    old = older({"name": "Gone", "type": "int8", "versions": "0-1"})
+    assert generate.main(["--schemas", *folders_of(tmp_path, REQUEST, old)]) == 1
+    assert "differ in version 0 of SmallRequest" in capsys.readouterr().err
+    assert not (tmp_path / "messages").exists()
+
+
 def test_a_folder_without_definitions_is_an_error(tmp_path: Path) -> None:
     assert generate.main(["--schemas", str(tmp_path)]) == 1

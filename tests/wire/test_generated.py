@@ -55,7 +55,9 @@ def test_each_generated_class_has_matching_slots_fields_and_constructor_paramete
     for struct in structs_of(cls):
         names = tuple(f.name for f in fields_of(struct))
         parameters = list(inspect.signature(struct).parameters.values())
-        assert struct.__slots__ == names == tuple(each.name for each in parameters)
+        assert struct.__slots__ == tuple(each.name for each in parameters)
+        removed = [f.name for f in fields_of(struct) if f.versions.last in cls.REMOVED_VERSIONS]
+        assert list(struct.__slots__) == [n for n in names if n not in removed] + removed
         assert all(each.kind is inspect.Parameter.POSITIONAL_OR_KEYWORD for each in parameters)
         assert not any(keyword.iskeyword(name) for name in names)
         value = struct()
@@ -77,6 +79,7 @@ def test_the_api_table_matches_the_generated_request_and_response_classes() -> N
             assert key == cls.API_KEY
             assert (api.min_version, api.max_version) == (cls.MIN_VERSION, cls.MAX_VERSION)
             assert api.first_flexible_version == cls.FLEXIBLE
+            assert api.removed_versions == cls.REMOVED_VERSIONS
         base = f'class {api.request.__name__}(Request["{api.response.__name__}"]):'
         assert base in (FOLDER / "messages" / f"{api.module}.py").read_text()
         assert issubclass(api.request, Request)
@@ -97,6 +100,14 @@ def test_the_api_table_has_kafkas_version_ranges_and_listeners() -> None:
     assert API_TABLE[22].latest_version_unstable
     assert API_TABLE[18].listeners == ("broker", "controller")
     assert API_TABLE[52].listeners == ("controller",)
+
+
+def test_the_api_table_has_the_versions_that_kafka_4_removed() -> None:
+    on_brokers = [api for api in API_TABLE.values() if "broker" in api.listeners]
+    assert sum(len(api.removed_versions) for api in on_brokers) == 27
+    assert API_TABLE[ApiKey.FETCH].removed_versions == range(4)
+    assert API_TABLE[ApiKey.ALTER_PARTITION].removed_versions == range(2)
+    assert not API_TABLE[ApiKey.SHARE_FETCH].removed_versions  # its version 0 was never stable
 
 
 def test_every_record_type_number_resolves_to_its_generated_class() -> None:

@@ -61,8 +61,9 @@ class AlterPartitionRequestPartitionData(Struct):
 
 
 class AlterPartitionRequestTopicData(Struct):
-    __slots__ = ("topic_id", "partitions")
+    __slots__ = ("topic_id", "partitions", "topic_name")
     FIELDS = (
+        ("topic_name", "string", "0-1", {"ignorable": True}),
         ("topic_id", "uuid", "2+", {"ignorable": True}),
         ("partitions", (AlterPartitionRequestPartitionData,), "0+"),
     )
@@ -71,17 +72,20 @@ class AlterPartitionRequestTopicData(Struct):
         self,
         topic_id: bytes = ZERO_UUID,
         partitions: list[AlterPartitionRequestPartitionData] = UNSET,
+        topic_name: str = "",
     ) -> None:
         self.topic_id = topic_id
         self.partitions: list[AlterPartitionRequestPartitionData] = (
             [] if partitions is UNSET else partitions
         )
+        self.topic_name = topic_name
 
 
 class AlterPartitionRequest(Request["AlterPartitionResponse"]):
     API_KEY: ClassVar[int] = 56
     MIN_VERSION: ClassVar[int] = 2
     MAX_VERSION: ClassVar[int] = 3
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 2)
     FLEXIBLE: ClassVar[int] = 0
 
     __slots__ = ("broker_id", "broker_epoch", "topics")
@@ -142,8 +146,9 @@ class AlterPartitionResponsePartitionData(Struct):
 
 
 class AlterPartitionResponseTopicData(Struct):
-    __slots__ = ("topic_id", "partitions")
+    __slots__ = ("topic_id", "partitions", "topic_name")
     FIELDS = (
+        ("topic_name", "string", "0-1", {"ignorable": True}),
         ("topic_id", "uuid", "2+", {"ignorable": True}),
         ("partitions", (AlterPartitionResponsePartitionData,), "0+"),
     )
@@ -152,17 +157,20 @@ class AlterPartitionResponseTopicData(Struct):
         self,
         topic_id: bytes = ZERO_UUID,
         partitions: list[AlterPartitionResponsePartitionData] = UNSET,
+        topic_name: str = "",
     ) -> None:
         self.topic_id = topic_id
         self.partitions: list[AlterPartitionResponsePartitionData] = (
             [] if partitions is UNSET else partitions
         )
+        self.topic_name = topic_name
 
 
 class AlterPartitionResponse(Message):
     API_KEY: ClassVar[int] = 56
     MIN_VERSION: ClassVar[int] = 2
     MAX_VERSION: ClassVar[int] = 3
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 2)
     FLEXIBLE: ClassVar[int] = 0
 
     __slots__ = ("throttle_time_ms", "error_code", "topics")

@@ -70,6 +70,7 @@ class CreateTopicsRequest(Request["CreateTopicsResponse"]):
     API_KEY: ClassVar[int] = 19
     MIN_VERSION: ClassVar[int] = 2
     MAX_VERSION: ClassVar[int] = 7
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 2)
     FLEXIBLE: ClassVar[int] = 5
 
     __slots__ = ("topics", "timeout_ms", "validate_only")
@@ -162,6 +163,7 @@ class CreateTopicsResponse(Message):
     API_KEY: ClassVar[int] = 19
     MIN_VERSION: ClassVar[int] = 2
     MAX_VERSION: ClassVar[int] = 7
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 2)
     FLEXIBLE: ClassVar[int] = 5
 
     __slots__ = ("throttle_time_ms", "topics")

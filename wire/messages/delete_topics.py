@@ -27,6 +27,7 @@ class DeleteTopicsRequest(Request["DeleteTopicsResponse"]):
     API_KEY: ClassVar[int] = 20
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 6
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 4
 
     __slots__ = ("topics", "topic_names", "timeout_ms")
@@ -73,6 +74,7 @@ class DeleteTopicsResponse(Message):
     API_KEY: ClassVar[int] = 20
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 6
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 4
 
     __slots__ = ("throttle_time_ms", "responses")

@@ -11,6 +11,7 @@ class DescribeAclsRequest(Request["DescribeAclsResponse"]):
     API_KEY: ClassVar[int] = 29
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 3
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 2
 
     __slots__ = (
@@ -99,6 +100,7 @@ class DescribeAclsResponse(Message):
     API_KEY: ClassVar[int] = 29
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 3
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 2
 
     __slots__ = ("throttle_time_ms", "error_code", "error_message", "resources")

@@ -32,6 +32,7 @@ class DescribeConfigsRequest(Request["DescribeConfigsResponse"]):
     API_KEY: ClassVar[int] = 32
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 4
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 4
 
     __slots__ = ("resources", "include_synonyms", "include_documentation")
@@ -81,11 +82,13 @@ class DescribeConfigsResourceResult(Struct):
         "synonyms",
         "config_type",
         "documentation",
+        "is_default",
     )
     FIELDS = (
         ("name", "string", "0+"),
         ("value", "string", "0+", {"nullable": "0+"}),
         ("read_only", "bool", "0+"),
+        ("is_default", "bool", "0"),
         ("config_source", "int8", "1+", {"ignorable": True, "default": -1}),
         ("is_sensitive", "bool", "0+"),
         ("synonyms", (DescribeConfigsSynonym,), "1+", {"ignorable": True}),
@@ -103,6 +106,7 @@ class DescribeConfigsResourceResult(Struct):
         synonyms: list[DescribeConfigsSynonym] = UNSET,
         config_type: int = 0,
         documentation: str | None = "",
+        is_default: bool = False,
     ) -> None:
         self.name = name
         self.value = value
@@ -112,6 +116,7 @@ class DescribeConfigsResourceResult(Struct):
         self.synonyms: list[DescribeConfigsSynonym] = [] if synonyms is UNSET else synonyms
         self.config_type = config_type
         self.documentation = documentation
+        self.is_default = is_default
 
 
 class DescribeConfigsResult(Struct):
@@ -143,6 +148,7 @@ class DescribeConfigsResponse(Message):
     API_KEY: ClassVar[int] = 32
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 4
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 4
 
     __slots__ = ("throttle_time_ms", "results")

@@ -27,6 +27,7 @@ class DescribeDelegationTokenRequest(Request["DescribeDelegationTokenResponse"])
     API_KEY: ClassVar[int] = 41
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 3
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 2
 
     __slots__ = ("owners",)
@@ -112,6 +113,7 @@ class DescribeDelegationTokenResponse(Message):
     API_KEY: ClassVar[int] = 41
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 3
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 2
 
     __slots__ = ("error_code", "tokens", "throttle_time_ms")

@@ -27,6 +27,7 @@ class DescribeLogDirsRequest(Request["DescribeLogDirsResponse"]):
     API_KEY: ClassVar[int] = 35
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 5
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 2
 
     __slots__ = ("topics",)
@@ -111,6 +112,7 @@ class DescribeLogDirsResponse(Message):
     API_KEY: ClassVar[int] = 35
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 5
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 2
 
     __slots__ = ("throttle_time_ms", "error_code", "results")

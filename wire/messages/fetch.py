@@ -111,6 +111,7 @@ class FetchRequest(Request["FetchResponse"]):
     API_KEY: ClassVar[int] = 1
     MIN_VERSION: ClassVar[int] = 4
     MAX_VERSION: ClassVar[int] = 18
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 4)
     FLEXIBLE: ClassVar[int] = 12
 
     __slots__ = (
@@ -345,6 +346,7 @@ class FetchResponse(Message):
     API_KEY: ClassVar[int] = 1
     MIN_VERSION: ClassVar[int] = 4
     MAX_VERSION: ClassVar[int] = 18
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 4)
     FLEXIBLE: ClassVar[int] = 12
 
     __slots__ = ("throttle_time_ms", "error_code", "session_id", "responses", "node_endpoints")

@@ -8,11 +8,12 @@ from ..message import UNSET, Message, Request, Struct
 
 
 class ListOffsetsPartition(Struct):
-    __slots__ = ("partition_index", "current_leader_epoch", "timestamp")
+    __slots__ = ("partition_index", "current_leader_epoch", "timestamp", "max_num_offsets")
     FIELDS = (
         ("partition_index", "int32", "0+"),
         ("current_leader_epoch", "int32", "4+", {"ignorable": True, "default": -1}),
         ("timestamp", "int64", "0+"),
+        ("max_num_offsets", "int32", "0", {"default": 1}),
     )
 
     def __init__(
@@ -20,10 +21,12 @@ class ListOffsetsPartition(Struct):
         partition_index: int = 0,
         current_leader_epoch: int = -1,
         timestamp: int = 0,
+        max_num_offsets: int = 1,
     ) -> None:
         self.partition_index = partition_index
         self.current_leader_epoch = current_leader_epoch
         self.timestamp = timestamp
+        self.max_num_offsets = max_num_offsets
 
 
 class ListOffsetsTopic(Struct):
@@ -46,6 +49,7 @@ class ListOffsetsRequest(Request["ListOffsetsResponse"]):
     API_KEY: ClassVar[int] = 2
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 11
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 6
 
     __slots__ = ("replica_id", "isolation_level", "topics", "timeout_ms")
@@ -70,10 +74,18 @@ class ListOffsetsRequest(Request["ListOffsetsResponse"]):
 
 
 class ListOffsetsPartitionResponse(Struct):
-    __slots__ = ("partition_index", "error_code", "timestamp", "offset", "leader_epoch")
+    __slots__ = (
+        "partition_index",
+        "error_code",
+        "timestamp",
+        "offset",
+        "leader_epoch",
+        "old_style_offsets",
+    )
     FIELDS = (
         ("partition_index", "int32", "0+"),
         ("error_code", "int16", "0+"),
+        ("old_style_offsets", ("int64",), "0"),
         ("timestamp", "int64", "1+", {"default": -1}),
         ("offset", "int64", "1+", {"default": -1}),
         ("leader_epoch", "int32", "4+", {"default": -1}),
@@ -86,12 +98,14 @@ class ListOffsetsPartitionResponse(Struct):
         timestamp: int = -1,
         offset: int = -1,
         leader_epoch: int = -1,
+        old_style_offsets: list[int] = UNSET,
     ) -> None:
         self.partition_index = partition_index
         self.error_code = error_code
         self.timestamp = timestamp
         self.offset = offset
         self.leader_epoch = leader_epoch
+        self.old_style_offsets: list[int] = [] if old_style_offsets is UNSET else old_style_offsets
 
 
 class ListOffsetsTopicResponse(Struct):
@@ -116,6 +130,7 @@ class ListOffsetsResponse(Message):
     API_KEY: ClassVar[int] = 2
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 11
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 6
 
     __slots__ = ("throttle_time_ms", "topics")

@@ -13,11 +13,13 @@ class OffsetCommitRequestPartition(Struct):
         "committed_offset",
         "committed_leader_epoch",
         "committed_metadata",
+        "commit_timestamp",
     )
     FIELDS = (
         ("partition_index", "int32", "0+"),
         ("committed_offset", "int64", "0+"),
         ("committed_leader_epoch", "int32", "6+", {"ignorable": True, "default": -1}),
+        ("commit_timestamp", "int64", "1", {"default": -1}),
         ("committed_metadata", "string", "0+", {"nullable": "0+"}),
     )
 
@@ -27,11 +29,13 @@ class OffsetCommitRequestPartition(Struct):
         committed_offset: int = 0,
         committed_leader_epoch: int = -1,
         committed_metadata: str | None = "",
+        commit_timestamp: int = -1,
     ) -> None:
         self.partition_index = partition_index
         self.committed_offset = committed_offset
         self.committed_leader_epoch = committed_leader_epoch
         self.committed_metadata = committed_metadata
+        self.commit_timestamp = commit_timestamp
 
 
 class OffsetCommitRequestTopic(Struct):
@@ -59,6 +63,7 @@ class OffsetCommitRequest(Request["OffsetCommitResponse"]):
     API_KEY: ClassVar[int] = 8
     MIN_VERSION: ClassVar[int] = 2
     MAX_VERSION: ClassVar[int] = 10
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 2)
     FLEXIBLE: ClassVar[int] = 8
 
     __slots__ = (
@@ -136,6 +141,7 @@ class OffsetCommitResponse(Message):
     API_KEY: ClassVar[int] = 8
     MIN_VERSION: ClassVar[int] = 2
     MAX_VERSION: ClassVar[int] = 10
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 2)
     FLEXIBLE: ClassVar[int] = 8
 
     __slots__ = ("throttle_time_ms", "topics")

@@ -68,6 +68,7 @@ class OffsetFetchRequest(Request["OffsetFetchResponse"]):
     API_KEY: ClassVar[int] = 9
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 10
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 6
 
     __slots__ = ("group_id", "topics", "groups", "require_stable")
@@ -215,6 +216,7 @@ class OffsetFetchResponse(Message):
     API_KEY: ClassVar[int] = 9
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 10
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 6
 
     __slots__ = ("throttle_time_ms", "topics", "error_code", "groups")

@@ -46,6 +46,7 @@ class OffsetForLeaderEpochRequest(Request["OffsetForLeaderEpochResponse"]):
     API_KEY: ClassVar[int] = 23
     MIN_VERSION: ClassVar[int] = 2
     MAX_VERSION: ClassVar[int] = 4
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 2)
     FLEXIBLE: ClassVar[int] = 4
 
     __slots__ = ("replica_id", "topics")
@@ -105,6 +106,7 @@ class OffsetForLeaderEpochResponse(Message):
     API_KEY: ClassVar[int] = 23
     MIN_VERSION: ClassVar[int] = 2
     MAX_VERSION: ClassVar[int] = 4
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 2)
     FLEXIBLE: ClassVar[int] = 4
 
     __slots__ = ("throttle_time_ms", "topics")

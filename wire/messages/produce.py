@@ -51,6 +51,7 @@ class ProduceRequest(Request["ProduceResponse"]):
     API_KEY: ClassVar[int] = 0
     MIN_VERSION: ClassVar[int] = 3
     MAX_VERSION: ClassVar[int] = 13
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 3)
     FLEXIBLE: ClassVar[int] = 9
 
     __slots__ = ("transactional_id", "acks", "timeout_ms", "topic_data")
@@ -200,6 +201,7 @@ class ProduceResponse(Message):
     API_KEY: ClassVar[int] = 0
     MIN_VERSION: ClassVar[int] = 3
     MAX_VERSION: ClassVar[int] = 13
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 3)
     FLEXIBLE: ClassVar[int] = 9
 
     __slots__ = ("responses", "throttle_time_ms", "node_endpoints")

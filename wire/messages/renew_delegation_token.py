@@ -11,6 +11,7 @@ class RenewDelegationTokenRequest(Request["RenewDelegationTokenResponse"]):
     API_KEY: ClassVar[int] = 39
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 2
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 2
 
     __slots__ = ("hmac", "renew_period_ms")
@@ -32,6 +33,7 @@ class RenewDelegationTokenResponse(Message):
     API_KEY: ClassVar[int] = 39
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 2
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 2
 
     __slots__ = ("error_code", "expiry_timestamp_ms", "throttle_time_ms")

@@ -62,6 +62,7 @@ class WriteTxnMarkersRequest(Request["WriteTxnMarkersResponse"]):
     API_KEY: ClassVar[int] = 27
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 2
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 1
 
     __slots__ = ("markers",)
@@ -130,6 +131,7 @@ class WriteTxnMarkersResponse(Message):
     API_KEY: ClassVar[int] = 27
     MIN_VERSION: ClassVar[int] = 1
     MAX_VERSION: ClassVar[int] = 2
+    REMOVED_VERSIONS: ClassVar[range] = range(0, 1)
     FLEXIBLE: ClassVar[int] = 1
 
     __slots__ = ("markers",)
