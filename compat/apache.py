@@ -22,7 +22,7 @@ import zipfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from kbroker.releases.release import DEFAULT, NAMES, UnknownRelease, find_release
+from kbroker.releases.release import CHOICES, DEFAULT, UnknownRelease, find_release
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
@@ -63,10 +63,14 @@ TOOLS = {
     "verifiable-producer": "org.apache.kafka.tools.VerifiableProducer",
 }
 
-# Tools whose class has another name since Kafka 4.4.
+# The classes that some releases have instead: the first two since 4.4, the others until 3.9.
 _MOVED = {
     "configs": "org.apache.kafka.tools.ConfigCommand",
     "storage": "org.apache.kafka.tools.StorageTool",
+    "acls": "kafka.admin.AclCommand",
+    "api-versions": "kafka.admin.BrokerApiVersionsCommand",
+    "console-producer": "kafka.tools.ConsoleProducer",
+    "dump-log": "kafka.tools.DumpLogSegments",
 }
 
 # Flags for a JVM that runs for a second or two: no second compiler, no collector threads.
@@ -118,7 +122,7 @@ OPTION: Mapping[str, Any] = {
     "type": _release,
     "default": DEFAULT,
     "metavar": "RELEASE",
-    "help": f"the Apache Kafka that judges: {' or '.join(NAMES)} (default: {DEFAULT.name})",
+    "help": f"the Apache Kafka that judges: {CHOICES} (default: {DEFAULT.name})",
 }
 
 
@@ -172,6 +176,8 @@ def jars(cache: Path, artifacts: Iterable[tuple[str, str, str]]) -> Path:
         pom = cache / "pom.xml"
         pom.write_text(_pom(artifacts))
         goal = ["dependency:copy-dependencies", f"-DoutputDirectory={cache / 'libs'}"]
+        # Kafka 3.9 brings a second SLF4J binding, about which every tool would warn.
+        goal.append("-DexcludeArtifactIds=slf4j-reload4j")
         subprocess.run(["mvn", "-q", "-B", "-f", str(pom), *goal], check=True)
 
     _fill_once(cache, fetch)
@@ -225,12 +231,18 @@ def tool_command(
 @functools.cache
 def main_class(name: str, folder: Path) -> str:
     """Return the main class of a tool in the jars of a folder."""
-    if name in _MOVED:
-        for jar in folder.glob("kafka-tools-[0-9]*.jar"):
-            with zipfile.ZipFile(jar) as held:
-                if f"{_MOVED[name].replace('.', '/')}.class" in held.namelist():
-                    return _MOVED[name]
+    if name in _MOVED and not has_class(folder, TOOLS[name]):
+        return _MOVED[name]
     return TOOLS[name]
+
+
+def has_class(folder: Path, name: str) -> bool:
+    """Return True if one of Kafka's jars in a folder has the class."""
+    for jar in folder.glob("kafka*.jar"):
+        with zipfile.ZipFile(jar) as held:
+            if f"{name.replace('.', '/')}.class" in held.namelist():
+                return True
+    return False
 
 
 def run_tool(

@@ -2,8 +2,8 @@
 
     python -m compat.releases 4.4.0 [--check]
 
-`--check` writes nothing, and fails if the file differs. A new release is added to RELEASES in
-`kbroker/releases/__init__.py`.
+`--check` writes nothing, and fails if the file differs. A release is written as its difference
+from the next one in NAMES of `kbroker/releases/release.py`, so write the newer one first.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from pathlib import Path
 import kbroker
 
 from .facts import facts_of
-from .module import module_name, module_text
+from .module import module_name, module_text, next_module, tables_of
 
 FOLDER = Path(kbroker.__file__).parent / "releases"
 
@@ -27,7 +27,8 @@ def main() -> int:
     parser.add_argument("--check", action="store_true", help="only say whether the file differs")
     arguments = parser.parse_args()
     path = FOLDER / f"{module_name(arguments.version)}.py"
-    text = module_text(arguments.version, facts_of(arguments.version))
+    tables = tables_of(facts_of(arguments.version))
+    text = module_text(arguments.version, tables, next_module(arguments.version))
     if arguments.check:
         if path.exists() and path.read_text() == text:
             return 0

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 JAVA = Path(__file__).parent / "java"
+_FEATURE = "org.apache.kafka.server.common.Feature"  # one of the classes that 3.9 lacks
 
 
 def facts_of(version: str) -> dict[str, Any]:
@@ -25,8 +26,9 @@ def facts_of(version: str) -> dict[str, Any]:
     with tempfile.TemporaryDirectory() as folder:
         classes = Path(folder)
         jars = f"{apache.libs(version)}/*"
-        compile_java = ["javac", "-cp", jars, "-d", str(classes), str(JAVA / "Facts.java")]
-        subprocess.run(compile_java, check=True)
+        is_current = apache.has_class(apache.libs(version), _FEATURE)
+        sources = JAVA / "Facts.java", JAVA / ("current" if is_current else "former") / "Moved.java"
+        subprocess.run(["javac", "-cp", jars, "-d", classes, *sources], check=True)
         command = apache.java_command(
             "Facts", heap="1G", flags=apache.SHORT_RUN, classes=classes, version=version
         )

@@ -1,12 +1,37 @@
-"""The text of a module of `kbroker/releases`, from the facts of a release."""
+"""The text of a module of `kbroker/releases`, from the facts of a release.
+
+The newest release has whole tables. Each other has its differences from the next release.
+"""
 
 from __future__ import annotations
 
 import json
+import textwrap
+from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
+from kbroker.releases.release import NAMES
+
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterator, Mapping
+    from types import ModuleType
+
+# The names in a module, with their comments.
+_COMMENTS = {
+    "APIS": "API key: (oldest version, latest stable version, latest of all, kinds of listener).",
+    "METADATA_VERSIONS": "Level of metadata.version: (its name, whether it changes the metadata).",
+    "METADATA_VERSION_LATEST": "The level of metadata.version that a new cluster gets.",
+    "FEATURES": "Feature: (highest level in production, what a level needs, from which "
+    "metadata.version on a cluster gets which level).",
+    "RECORDS": "Record: (lowest version, highest version).",
+    "ELEMENTS_MAX": "The most elements of an array that are decoded.",
+    "TAGGED_FIELDS_MAX": "The most tagged fields of a section that are decoded.",
+    "ERRORS": "Error code: (name, whether a client may try again, text).",
+    "BROKER_KEYS": "Key: (type, default, valid values, how it is changed, internal, synonyms).",
+    "TOPIC_KEYS": "The keys of topics, in the same form.",
+    "GROUP_KEYS": "The keys of groups.",
+    "CLIENT_METRICS_KEYS": "The keys of client metrics subscriptions.",
+}
 
 
 def module_name(version: str) -> str:
@@ -14,107 +39,103 @@ def module_name(version: str) -> str:
     return "v" + "_".join(version.split(".")[:2])
 
 
-def module_text(version: str, facts: Mapping[str, Any]) -> str:
-    """Return the formatted source of a release's module."""
+def tables_of(facts: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the values that a release's module must have, by their names."""
     levels = [level for level, _, _ in facts["metadata_versions"]]
-    features = {
-        name: (
-            each["latest_production"],
-            {int(level): needs for level, needs in each.get("dependencies", {}).items() if needs},
-            _changes(levels, each.get("defaults", ())),
-        )
-        for name, each in facts["features"].items()
-    }
-    apis = {
-        int(key): (each["oldest"], each["latest"], each["unstable"])
-        for key, each in facts["apis"].items()
-        if each["unstable"] >= 0
-    }
-    by_listener = {
-        listener: tuple(
-            int(key)
+    return {
+        "APIS": {
+            int(key): (each["oldest"], each["latest"], each["unstable"], listeners)
             for key, each in facts["apis"].items()
-            if listener in each["listeners"] and each["unstable"] >= 0
-        )
-        for listener in ("BROKER", "CONTROLLER")
-    }
-    keys = {
-        resource: {
+            if each["latest"] >= 0
+            and (listeners := tuple(kind for kind in each["listeners"] if kind != "ZK_BROKER"))
+        },
+        "METADATA_VERSIONS": {
+            level: tuple(rest) for level, *rest in facts["metadata_versions"] if level > 0
+        },
+        "METADATA_VERSION_LATEST": facts["latest_production"],
+        "FEATURES": {
             name: (
-                each["type"],
-                None if each["required"] else each["default"],
-                each["validator"],
-                each["mode"],
-                each["internal"],
-                tuple(each["synonyms"]),
+                each["latest_production"],
+                {int(at): needs for at, needs in each.get("dependencies", {}).items() if needs},
+                _changes(levels, each["defaults"]),
             )
-            for name, each in sorted(found.items())
-        }
-        for resource, found in facts["keys"].items()
+            for name, each in facts["features"].items()
+        },
+        "RECORDS": dict(facts["records"]),
+        "ELEMENTS_MAX": facts["elements_max"],
+        "TAGGED_FIELDS_MAX": facts["tagged_fields_max"],
+        "ERRORS": {code: tuple(rest) for code, *rest in facts["errors"]},
+        **{
+            f"{resource}_KEYS": {name: _key_row(each) for name, each in found.items()}
+            for resource, found in facts["keys"].items()
+        },
     }
-    errors = tuple((code, name, retriable, text) for code, name, retriable, text in facts["errors"])
-    versions = tuple((level, name, changed) for level, name, changed in facts["metadata_versions"])
-    return "\n".join(
-        (
-            f'"""Apache Kafka {version}, as its own classes say. Made by `python -m '
-            f'compat.releases {version}`."""',
-            "# fmt: off",
-            "# ruff: noqa: E501",
-            "",
-            f"VERSION = {_literal(version)}",
-            "",
-            "# API key: (oldest version, latest stable version, latest of all).",
-            _table("APIS", apis),
-            "# The keys of the APIs that each kind of listener serves.",
-            _table("LISTENERS", by_listener),
-            "# (level of metadata.version, its name, whether it changes the metadata).",
-            f"METADATA_VERSIONS = {_lines(versions)}",
-            "# The level of metadata.version that a new cluster gets.",
-            f"METADATA_VERSION_LATEST = {facts['latest_production']}",
-            "",
-            "# Feature: (highest level in production, what a level needs,",
-            "#           from which metadata.version on a cluster gets which level).",
-            _table("FEATURES", features),
-            "# Record: (lowest version, highest version).",
-            _table("RECORDS", dict(sorted(facts["records"].items()))),
-            "# Elements of an array, and tagged fields of a section, that are decoded at most.",
-            f"ELEMENTS_MAX = {facts['elements_max']}",
-            f"TAGGED_FIELDS_MAX = {facts['tagged_fields_max']}",
-            "",
-            "# (code, name, whether a client may try again, text).",
-            f"ERRORS = {_lines(errors)}",
-            "# Key: (type, default, valid values, how a broker changes it, internal, synonyms).",
-            "KEYS = {",
-            *(
-                f"    {_literal(resource)}: {_table('', found, indent=4)}"
-                for resource, found in keys.items()
-            ),
-            "}",
-            "",
-        )
-    )
+
+
+def module_text(version: str, tables: Mapping[str, Any], later: ModuleType | None) -> str:
+    """Return the source of a release's module. `later` is the next release's, if there is one."""
+    what = "as its own classes say" if later is None else f"as it differs from {later.VERSION}"
+    lines = [
+        f'"""Apache Kafka {version}, {what}. Made by `python -m compat.releases {version}`."""',
+        "# fmt: off",
+        "# ruff: noqa: E501",
+        "",
+    ]
+    if later is not None:
+        name = module_name(later.VERSION)
+        lines += [f"from . import {name} as later", "from .difference import changed", ""]
+    lines.append(f"VERSION = {_literal(version)}")
+    for name, comment in _COMMENTS.items():
+        value = tables[name]
+        lines += ["", f"# {comment}"]
+        if not isinstance(value, dict):
+            lines.append(f"{name} = {_literal(value)}")
+        elif later is None:
+            lines += [f"{name} = {{", *_rows(value, "    "), "}"]
+        else:
+            lines += _difference(name, value, getattr(later, name))
+    return "\n".join(lines) + "\n"
+
+
+def _key_row(key: Mapping[str, Any]) -> tuple[Any, ...]:
+    default = None if key["required"] else key["default"]
+    synonyms = tuple(key["synonyms"])
+    return key["type"], default, key["validator"], key["mode"], key["internal"], synonyms
 
 
 def _changes(levels: list[int], defaults: list[int]) -> dict[int, int]:
     """Return the default of a feature at each level where that default changes."""
     changes = {}
     last = 0
-    for level, default in zip(levels, defaults, strict=True) if defaults else ():
+    for level, default in zip(levels, defaults, strict=True):
         if default != last:
             changes[level] = last = default
     return changes
 
 
-def _table(name: str, entries: Mapping[Any, Any], indent: int = 0) -> str:
-    space = " " * indent
-    body = "".join(
-        f"{space}    {_literal(key)}: {_literal(value)},\n" for key, value in entries.items()
-    )
-    return f"{name} = {{\n{body}}}\n" if name else f"{{\n{body}{space}}},"
+def _difference(name: str, table: Mapping[Any, Any], later: Mapping[Any, Any]) -> Iterator[str]:
+    """Yield the lines that build `table` from the next release's."""
+    without = " ".join(f"{_literal(key)}," for key in sorted(later) if key not in table)
+    other = {key: row for key, row in table.items() if later.get(key) != row}
+    if not without and not other:
+        yield f"{name} = later.{name}"
+        return
+    yield f"{name} = changed("
+    yield f"    later.{name},"
+    wrapped = textwrap.wrap(without, 112, break_long_words=False, break_on_hyphens=False)
+    yield from _argument("without", "()", [" " * 8 + line for line in wrapped])
+    yield from _argument("other", "{}", _rows(other, " " * 8))
+    yield ")"
 
 
-def _lines(rows: tuple[tuple[Any, ...], ...]) -> str:
-    return "(\n" + "".join(f"    {_literal(row)},\n" for row in rows) + ")\n"
+def _argument(name: str, brackets: str, lines: list[str]) -> list[str]:
+    if not lines:
+        return [f"    {name}={brackets},"]
+    return [f"    {name}={brackets[0]}", *lines, f"    {brackets[1]},"]
+
+
+def _rows(table: Mapping[Any, Any], indent: str) -> list[str]:
+    return [f"{indent}{_literal(key)}: {_literal(table[key])}," for key in sorted(table)]
 
 
 def _literal(value: Any) -> str:
@@ -127,3 +148,14 @@ def _literal(value: Any) -> str:
         inner = ", ".join(map(_literal, value))
         return f"({inner},)" if len(value) == 1 else f"({inner})"
     return repr(value)
+
+
+def next_module(version: str) -> ModuleType | None:
+    """Import the module of the release after `version`, or return None if there is none."""
+    own = _numbers(version)
+    later = [name for name in NAMES if _numbers(name) > own]
+    return import_module(f"kbroker.releases.{module_name(later[0])}") if later else None
+
+
+def _numbers(version: str) -> list[int]:
+    return [int(part) for part in version.split(".")[:2]]

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from importlib import import_module
+
 import pytest
 
 from compat.releases.__main__ import FOLDER
 from compat.releases.facts import facts_of
-from compat.releases.module import module_name, module_text
+from compat.releases.module import module_name, module_text, next_module, tables_of
 from kbroker.releases.release import RELEASES, Release
 
 
@@ -15,6 +17,8 @@ from kbroker.releases.release import RELEASES, Release
 def test_the_committed_release_modules_match_the_data_extracted_from_kafka(
     release: Release,
 ) -> None:
-    version = release.version
-    committed = (FOLDER / f"{module_name(version)}.py").read_text()
-    assert committed == module_text(version, facts_of(version))
+    version, name = release.version, module_name(release.version)
+    tables = tables_of(facts_of(version))
+    module = import_module(f"kbroker.releases.{name}")
+    assert {each: getattr(module, each) for each in tables} == tables
+    assert (FOLDER / f"{name}.py").read_text() == module_text(version, tables, next_module(version))

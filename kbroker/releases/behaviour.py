@@ -68,25 +68,33 @@ class Behaviour(NamedTuple):
     """telemetry.max.bytes also limits the size of pushed metrics after decompression."""
 
 
-BEHAVIOUR: Final[Mapping[str, Behaviour]] = {
-    "4.3": Behaviour(
-        shows_bounds_of_group_keys=False,
-        refuses_repeated_entries=False,
-        formats_with_snapshot=False,
-        refuses_cordoned_brokers=False,
-        says_that_broker_id_is_deprecated=False,
-        assigns_to_empty_groups=False,
-        reassigns_for_another_assignor=False,
-        replaces_members_of_full_groups=False,
-        checks_classic_joins_of_consumer_groups=False,
-        shares_added_partitions_from_start=False,
-        refuses_negative_share_epochs=False,
-        keeps_highest_share_start_offset=False,
-        has_one_text_for_state_epochs=False,
-        has_static_streams_members=False,
-        tracks_task_offsets=False,
-        changes_task_roles_in_place=False,
-        limits_decompressed_telemetry=False,
-    ),
-    "4.4": Behaviour(),
-}
+# Each release is the next one with its differences.
+_V4_4: Final = Behaviour()
+_V4_3: Final = _V4_4._replace(
+    shows_bounds_of_group_keys=False,
+    refuses_repeated_entries=False,
+    formats_with_snapshot=False,
+    refuses_cordoned_brokers=False,
+    says_that_broker_id_is_deprecated=False,
+    assigns_to_empty_groups=False,
+    reassigns_for_another_assignor=False,
+    replaces_members_of_full_groups=False,
+    checks_classic_joins_of_consumer_groups=False,
+    shares_added_partitions_from_start=False,
+    refuses_negative_share_epochs=False,
+    keeps_highest_share_start_offset=False,
+    has_one_text_for_state_epochs=False,
+    has_static_streams_members=False,
+    tracks_task_offsets=False,
+    changes_task_roles_in_place=False,
+    limits_decompressed_telemetry=False,
+)
+_V3_9: Final = _V4_3._replace(
+    # Keys and features
+    # APIs and the server
+    # Records
+    # Groups and transactions
+    # Directories and clusters
+)
+
+BEHAVIOUR: Final[Mapping[str, Behaviour]] = {"3.9": _V3_9, "4.3": _V4_3, "4.4": _V4_4}

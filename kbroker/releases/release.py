@@ -1,6 +1,7 @@
 """One release of Apache Kafka: which APIs, levels and keys it has.
 
-A release is data (`v4_4.py` and its like), imported when it is first asked for.
+A release is data (`v4_4.py` and its like), imported when it is first asked for. Only the newest
+has whole tables; each other imports the next one and lists its differences.
 """
 
 from __future__ import annotations
@@ -18,8 +19,9 @@ if TYPE_CHECKING:
 
 ConfiguredResource: TypeAlias = Literal["BROKER", "TOPIC", "GROUP", "CLIENT_METRICS"]
 
-# From the oldest to the newest; the newest has everything that any other has.
-NAMES: Final = ("4.3", "4.4")
+# From the oldest to the newest. An older release may have keys and versions that the newest lacks.
+NAMES: Final = ("3.9", "4.3", "4.4")
+CHOICES: Final = f"{', '.join(NAMES[:-1])} or {NAMES[-1]}"  # for help texts
 
 
 class UnknownRelease(ValueError):
@@ -63,10 +65,18 @@ class Release:
         self, key: int, listener: Literal["BROKER", "CONTROLLER"] = "BROKER"
     ) -> tuple[int, int] | None:
         """Return the API's oldest and latest stable versions, or None if the listener lacks it."""
-        if key not in self._facts.LISTENERS[listener]:
-            return None
-        oldest, latest, _ = self._facts.APIS[key]
-        return oldest, latest
+        oldest, latest, _, listeners = self._facts.APIS.get(key, (0, 0, 0, ()))
+        return (oldest, latest) if listener in listeners else None
+
+    def has_api(self, key: int, version: int | None = None) -> bool:
+        """Return True if a broker's listener serves the API, and `version` if it is given."""
+        versions = self.api_versions(key)
+        return versions is not None and (version is None or versions[0] <= version <= versions[1])
+
+    def record_versions(self, name: str) -> tuple[int, int] | None:
+        """Return the lowest and highest version of a stored record, or None if it is unknown."""
+        found: tuple[int, int] | None = self._facts.RECORDS.get(name)
+        return found
 
     @property
     def limits(self) -> Limits:
@@ -78,14 +88,15 @@ class Release:
         """The levels of metadata.version that the release can run at, with their names."""
         return {
             level: name
-            for level, name, _ in self._facts.METADATA_VERSIONS
+            for level, (name, _) in self._facts.METADATA_VERSIONS.items()
             if level <= self._facts.METADATA_VERSION_LATEST
         }
 
     @cached_property
     def metadata_changes(self) -> frozenset[int]:
         """The levels of metadata.version that brought metadata which an earlier one lacks."""
-        return frozenset(level for level, _, changes in self._facts.METADATA_VERSIONS if changes)
+        levels = self._facts.METADATA_VERSIONS.items()
+        return frozenset(level for level, (_, changes) in levels if changes)
 
     @cached_property
     def features(self) -> Mapping[str, int]:
@@ -109,17 +120,28 @@ class Release:
     @property
     def errors(self) -> Sequence[tuple[int, str, bool, str]]:
         """Each error code with its name, whether a client may try again, and its text."""
-        found: Sequence[tuple[int, str, bool, str]] = self._facts.ERRORS
-        return found
+        return [(code, *rest) for code, rest in self._facts.ERRORS.items()]
+
+    def has_error(self, code: int) -> bool:
+        """Return True if the release knows the error code."""
+        return code in self._facts.ERRORS
+
+    def error_text(self, code: int) -> str:
+        """Return the general message of an error code. Raises KeyError if it is unknown."""
+        return str(self._facts.ERRORS[code][2])
 
     def keys(self, resource: ConfiguredResource) -> Collection[str]:
         """Return the names of a resource type's configuration keys."""
-        found: Collection[str] = self._facts.KEYS[resource].keys()
+        found: Collection[str] = getattr(self._facts, f"{resource}_KEYS").keys()
         return found
+
+    def has_key(self, resource: ConfiguredResource, name: str) -> bool:
+        """Return True if the release has the configuration key."""
+        return name in self.keys(resource)
 
     def key(self, resource: ConfiguredResource, name: str) -> KeyFacts:
         """Return the definition of a configuration key. Raises KeyError if it is unknown."""
-        return KeyFacts(*self._facts.KEYS[resource][name])
+        return KeyFacts(*getattr(self._facts, f"{resource}_KEYS")[name])
 
 
 RELEASES: Final[Mapping[str, Release]] = {name: Release(name) for name in NAMES}
@@ -134,6 +156,7 @@ def find_release(text: str) -> Release:
     found = RELEASES.get(name)
     if found is None or any(not part.isdecimal() for part in text.split(".")):
         raise UnknownRelease(
-            f"kbroker does not know this release of Apache Kafka; it knows {' and '.join(NAMES)}"
+            "kbroker does not know this release of Apache Kafka; it knows "
+            f"{', '.join(NAMES[:-1])} and {NAMES[-1]}"
         )
     return found

@@ -8,6 +8,7 @@ import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.List;
 import java.util.Map;
+import java.util.function.Function;
 import java.util.function.IntPredicate;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.errors.RetriableException;
@@ -17,20 +18,19 @@ import org.apache.kafka.common.message.DescribeLogDirsRequestData;
 import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.protocol.ByteBufferAccessor;
 import org.apache.kafka.common.protocol.Errors;
-import org.apache.kafka.coordinator.group.GroupConfig;
-import org.apache.kafka.server.common.Feature;
 import org.apache.kafka.server.common.FeatureVersion;
 import org.apache.kafka.server.common.KRaftVersion;
 import org.apache.kafka.server.common.MetadataVersion;
 import org.apache.kafka.server.config.AbstractKafkaConfig;
 import org.apache.kafka.server.config.ConfigSynonym;
-import org.apache.kafka.server.config.DynamicBrokerConfig;
 import org.apache.kafka.server.config.ServerTopicConfigSynonyms;
 import org.apache.kafka.server.metrics.ClientMetricsConfigs;
 import org.apache.kafka.storage.internals.log.LogConfig;
 
 public class Facts {
     private static final ObjectMapper JSON = new ObjectMapper();
+
+    record Feature(String name, short latestProduction, FeatureVersion[] levels, Function<MetadataVersion, Short> defaultLevel) {}
 
     public static void main(String[] args) throws Exception {
         PrintStream out = new PrintStream(System.out, true, StandardCharsets.UTF_8);
@@ -44,7 +44,7 @@ public class Facts {
         ObjectNode keys = facts.putObject("keys");
         keys(keys.putObject("BROKER"), "BROKER", AbstractKafkaConfig.CONFIG_DEF);
         keys(keys.putObject("TOPIC"), "TOPIC", LogConfig.configDefCopy());
-        keys(keys.putObject("GROUP"), "GROUP", GroupConfig.CONFIG_DEF);
+        keys(keys.putObject("GROUP"), "GROUP", Moved.groupKeys());
         keys(keys.putObject("CLIENT_METRICS"), "CLIENT_METRICS", ClientMetricsConfigs.configDef());
         facts.set("elements_max", JSON.valueToTree(limit(1 << 20, Facts::takesElements)));
         facts.set("tagged_fields_max", JSON.valueToTree(limit(1 << 17, Facts::takesTaggedFields)));
@@ -84,20 +84,20 @@ public class Facts {
 
     // Per feature: its highest production level, and per metadata.version the level that a cluster of it gets.
     private static void features(ObjectNode features) {
-        for (Feature feature : Feature.PRODUCTION_FEATURES) {
-            ObjectNode one = features.putObject(feature.featureName());
+        for (Feature feature : Moved.features()) {
+            ObjectNode one = features.putObject(feature.name());
             one.put("latest_production", feature.latestProduction());
             ObjectNode needs = one.putObject("dependencies");
-            for (FeatureVersion level : feature.featureVersions()) {
+            for (FeatureVersion level : feature.levels()) {
                 needs.set(String.valueOf(level.featureLevel()), JSON.valueToTree(level.dependencies()));
             }
             ArrayNode defaults = one.putArray("defaults");
             for (MetadataVersion version : MetadataVersion.VERSIONS) {
-                defaults.add(feature.defaultLevel(version));
+                defaults.add(feature.defaultLevel().apply(version));
             }
         }
-        ObjectNode kraft = features.putObject(KRaftVersion.FEATURE_NAME);
-        kraft.put("latest_production", KRaftVersion.LATEST_PRODUCTION.featureLevel());
+        ObjectNode kraft = (ObjectNode) features.get(KRaftVersion.FEATURE_NAME);
+        kraft.remove("dependencies"); // the Raft client checks them, not the controller
         ArrayNode defaults = kraft.putArray("defaults"); // of a cluster whose voters may change
         for (MetadataVersion version : MetadataVersion.VERSIONS) {
             int level = 0;
@@ -110,7 +110,7 @@ public class Facts {
     }
 
     private static void keys(ObjectNode shown, String resource, ConfigDef definition) {
-        Map<String, String> modes = DynamicBrokerConfig.dynamicConfigUpdateModes();
+        Map<String, String> modes = Moved.updateModes();
         definition.configKeys().forEach((name, key) -> {
             ObjectNode one = shown.putObject(name);
             one.put("type", key.type.name());
@@ -126,12 +126,12 @@ public class Facts {
     private static List<String> synonyms(String resource, String name) {
         switch (resource) {
             case "BROKER":
-                return DynamicBrokerConfig.brokerConfigSynonyms(name, false);
+                return Moved.brokerSynonyms(name);
             case "TOPIC":
                 return ServerTopicConfigSynonyms.ALL_TOPIC_CONFIG_SYNONYMS
                     .getOrDefault(name, List.of()).stream().map(ConfigSynonym::name).toList();
             case "GROUP":
-                return GroupConfig.brokerSynonym(name).stream().toList();
+                return Moved.groupSynonyms(name);
             default:
                 return List.of();
         }

@@ -6,7 +6,7 @@ import logging
 import sys
 from typing import TYPE_CHECKING
 
-from kbroker.releases.release import DEFAULT, NAMES
+from kbroker.releases.release import CHOICES, DEFAULT
 
 if TYPE_CHECKING:
     import argparse
@@ -42,6 +42,5 @@ def add_settings(parser: argparse.ArgumentParser) -> None:
         "--as",
         dest="release",
         metavar="RELEASE",
-        help=f"answer as this release of Apache Kafka: {' or '.join(NAMES)} (default: "
-        f"{DEFAULT.name})",
+        help=f"answer as this release of Apache Kafka: {CHOICES} (default: {DEFAULT.name})",
     )

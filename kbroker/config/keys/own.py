@@ -6,10 +6,10 @@ from kbroker.config.errors import invalid_value
 from kbroker.config.key import BOOLEAN, INT, LIST, LONG, PASSWORD, STRING, Key, Keyed, Strings
 from kbroker.config.validators import at_least, rule
 from kbroker.config.values import Value, shown_in_error
-from kbroker.releases.release import DEFAULT, NAMES, UnknownRelease, find_release
+from kbroker.releases.release import CHOICES, DEFAULT, UnknownRelease, find_release
 
 
-@rule(f"{' or '.join(NAMES)}")
+@rule(CHOICES)
 def _known_release(name: str, value: Value) -> None:
     try:
         find_release(str(value))

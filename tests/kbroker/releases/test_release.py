@@ -7,13 +7,11 @@ import pytest
 from kbroker.releases.release import (
     NEWEST,
     RELEASES,
-    ConfiguredResource,
     UnknownRelease,
     find_release,
 )
 from kbroker.wire.errors import ErrorCode
 
-RESOURCES: tuple[ConfiguredResource, ...] = ("BROKER", "TOPIC", "GROUP", "CLIENT_METRICS")
 OLD, NEW = RELEASES["4.3"], RELEASES["4.4"]
 
 
@@ -26,21 +24,35 @@ def test_a_release_is_found_by_its_minor_or_patch_version(text: str, name: str) 
 
 @pytest.mark.parametrize("text", ["", "4", "4.2", "5.0", "4.4-IV2", "4.4.x", "newest", "4.4."])
 def test_an_unknown_release_is_rejected_with_the_list_of_known_ones(text: str) -> None:
-    with pytest.raises(UnknownRelease, match=r"it knows 4\.3 and 4\.4"):
+    with pytest.raises(UnknownRelease, match=r"it knows 3\.9, 4\.3 and 4\.4"):
         find_release(text)
 
 
-def test_the_newest_release_has_all_apis_and_config_keys_of_the_older_ones() -> None:
+def test_the_newest_release_has_the_latest_version_of_every_api() -> None:
     assert NEWEST is NEW
     for release in RELEASES.values():
         for key in range(100):
-            versions = release.api_versions(key)
-            if versions is not None:
-                newest = NEWEST.api_versions(key)
-                assert newest is not None
-                assert newest[0] <= versions[0] <= versions[1] <= newest[1]
-        for resource in RESOURCES:
-            assert set(release.keys(resource)) <= set(NEWEST.keys(resource))
+            if (versions := release.api_versions(key)) is not None:
+                assert NEWEST.has_api(key, versions[1])
+
+
+def test_release_3_9_has_apis_that_all_start_at_version_0() -> None:
+    release = RELEASES["3.9"]
+    keys = [key for key in range(100) if release.has_api(key)]
+    assert (len(keys), max(keys)) == (63, 81)  # with the two for telemetry, which need a plugin
+    assert all(release.has_api(key, 0) for key in keys)
+    assert [release.has_api(0, version) for version in (11, 12)] == [True, False]
+    assert [NEW.has_api(0, version) for version in (2, 3)] == [False, True]
+
+
+def test_release_3_9_has_its_own_features_errors_and_records() -> None:
+    release = RELEASES["3.9"]
+    assert list(release.metadata_level_names) == list(range(1, 22))
+    assert release.features == {"kraft.version": 1}
+    assert [release.has_error(code) for code in (127, 128)] == [True, False]
+    assert release.error_text(ErrorCode.INVALID_GROUP_ID) == "The configured groupId is invalid."
+    assert release.record_versions("RegisterBrokerRecord") == (0, 3)
+    assert release.record_versions("ClearElrRecord") is None
 
 
 @pytest.mark.parametrize(
