@@ -45,6 +45,10 @@ class NoAnswer(Exception):
     """The broker closed the connection or stayed silent where the scenario needs a response."""
 
 
+class NotServed(Exception):
+    """The scenario needs an API of which the brokers share no suitable version."""
+
+
 @dataclass(frozen=True)
 class Entry:
     """A step and its outcome. `answer` is a response's fields, or CLOSED, SILENT or GARBLED.
@@ -108,6 +112,7 @@ class Peer:
     now_ms: int
     transcript: list[Entry] = field(default_factory=list)
     topic_ids: dict[str, str] = field(default_factory=dict)  # hex id: name, of topics it made
+    latest: Entry | None = None  # the last exchange, even if it was a preparation
     _clients: dict[str, RawClient] = field(default_factory=dict)
     _correlation_id: int = 0
 
@@ -121,8 +126,11 @@ class Peer:
         return [version for version in known if first <= version <= last]
 
     def last(self, request: type[Message], below: int = 999) -> int:
-        """Return the newest version below `below` that both brokers serve."""
-        return max(self.shared(request, last=below - 1))
+        """Return the newest version below `below` that both brokers serve. Raises NotServed."""
+        versions = self.shared(request, last=below - 1)
+        if not versions:
+            raise NotServed(API_TABLE[request.API_KEY or 0].name)
+        return max(versions)
 
     def ask(
         self,
@@ -320,4 +328,5 @@ class Peer:
         silence_expected: bool = False,
     ) -> None:
         step = step.replace(self.prefix, "@")
-        self.transcript.append(Entry(step, api, version, request, answer, silence_expected))
+        self.latest = Entry(step, api, version, request, answer, silence_expected)
+        self.transcript.append(self.latest)

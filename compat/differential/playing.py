@@ -57,6 +57,7 @@ class Played:
     names: Names
     transcript: list[Entry]
     end: str = ""
+    latest: Entry | None = None  # the last exchange, even if it was a preparation
 
 
 def askable(left: Served, right: Served) -> Served:
@@ -139,6 +140,7 @@ def _play(
             ),
             peer.transcript,
             ends[letter],
+            peer.latest,
         )
         for letter, peer in peers.items()
     }
