@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from compat.raw import RawClient
-from kbroker.wire.api_keys import API_TABLE
+from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
@@ -61,19 +61,24 @@ class Played:
 
 
 def askable(left: Served, right: Served) -> Served:
-    """Return the versions that both brokers serve and that we can encode."""
+    """Return the versions that both brokers serve, of the APIs that we know."""
     found = {}
     for key, first in left.items():
-        second, api = right.get(key, range(0)), API_TABLE.get(key)
+        second = right.get(key, range(0))
         start, stop = max(first.start, second.start), min(first.stop, second.stop)
-        if api is not None and start < stop:
-            found[key] = range(max(start, api.min_version), stop)
+        if key in API_TABLE and start < stop:
+            found[key] = range(start, stop)
+    # Since Kafka 4.0, Produce is advertised from version 0 for the sake of librdkafka, but the old
+    # record formats are refused. A broker that has them also advertises Fetch from version 0.
+    if ApiKey.PRODUCE in found and 0 not in found.get(ApiKey.FETCH, ()):
+        served, removed = found[ApiKey.PRODUCE], API_TABLE[ApiKey.PRODUCE].removed_versions
+        found[ApiKey.PRODUCE] = range(max(served.start, removed.stop), served.stop)
     return found
 
 
 def playable(scenarios: Sequence[Scenario], versions: Served) -> list[Scenario]:
-    """Return the scenarios whose APIs are all served."""
-    return [s for s in scenarios if all(versions.get(r.API_KEY or 0) for r in s.requests)]
+    """Return the scenarios whose APIs are all served, at the versions that they need."""
+    return [s for s in scenarios if s.is_playable(versions)]
 
 
 def play_all(

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
 
     from compat.differential.peer import Peer
     from kbroker.wire.message import Message
@@ -21,7 +21,8 @@ class Scenario:
     """A scenario, and the APIs that it needs (`requests`).
 
     `in_turn` runs it on one side at a time, for state that a broker compared with itself would
-    share. `alone` runs it after all others, which would otherwise see its effects.
+    share. `alone` runs it after all others, which would otherwise see its effects. `since`
+    has the lowest useful version of some APIs: a broker without it lacks the scenario's subject.
     """
 
     name: str
@@ -29,16 +30,29 @@ class Scenario:
     play: Callable[[Peer], None]
     in_turn: bool = False
     alone: bool = False
+    since: tuple[tuple[type[Message], int], ...] = ()
+
+    def is_playable(self, versions: Mapping[int, range]) -> bool:
+        """Return whether these versions, by API key, include all that the scenario needs."""
+        needed = dict.fromkeys(self.requests, 0) | dict(self.since)
+        return all(
+            max(versions.get(request.API_KEY or 0, ()), default=-1) >= lowest
+            for request, lowest in needed.items()
+        )
 
 
 def scenario(
-    *requests: type[Message], in_turn: bool = False, alone: bool = False
+    *requests: type[Message],
+    in_turn: bool = False,
+    alone: bool = False,
+    since: Mapping[type[Message], int] | None = None,
 ) -> Callable[[Callable[[Peer], None]], Scenario]:
     """Mark a function as a scenario that needs these APIs, named `module.function`."""
 
     def made(play: Callable[[Peer], None]) -> Scenario:
         module = play.__module__.rpartition(".")[2]
-        return Scenario(f"{module}.{play.__name__}", requests, play, in_turn, alone)
+        lowest = tuple((since or {}).items())
+        return Scenario(f"{module}.{play.__name__}", requests, play, in_turn, alone, lowest)
 
     return made
 

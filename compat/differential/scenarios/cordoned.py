@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     IncrementalAlterConfigsRequest,
     in_turn=True,
     alone=True,
+    since={DescribeLogDirsRequest: 5},
 )
 def everywhere(peer: Peer) -> None:
     node = node_id(peer)

@@ -110,7 +110,8 @@ def several_levels(peer: Peer) -> None:
     asked = ApiVersionsRequest(client_software_name="a", client_software_version="1")
     answer = peer.quietly(asked, 4, ApiVersionsResponse)
     levels = {each.name: each.max_version_level for each in answer.finalized_features}
-    there = tuple((name, levels[name], UPGRADE) for name in ("group.version", "share.version"))
+    names = ("group.version", "share.version") if "share.version" in levels else (MV,)
+    there = tuple((name, levels[name], UPGRADE) for name in names)
     for version in peer.shared(UpdateFeaturesRequest, 1):
         for step, updates in (
             ("what is there", there),
