@@ -265,7 +265,11 @@ class LogSegment:
     def largest_timestamp(self) -> int:
         """Return the time that retention uses: the largest timestamp, else the mtime."""
         timestamp = self.max_timestamp_and_offset()[0]
-        return timestamp if timestamp >= 0 else self._disk.modified_ms(self.path(names.LOG))
+        return timestamp if timestamp >= 0 else self.modified_ms()
+
+    def modified_ms(self) -> int:
+        """Return the modification time of the log file."""
+        return self._disk.modified_ms(self.path(names.LOG))
 
     def locate(self, offset: int) -> tuple[int, int] | None:
         """Return (position, size) of the first batch ending at or above `offset`, or None.

@@ -32,6 +32,13 @@ if TYPE_CHECKING:
     )
 
 ANY_EPOCH = -1
+TOPIC_IDS_SINCE = 2
+# Earlier versions name topics, and their senders do not know the errors of KIP-841.
+OLDER_ERRORS = {
+    ErrorCode.UNKNOWN_TOPIC_ID: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+    ErrorCode.INELIGIBLE_REPLICA: ErrorCode.OPERATION_NOT_ATTEMPTED,
+    ErrorCode.NEW_LEADER_ELECTED: ErrorCode.FENCED_LEADER_EPOCH,
+}
 
 
 def decide_alter_partition(
@@ -44,18 +51,25 @@ def decide_alter_partition(
     broker_with_epoch(context.image, request.broker_id, request.broker_epoch)
     records: list[Message] = []
     response = AlterPartitionResponse()
+    version = context.caller.version if context.caller else None
+    has_names = version is not None and version < TOPIC_IDS_SINCE
     for topic in request.topics:
+        named = context.image.topics.get(topic.topic_name) if has_names else None
+        topic_id = topic.topic_id if named is None else named.topic_id
         partitions = []
         for asked in topic.partitions:
             try:
-                answer = _alter(context, request.broker_id, topic.topic_id, asked, records)
+                answer = _alter(context, request.broker_id, topic_id, asked, records)
             except RequestError as error:
+                code = OLDER_ERRORS.get(error.code, error.code) if has_names else error.code
                 answer = AlterPartitionResponsePartitionData(
-                    partition_index=asked.partition_index, error_code=error.code
+                    partition_index=asked.partition_index, error_code=code
                 )
             partitions.append(answer)
         response.topics.append(
-            AlterPartitionResponseTopicData(topic_id=topic.topic_id, partitions=partitions)
+            AlterPartitionResponseTopicData(
+                topic_id=topic.topic_id, partitions=partitions, topic_name=topic.topic_name
+            )
         )
     return Result(tuple(records), response)
 

@@ -1,4 +1,4 @@
-"""AlterReplicaLogDirs (key 34), v1-2 (KIP-113): moves replicas between log directories.
+"""AlterReplicaLogDirs (key 34), v0-2 (KIP-113): moves replicas between log directories.
 
 The response is sent once the move has begun on this broker. DescribeLogDirs shows its progress: it
 reports the copy as a future replica until the copy replaces the log. A partition that does not

@@ -1,4 +1,4 @@
-"""CreateAcls (key 30), v1-3: adds ACLs. Decided in `controller/state/acls.py`."""
+"""CreateAcls (key 30), v0-3: adds ACLs. Decided in `controller/state/acls.py`."""
 
 from __future__ import annotations
 

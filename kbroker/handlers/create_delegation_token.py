@@ -1,4 +1,4 @@
-"""CreateDelegationToken (key 38), v1-3 (KIP-48): issues a token that logs in as its owner.
+"""CreateDelegationToken (key 38), v0-3 (KIP-48): issues a token that logs in as its owner.
 
 Decided in `controller/state/delegation_tokens.py`.
 v2 flexible - v3 for another owner, which needs CreateTokens on that user (KIP-373)

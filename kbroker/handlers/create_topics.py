@@ -1,4 +1,4 @@
-"""CreateTopics (key 19), v2-7: creates topics.
+"""CreateTopics (key 19), v0-7: creates topics.
 
 Decided in `controller/state/create_topics.py`. Apache Kafka responds once the topics are in the
 metadata log. kbroker responds once the partitions on this broker have leaders, so that a client can

@@ -1,4 +1,4 @@
-"""DeleteAcls (key 31), v1-3: removes the ACLs that filters select.
+"""DeleteAcls (key 31), v0-3: removes the ACLs that filters select.
 
 Decided in `controller/state/acls.py`.
 """

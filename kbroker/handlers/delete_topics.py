@@ -1,4 +1,4 @@
-"""DeleteTopics (key 20), v1-6: deletes topics.
+"""DeleteTopics (key 20), v0-6: deletes topics.
 
 Decided in `controller/state/delete_topics.py`. When the response is sent, the topics are gone from
 this broker.

@@ -1,4 +1,4 @@
-"""DescribeAcls (key 29), v1-3: the ACLs that a filter selects, from this node's metadata."""
+"""DescribeAcls (key 29), v0-3: the ACLs that a filter selects, from this node's metadata."""
 
 from __future__ import annotations
 

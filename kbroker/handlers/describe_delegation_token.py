@@ -1,4 +1,4 @@
-"""DescribeDelegationToken (key 41), v1-3 (KIP-48): lists tokens, with their HMACs.
+"""DescribeDelegationToken (key 41), v0-3 (KIP-48): lists tokens, with their HMACs.
 
 A client sees the tokens that it owns, requested or may renew, and those that ACLs let it describe.
 Without an authorizer it sees all, as in Kafka. Source: DelegationTokenManager.filterToken.

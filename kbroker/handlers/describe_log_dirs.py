@@ -1,4 +1,4 @@
-"""DescribeLogDirs (key 35), v1-5: this broker's log directories, replicas and disk space.
+"""DescribeLogDirs (key 35), v0-5: this broker's log directories, replicas and disk space.
 
 v2 flexible - v3 top-level error code - v4 total and usable bytes (KIP-827) - v5 cordoned (KIP-1066)
 """

@@ -1,4 +1,4 @@
-"""ExpireDelegationToken (key 40), v1-2 (KIP-48): ends a token, now or later.
+"""ExpireDelegationToken (key 40), v0-2 (KIP-48): ends a token, now or later.
 
 Decided in `controller/state/delegation_tokens.py`.
 v2 flexible

@@ -1,8 +1,9 @@
-"""ListOffsets (key 2), v1-11: the offset for a timestamp, or for one of Kafka's negative
+"""ListOffsets (key 2), v0-11: the offset for a timestamp, or for one of Kafka's negative
 timestamps, such as that of the end of the log.
 
 A new leader does not know at once how much of its log is committed. Until it does, consumers are
 not told where the log ends, for that could lie below what an earlier leader has told them.
+v0 is in `requests/segment_offsets.py` - v1 record timestamps (KIP-79) -
 v2 isolation level - v4 leader epochs (KIP-320) - v5 offset not available (KIP-207) - v7 max
 timestamp (KIP-734) - v8 earliest local (KIP-405) - v9 latest tiered (KIP-1005) - v10 timeout
 (KIP-1075) - v11 earliest pending upload (KIP-1023)
@@ -45,6 +46,10 @@ ISOLATION_LEVELS = (0, 1)  # read uncommitted, read committed
 
 
 def handle(request: ListOffsetsRequest, ctx: RequestContext) -> ListOffsetsResponse:
+    if ctx.api_version == 0:
+        from kbroker.requests.segment_offsets import list_segment_offsets
+
+        return list_segment_offsets(request, ctx)
     if request.isolation_level not in ISOLATION_LEVELS:
         raise RequestError(
             ErrorCode.INVALID_REQUEST, f"unknown isolation level {request.isolation_level}"

@@ -1,5 +1,6 @@
-"""OffsetCommit (key 8), v2-10: a group, or a consumer without a group, commits its positions.
+"""OffsetCommit (key 8), v0-10: a group, or a consumer without a group, commits its positions.
 
+v0 needs ZooKeeper and is refused - v1 has a commit time for each partition -
 v2-4 have a retention time of their own - v6 leader epoch (KIP-320) - v7 static members (KIP-345) -
 v9 GROUP_ID_NOT_FOUND - v10 topic ids (KIP-848)
 """
@@ -11,13 +12,13 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.coordinators.group.errors import commit_error
 from kbroker.errors import refusal
 from kbroker.requests.committed_topics import merge, take_out_unknown
+from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
     from kbroker.requests.services import RequestContext
-    from kbroker.wire.errors import ErrorCode
     from kbroker.wire.messages.offset_commit import OffsetCommitResponseTopic
 
 VERSION_WITH_TOPIC_IDS: Final = 10
@@ -26,6 +27,8 @@ VERSION_WITH_TOPIC_IDS: Final = 10
 def handle(
     request: OffsetCommitRequest, ctx: RequestContext
 ) -> OffsetCommitResponse | Coroutine[Any, Any, OffsetCommitResponse]:
+    if ctx.api_version == 0 and _names_a_known_partition(request, ctx):
+        raise RequestError(ErrorCode.UNSUPPORTED_VERSION)
     unknown = take_out_unknown(request, ctx, by_id=ctx.api_version >= VERSION_WITH_TOPIC_IDS)
     if not request.topics:
         # Nothing is left to ask the group.
@@ -45,6 +48,16 @@ def refuse(
     request: OffsetCommitRequest, version: int, code: ErrorCode, message: str | None
 ) -> OffsetCommitResponse:
     return commit_error(request, code)
+
+
+def _names_a_known_partition(request: OffsetCommitRequest, ctx: RequestContext) -> bool:
+    topics = ctx.services.image.topics
+    return any(
+        each.partition_index in topics[asked.name].partitions
+        for asked in request.topics
+        if asked.name in topics
+        for each in asked.partitions
+    )
 
 
 def _refused(request: OffsetCommitRequest, error: Exception) -> OffsetCommitResponse:

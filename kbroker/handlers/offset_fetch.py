@@ -1,5 +1,6 @@
-"""OffsetFetch (key 9), v1-10: the offsets that groups have committed.
+"""OffsetFetch (key 9), v0-10: the offsets that groups have committed.
 
+v0 needs ZooKeeper and is refused -
 v2 all topics, an error code for the group - v5 leader epoch (KIP-320) - v7 require stable (KIP-447)
 - v8 several groups (KIP-709) - v9 member of a consumer group (KIP-848) - v10 topic ids
 """
@@ -11,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.coordinators.group.errors import fetch_error
 from kbroker.errors import refusal
-from kbroker.wire.errors import ErrorCode
+from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
@@ -41,6 +42,8 @@ INVALID_OFFSET: Final = -1
 def handle(
     request: OffsetFetchRequest, ctx: RequestContext
 ) -> OffsetFetchResponse | Coroutine[Any, Any, OffsetFetchResponse]:
+    if ctx.api_version == 0:
+        raise RequestError(ErrorCode.UNSUPPORTED_VERSION)
     answers = [
         _fetch(group, ctx, require_stable=request.require_stable)
         for group in _groups(request, ctx.api_version)

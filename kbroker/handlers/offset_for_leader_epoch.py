@@ -1,4 +1,4 @@
-"""OffsetForLeaderEpoch (key 23), v2-4: where the log of a leader epoch ends.
+"""OffsetForLeaderEpoch (key 23), v0-4: where the log of a leader epoch ends.
 
 A client learns from it whether records that it has read were truncated (KIP-101, KIP-320). A
 request that names another current leader epoch than the partition has is refused. For an epoch that

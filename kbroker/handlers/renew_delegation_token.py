@@ -1,4 +1,4 @@
-"""RenewDelegationToken (key 39), v1-2 (KIP-48): extends the life of a token.
+"""RenewDelegationToken (key 39), v0-2 (KIP-48): extends the life of a token.
 
 Decided in `controller/state/delegation_tokens.py`.
 v2 flexible

@@ -1,4 +1,4 @@
-"""WriteTxnMarkers (key 27), v1-2: a coordinator ends transactions in partitions that this broker
+"""WriteTxnMarkers (key 27), v0-2: a coordinator ends transactions in partitions that this broker
 leads (KIP-98), or an admin ends one that was left behind (KIP-664).
 
 v2 transaction version (KIP-890)

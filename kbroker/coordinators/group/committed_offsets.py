@@ -103,6 +103,7 @@ class CommittedOffsets:
             for partition in topic.partitions:
                 index = partition.partition_index
                 metadata = partition.committed_metadata or ""
+                given_ms = partition.commit_timestamp  # only v1 has one
                 error = ErrorCode.NONE
                 try:
                     if utf16_length(metadata) > metadata_max:
@@ -112,7 +113,7 @@ class CommittedOffsets:
                             partition.committed_offset,
                             partition.committed_leader_epoch,
                             metadata,
-                            now.wall_ms,
+                            now.wall_ms if given_ms == NO_TIMESTAMP else given_ms,
                             expires_ms,
                             topic.topic_id,
                         )

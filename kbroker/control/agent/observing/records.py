@@ -148,11 +148,12 @@ class ListOffsetsWatch(Watch[ListOffsetsRequest]):
             for each in entry.partitions:
                 key = (entry.name, each.partition_index)
                 partition = self.ctx.services.partitions.get(*key)
-                if partition is not None and not each.error_code:
+                offsets = each.old_style_offsets if self.ctx.api_version == 0 else [each.offset]
+                if partition is not None and offsets and not each.error_code:
                     place, is_latest = Place(*key, partition.topic_id), asked.get(key) == LATEST
                     start_offset = partition.log.log_start_offset
                     self.observer.add(
-                        Listed(self.origin(), place, each.offset, is_latest, start_offset)
+                        Listed(self.origin(), place, offsets[0], is_latest, start_offset)
                     )
 
 
