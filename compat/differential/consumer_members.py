@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from functools import wraps
 from typing import TYPE_CHECKING, Any
 
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
@@ -19,7 +21,26 @@ from .scenarios.configs import GROUP, SET, Applied, alter
 from .topic_requests import make_topic
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from .peer import Peer
+
+
+def unless_turned_off(play: Callable[[Peer], None]) -> Callable[[Peer], None]:
+    """Make a scenario compare only the refusals on a broker that has the protocol turned off."""
+
+    @wraps(play)
+    def checked(peer: Peer) -> None:
+        group = peer.name("any")
+        heartbeat = ConsumerGroupHeartbeatRequest(group_id=group, member_id="m", member_epoch=1)
+        response = peer.quietly(heartbeat, 0, ConsumerGroupHeartbeatResponse)
+        if response.error_code != ErrorCode.UNSUPPORTED_VERSION:
+            play(peer)
+            return
+        peer.probe("turned off", heartbeat, 0)
+        peer.probe("turned off", ConsumerGroupDescribeRequest(group_ids=[group, "", group]), 0)
+
+    return checked
 
 
 class Stage:
@@ -29,12 +50,17 @@ class Stage:
         self.peer = peer
         self.topic = make_topic(peer, "t", 5)
         self.applied = Applied(peer)
+        # Groups got configs of their own, and an assignment interval, after version 0.
+        self.has_group_configs = bool(peer.shared(ConsumerGroupHeartbeatRequest, first=1))
 
-    def group(self, label: str, version: int = 1) -> Group:
+    def group(self, label: str, version: int | None = None) -> Group:
         """Return a group that computes each assignment at once, so that no step depends on time."""
+        if version is None:
+            version = self.peer.last(ConsumerGroupHeartbeatRequest, below=2)
         group = Group(self, label, version)
         await_coordinator(self.peer, group.id)
-        group.configure("consumer.assignment.interval.ms", "0")
+        if self.has_group_configs:
+            group.configure("consumer.assignment.interval.ms", "0")
         return group
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from operator import itemgetter
 from typing import TYPE_CHECKING
 
 from kbroker.wire.errors import ErrorCode
@@ -151,6 +152,19 @@ def commit(
             for name, topic_id, offsets in topics
         ],
     )
+
+
+def probe_commit(peer: Peer, step: str, request: OffsetCommitRequest, version: int) -> None:
+    """Compare the response to a commit of several partitions.
+
+    The releases that serve version 1 list them in the order of a hash map, which depends on the
+    topics' names. Their responses are sorted.
+    """
+    if peer.probe(step, request, version) and peer.shared(OffsetCommitRequest, last=1):
+        topics = peer.transcript[-1].answer["topics"]
+        topics.sort(key=itemgetter("name"))
+        for topic in topics:
+            topic["partitions"].sort(key=itemgetter("partition_index"))
 
 
 def await_coordinator(peer: Peer, *groups: str) -> None:

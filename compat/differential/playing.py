@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from compat.raw import RawClient
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 from .normal import Names
@@ -95,8 +96,13 @@ def play_all(
     """
     alone = [scenario for scenario in scenarios if scenario.alone]
     together = [scenario for scenario in scenarios if not scenario.alone]
+    # When a topic is deleted, the old group coordinator drops all empty groups without offsets.
+    keeping = [each for each in together if DeleteTopicsRequest not in each.requests]
+    deleting = [each for each in together if DeleteTopicsRequest in each.requests]
+    together, played = keeping + deleting, []
     with ThreadPoolExecutor(at_once) as pool:
-        played = list(pool.map(lambda one: _play(one, sides, versions, seed), together))
+        for phase in (keeping, deleting):
+            played += pool.map(lambda one: _play(one, sides, versions, seed), phase)
     played += [_play(scenario, sides, versions, seed) for scenario in alone]
     found = dict(zip([s.name for s in together + alone], played, strict=True))
     return [found[scenario.name] for scenario in scenarios]

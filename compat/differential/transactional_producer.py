@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest, AddOffsetsToTxnResponse
 from kbroker.wire.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
     AddPartitionsToTxnResponse,
@@ -125,6 +126,15 @@ class Producer:
     def add(self, topic: Topic, *indexes: int) -> None:
         request = self.add_request(3, {topic.name: indexes})
         self.peer.quietly(request, 3, AddPartitionsToTxnResponse)
+
+    def add_group(self, group: str) -> None:
+        request = AddOffsetsToTxnRequest(
+            transactional_id=self.name,
+            producer_id=self.id,
+            producer_epoch=self.epoch,
+            group_id=group,
+        )
+        self.peer.quietly(request, 3, AddOffsetsToTxnResponse)
 
     def send(self, step: str, topic: Topic, version: int, sequence: int = 0) -> None:
         records = batch(

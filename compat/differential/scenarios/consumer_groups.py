@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from compat.differential.consumer_members import Consumer, Stage
-from compat.differential.group_requests import commit, leave
+from compat.differential.consumer_members import Consumer, Stage, unless_turned_off
+from compat.differential.group_requests import commit, leave, probe_commit
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.group_offsets import fetch
 from compat.differential.topic_requests import delete, make_topic
@@ -21,11 +21,14 @@ from kbroker.wire.messages.create_partitions import (
     CreatePartitionsTopic,
 )
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
+from kbroker.wire.messages.end_txn import EndTxnRequest
+from kbroker.wire.messages.offset_commit import OffsetCommitRequest
 from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequest,
     OffsetDeleteRequestPartition,
     OffsetDeleteRequestTopic,
 )
+from kbroker.wire.messages.offset_fetch import OffsetFetchRequest
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 
 if TYPE_CHECKING:
@@ -36,6 +39,7 @@ APIS = (ConsumerGroupHeartbeatRequest, ConsumerGroupDescribeRequest)
 
 
 @scenario(*APIS)
+@unless_turned_off
 def states(peer: Peer) -> None:
     stage = Stage(peer)
     for version in peer.shared(ConsumerGroupHeartbeatRequest):
@@ -64,6 +68,7 @@ def states(peer: Peer) -> None:
 
 
 @scenario(*APIS)
+@unless_turned_off
 def errors(peer: Peer) -> None:
     stage = Stage(peer)
     wrong: list[dict[str, Any]] = [
@@ -95,6 +100,7 @@ def errors(peer: Peer) -> None:
 
 
 @scenario(*APIS)
+@unless_turned_off
 def static_members(peer: Peer) -> None:
     group = Stage(peer).group("g")
     one, other = group.join("one", instance_id="i"), group.join("other")
@@ -115,6 +121,7 @@ def static_members(peer: Peer) -> None:
 
 
 @scenario(*APIS)
+@unless_turned_off
 def topics_that_change(peer: Peer) -> None:
     stage = Stage(peer)
     group, name = stage.group("g"), peer.name("later")
@@ -137,11 +144,13 @@ def topics_that_change(peer: Peer) -> None:
 
 
 @scenario(*APIS)
+@unless_turned_off
 def settings(peer: Peer) -> None:
     stage = Stage(peer)
     group = stage.group("slow")
-    group.configure("consumer.heartbeat.interval.ms", "7000")
-    group.configure("consumer.assignment.interval.ms", "15000")
+    if stage.has_group_configs:
+        group.configure("consumer.heartbeat.interval.ms", "7000")
+        group.configure("consumer.assignment.interval.ms", "15000")
     one, two = group.join("one"), group.join("two")
     one.beat("unsubscribes", subscribed_topic_names=[])
     group.settle("within the interval", one, two)
@@ -149,6 +158,7 @@ def settings(peer: Peer) -> None:
 
 
 @scenario(*APIS)
+@unless_turned_off
 def rebalance_timeout(peer: Peer) -> None:
     group = Stage(peer).group("g")
     one, two = group.join("one", rebalance_timeout_ms=100), group.join("two")
@@ -159,8 +169,11 @@ def rebalance_timeout(peer: Peer) -> None:
 
 
 @scenario(*APIS)
+@unless_turned_off
 def regexes(peer: Peer) -> None:
     group = Stage(peer).group("g")
+    if group.version == 0:
+        return  # it has no regular expressions
     for regex in (
         "(",
         "[a",
@@ -189,12 +202,15 @@ def regexes(peer: Peer) -> None:
 
 
 @scenario(*APIS, TxnOffsetCommitRequest)
+@unless_turned_off
 def offsets(peer: Peer) -> None:
     await_transactions(peer)
     stage, producer = Stage(peer), Producer.new(peer, "producer")
     group, topic = stage.group("g"), stage.topic
     one, two = group.join("one"), group.join("two")
     group.settle("settled", one, two)
+    if not peer.shared(TxnOffsetCommitRequest, 5):
+        producer.add_group(group.id)
     senders = [("one", epoch) for epoch in range(-1, 5)] + [("two", 2), ("x", 3), ("", -1)]
     for member, epoch in senders:
         step = f"{member!r} at {epoch}"
@@ -202,19 +218,19 @@ def offsets(peer: Peer) -> None:
             request = commit(
                 group.id, [(topic.name, topic.id, positions)], member_id=member, generation=epoch
             )
-            for version in (8, 9, 10):
-                peer.probe(f"{step} {positions}", request, version)
+            for version in peer.shared(OffsetCommitRequest, 8, 10):
+                probe_commit(peer, f"{step} {positions}", request, version)
             pending = commit_request(
                 producer, group.id, topic, positions, generation=epoch, member=member
             )
             # The newer versions add the group to the transaction, which the older ones need.
             for version in reversed(peer.shared(TxnOffsetCommitRequest, 3)):
                 peer.probe(f"{step} {positions}", pending, version)
-        for version in (9, 10):
+        for version in peer.shared(OffsetFetchRequest, 9, 10):
             asked = fetch(version, group.id, [(topic, [0])])
             asked.groups[0].member_id, asked.groups[0].member_epoch = member or None, epoch
             peer.probe(step, asked, version)
-    producer.end("commits", 5)
+    producer.end("commits", peer.last(EndTxnRequest, below=6))
     first = OffsetDeleteRequestTopic(name=topic.name, partitions=[OffsetDeleteRequestPartition()])
     for leaving in (one, two):
         leaving.leave()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.consumer_members import Consumer, Stage
+from compat.differential.consumer_members import Consumer, Stage, unless_turned_off
 from compat.differential.group_requests import Member, commit, heartbeat, join, subscription, sync
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.consumer_groups import APIS
@@ -45,6 +45,7 @@ class Classic(Member):
 
 
 @scenario(*APIS)
+@unless_turned_off
 def online(peer: Peer) -> None:
     stage = Stage(peer)
     group, topic = stage.group("g"), stage.topic
@@ -76,6 +77,7 @@ def online(peer: Peer) -> None:
 
 
 @scenario(*APIS)
+@unless_turned_off
 def classic_newcomer(peer: Peer) -> None:
     group = Stage(peer).group("g")
     new = group.join("new")
@@ -88,6 +90,7 @@ def classic_newcomer(peer: Peer) -> None:
 
 
 @scenario(*APIS)
+@unless_turned_off
 def static_replacement(peer: Peer) -> None:
     group = Stage(peer).group("g")
     Classic(group, "old", "i").enter()
@@ -99,6 +102,7 @@ def static_replacement(peer: Peer) -> None:
 
 
 @scenario(*APIS)
+@unless_turned_off
 def offline(peer: Peer) -> None:
     stage = Stage(peer)
     group, topic = stage.group("g"), stage.topic
@@ -113,6 +117,7 @@ def offline(peer: Peer) -> None:
 
 
 @scenario(*APIS)
+@unless_turned_off
 def refused(peer: Peer) -> None:
     stage = Stage(peer)
     malformed, custom, connect = map(stage.group, ("malformed", "custom", "connect"))

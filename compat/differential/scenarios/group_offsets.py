@@ -4,7 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import Member, await_coordinator, commit, subscription
+from compat.differential.group_requests import (
+    Member,
+    await_coordinator,
+    commit,
+    probe_commit,
+    subscription,
+)
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.groups import describe
 from compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
@@ -99,7 +105,7 @@ def committed(peer: Peer) -> None:
             ("very negative offset", commit(group, [(topic.name, topic.id, {1: -9})], by=one)),
             ("missing topic", commit(group, [(missing.name, missing.id, {0: 1})], by=one)),
         ):
-            peer.probe(v + step, request, version)
+            probe_commit(peer, v + step, request, version)
         if version <= 4:
             kept = commit(group, here, retention_ms=10**9, by=one)
             peer.probe(v + "retention", kept, version)
@@ -142,11 +148,11 @@ def removed(peer: Peer) -> None:
         group, alone = peer.name(f"with-{delete_version}"), peer.name(f"alone-{delete_version}")
         await_coordinator(peer, group, alone)
         offsets = [(topic.name, topic.id, {0: 1, 1: 2})]
-        peer.probe(v + "committed alone", commit(alone, offsets), version)
+        probe_commit(peer, v + "committed alone", commit(alone, offsets), version)
         one = Member(peer, group, f"one-{delete_version}", protocols={"range": subscription()})
         one.join()
         one.sync({one.id: b""})
-        peer.probe(v + "committed by a member", commit(group, offsets, by=one), version)
+        probe_commit(peer, v + "committed by a member", commit(group, offsets, by=one), version)
         for step, name, wanted in (
             ("one", alone, {topic.name: [0]}),
             ("again", alone, {topic.name: [0, 77, -1]}),

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
 
     from compat.differential.peer import Peer
 
+TRANSACTIONS_SINCE = 3  # of Produce
 ADDS_SINCE = 12  # of Produce
 ADDS_GROUP_SINCE = 5  # of TxnOffsetCommit
 APIS = (
@@ -111,7 +112,7 @@ def partitions(peer: Peer) -> None:
 def records(peer: Peer) -> None:
     """Produce transactional batches, valid and invalid."""
     await_transactions(peer)
-    for version in peer.shared(ProduceRequest):
+    for version in peer.shared(ProduceRequest, first=TRANSACTIONS_SINCE):
         v = f"v{version} "
         topic = make_topic(peer, f"sent-{version}")
         one = Producer.new(peer, f"sends-{version}")

@@ -10,6 +10,7 @@ from compat.differential.group_requests import (
     commit,
     join,
     leave,
+    probe_commit,
     subscription,
     sync,
 )
@@ -57,7 +58,7 @@ def commits(peer: Peer) -> None:
             ("wrong and missing", [(topic, {0: 1, 9: 1}), (missing, {0: 1}), (topic, {1: 1})]),
         ):
             topics = [(one.name, one.id, offsets) for one, offsets in asked]
-            peer.probe(f"v{version} {step}", commit(group, topics), version)
+            probe_commit(peer, f"v{version} {step}", commit(group, topics), version)
             found = fetch(9, group, [(topic, [0, 1]), (other, [0])])
             peer.probe(f"v{version} {step}: committed", found, 9)
         in_one, more = (
@@ -65,7 +66,7 @@ def commits(peer: Peer) -> None:
             for offsets in ({0: 20, 1: 20}, {0: 21})
         )
         in_one.topics[0].partitions += more.topics[0].partitions
-        peer.probe(f"v{version} in one topic", in_one, version)
+        probe_commit(peer, f"v{version} in one topic", in_one, version)
         found = fetch(9, group, [(topic, [0, 1])])
         peer.probe(f"v{version} in one topic: committed", found, 9)
 
