@@ -36,6 +36,7 @@ class LogConfig:
     max_decompressed_batch_bytes: int = DECOMPRESSED_BYTES_MAX
     max_decompressed_message_bytes: int = RECORD_BYTES_MAX  # no limit
     max_message_bytes: int = 1024 * 1024 + 12
+    message_downconversion_enable: bool = True  # a key of releases before 4.0
     message_timestamp_type: str = "CreateTime"  # or LogAppendTime
     message_timestamp_before_max_ms: int = _INT64_MAX
     message_timestamp_after_max_ms: int = _HOUR_MS

@@ -35,6 +35,8 @@ if TYPE_CHECKING:
 # Keys that Kafka requires. Here they have defaults, which count as set in the properties file.
 _REQUIRED = ("node.id", "process.roles", "controller.listener.names")
 
+_MASTER_KEY = "delegation.token.master.key"  # the secret key's old name
+
 # Keys that carry a SASL mechanism between the listener prefix and their name.
 _MECHANISM_KEYS = (
     "sasl.jaas.config",
@@ -61,6 +63,8 @@ class BrokerConfig(
         for name in _REQUIRED:
             static.setdefault(name, text_of(BROKER_KEYS[name].default) or "")
         static.setdefault("broker.id", static["node.id"])
+        if _MASTER_KEY in static and _MASTER_KEY in self.keys:
+            static.setdefault("delegation.token.secret.key", static[_MASTER_KEY])
         self.static = static  # the properties file, plus the required keys
         self.dynamic_defaults: Mapping[str, str] = {}
         self.dynamic: Mapping[str, str] = {}
@@ -70,11 +74,11 @@ class BrokerConfig(
         self.check()
 
     def resolve(self, key: Key[T]) -> T:
-        return cast("T", self._values.get(key.name, key.default))
+        return cast("T", self._values.get(key.name, self.keys.get(key.name, key).default))
 
     def value(self, name: str) -> Value:
-        """Return the value of a key by its Kafka name."""
-        return self.resolve(BROKER_KEYS[name])
+        """Return the value of a key by name. One of a later release has its default."""
+        return self.resolve(self.keys.get(name) or BROKER_KEYS[name])
 
     def for_listener(self, listener: str, key: Key[T]) -> T:
         """Return a listener's `listener.name.NAME.KEY` override, or else the key's value."""
@@ -179,12 +183,16 @@ class BrokerConfig(
 
     def check(self) -> None:
         """Raise ConfigError if the values conflict or need an unsupported feature."""
+        if "zookeeper.connect" in self.keys:
+            from .older_checks import check_old_keys
+
+            check_old_keys(self)
         check_broker(self)
         _check_built(self)
 
 
 OWN_KEYS = keys_of(OwnKeys)
-BROKER_KEYS = {  # of all releases
+BROKER_KEYS = {  # of the newest release
     name: key for name, key in keys_of(BrokerConfig).items() if name not in OWN_KEYS
 }
 _NOT_SET = object()
@@ -198,7 +206,7 @@ def broker_keys(release: Release) -> Mapping[str, Key[Value]]:
 
 
 def is_broker_key(name: str) -> bool:
-    """Return True if any release has the key, with or without a listener prefix."""
+    """Return True if the newest release has the key, with or without a listener prefix."""
     return name in BROKER_KEYS or (
         name.startswith(LISTENER_PREFIX) and _base_name(name) in BROKER_KEYS
     )

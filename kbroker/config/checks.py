@@ -45,7 +45,8 @@ def check_broker(config: BrokerConfig) -> None:
             f"{len(config.group_share_assignors)}"
         )
     for first, relation, second in _group_relations():
-        _check_relation(config, first, relation, second)
+        if first in config.keys and second in config.keys:
+            _check_relation(config, first, relation, second)
     if _TAGS in config.keys and has_repeated(config.text(_TAGS) or ""):
         raise ConfigError(f"{_TAGS} must not contain duplicate tag keys.")
     if config.node_id != config.broker_id:

@@ -12,15 +12,15 @@ from kbroker.wire.codes import ConfigSource
 
 from .client_metrics import CLIENT_METRICS_KEYS, ClientMetricsConfig
 from .keys.quotas import QUOTA_KEYS
-from .topic import group_keys, topic_keys
-from .values import ConfigType, text_of
+from .topic import TopicConfig, group_keys, topic_keys
+from .values import JAVA_BLANKS, ConfigType, text_of
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Iterator
+    from collections.abc import Callable, Container, Iterator
 
     from .broker import BrokerConfig
     from .key import Key
-    from .topic import GroupConfig, TopicConfig
+    from .topic import GroupConfig
     from .values import Value
 
 
@@ -53,12 +53,16 @@ class _All:
 ALL: Container[str] = _All()
 
 
-def describe_topic(topic: TopicConfig, wanted: Container[str] = ALL) -> Iterator[DescribedConfig]:
+def describe_topic(
+    topic: TopicConfig,
+    wanted: Container[str] = ALL,
+    value_of: Callable[[TopicConfig, Key[Value]], Value] = TopicConfig.shown,
+) -> Iterator[DescribedConfig]:
     """Yield a topic's configs. Internal keys are included only if they are set."""
     for name, key in topic_keys(topic.broker.release).items():
         if name not in wanted or (key.internal and name not in topic.overrides):
             continue
-        value = text_of(topic.resolve(key))
+        value = text_of(value_of(topic, key))
         synonyms = (
             _broker_synonyms(topic.broker, key.synonyms[0].name, False) if key.synonyms else []
         )
@@ -136,7 +140,9 @@ def _describe_broker_key(config: BrokerConfig, name: str) -> DescribedConfig:
     if sensitive:
         value = None
     elif name in config.keys:
-        value = text_of(config.value(name))
+        parsed, text = config.value(name), config.text(name)
+        is_split = config_type is ConfigType.STRING and isinstance(parsed, tuple)
+        value = text.strip(JAVA_BLANKS) if is_split and text is not None else text_of(parsed)
     else:
         value = config.text(name)
     synonyms = _broker_synonyms(config, name, sensitive)
@@ -163,7 +169,7 @@ def _broker_synonyms(config: BrokerConfig, name: str, sensitive: bool) -> list[S
         found += [SynonymValue(n, values[n], source) for n in names if n in values]
     for synonym in names:
         key = config.keys.get(synonym)
-        if key is not None and key.default is not None and not config.is_required(synonym):
+        if key is not None and config.release.key("BROKER", synonym).default is not None:
             default = text_of(key.default)
             found.append(SynonymValue(synonym, default, ConfigSource.DEFAULT_CONFIG))
     if sensitive:

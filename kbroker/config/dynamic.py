@@ -14,7 +14,7 @@ from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType
 from .client_metrics import CLIENT_METRICS_KEYS
 from .errors import ConfigError
 from .keys.quotas import QUOTA_KEYS
-from .topic import TOPIC_KEYS, GroupConfig, TopicConfig, group_keys, topic_keys
+from .topic import GroupConfig, TopicConfig, group_keys, topic_keys
 from .values import text_of
 
 if TYPE_CHECKING:
@@ -27,8 +27,6 @@ if TYPE_CHECKING:
 logger = logging.getLogger(__name__)
 
 _NOTHING: Mapping[str, str] = {}
-# The broker keys that give topics their defaults.
-_TOPIC_DEFAULTS = frozenset(s.name for key in TOPIC_KEYS.values() for s in key.synonyms)
 
 _KINDS: Mapping[int, str] = {kind: kind.name.lower().replace("_", " ") for kind in ResourceType}
 
@@ -108,7 +106,9 @@ class DynamicConfigs:
             self._tell_topics(name)
         elif resource_type == ResourceType.BROKER and name in (CLUSTER_DEFAULT, self._node):
             changed = self._update_broker()
-            if changed & _TOPIC_DEFAULTS or "producer.id.expiration.ms" in changed:
+            keys = topic_keys(self.broker.release).values()
+            defaults = {synonym.name for key in keys for synonym in key.synonyms}
+            if changed & defaults or "producer.id.expiration.ms" in changed:
                 self._topics.clear()
                 self._topic_default = TopicConfig(_NOTHING, self.broker)
                 self._tell_topics(None)

@@ -128,11 +128,12 @@ class Keyed:
 def known_keys(
     keys: Mapping[str, Key[Value]], release: Release, resource: ConfiguredResource
 ) -> Mapping[str, Key[Value]]:
-    """Filter `keys`, which cover all releases, to those that `release` has."""
+    """Return the keys of `release`, given `keys`, those of the newest release."""
     if release is NEWEST:
         return keys
-    known = release.keys(resource)
-    return {name: key for name, key in keys.items() if name in known}
+    from .older_keys import keys_of_release
+
+    return keys_of_release(keys, release, resource)
 
 
 def keys_of(holder: type[Keyed]) -> dict[str, Key[Value]]:

@@ -12,7 +12,7 @@ from kbroker.config.keys.client import CLIENT_KEYS
 from kbroker.config.keys.former import FORMER_KEYS
 
 from .authorizer import ALLOW_WITHOUT_ACL, SUPER_USERS
-from .broker import BROKER_KEYS, OWN_KEYS, is_broker_key
+from .broker import OWN_KEYS, is_broker_key
 from .errors import ConfigError, invalid_value
 from .keys.quotas import QUOTA_KEYS
 from .likeness import meant, nearest
@@ -29,9 +29,10 @@ _PLUGIN_PREFIXES = (
     *("config.providers.", "rsm.config.", "rlmm.config.", "listener.name."),
     *("confluent.", "cruise.control.", "strimzi.", "kafka.", "metrics.jmx.", "com.", "io.", "org."),
 )
+_PROVIDERS = "config.providers"  # every release reads it, also one that does not list it
 # Where one of these names a class, unknown keys may be that class's.
 _PLUGIN_CLASSES = (
-    *("alter.config.policy.class.name", "client.quota.callback.class", "config.providers"),
+    *("alter.config.policy.class.name", "client.quota.callback.class"),
     *("create.topic.policy.class.name", "kafka.metrics.reporters", "metric.reporters"),
     *("principal.builder.class", "security.providers"),
     *("remote.log.storage.manager.class.name", "remote.log.metadata.manager.class.name"),
@@ -87,7 +88,9 @@ def _is_stray(name: str, text: str) -> bool:
 
 def check_names(config: BrokerConfig) -> None:
     """Raise ConfigError for a mistaken key, with its value and the most similar valid key."""
-    has_plugins = any(config.value(name) != BROKER_KEYS[name].default for name in _PLUGIN_CLASSES)
+    has_plugins = _has_providers(config) or any(
+        config.value(name) != config.keys[name].default for name in _PLUGIN_CLASSES
+    )
     has_broken_pem = "-----END" in config.static
     place, stray = "the first line", _stray_names(config)
     for name, text in config.static.items():
@@ -109,6 +112,10 @@ def check_names(config: BrokerConfig) -> None:
         raise invalid_value(name, _shown_value(name, text, near), why)
 
 
+def _has_providers(config: BrokerConfig) -> bool:
+    return bool(config.static.get(_PROVIDERS, "").strip())
+
+
 def notice(config: BrokerConfig) -> str | None:
     """Return a sentence that lists the settings without effect, or None if there are none."""
     parts = [f"{what}: {', '.join(sorted(names))}" for what, names in _ignored(config) if names]
@@ -117,7 +124,7 @@ def notice(config: BrokerConfig) -> str | None:
 
 def _ignored(config: BrokerConfig) -> Iterator[tuple[str, list[str]]]:
     used = _PLUGIN_KEYS if config.authorizer_class_name else ()
-    unknown = [name for name in config.unknown if name not in used]
+    unknown = [name for name in config.unknown if name not in (*used, _PROVIDERS)]
     yield "keys that kbroker does not use", list(config.without_effect)
     yield "keys of older Kafka releases", [name for name in unknown if name in FORMER_KEYS]
     later = [name for name in unknown if is_broker_key(name)]

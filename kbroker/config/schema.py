@@ -28,7 +28,6 @@ from .key import PER_BROKER, READ_ONLY, Key
 from .keys.quotas import QUOTA_KEYS
 from .topic import (
     GROUP_KEYS,
-    TOPIC_KEYS,
     GroupConfig,
     TopicConfig,
     check_topic,
@@ -96,7 +95,7 @@ class ConfigSchema:
         return sorted((self._plain_topic | self._effective(values, values)).values())
 
     def _effective(
-        self, values: Mapping[str, str], wanted: Container[str] | None = None
+        self, values: Mapping[str, str], wanted: Container[str] = ALL
     ) -> dict[str, EffectiveConfig]:
         topic = TopicConfig(values, self._broker)
         return {
@@ -107,12 +106,12 @@ class ConfigSchema:
                 each.is_sensitive,
                 each.is_read_only,
             )
-            for each in sorted(describe_topic(topic, ALL if wanted is None else wanted))
+            for each in sorted(describe_topic(topic, wanted, TopicConfig.resolve))
         }
 
     def topic_value(self, values: Mapping[str, str], key: str) -> str:
         """Return the effective value of `key`, as text, for a topic with these overrides."""
-        return text_of(TopicConfig(values, self._broker).resolve(TOPIC_KEYS[key])) or ""
+        return text_of(TopicConfig(values, self._broker).value(key)) or ""
 
     def check(
         self, resource_type: int, resource_name: str, values: Mapping[str, str]
@@ -139,7 +138,7 @@ class ConfigSchema:
                 raise ConfigError(f"Unknown topic config name: {name}")
         config = TopicConfig(values, self._broker)
         for name in values:
-            config.resolve(TOPIC_KEYS[name])
+            config.value(name)
         check_topic(config)
         if config.remote_storage_enable and not self._broker.remote_log_storage_system_enable:
             raise ConfigError(

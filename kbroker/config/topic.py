@@ -9,16 +9,22 @@ from kbroker.config.keys.group import GroupKeys
 from kbroker.config.keys.topic import TopicKeys
 from kbroker.storage.log_config import LogConfig
 
-from .broker import BROKER_KEYS, BrokerConfig
 from .errors import ConfigError
 from .key import STRING, Key, Keyed, T, keys_of, known_keys
+from .values import LONG_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.releases.release import Release
 
+    from .broker import BrokerConfig
     from .values import Value
+
+# Keys of releases before 4.0.
+_DIFFERENCE = "message.timestamp.difference.max.ms"
+_DOWNCONVERSION = "message.downconversion.enable"
+_TIMESTAMP_LIMITS = ("message.timestamp.before.max.ms", "message.timestamp.after.max.ms")
 
 
 class Overrides(Keyed):
@@ -33,7 +39,7 @@ class Overrides(Keyed):
         if text is not None:
             return key.parse(text)
         for synonym in key.synonyms:
-            value = self.broker.resolve(BROKER_KEYS[synonym.name])
+            value = self.broker.value(synonym.name)
             if value is None:
                 continue
             if synonym.factor != 1:
@@ -47,10 +53,29 @@ class TopicConfig(Overrides, TopicKeys):
     """A topic's typed config values. Rebuilt when they or the broker's change."""
 
     def resolve(self, key: Key[T]) -> T:
-        value = super().resolve(key)
+        value = cast("T", super().resolve(topic_keys(self.broker.release).get(key.name, key)))
         if key.name == "retention.ms" and isinstance(value, int) and value < 0:
             return cast("T", -1)  # log.retention.hours=-1 is -3600000 ms: all negatives are "never"
         return value
+
+    def shown(self, key: Key[Value]) -> Value:
+        """Return the value that a broker describes, which the old broker keys can change."""
+        value = self.resolve(key)
+        if key.name in self.overrides:
+            return value
+        if key.name == "message.format.version":
+            return key.default  # in KRaft mode, the broker's value is ignored
+        if key.name in _TIMESTAMP_LIMITS and value == LONG_MAX and self.has(_DIFFERENCE):
+            return self.broker.value(f"log.{_DIFFERENCE}")
+        return value
+
+    def has(self, name: str) -> bool:
+        """Return True if topics have the key in the broker's release."""
+        return name in topic_keys(self.broker.release)
+
+    def value(self, name: str) -> Value:
+        """Return the value of one of the release's keys by name."""
+        return self.resolve(topic_keys(self.broker.release)[name])
 
 
 class GroupConfig(Overrides, GroupKeys):
@@ -63,7 +88,7 @@ class GroupConfig(Overrides, GroupKeys):
         return value
 
 
-TOPIC_KEYS = keys_of(TopicConfig)  # of all releases
+TOPIC_KEYS = keys_of(TopicConfig)  # of the newest release
 GROUP_KEYS = keys_of(GroupConfig)
 
 
@@ -96,9 +121,19 @@ def _segment_ms(topic: TopicConfig) -> int:
     return topic.segment_ms
 
 
+def _timestamp_limit(topic: TopicConfig, name: str) -> int:
+    """Return a limit on timestamps. Where it has none, an old release uses their difference."""
+    limit = topic.shown(TOPIC_KEYS[name])
+    if limit == LONG_MAX and topic.has(_DIFFERENCE):
+        limit = topic.value(_DIFFERENCE)
+    assert isinstance(limit, int)
+    return limit
+
+
 def log_config(topic: TopicConfig) -> LogConfig:
     """Convert a topic's config to the storage layer's LogConfig."""
     internal = topic.internal_segment_bytes
+    before_ms, after_ms = (_timestamp_limit(topic, name) for name in _TIMESTAMP_LIMITS)
     return LogConfig(
         cleanup_policy=frozenset(topic.cleanup_policy),
         compression_type=topic.compression_type,
@@ -114,9 +149,11 @@ def log_config(topic: TopicConfig) -> LogConfig:
         max_decompressed_batch_bytes=topic.broker.kbroker_max_decompressed_batch_bytes,
         max_decompressed_message_bytes=topic.max_decompressed_message_bytes,
         max_message_bytes=topic.max_message_bytes,
+        message_downconversion_enable=not topic.has(_DOWNCONVERSION)
+        or bool(topic.value(_DOWNCONVERSION)),
         message_timestamp_type=topic.message_timestamp_type,
-        message_timestamp_before_max_ms=topic.message_timestamp_before_max_ms,
-        message_timestamp_after_max_ms=topic.message_timestamp_after_max_ms,
+        message_timestamp_before_max_ms=before_ms,
+        message_timestamp_after_max_ms=after_ms,
         min_cleanable_dirty_ratio=topic.min_cleanable_dirty_ratio,
         min_compaction_lag_ms=topic.min_compaction_lag_ms,
         min_insync_replicas=topic.min_insync_replicas,

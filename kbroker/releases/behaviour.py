@@ -20,6 +20,9 @@ class Behaviour(NamedTuple):
     refuses_repeated_entries: bool = True
     """A broker's list cannot be altered to one with an entry twice; otherwise it counts once."""
 
+    tidies_lists: bool = True
+    """A list's repeated entries count once, and an empty entry has its own error (KIP-1161)."""
+
     formats_with_snapshot: bool = True
     """A formatted directory has its bootstrap records in a snapshot of the metadata log; otherwise
     they are in `bootstrap.checkpoint`, the only place where the release looks for them."""
@@ -91,6 +94,7 @@ _V4_3: Final = _V4_4._replace(
 )
 _V3_9: Final = _V4_3._replace(
     # Keys and features
+    tidies_lists=False,
     # APIs and the server
     # Records
     # Groups and transactions

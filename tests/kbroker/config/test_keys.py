@@ -10,6 +10,7 @@ import pytest
 from kbroker.config.broker import BROKER_KEYS, BrokerConfig, broker_keys
 from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
 from kbroker.config.errors import ConfigError
+from kbroker.config.key import known_keys
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS, TopicConfig, group_keys, topic_keys
 from kbroker.config.values import text_of
 from kbroker.releases.release import RELEASES
@@ -51,8 +52,9 @@ def test_each_release_has_the_same_config_keys_as_kafka(release: Release) -> Non
 def test_each_key_has_the_type_default_validator_and_synonyms_of_the_kafka_release(
     release: Release, resource: ConfiguredResource
 ) -> None:
+    ours = known_keys(KEYS[resource], release, resource)
     for name in release.keys(resource):
-        key, theirs = KEYS[resource][name], release.key(resource, name)
+        key, theirs = ours[name], release.key(resource, name)
         valid = None if key.validator is None else key.validator.text
         assert (key.type.name, valid, key.internal) == theirs[:1] + theirs[2:3] + theirs[4:5], name
         if theirs.default is not None:
