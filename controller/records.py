@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ProtocolError
+from kbroker.wire.records.feature_level_record import FeatureLevelRecord
 from kbroker.wire.registry import metadata_record
 
 from .features import (
@@ -18,11 +19,14 @@ from .features import (
     DIRECTORY_ASSIGNMENT_SINCE,
     ELR_SINCE,
     MIGRATION_SINCE,
+    UnsupportedLevel,
+    levels_of,
 )
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
+    from kbroker.releases.release import Release
     from kbroker.wire.message import Message
     from kbroker.wire.records.broker_registration_change_record import (
         BrokerRegistrationChangeRecord,
@@ -82,6 +86,29 @@ def encode_records(records: Iterable[Message], metadata_version: int) -> tuple[b
 
 def decode_record(value: bytes | memoryview) -> Message:
     """Decode a metadata record. Raises ProtocolError if it is invalid or from a later Kafka."""
+    record_class, version, position = _read_header(value)
+    return decode(record_class, version, value, position)
+
+
+def check_readable(value: bytes, release: Release) -> None:
+    """Raise UnsupportedLevel if `release` lacks the record's type, version or feature level.
+
+    Raises ProtocolError if no known release can read it.
+    """
+    record_class, version, position = _read_header(value)
+    _, highest = release.record_versions(record_class.__name__) or (0, -1)
+    if version > highest:
+        raise UnsupportedLevel(
+            f"the metadata has a {record_class.__name__} of version {version}, from a later Kafka, "
+            f"which Apache Kafka {release.name} cannot read"
+        )
+    if record_class is FeatureLevelRecord:
+        record = decode(FeatureLevelRecord, version, value, position)
+        levels_of(release).check(record.name, record.feature_level)
+
+
+def _read_header(value: bytes | memoryview) -> tuple[type[Message], int, int]:
+    """Return a record's class, its version and the position of its body."""
     frame_version, position = _read_varint(value, 0)
     if frame_version != FRAME_VERSION:
         raise ProtocolError(f"metadata record frame version {frame_version}")
@@ -93,7 +120,7 @@ def decode_record(value: bytes | memoryview) -> Message:
         raise ProtocolError(f"unknown metadata record type {key}") from None
     if not record_class.MIN_VERSION <= version <= record_class.MAX_VERSION:
         raise ProtocolError(f"{record_class.__name__} has no version {version}")
-    return decode(record_class, version, value, position)
+    return record_class, version, position
 
 
 def _read_varint(value: bytes | memoryview, position: int) -> tuple[int, int]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from .candidacy import stand_soon
 from .effects import Answer
 from .knowledge import known_by, learn
 from .messages import (
@@ -137,7 +138,20 @@ class Answers:
                     deadline_ms=self._node.election_deadline(now_ms),
                 )
             )
+        elif refusal is Refusal.NONE and vote.log_end < self._node.log.end:
+            self._outrun_candidate(now_ms)
         return VoteReply(known_by(self._node), refusal, granted)
+
+    def _outrun_candidate(self, now_ms: int) -> None:
+        """Stand soon, if no pre-vote kept a voter with a shorter log from ending the epoch."""
+        node, role = self._node, self._node.role
+        if (
+            not node.config.has_pre_vote
+            and isinstance(role, Unattached)
+            and role.voted is None
+            and role.leader_id is None
+        ):
+            stand_soon(node, role, now_ms)
 
     def _on_begin_epoch(self, begin: BeginQuorumEpoch, now_ms: int) -> BeginQuorumEpochReply:
         refusal = self._voter_request_refusal(begin.epoch)

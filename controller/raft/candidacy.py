@@ -19,6 +19,7 @@ SPLITS_A_TIMEOUT = 4
 
 
 def stand_for_pre_vote(node: RaftNode, now_ms: int) -> None:
+    """Begin a pre-vote. In a release without pre-votes, it is won without asking."""
     role = node.role
     assert isinstance(role, Unattached | Follower | Candidate)
     node.become(
@@ -27,7 +28,7 @@ def stand_for_pre_vote(node: RaftNode, now_ms: int) -> None:
             leader_id=node.leader_id,
             endpoints=role.endpoints if isinstance(role, Follower) else (),
             voted=role.voted,
-            granted=_own_vote(node),
+            granted=_own_vote(node) if node.config.has_pre_vote else frozenset(node.voters.ids),
             deadline_ms=node.election_deadline(now_ms),
         )
     )
@@ -57,9 +58,16 @@ def count_votes(node: RaftNode, now_ms: int) -> None:
     elif isinstance(role, Prospective) and is_lost(role.rejected, len(node.voters)):
         _lose_pre_vote(node, role, now_ms)
     elif isinstance(role, Candidate) and role.rejected and _has_heard_of_all(node, role):
-        # The vote is split, and no outstanding response can decide it.
-        pause_ms = node.rng.randrange(1 + node.config.election_timeout_ms // SPLITS_A_TIMEOUT)
-        node.become(role._replace(deadline_ms=min(role.deadline_ms, now_ms + pause_ms)))
+        # The vote is split, and no outstanding response can decide it. Without a pre-vote this log
+        # may also be too short, so a voter with a longer one gets to stand first.
+        head_start_ms = node.config.election_timeout_ms // SPLITS_A_TIMEOUT
+        stand_soon(node, role, now_ms + (0 if node.config.has_pre_vote else head_start_ms))
+
+
+def stand_soon(node: RaftNode, role: Candidate | Unattached, now_ms: int) -> None:
+    """Start the next election after a short random pause, unless one is due sooner."""
+    pause_ms = node.rng.randrange(1 + node.config.election_timeout_ms // SPLITS_A_TIMEOUT)
+    node.become(role._replace(deadline_ms=min(role.deadline_ms, now_ms + pause_ms)))
 
 
 def _has_heard_of_all(node: RaftNode, role: Candidate) -> bool:

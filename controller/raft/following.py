@@ -68,7 +68,8 @@ class Following:
         """
         node = self._node
         if node.kraft_version == 0:
-            return node.is_voter and bool(node.endpoints) and not self._is_described
+            is_useful = node.config.upgrades_static_quorum and node.is_voter
+            return is_useful and bool(node.endpoints) and not self._is_described
         return node.is_listed_otherwise
 
     def fetch(self, log_end: LogPosition) -> Fetch:

@@ -59,6 +59,8 @@ if TYPE_CHECKING:
 CHECK_QUORUM_TIMEOUT_FACTOR = 1.5
 # For how many election timeouts after its start a static voter with an empty log abstains.
 ABSTENTION_TIMEOUTS = 5
+# For how many turns a starting voter looks for a leader, if its candidacy would depose one.
+LOOKING_TURNS = 5
 
 
 class RaftConfig(NamedTuple):
@@ -67,6 +69,9 @@ class RaftConfig(NamedTuple):
     A node that cannot find the leader among its voters asks `bootstrap_servers`. `listener` names
     the listener that quorum nodes use. A node that `can_become_voter` flushes its log before each
     fetch, because the leader may count it as a voter before it knows that itself.
+
+    Without `has_pre_vote`, a voter becomes a candidate at once. Without `upgrades_static_quorum`,
+    static voters do not tell the leader their directories, which kraft.version 1 would need.
     """
 
     election_timeout_ms: int = 1000
@@ -80,6 +85,8 @@ class RaftConfig(NamedTuple):
     fetch_max_wait_ms: int = 500
     listener: str = "CONTROLLER"
     can_become_voter: bool = True
+    has_pre_vote: bool = True
+    upgrades_static_quorum: bool = True
 
 
 class RaftNode:
@@ -257,11 +264,12 @@ class RaftNode:
 
         A single voter is leader when this returns. Other voters take turns instead of waiting for
         an election timeout: usually they all start at once, and if there is a leader, its followers
-        reject the pre-vote.
+        reject the pre-vote. Without pre-votes, they first take some time to look for that leader.
         """
         stored = self._stored
         self._abstains_until_ms = now_ms + ABSTENTION_TIMEOUTS * self.config.election_timeout_ms
         before = sum(1 for each in self.voters.ids if each < self.local.id)
+        before += 0 if self.config.has_pre_vote else LOOKING_TURNS
         turn_ms = now_ms + before * (self.config.election_timeout_ms // TURNS_A_TIMEOUT)
         endpoints = self.endpoints_of(stored.leader_id)
         if stored.epoch < self.log.last_epoch:

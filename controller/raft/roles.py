@@ -17,6 +17,9 @@ if TYPE_CHECKING:
 NEVER = 1 << 62
 """A deadline, in milliseconds, that is never reached."""
 
+PRE_VOTE_SINCE = 2
+"""The first version of Vote that has pre-votes."""
+
 TURNS_A_TIMEOUT = 20
 """The number of slots within an election timeout in which voters take turns to be candidates."""
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from functools import cache
 from math import inf
 from struct import Struct
 from typing import TYPE_CHECKING, Protocol, TypeVar
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping
 
     from kbroker.network.transport import Stream
+    from kbroker.releases.release import Release
     from kbroker.wire.message import Message
 
 ResponseT = TypeVar("ResponseT", bound="Message")
@@ -67,6 +69,15 @@ if TYPE_CHECKING:
         async def __call__(
             self, request: Message, response_class: type[ResponseT]
         ) -> ResponseT: ...
+
+
+@cache
+def node_versions(release: Release) -> Mapping[int, tuple[int, int]]:
+    """Return the versions in which a node of this release sends requests to other nodes."""
+    found = {
+        key: release.api_versions(key) or release.api_versions(key, "CONTROLLER") for key in ApiKey
+    }
+    return {key: versions for key, versions in found.items() if versions is not None}
 
 
 class LoginStream:

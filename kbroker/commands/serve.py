@@ -29,6 +29,7 @@ from kbroker.local.settings import broker_settings, listener
 from kbroker.local.wurstmeister import topics_from
 from kbroker.node.broker import leaves
 from kbroker.node.errors import BrokerStopped
+from kbroker.node.formatting import check_release
 from kbroker.node.log_paths import log_paths
 from kbroker.storage.directory_contents import check_contents
 from kbroker.storage.errors import StorageError
@@ -117,12 +118,13 @@ def _parent(arguments: argparse.Namespace) -> Parent | None:
 def _main_directory(settings: BrokerSettings) -> str | None:
     """Return the directory of the metadata log, or None if the data is temporary.
 
-    Raises UserError if it is not a log directory, so that no file of ours is left in it.
+    Raises UserError if the broker cannot use it, so that no file of ours is left in it.
     """
     try:
         paths = log_paths(settings.config, settings.data_dir)
         if paths is not None and os.path.isdir(paths.metadata):
             check_contents(OsDisk(), paths.metadata)
+            check_release(OsDisk(), [paths.metadata], settings.config.release)
     except BrokerStopped as error:
         raise UserError(str(error)) from error
     except StorageError as error:

@@ -13,7 +13,7 @@ import trio
 from kbroker.apis import apis_of
 from kbroker.config import DynamicConfigs
 from kbroker.config.listeners import inter_broker_listener
-from kbroker.controller.features import levels_of
+from kbroker.controller.features import CORDONED_DIRECTORIES_SINCE, levels_of
 from kbroker.handlers import api_versions
 from kbroker.partitions.fetch_sessions import FetchSessionCache
 from kbroker.partitions.table import PartitionTable
@@ -104,7 +104,11 @@ def assemble(
         config.node_id,
         lambda: config.broker_heartbeat_interval_ms,
         lambda: controller.applied_offset,
-        cordoned=lambda: node.store.cordoned_ids,
+        cordoned=lambda: (
+            node.store.cordoned_ids
+            if node.controller.image.metadata_version >= CORDONED_DIRECTORIES_SINCE
+            else None
+        ),
         failure_timeout_ms=config.log_dir_failure_timeout_ms,
         is_stalled=lambda: controller.is_stalled,
         has_quorum=lambda: controller.has_quorum,

@@ -73,7 +73,7 @@ class BrokerChannel:
 
     async def _ask(self, broker_id: int, request: Request[ResponseT]) -> ResponseT:
         # Imported late: a lone broker never needs these.
-        from kbroker.client.connection import NODE_CLIENT_ID, Connection
+        from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
         from kbroker.client.errors import ClientError
 
         address = self._address_of(broker_id)
@@ -91,7 +91,7 @@ class BrokerChannel:
                         connection = self._connections[key] = await Connection.open(
                             *address,
                             self.connect,
-                            spoken={},
+                            spoken=node_versions(self._config.release),
                             client_id=NODE_CLIENT_ID,
                             timeout_s=self._config.request_timeout_ms / 1000,
                         )

@@ -14,10 +14,11 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import trio
 
-from kbroker.client.connection import NODE_CLIENT_ID, Connection
+from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
 from kbroker.client.errors import ClientError, Disconnected
 from kbroker.controller.decisions import DECISIONS, Decision
 from kbroker.controller.topic_names import CLUSTER_METADATA
+from kbroker.releases.release import DEFAULT
 from kbroker.security.model.serialization import encode_principal
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE
@@ -41,6 +42,7 @@ if TYPE_CHECKING:
     from kbroker.controller.channel import Caller
     from kbroker.controller.controller import Controller
     from kbroker.controller.raft.voters import Endpoint
+    from kbroker.releases.release import Release
     from kbroker.wire.message import Message, Request
 
     ResponseT = TypeVar("ResponseT", bound=Message)
@@ -65,11 +67,17 @@ class QuorumChannel:
     """The ForwardingChannel for a quorum that has other nodes."""
 
     def __init__(
-        self, controller: Controller, connect: Connect, *, request_timeout_ms: int
+        self,
+        controller: Controller,
+        connect: Connect,
+        *,
+        request_timeout_ms: int,
+        release: Release = DEFAULT,
     ) -> None:
         """Create a channel whose requests look for a controller for `request_timeout_ms`."""
         self._controller = controller
         self._connect = connect
+        self._release = release
         self._timeout_s = request_timeout_ms / 1000
         self._connections: dict[Endpoint, list[Connection]] = {}
         controller.add_listener(self._on_metadata)
@@ -163,7 +171,7 @@ class QuorumChannel:
             leader.host,
             leader.port,
             self._connect,
-            spoken={},
+            spoken=node_versions(self._release),
             timeout_s=self._timeout_s,
             client_id=NODE_CLIENT_ID,
         )

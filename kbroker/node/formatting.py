@@ -10,6 +10,7 @@ import os
 from typing import TYPE_CHECKING
 
 from kbroker.metadata_log.format import format_log_dir
+from kbroker.releases.release import NEWEST
 from kbroker.storage.checkpoints import MetaProperties
 from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.wire.uuids import random_uuid
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 
     from kbroker.config import BrokerConfig
     from kbroker.metadata_log.format import InitialVoters
+    from kbroker.releases.release import Release
     from kbroker.storage.disk import Disk
     from kbroker.storage.log_dir import LogDir
     from kbroker.wire.message import Message
@@ -51,6 +53,7 @@ def format_node(
     `skips_formatted` is false, and StorageError if a directory cannot be used.
     """
     every = list(dict.fromkeys([*paths.directories, paths.metadata]))
+    check_release(disk, every, config.release)
     opened: dict[str, LogDir] = {}
     try:
         for path in every:
@@ -88,6 +91,15 @@ def format_node(
         for each in opened.values():
             each.abandon()
     return new
+
+
+def check_release(disk: Disk, paths: Iterable[str], release: Release) -> None:
+    """Raise ForeignLogDir if a directory holds metadata that only a later release can read."""
+    if release is not NEWEST:
+        from kbroker.metadata_log.readable import check_directory
+
+        for path in dict.fromkeys(paths):
+            check_directory(disk, path, release)
 
 
 def format_others(

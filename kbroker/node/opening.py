@@ -30,7 +30,7 @@ from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.uuids import random_uuid, uuid_text
 
-from .formatting import format_others
+from .formatting import check_release, format_others
 from .quorum import check_implicit_format, raft_config, static_voters
 
 if TYPE_CHECKING:
@@ -98,6 +98,8 @@ def open_node(
     """
     now_ms = clock.wall_ms()
     paths, metadata_path = log_paths
+    if not is_temporary:
+        check_release(disk, [metadata_path, *paths], config.release)
     opened: dict[str, LogDir] = {}
     try:
         quorum = _open(disk, metadata_path, config, rng, now_ms, cluster_id=None)
@@ -318,6 +320,7 @@ def _open_controller(
             listener=config.controller_listener_names[0],
             request_timeout_ms=config.controller_quorum_request_timeout_ms,
             fetch_max_wait_ms=raft_config(config).fetch_max_wait_ms,
+            release=config.release,
         )
     controller = Controller(
         metadata_log,

@@ -12,12 +12,15 @@ from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
-from kbroker.client.connection import NODE_CLIENT_ID, Connection, is_served
+from kbroker.client.connection import NODE_CLIENT_ID, Connection, is_served, node_versions
 from kbroker.client.errors import ClientError, Refused
 from kbroker.complaints import Complaints
 from kbroker.controller.raft.effects import Answered, Asked, Unanswered
+from kbroker.controller.raft.messages import Known, Refusal, Vote, VoteReply
+from kbroker.controller.raft.roles import PRE_VOTE_SINCE
 from kbroker.controller.rpcs.table import BY_QUESTION, BY_REQUEST, question_of
-from kbroker.wire.api_keys import API_TABLE
+from kbroker.releases.release import DEFAULT
+from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError
 
 if TYPE_CHECKING:
@@ -27,6 +30,7 @@ if TYPE_CHECKING:
     from kbroker.controller.raft.effects import Answer, Ask
     from kbroker.controller.raft.messages import Reply
     from kbroker.controller.raft.voters import Endpoint
+    from kbroker.releases.release import Release
     from kbroker.wire.message import Message
 
     Event = Answered | Asked | Unanswered
@@ -65,10 +69,12 @@ class Peers:
         listener: str,
         request_timeout_ms: int,
         fetch_max_wait_ms: int,
+        release: Release = DEFAULT,
     ) -> None:
         self.connect = connect  # to the listeners of controllers
         self._cluster_id = cluster_id
         self._node_id = node_id
+        self._release = release
         self._listener = listener
         self._timeout_s = (request_timeout_ms + fetch_max_wait_ms) / 1000 + PATIENCE_S
         self._receive: Callable[[Event], Awaitable[None]]
@@ -191,15 +197,23 @@ class Peers:
                 ask.to.host,
                 ask.to.port,
                 self.connect,
-                spoken={},
+                spoken=node_versions(self._release),
                 timeout_s=self._timeout_s,
                 client_id=NODE_CLIENT_ID,
             )
-        rpc = BY_QUESTION[type(ask.message)]
-        request = rpc.request_of(ask.message, self._cluster_id)
+        message, rpc = ask.message, BY_QUESTION[type(ask.message)]
+        request = rpc.request_of(message, self._cluster_id)
         assert request.API_KEY is not None
         response: type[Any] = API_TABLE[request.API_KEY].response
         try:
+            if (
+                isinstance(message, Vote)
+                and message.pre_vote
+                and connection.version(ApiKey.VOTE) < PRE_VOTE_SINCE
+            ):
+                # An older voter cannot be asked, and must not keep this one from ever standing.
+                self._idle[lane] = connection
+                return VoteReply(Known(message.epoch), Refusal.NONE, granted=True)
             answer = await connection.ask(request, response)
         except ClientError:
             await connection.close()  # still open if the peer lacks the API

@@ -16,9 +16,11 @@ from kbroker.config.listeners import (
 from kbroker.config.roles import BROKER, CONTROLLER
 from kbroker.controller.model import EndpointImage
 from kbroker.controller.raft.node import RaftConfig
+from kbroker.controller.raft.roles import PRE_VOTE_SINCE
 from kbroker.controller.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet
 from kbroker.metadata_log.format import InitialVoters
 from kbroker.network.local_hosts import reaches_listener
+from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.uuids import parse_uuid
 
 from .errors import StartupError
@@ -119,6 +121,7 @@ def initial_controllers(config: BrokerConfig, text: str) -> InitialVoters:
 
 def raft_config(config: BrokerConfig) -> RaftConfig:
     """Build the Raft configuration from `controller.quorum.*`."""
+    _, vote_version = config.release.api_versions(ApiKey.VOTE, "CONTROLLER") or (0, 0)
     return RaftConfig(
         election_timeout_ms=config.controller_quorum_election_timeout_ms,
         election_backoff_max_ms=config.controller_quorum_election_backoff_max_ms,
@@ -130,6 +133,8 @@ def raft_config(config: BrokerConfig) -> RaftConfig:
         bootstrap_servers=tuple(map(_endpoint, config.controller_quorum_bootstrap_servers)),
         listener=config.controller_listener_names[0],
         can_become_voter=CONTROLLER in config.process_roles,
+        has_pre_vote=vote_version >= PRE_VOTE_SINCE,
+        upgrades_static_quorum=config.release.behaviour.upgrades_static_quorum,
     )
 
 

@@ -60,6 +60,7 @@ class QuorumMember:
             node.controller,
             node.peers.connect,
             request_timeout_ms=config.controller_socket_timeout_ms,
+            release=config.release,
         )
         if CONTROLLER in config.process_roles:
             self._server = controller_server(node, listeners, configs, network)

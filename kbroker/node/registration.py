@@ -76,7 +76,7 @@ class Registration:
         interval_ms: Callable[[], int],
         applied_offset: Callable[[], int],
         *,
-        cordoned: Callable[[], list[bytes]],
+        cordoned: Callable[[], list[bytes] | None],
         failure_timeout_ms: int,
         is_stalled: Callable[[], bool],
         has_quorum: Callable[[], bool],
@@ -84,10 +84,10 @@ class Registration:
     ) -> None:
         """`applied_offset`: up to where (inclusive) this broker follows the metadata log.
 
-        `cordoned`: the ids of the log directories that take no new replicas. `failure_timeout_ms`:
-        how long it may take to tell the controller of a directory that has failed. While the
-        metadata log `is_stalled`, the broker asks to be fenced, and then turns its clients away
-        with `set_suspended`.
+        `cordoned`: the ids of the log directories that take no new replicas, or None if the cluster
+        lacks cordoning. `failure_timeout_ms`: how long it may take to tell the controller of a
+        directory that has failed. While the metadata log `is_stalled`, the broker asks to be
+        fenced, and then turns its clients away with `set_suspended`.
         """
         self._is_stalled = is_stalled
         self._has_quorum = has_quorum

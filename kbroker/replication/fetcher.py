@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.client.connection import NODE_CLIENT_ID, Connection
+from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
 from kbroker.client.errors import ClientError, check, error_code
 from kbroker.complaints import Complaints
 from kbroker.partitions.following import append_fetched, wait_flushed
@@ -280,10 +280,12 @@ class Fetcher:
         if address is None:
             raise ClientError(f"Broker {self.leader_id} has no listener for other brokers.")
         timeout_s = self._around.config.replica_socket_timeout_ms / 1000
+        known = node_versions(self._around.config.release)
+        spoken = {key: (low, min(high, known[key][1])) for key, (low, high) in VERSIONS.items()}
         return await Connection.open(
             *address,
             self._around.connect,
-            spoken=VERSIONS,
+            spoken=spoken,
             timeout_s=timeout_s,
             client_id=NODE_CLIENT_ID,
         )

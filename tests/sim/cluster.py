@@ -31,7 +31,6 @@ from kbroker.node.broker import Broker
 from kbroker.node.formatting import format_node
 from kbroker.node.log_paths import LogPaths
 from kbroker.node.settings import BrokerSettings
-from kbroker.releases.release import DEFAULT
 
 from .disk import PowerLoss, SimDisk
 from .hosts import Wires
@@ -165,12 +164,13 @@ class Node:
 
     def format(self, initial: InitialVoters) -> None:
         """Format an empty disk for a dynamic quorum."""
+        config = BrokerConfig({"node.id": str(self.id), **self.settings})
         format_node(
             self.disk,
             LogPaths([DATA], DATA),
-            BrokerConfig({"node.id": str(self.id), **self.settings}),
+            config,
             cluster_id=self.cluster_id,
-            features=levels_of(DEFAULT).fresh,
+            features=levels_of(config.release).fresh,
             initial=initial,
             skips_formatted=False,
             rng=Random(self.id),

@@ -18,6 +18,7 @@ from kbroker.client import cluster_state
 from kbroker.client.errors import ClientError, error_code
 from kbroker.controller.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet
 from kbroker.metadata_log.format import InitialVoters
+from kbroker.releases.release import RELEASES
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_raft_voter import (
     AddRaftVoterRequest,
@@ -90,7 +91,9 @@ class QuorumStorm(Storm):
 
     @cached_property
     def layout(self) -> Layout:
-        return Layout.of(self.seed)
+        layout = Layout.of(self.seed)
+        can_join = "controller.quorum.auto.join.enable" in RELEASES[self.release].keys("BROKER")
+        return layout._replace(joins=layout.joins and can_join)
 
     def _own_faults(self) -> tuple[Fault, ...]:
         faults = list(faults_of(self.seed, self.nodes, STORM_S))

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.client.topics import create_topic
+from kbroker.releases.release import RELEASES
 
 from . import table
 from .clients import (
@@ -128,6 +129,8 @@ class RecordStorm(Storm):
         self, scene: Scene, topic: str, partitions: int, configs: dict[str, str]
     ) -> None:
         """Create a topic and tell the model."""
+        if "internal.segment.bytes" not in RELEASES[self.release].keys("TOPIC"):
+            configs = {key.removeprefix("internal."): value for key, value in configs.items()}
         async with scene.client() as client:
             await create_topic(client, topic, partitions, None, configs)
         scene.model.topic_is(topic, True)

@@ -19,10 +19,11 @@ import signal
 import sys
 import time
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, TypeVar
 
 from kbroker.node.errors import BrokerStopped
+from kbroker.releases.release import DEFAULT, NAMES
 
 from .cluster import simulate
 from .faults import FATAL_KINDS
@@ -47,6 +48,7 @@ class Storm:
     seed: int
     faults: tuple[Fault, ...] | None = None
     nodes: int = 1
+    release: str = field(default=DEFAULT.name, kw_only=True)
 
     @property
     def all_faults(self) -> tuple[Fault, ...]:
@@ -115,7 +117,7 @@ def run(storm: Storm, trace: Trace | None = None) -> Model:
             story,
             nodes=storm.nodes,
             seed=storm.seed,
-            settings=storm.settings_of,
+            settings=lambda node: {**storm.settings_of(node), "kbroker.release": storm.release},
             prepare=storm.prepare,
             trace=trace,
         )
@@ -193,6 +195,7 @@ def main() -> int:
     parser.add_argument("--consumers", action="store_true", help="run a KIP-848 consumer group")
     parser.add_argument("--share", action="store_true", help="run a share group")
     parser.add_argument("--streams", action="store_true", help="run a streams group")
+    parser.add_argument("--as", dest="release", choices=NAMES, default=DEFAULT.name)
     parser.add_argument("--first", action="store_true", help="end with the first that fails")
     options = parser.parse_args()
     began, failed, done = time.monotonic(), 0, 0
@@ -225,6 +228,7 @@ def main() -> int:
             storm = QuorumStorm.of(seed)
         else:
             storm = RecordStorm.of(seed, options.nodes)
+        storm = replace(storm, release=options.release)
         found = failure(storm, trace)
         done += 1
         if options.trace is not None:

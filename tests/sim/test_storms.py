@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import random
 import time
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -110,6 +111,12 @@ def test_three_node_fault_simulations_violate_no_invariant(seed: int) -> None:
 
 
 @pytest.mark.slow
+def test_a_three_node_fault_simulation_as_3_9_violates_no_invariant():
+    storm = RecordStorm(3, nodes=3, clients=("transactions", "group"), release="3.9")
+    assert failure(storm) is None
+
+
+@pytest.mark.slow
 def test_faults_aimed_at_pending_writes_violate_no_invariant() -> None:
     assert failure(AimedStorm(34)) is None
 
@@ -142,6 +149,8 @@ if "KBROKER_STORM_S" in os.environ:
     KINDS["over three nodes"] = partial(RecordStorm.of, nodes=3)
     KINDS["of a share group"] = ShareStorm
     KINDS["with aimed faults"] = AimedStorm
+    KINDS["over three nodes as 3.9"] = lambda seed: replace(RecordStorm.of(seed, 3), release="3.9")
+    KINDS["of a quorum as 3.9"] = lambda seed: replace(QuorumStorm.of(seed), release="3.9")
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3])

@@ -20,6 +20,7 @@ from kbroker.commands.shared.local import add_broker_options
 from kbroker.commands.shared.secure import add_secure, print_login_hint, secure_setting
 from kbroker.commands.shared.service import add_detach, run_service
 from kbroker.commands.shared.standard_streams import OutputError
+from kbroker.local.cluster.files import check_release_of_nodes
 from kbroker.local.inputs import UserError, parse_topic
 
 from .shape import Shape, add_shape
@@ -60,6 +61,8 @@ def run(arguments: argparse.Namespace) -> int:
     settings, _ = configured_keys(arguments)
     if arguments.release is not None:
         settings["kbroker.release"] = arguments.release
+    if arguments.data is not None:
+        check_release_of_nodes(arguments.data, settings)  # before our log and pid file go there
     settings |= secure_setting(arguments)
     settings |= shape.keys(settings)
     print_login_hint(settings)

@@ -5,6 +5,7 @@ Each start of the cluster writes `server.properties` anew, so that it says what 
 
 from __future__ import annotations
 
+import glob
 import os
 import re
 from dataclasses import dataclass
@@ -16,6 +17,8 @@ from kbroker.local.inputs import UserError
 from kbroker.local.private_files import write_private
 from kbroker.local.secure import SECURE_DIR
 from kbroker.local.secure.clients import command_config
+from kbroker.node.formatting import check_release
+from kbroker.releases.release import UnknownRelease, find_release
 from kbroker.storage.errors import StorageError
 from kbroker.storage.os_disk import OsDisk
 from kbroker.text import count_text
@@ -27,6 +30,7 @@ if TYPE_CHECKING:
 
     from .layout import Ports
 
+RELEASE: Final = "kbroker.release"
 VOTERS: Final = "controller.quorum.voters"
 _HEADER: Final = """\
 # Written by each `kbroker cluster start`, whose option --set changes it for all nodes.
@@ -70,6 +74,7 @@ def write_nodes(
     """
     directory = os.path.abspath(directory)
     _check_path(directory)
+    check_release_of_nodes(directory, settings)
     login = command_config(settings[SECURE_DIR]) if SECURE_DIR in settings else None
     nodes = [
         NodeFiles(node_id, f"{directory}/node{node_id}", each, login)
@@ -93,6 +98,23 @@ def write_nodes(
                 f"Cannot write the configuration of node {node.id}: {error}."
             ) from error
     return nodes
+
+
+def check_release_of_nodes(directory: str, settings: Mapping[str, str]) -> None:
+    """Raise UserError if a node has data that the release in `settings` cannot read.
+
+    The other nodes would start, and change their data, while that one refuses.
+    """
+    name = settings.get(RELEASE)
+    if name is None:
+        return
+    try:
+        paths = sorted(glob.glob(f"{glob.escape(directory)}/node[0-9]*/data"))
+        check_release(OsDisk(), paths, find_release(name.strip()))
+    except UnknownRelease as error:
+        raise UserError(f"{RELEASE}={name}: {error}.") from error
+    except StorageError as error:
+        raise UserError(f"{error}.") from error
 
 
 def _check_path(directory: str) -> None:

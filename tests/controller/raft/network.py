@@ -117,7 +117,9 @@ class Quorum:
         is_dynamic: bool = False,
         loss: float = 0.0,
         delay_ms: int = 20,
+        config: RaftConfig = CONFIG,
     ) -> None:
+        self.config = config
         self.rng = random.Random(seed)
         self.now_ms = 0
         self.loss = loss
@@ -166,7 +168,7 @@ class Quorum:
             history=history,
             log=log,
             stored=self.disks[node_id].election,
-            config=CONFIG._replace(
+            config=self.config._replace(
                 bootstrap_servers=tuple(endpoints_of(i)[0][1] for i in (1, 2)),
                 can_become_voter=not is_broker,
             ),

@@ -7,10 +7,12 @@ from typing import TYPE_CHECKING
 
 from kbroker.controller.raft.voters import Membership, Voter
 
-from .network import LATE_MS, Quorum, endpoints_of
+from .network import CONFIG, LATE_MS, Quorum, endpoints_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+
+    from kbroker.controller.raft.node import RaftConfig
 
 # Late messages can arrive this long after the last fault, and a few elections may follow.
 CALM_MS = LATE_MS + 3_000
@@ -19,7 +21,15 @@ CALM_MS = LATE_MS + 3_000
 class Storm:
     """Injects random faults into a quorum, one for each call of `blow`."""
 
-    def __init__(self, seed: int, voters: int, *, observers: int, brokers: int = 0) -> None:
+    def __init__(
+        self,
+        seed: int,
+        voters: int,
+        *,
+        observers: int,
+        brokers: int = 0,
+        config: RaftConfig = CONFIG,
+    ) -> None:
         self.rng = random.Random(seed)
         self.quorum = Quorum(
             voters,
@@ -29,6 +39,7 @@ class Storm:
             is_dynamic=self.rng.random() < 0.5,
             loss=self.rng.choice([0.0, 0.05, 0.2]),
             delay_ms=40,
+            config=config,
         )
         self._value = 0
         self._happenings: list[tuple[int, Callable[[], None]]] = [
@@ -151,7 +162,7 @@ class Storm:
         self.quorum.replace_disk(node_id)
 
 
-def storm(seed: int, length: int = 40) -> Quorum:
+def storm(seed: int, length: int = 40, config: RaftConfig = CONFIG) -> Quorum:
     """Run random faults, then check that the quorum recovers. The seed decides its size."""
     rng = random.Random(seed)
     made = Storm(
@@ -159,6 +170,7 @@ def storm(seed: int, length: int = 40) -> Quorum:
         rng.choice([1, 2, 3, 3, 3, 4, 5]),
         observers=rng.randint(0, 2),
         brokers=rng.randint(0, 1),
+        config=config,
     )
     quorum = made.quorum
     for _ in range(length):

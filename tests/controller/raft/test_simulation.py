@@ -7,6 +7,7 @@ import os
 import pytest
 
 from .mutants import MUTANTS, Mutant, storms_to_find
+from .network import CONFIG
 from .storm import storm
 
 FIRST_SEED = int(os.environ.get("KBROKER_RAFT_SEED", "0"))
@@ -23,6 +24,13 @@ def test_acknowledged_records_survive_any_faults_and_all_logs_agree(tens: int) -
         except AssertionError as error:
             raise AssertionError(f"seed {seed}: {error}") from error
     assert acknowledged > 10
+
+
+@pytest.mark.slow
+def test_acknowledged_records_survive_any_faults_without_pre_votes():
+    config = CONFIG._replace(has_pre_vote=False, upgrades_static_quorum=False)
+    seeds = range(FIRST_SEED, FIRST_SEED + SEEDS // 6)
+    assert sum(len(storm(seed, config=config).model.acknowledged) for seed in seeds) > 10
 
 
 @pytest.mark.slow

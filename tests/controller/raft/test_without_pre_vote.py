@@ -1,0 +1,62 @@
+"""Elections and static voters in a release without pre-votes, such as 3.9."""
+
+from __future__ import annotations
+
+import pytest
+
+from kbroker.config import BrokerConfig
+from kbroker.controller.raft.election import ElectionState
+from kbroker.controller.raft.log import LogPosition
+from kbroker.controller.raft.messages import Fetch, FetchReply, Known, Refusal, UpdateVoter, Vote
+from kbroker.controller.raft.roles import Candidate, Follower
+from kbroker.node.quorum import raft_config
+
+from .lone_node import ONE, TWO, LoneNode, log_of
+from .network import endpoints_of
+
+OLD = raft_config(BrokerConfig({"kbroker.release": "3.9"}))
+NEW = raft_config(BrokerConfig({}))
+
+
+def test_a_voter_becomes_a_candidate_without_asking_for_pre_votes():
+    lone = LoneNode(config=OLD)
+    effects = lone.time_out()
+    assert effects.persist == ElectionState(epoch=1, voted=ONE)
+    assert [(each.message.epoch, each.message.pre_vote) for each in effects.ask] == [(1, False)] * 2
+    lone.vote(2)
+    assert lone.node.is_leader
+
+
+def test_a_starting_voter_looks_for_the_leader_before_it_stands():
+    lone = LoneNode(config=OLD)
+    assert lone.node.role.deadline_ms == 250
+    reply = FetchReply(Known(4, 2, endpoints_of(2)), Refusal.FENCED_LEADER_EPOCH)
+    lone.hear(Fetch, lone.last_asked(Fetch), reply)
+    assert isinstance(lone.node.role, Follower)
+    assert not any(kind is Vote for kind, _ in lone.asked)
+
+
+@pytest.mark.parametrize(
+    ("config", "end_offset", "stands_soon"), [(OLD, 4, True), (OLD, 5, False), (NEW, 4, False)]
+)
+def test_a_voter_stands_soon_after_a_candidate_with_a_shorter_log(config, end_offset, stands_soon):
+    lone = LoneNode(stored=ElectionState(epoch=1, leader_id=3), log=log_of((1, 5)), config=config)
+    reply = lone.ask(Vote(2, TWO, ONE, LogPosition(1, end_offset), pre_vote=False))
+    assert reply.granted is (end_offset == 5)
+    assert (lone.node.role.deadline_ms <= 250) is stands_soon
+
+
+def test_a_rejected_candidate_lets_the_other_voters_stand_first():
+    lone = LoneNode(config=OLD)
+    lone.time_out()
+    lone.vote(2, granted=False)
+    lone.hear_nothing(Vote, 3)
+    assert isinstance(lone.node.role, Candidate)
+    assert 250 <= lone.node.role.deadline_ms - lone.now_ms <= 500
+
+
+@pytest.mark.parametrize(("config", "is_told"), [(OLD, False), (NEW, True)])
+def test_a_static_voter_describes_itself_only_if_the_quorum_can_be_upgraded(config, is_told):
+    lone = LoneNode(stored=ElectionState(epoch=1, leader_id=2), config=config)
+    lone.hear(Fetch, 2, FetchReply(lone.known(2)))
+    assert ((UpdateVoter, 2) in lone.asked) is is_told

@@ -1,0 +1,67 @@
+"""Simulated clusters that respond as 3.9, and their upgrade to 4.4."""
+
+from __future__ import annotations
+
+import pytest
+import trio
+
+from kbroker.client.connection import NODE_CLIENT_ID
+from kbroker.client.topics import create_topic
+from kbroker.wire import frame
+from kbroker.wire.api_keys import ApiKey
+from tests.sim.cluster import simulate
+from tests.sim.process import current
+
+from .several import few_logs, leader, start
+
+pytestmark = pytest.mark.slow
+
+
+def as_3_9(node_id):
+    return {**few_logs(node_id), "kbroker.release": "3.9"}
+
+
+async def restart(cluster, node_id, release):
+    node = cluster.node(node_id)
+    node.stop()
+    await node.ended()
+    node.settings["kbroker.release"] = release
+    await start(cluster, node_id)
+
+
+def test_a_node_as_3_9_sends_only_its_own_versions_to_newer_nodes(monkeypatch):
+    sent, request_header = {}, frame.request_header
+
+    def noting(key, version, correlation_id, client_id):
+        if client_id == NODE_CLIENT_ID and current[-1].name == "node1":
+            sent[key] = max(version, sent.get(key, 0))
+        return request_header(key, version, correlation_id, client_id)
+
+    async def story(cluster):
+        await cluster.ready()
+        for node_id, release in ((2, "4.4"), (3, "4.4"), (1, "3.9")):
+            await restart(cluster, node_id, release)
+        async with cluster.client(2) as client:
+            await create_topic(client, "t", 3, 3, {})
+        await trio.sleep(3)
+
+    monkeypatch.setattr(frame, "request_header", noting)
+    simulate(story, nodes=3, settings=as_3_9)
+    assert (sent[ApiKey.VOTE], sent[ApiKey.FETCH], sent[ApiKey.BROKER_HEARTBEAT]) == (1, 17, 1)
+    assert ApiKey.UPDATE_RAFT_VOTER not in sent
+
+
+def test_an_upgraded_voter_with_the_longest_log_is_elected_by_a_voter_as_3_9():
+    async def story(cluster):
+        await cluster.ready()
+        await restart(cluster, 3, "4.4")
+        cluster.node(2).kill()
+        async with cluster.client(3) as client:
+            await create_topic(client, "t", 1, 1, {})
+        for node_id in (1, 3):
+            cluster.node(node_id).kill()
+        await start(cluster, 2, 3)
+        assert (await leader(cluster, 2)).id == 3
+        assert "t" in cluster.node(2).image.topics
+
+    simulate(story, nodes=3, settings=as_3_9, limit_s=120)
