@@ -11,9 +11,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.wire.api_keys import API_TABLE
-from kbroker.wire.schema import tagged, untagged
 
 from .peer import CLOSED
+from .tree import fields_in
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -28,7 +28,7 @@ VALID, INVALID, BOUNDARY = KINDS = ("valid", "invalid", "boundary")
 LEFT_OUT = {
     ("StreamsGroupTopologyDescriptionUpdate", 0, VALID): "needs a Java plugin",
     ("UnregisterBroker", 0, VALID): "the broker would be gone for all that follows",
-    **{("DescribeAcls", v, VALID): "needs an authorizer: see test_secured.py" for v in (1, 2, 3)},
+    **{("DescribeAcls", v, VALID): "needs an authorizer: see test_secured.py" for v in range(4)},
     ("AddRaftVoter", 0, VALID): "needs another controller",
     ("AddRaftVoter", 1, VALID): "needs another controller",
     ("RemoveRaftVoter", 0, VALID): "needs another controller",
@@ -38,7 +38,7 @@ LEFT_OUT |= {
     (name, version, VALID): "needs a SASL listener: see compat/authentication"
     for name, api in BY_NAME.items()
     if name.startswith("Sasl") or name.endswith("DelegationToken")
-    for version in range(api.min_version, api.max_version + 1)
+    for version in range(api.max_version + 1)
 }
 
 
@@ -65,7 +65,7 @@ def kinds(scenario: str, entry: Entry) -> Iterator[str]:
         yield VALID if _is_good(entry.answer) else INVALID
     elif entry.answer == CLOSED:
         yield INVALID
-    fields = untagged(api.request, entry.version) + tagged(api.request, entry.version)
+    fields = fields_in(api.request, entry.version)
     at_a_limit = scenario.startswith("boundaries.") and "=" in entry.step
     behind = scenario.startswith("frames.") and not fields and " and " in entry.step
     if at_a_limit or behind or entry.step.startswith(BOUNDARY):

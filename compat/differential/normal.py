@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import base64
 import re
+from collections import Counter
 from dataclasses import dataclass, field
+from functools import cache, cached_property
 from itertools import groupby
 from typing import TYPE_CHECKING
 
@@ -47,8 +49,23 @@ class Names:
 
     def name(self, kind: str, value: object) -> str:
         """Return the name of a generated value, and assign one if the value is new."""
-        count = sum(1 for known, _ in self.given if known == kind)
-        return self.given.setdefault((kind, value), f"{kind}-{count + 1}")
+        if (kind, value) not in self.given:
+            count = sum(1 for known, _ in self.given if known == kind)
+            self.given[kind, value] = f"{kind}-{count + 1}"
+        return self.given[kind, value]
+
+    @cached_property
+    def texts(self) -> dict[str, str]:
+        """Hold the strings normalised so far, since most of them recur in many responses."""
+        return {}
+
+    @cached_property
+    def printed_topic_ids(self) -> dict[str, str]:
+        """Map each topic id, as Kafka prints it, to its name."""
+        return {
+            base64.urlsafe_b64encode(bytes.fromhex(topic_id)).decode()[:22]: name
+            for topic_id, name in self.topic_ids.items()
+        }
 
 
 @dataclass(frozen=True)
@@ -349,9 +366,15 @@ def normalised(transcript: Sequence[Entry], names: Names) -> list[Tree]:
     return [_normal(entry.api, "", entry.answer, names) for entry in transcript]
 
 
+@cache
+def _rules(api: str, name: str) -> tuple[Rule, ...]:
+    """Return the rules for a field of an API, in order."""
+    return tuple(r for r in RULES if name in r.fields and (not r.apis or api in r.apis))
+
+
 def _normal(api: str, name: str, value: Tree, names: Names, struct: Tree = None) -> Tree:
-    for rule in RULES:
-        if name in rule.fields and (not rule.apis or api in rule.apis) and rule.within(struct):
+    for rule in _rules(api, name):
+        if rule.within(struct):
             return rule.change(value, names)
     if isinstance(value, dict):
         return {key: _normal(api, str(key), one, names, value) for key, one in value.items()}
@@ -370,10 +393,11 @@ def _normal(api: str, name: str, value: Tree, names: Names, struct: Tree = None)
 def _by_key(api: str, keys: Sequence[str], elements: Sequence[Tree], names: Names) -> Tree:
     """Index elements by their key fields, and number those with equal keys."""
     found: dict[str, Tree] = {}
+    seen: Counter[str] = Counter()
     for element in [_normal(api, "", one, names) for one in elements]:
         text = _key(element, keys)
-        number = sum(1 for known in found if known.partition("#")[0] == text)
-        found[f"{text}#{number}" if number else text] = element
+        found[f"{text}#{seen[text]}" if seen[text] else text] = element
+        seen[text] += 1
     return dict(sorted(found.items()))
 
 
@@ -391,6 +415,12 @@ def _key(element: Tree, keys: Sequence[str]) -> str:
 
 
 def _text(text: str, names: Names) -> str:
+    if text not in names.texts:
+        names.texts[text] = _new_text(text, names)
+    return names.texts[text]
+
+
+def _new_text(text: str, names: Names) -> str:
     """Normalise a string: shorten the prefix, name random ids, and make times relative."""
     text = text.replace(names.prefix, "@").replace(names.prefix.encode().hex(), "@")
     text = MOMENT.sub(lambda found: f"NOW{int(found.group()) - names.now_ms:+d}", text)
@@ -399,6 +429,6 @@ def _text(text: str, names: Names) -> str:
     )
     text = CLUSTER_ID.sub(r"\1CLUSTER\2", text)
     text = UUID.sub(lambda found: names.name("uuid", found.group()), text)
-    for topic_id, name in names.topic_ids.items():
-        text = text.replace(base64.urlsafe_b64encode(bytes.fromhex(topic_id)).decode()[:22], name)
+    for topic_id, name in names.printed_topic_ids.items():
+        text = text.replace(topic_id, name)
     return text

@@ -5,6 +5,7 @@ Records become what they say, batch by batch, so that a difference names the fie
 
 from __future__ import annotations
 
+from functools import cache
 from typing import TYPE_CHECKING
 
 from kbroker.storage.batch import ATTRIBUTES_AT, HEADER, BatchHeader, TimestampType, records
@@ -26,8 +27,16 @@ RECORDS_SHOWN_MAX = 50
 
 def tree_of(struct: Struct, version: int) -> dict[str, Tree]:
     """Convert the fields that this version has. Bytes become hex, and error codes names."""
-    fields = untagged(type(struct), version) + tagged(type(struct), version)
-    return {field.name: _value(field, getattr(struct, field.name), version) for field in fields}
+    return {
+        field.name: _value(field, getattr(struct, field.name), version)
+        for field in fields_in(type(struct), version)
+    }
+
+
+@cache
+def fields_in(cls: type[Struct], version: int) -> tuple[Field, ...]:
+    """Return the fields of a version in the order of their encoding."""
+    return (*untagged(cls, version), *tagged(cls, version))
 
 
 def _value(field: Field, value: object, version: int) -> Tree:
@@ -44,14 +53,15 @@ def _element(field: Field, value: object, version: int) -> Tree:
         return tree_of(value, version)  # type: ignore[arg-type]
     if field.element == "records":
         return _batches(bytes(value))  # type: ignore[call-overload]
-    if isinstance(value, bytes | bytearray | memoryview):
-        return bytes(value).hex()
-    if field.name.endswith("error_code") and isinstance(value, int):
-        return error_name(value)
-    assert isinstance(value, bool | int | float | str)
-    return value
+    if isinstance(value, int):
+        return error_name(value) if field.name.endswith("error_code") else value
+    if isinstance(value, (str, float)):
+        return value
+    assert isinstance(value, (bytes, bytearray, memoryview)), value
+    return value.hex()
 
 
+@cache
 def error_name(code: int) -> str:
     try:
         return ErrorCode(code).name

@@ -12,8 +12,9 @@ from compat.differential.group_requests import await_coordinator
 from compat.differential.scenarios import scenario
 from compat.differential.topic_requests import batch, make_topic
 from compat.differential.transactional_producer import await_transactions
+from compat.differential.tree import fields_in
 from kbroker.wire.api_keys import API_TABLE, ApiKey
-from kbroker.wire.schema import FIXED, Field, tagged, untagged
+from kbroker.wire.schema import FIXED, Field
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -187,8 +188,8 @@ def sample(peer: Peer, field: Field, version: int) -> object:
     return 0 if field.element in SIGNED else field.default
 
 
-def fields(struct: Struct, version: int) -> list[Field]:
-    return untagged(type(struct), version) + tagged(type(struct), version)
+def fields(struct: Struct, version: int) -> tuple[Field, ...]:
+    return fields_in(type(struct), version)
 
 
 def limits(kind: str) -> list[int]:
