@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, TypeVar
 from compat.raw import ConnectionClosed, RawClient
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codec import decode, encode
-from kbroker.wire.errors import ProtocolError
+from kbroker.wire.errors import ProtocolError, UnsupportedFieldError
 from kbroker.wire.frame import parse_response_header, request_header
 
 from .tree import tree_of
@@ -159,8 +159,11 @@ class Peer:
         """Send a request like `ask`, but return None if there is no response.
 
         Pass SILENCE_S as `timeout_s` if one broker is known to stay silent. `silence_expected`
-        implies that timeout.
+        implies that timeout. A step is left out if its version is one that Kafka has removed, and
+        lacks a field that the request sets.
         """
+        if version in request.REMOVED_VERSIONS and not _fits(request, version):
+            return None
         if silence_expected:
             timeout_s = min(timeout_s, SILENCE_S)
         self._client(connection).set_timeout(timeout_s)
@@ -330,3 +333,12 @@ class Peer:
         step = step.replace(self.prefix, "@")
         self.latest = Entry(step, api, version, request, answer, silence_expected)
         self.transcript.append(self.latest)
+
+
+def _fits(request: Message, version: int) -> bool:
+    """Return whether the version has every field that the request sets."""
+    try:
+        encode(request, version)
+    except UnsupportedFieldError:
+        return False
+    return True
