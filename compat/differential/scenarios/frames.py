@@ -19,6 +19,7 @@ from kbroker.wire.frame import request_header
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.list_config_resources import ListConfigResourcesRequest
 from kbroker.wire.messages.metadata import MetadataRequest
+from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup
 from kbroker.wire.varint import encode_unsigned
 
 if TYPE_CHECKING:
@@ -73,6 +74,9 @@ def smallest(peer: Peer, key: int, version: int) -> Message:
         setattr(request, name, value)
     if "group_id" in request.__slots__:
         request.group_id = peer.name("none") if version < 8 or key != ApiKey.OFFSET_FETCH else ""  # type: ignore[attr-defined]
+    if key == ApiKey.OFFSET_FETCH and version >= 8 and peer.shared(api.request, last=0):
+        # The releases that have version 0 do not respond to a request without groups.
+        request.groups = [OffsetFetchRequestGroup(group_id="none")]  # type: ignore[attr-defined]
     if key == ApiKey.FIND_COORDINATOR and version >= 4:
         request.key = ""  # type: ignore[attr-defined]
     return request
