@@ -1,49 +1,87 @@
-"""Removes the topics and groups that a session of the suite made on someone else's broker."""
+"""Removes what a session of the suite made on someone else's broker.
+
+That is its topics, its groups with their members and configs, and its open transactions. No API
+removes a transactional id: the broker expires it.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import time
+from typing import TYPE_CHECKING, Any
 
+from compat.guard import GROUP
 from compat.raw import RawClient
 from kbroker.wire.api_keys import API_TABLE
-from kbroker.wire.errors import ErrorCode
+from kbroker.wire.errors import ProtocolError
+from kbroker.wire.messages.alter_configs import AlterConfigsRequest, AlterConfigsResource
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
-from kbroker.wire.messages.consumer_group_describe import (
-    ConsumerGroupDescribeRequest,
-    ConsumerGroupDescribeResponse,
-)
-from kbroker.wire.messages.consumer_group_heartbeat import (
-    ConsumerGroupHeartbeatRequest,
-    ConsumerGroupHeartbeatResponse,
-)
-from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
-from kbroker.wire.messages.delete_topics import (
-    DeleteTopicsRequest,
-    DeleteTopicsResponse,
-    DeleteTopicState,
-)
-from kbroker.wire.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
-from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
-from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
-from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
-from kbroker.wire.messages.share_group_describe import (
-    ShareGroupDescribeRequest,
-    ShareGroupDescribeResponse,
-)
-from kbroker.wire.messages.share_group_heartbeat import (
-    ShareGroupHeartbeatRequest,
-    ShareGroupHeartbeatResponse,
-)
+from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
+from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
+from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
+from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
+from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
+from kbroker.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
+from kbroker.wire.messages.list_config_resources import ListConfigResourcesRequest
+from kbroker.wire.messages.list_groups import ListGroupsRequest
+from kbroker.wire.messages.list_transactions import ListTransactionsRequest
+from kbroker.wire.messages.metadata import MetadataRequest
+from kbroker.wire.messages.share_group_describe import ShareGroupDescribeRequest
+from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
+from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest
+from kbroker.wire.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from compat.brokers import Broker
     from kbroker.wire.message import Message
 
-GONE = (ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.GROUP_ID_NOT_FOUND)
+PATIENCE_S = 15.0  # for things to disappear once their removal has been requested
+POLL_INTERVAL_S = 0.2
 NAMES_ONLY = 5  # the last version of DeleteTopics that takes names alone
 LEAVES_FOR_OTHERS = 3  # the first version of LeaveGroup that names several members
-LEAVING = -1  # the epoch of a member of a consumer or share group that leaves
+LEAVING = -1  # the epoch of a member of a consumer, share or streams group that leaves
 ONE_LISTING = 4  # the last version of Metadata that has no topic ids to leave out
+TOPICS_AT_ONCE = 100
+# The requests that list a group's members and remove one, by the group's type.
+HEARTBEATING: dict[str, tuple[Any, Any]] = {
+    "consumer": (ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest),
+    "share": (ShareGroupDescribeRequest, ShareGroupHeartbeatRequest),
+    "streams": (StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest),
+}
+FAILURES = (OSError, ValueError, ProtocolError)
+
+
+class NotServed(ValueError):
+    """The broker does not advertise an API."""
+
+
+class Asker(RawClient):
+    """A connection that sends each request in the newest version that both sides know."""
+
+    def __init__(self, host: str, port: int, timeout_s: float = 60) -> None:
+        super().__init__(host, port, timeout_s)
+        try:
+            found = self.ask(ApiVersionsRequest(), 0, ApiVersionsResponse).api_keys
+        except BaseException:
+            self.close()
+            raise
+        self.served = {one.api_key: range(one.min_version, one.max_version + 1) for one in found}
+
+    def version(self, request: type[Message], at_most: int = 99) -> int:
+        """Return the version in which a request is sent, or -1 if there is none."""
+        api = API_TABLE[request.API_KEY or 0]
+        served = self.served.get(api.key, range(0))
+        version = min(served.stop - 1, api.max_version, at_most)
+        return version if version in served else -1
+
+    def newest(self, request: Message, at_most: int = 99) -> Any:
+        """Send a request and return its response. Raises NotServed."""
+        api, version = API_TABLE[request.API_KEY or 0], self.version(type(request), at_most)
+        if version < 0:
+            raise NotServed(f"{api.name} is not served")
+        return self.ask(request, version, api.response)
 
 
 def made_by(session: str) -> str:
@@ -52,90 +90,106 @@ def made_by(session: str) -> str:
 
 
 def remove(broker: Broker, session: str) -> list[str]:
-    """Delete a session's topics and groups, and return the names of those that remain."""
+    """Remove what a session made, and return the names or descriptions of what remains."""
     mark = made_by(session)
     try:
-        with RawClient(broker.host, broker.port) as raw:
-            served = {
-                one.api_key: one.max_version
-                for one in raw.ask(ApiVersionsRequest(), 0, ApiVersionsResponse).api_keys
-            }
-
-            def newest(request: type[Message], at_most: int = 99) -> int:
-                key = request.API_KEY or 0
-                return min(served[key], API_TABLE[key].max_version, at_most)
-
-            version = newest(MetadataRequest, ONE_LISTING)
-            found = raw.ask(MetadataRequest(topics=None), version, MetadataResponse).topics
-            names = [topic.name for topic in found if topic.name and mark in topic.name]
-            listed = raw.ask(ListGroupsRequest(), newest(ListGroupsRequest), ListGroupsResponse)
-            ours = [group for group in listed.groups if mark in group.group_id]
-            groups = [group.group_id for group in ours]
-            for group in ours:
-                if group.group_type == "consumer":
-                    _empty_consumer_group(raw, group.group_id)
-                elif group.group_type == "share":
-                    _empty_share_group(raw, group.group_id)
-                else:
-                    versions = newest(DescribeGroupsRequest), newest(LeaveGroupRequest)
-                    _empty(raw, group.group_id, *versions)
-            # Delete groups first, since a share group has state for its topics.
-            left = _groups(raw, groups, newest(DeleteGroupsRequest))
-            return left + _topics(raw, names, newest(DeleteTopicsRequest, NAMES_ONLY))
-    except (OSError, ValueError, KeyError) as error:
+        with Asker(broker.host, broker.port) as asker:
+            cluster = asker.newest(MetadataRequest(topics=[]), ONE_LISTING)
+    except FAILURES as error:
         return [f"whatever has {mark} in its name ({type(error).__name__}: {error})"]
+    nodes = {one.node_id: (one.host, one.port) for one in cluster.brokers}
+    if len(nodes) <= 1:
+        nodes = {cluster.controller_id: (broker.host, broker.port)}
+    controller = nodes.get(cluster.controller_id, (broker.host, broker.port))
+    # Groups go before topics, since a share group has state for its topics.
+    sweeps = [
+        *(("open transactions", _transactions, node) for node in nodes.values()),
+        *(("groups", _groups, node) for node in nodes.values()),
+        ("configs of groups", _group_configs, controller),
+        ("topics", _topics, controller),
+    ]
+    left = []
+    for what, sweep, address in sweeps:
+        try:
+            with Asker(*address) as asker:
+                left += _until_gone(sweep, asker, mark)
+        except FAILURES as error:
+            left.append(f"any {what} with {mark} in the name ({type(error).__name__}: {error})")
+    return left
 
 
-def _topics(raw: RawClient, names: list[str], version: int) -> list[str]:
-    request = DeleteTopicsRequest(topic_names=names, timeout_ms=30_000)
-    if not names:
-        return []
-    if version > NAMES_ONLY:
-        request = DeleteTopicsRequest(
-            topics=[DeleteTopicState(name=name) for name in names], timeout_ms=30_000
-        )
-    answers = raw.ask(request, version, DeleteTopicsResponse).responses
-    return [str(answer.name) for answer in answers if answer.error_code not in GONE]
+def _until_gone(sweep: Callable[[Asker, str], list[str]], asker: Asker, mark: str) -> list[str]:
+    """Repeat a sweep, which returns what it found and asked to remove, until it finds nothing."""
+    deadline = time.monotonic() + RawClient.capped(PATIENCE_S)
+    is_late = False
+    while (found := sweep(asker, mark)) and not is_late:
+        is_late = time.monotonic() > deadline
+        time.sleep(POLL_INTERVAL_S)
+    return found
 
 
-def _empty(raw: RawClient, group: str, describe: int, leave: int) -> None:
-    """Remove the members that a test left behind, if the broker's LeaveGroup supports that."""
-    if leave < LEAVES_FOR_OTHERS:
+def _transactions(asker: Asker, mark: str) -> list[str]:
+    """Abort open transactions, which would hold back the offsets of other groups."""
+    if asker.version(ListTransactionsRequest) < 0:
+        return []  # they time out
+    listed = asker.newest(ListTransactionsRequest(state_filters=["Ongoing"])).transaction_states
+    names = [one.transactional_id for one in listed if mark in one.transactional_id]
+    for name in names:
+        asker.newest(InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=1000), 4)
+    return names
+
+
+def _groups(asker: Asker, mark: str) -> list[str]:
+    ours = [one for one in asker.newest(ListGroupsRequest()).groups if mark in one.group_id]
+    for group in ours:
+        if group.group_type.lower() in HEARTBEATING:
+            _empty_by_heartbeats(asker, group.group_id, *HEARTBEATING[group.group_type.lower()])
+        else:
+            _empty_classic_group(asker, group.group_id)
+    names = [group.group_id for group in ours]
+    if names:
+        asker.newest(DeleteGroupsRequest(groups_names=names))
+    return names
+
+
+def _empty_classic_group(asker: Asker, group: str) -> None:
+    if min(asker.version(DescribeGroupsRequest), asker.version(LeaveGroupRequest)) < 0:
         return
-    request = DescribeGroupsRequest(groups=[group])
-    found = raw.ask(request, describe, DescribeGroupsResponse).groups[0].members
-    if found:
-        members = [MemberIdentity(member_id=member.member_id) for member in found]
-        leaving = LeaveGroupRequest(group_id=group, members=members)
-        raw.ask(leaving, leave, LeaveGroupResponse)
+    described = asker.newest(DescribeGroupsRequest(groups=[group])).groups
+    for member in (member for one in described for member in one.members):
+        leaving = LeaveGroupRequest(group_id=group)
+        if asker.version(LeaveGroupRequest) >= LEAVES_FOR_OTHERS:
+            leaving.members = [MemberIdentity(member_id=member.member_id)]
+        else:
+            leaving.member_id = member.member_id
+        asker.newest(leaving)
 
 
-def _empty_consumer_group(raw: RawClient, group: str) -> None:
-    request = ConsumerGroupDescribeRequest(group_ids=[group])
-    (found,) = raw.ask(request, 0, ConsumerGroupDescribeResponse).groups
-    for member in found.members:
-        leaving = ConsumerGroupHeartbeatRequest(
-            group_id=group,
-            member_id=member.member_id,
-            instance_id=member.instance_id,
-            member_epoch=LEAVING,
-        )
-        raw.ask(leaving, 0, ConsumerGroupHeartbeatResponse)
+def _empty_by_heartbeats(asker: Asker, group: str, describe: Any, heartbeat: Any) -> None:
+    described = asker.newest(describe(group_ids=[group])).groups
+    for member in (member for one in described for member in one.members):
+        leaving = heartbeat(group_id=group, member_id=member.member_id, member_epoch=LEAVING)
+        if getattr(member, "instance_id", None) is not None:
+            leaving.instance_id = member.instance_id
+        asker.newest(leaving)
 
 
-def _empty_share_group(raw: RawClient, group: str) -> None:
-    request = ShareGroupDescribeRequest(group_ids=[group])
-    (found,) = raw.ask(request, 1, ShareGroupDescribeResponse).groups
-    for member in found.members:
-        leaving = ShareGroupHeartbeatRequest(
-            group_id=group, member_id=member.member_id, member_epoch=LEAVING
-        )
-        raw.ask(leaving, 1, ShareGroupHeartbeatResponse)
-
-
-def _groups(raw: RawClient, groups: list[str], version: int) -> list[str]:
-    if not groups:
+def _group_configs(asker: Asker, mark: str) -> list[str]:
+    """Remove the configs of groups, which outlive them."""
+    if asker.version(ListConfigResourcesRequest) < 1:
         return []
-    request = DeleteGroupsRequest(groups_names=groups)
-    answers = raw.ask(request, version, DeleteGroupsResponse).results
-    return [answer.group_id for answer in answers if answer.error_code not in GONE]
+    listed = asker.newest(ListConfigResourcesRequest(resource_types=[GROUP])).config_resources
+    names = [one.resource_name for one in listed if mark in one.resource_name]
+    if names:
+        emptied = [AlterConfigsResource(resource_type=GROUP, resource_name=name) for name in names]
+        asker.newest(AlterConfigsRequest(resources=emptied))
+    return names
+
+
+def _topics(asker: Asker, mark: str) -> list[str]:
+    listed = asker.newest(MetadataRequest(topics=None), ONE_LISTING).topics
+    names = [topic.name for topic in listed if topic.name and mark in topic.name]
+    for first in range(0, len(names), TOPICS_AT_ONCE):
+        some = names[first : first + TOPICS_AT_ONCE]
+        asker.newest(DeleteTopicsRequest(topic_names=some, timeout_ms=30_000), NAMES_ONLY)
+    return names

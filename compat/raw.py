@@ -6,13 +6,17 @@ It retries nothing and hides nothing: what the broker answers is what a test see
 from __future__ import annotations
 
 import socket
+import ssl
 import struct
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar, Self, TypeVar
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
     from types import TracebackType
 
+    from compat.guard import Guard
+    from compat.login import Login
     from kbroker.wire.message import Message
 
     R = TypeVar("R", bound=Message)
@@ -25,6 +29,17 @@ class ConnectionClosed(OSError):
     """The broker closed the connection, as it does in reaction to some requests."""
 
 
+@dataclass(frozen=True)
+class Terms:
+    """How all connections of a process treat someone else's broker. `kbroker compat` sets them."""
+
+    guard: Guard
+    login: Login | None
+    timeout_max_s: float
+    # The address to connect to, by the address that the broker advertises.
+    routes: Mapping[tuple[str, int], tuple[str, int]] = field(default_factory=dict)
+
+
 class RawClient:
     """One connection. `exchange` takes and gives whole frames, without their size."""
 
@@ -32,12 +47,42 @@ class RawClient:
     noting: ClassVar[Callable[[int, int], None] | None] = None
     # The last request of any connection, its version and its response, for reports.
     latest: ClassVar[tuple[Message, int, Message | None] | None] = None
+    terms: ClassVar[Terms | None] = None
 
     def __init__(self, host: str, port: int, timeout_s: float = 60) -> None:
-        self._socket = socket.create_connection((host, port), timeout=timeout_s)
+        terms = self.terms
+        if terms is not None:
+            host, port = terms.routes.get((host, port), (host, port))
+        self._socket = socket.create_connection((host, port), timeout=self.capped(timeout_s))
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._correlation_id = 0
         self._sent: dict[int, Message] = {}  # by correlation id, until the response is read
+        self._is_logging_in = False
+        if terms is not None and terms.login is not None:
+            self._log_in(terms.login, host)
+
+    def _log_in(self, login: Login, host: str) -> None:
+        """Log in, unseen by whoever notes a test's requests: these hold secrets."""
+        self._is_logging_in = True
+        try:
+            self._socket = login.wrap(self._socket, host)
+            login.authenticate(self)
+        except BaseException:
+            self.close()
+            raise
+        self._is_logging_in, self._correlation_id = False, 0
+
+    @classmethod
+    def capped(cls, timeout_s: float) -> float:
+        """Return a timeout, shortened to what the terms allow."""
+        return timeout_s if cls.terms is None else min(timeout_s, cls.terms.timeout_max_s)
+
+    @classmethod
+    def screened(cls, response: R) -> R:
+        """Return a response without what the guard hides."""
+        if cls.terms is not None:
+            cls.terms.guard.screen(response)
+        return response
 
     def __enter__(self) -> Self:
         return self
@@ -55,7 +100,7 @@ class RawClient:
 
     def set_timeout(self, timeout_s: float) -> None:
         """Set the timeout of later reads and writes."""
-        self._socket.settimeout(timeout_s)
+        self._socket.settimeout(self.capped(timeout_s))
 
     def ask(self, request: Message, version: int, response: type[R]) -> R:
         """Send a request and read its response, of the class given."""
@@ -69,11 +114,12 @@ class RawClient:
         from kbroker.wire.frame import request_header
 
         noting = type(self).noting
-        if noting is not None:
-            noting(request.API_KEY or 0, version)
         self._correlation_id += 1
-        self._sent[self._correlation_id] = request
-        RawClient.latest = request, version, None
+        if not self._is_logging_in:
+            if noting is not None:
+                noting(request.API_KEY or 0, version)
+            self._sent[self._correlation_id] = request
+            RawClient.latest = request, version, None
         header = request_header(request.API_KEY or 0, version, self._correlation_id, CLIENT_ID)
         self.send_frame(header + encode(request, version))
         return self._correlation_id
@@ -89,7 +135,7 @@ class RawClient:
         answered, position = parse_response_header(response.API_KEY or 0, version, frame)
         if answered != correlation_id:
             raise ValueError(f"an answer to {answered}, not to {correlation_id}")
-        decoded = decode(response, version, frame, position)
+        decoded = self.screened(decode(response, version, frame, position))
         RawClient.latest = request and (request, version, decoded)
         return decoded
 
@@ -106,10 +152,13 @@ class RawClient:
         """Send bytes as they are, sizes and all.
 
         Raises ConnectionClosed if the broker has closed the connection, and this end knows of it.
+        Raises Unsafe, and sends nothing, if the guard objects.
         """
+        if self.terms is not None:
+            self.terms.guard.check(data)
         try:
             self._socket.sendall(data)
-        except (BrokenPipeError, ConnectionResetError) as error:
+        except (BrokenPipeError, ConnectionResetError, ssl.SSLEOFError) as error:
             raise ConnectionClosed("closed by the broker") from error
 
     def read_frame(self) -> bytes:

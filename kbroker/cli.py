@@ -42,12 +42,22 @@ COMMANDS = {
     "spread": "spread the backlog of a topic over a topic with more partitions",
     "log-dirs": "show the log directories and move replicas between them",
     "cluster": "start a cluster; show its brokers, quorum, features and APIs; elect leaders",
+    "compat": "test how any broker differs from Apache Kafka",
     "dump": "show the contents of segment files, indexes, snapshots and checkpoints",
 }
-# These run a broker or lock its files, which needs a POSIX system.
-LOCAL_COMMANDS = (["serve"], ["format"], ["run"], ["stop"], ["host"], ["cluster", "start"])
+# These run a broker, lock its files or fork, which needs a POSIX system.
+LOCAL_COMMANDS = (
+    ["serve"],
+    ["format"],
+    ["run"],
+    ["stop"],
+    ["host"],
+    ["cluster", "start"],
+    ["compat"],
+)
 
 ERROR_STATUS = 1
+COMPAT_ERROR_STATUS = 2  # for `kbroker compat`, 1 means that something differs
 # The statuses that a shell reports for a command killed by a signal.
 INTERRUPTED_STATUS = 130  # SIGINT
 UNREAD_STATUS = 141  # SIGPIPE
@@ -66,11 +76,12 @@ class Command(Protocol):
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command line (sys.argv by default) and return the exit status."""
     take_over()
-    status = _status(list(sys.argv[1:] if argv is None else argv))
+    words = list(sys.argv[1:] if argv is None else argv)
+    status = _status(words)
     try:
         sys.stdout.flush()  # a flush that fails at interpreter exit would change the status
     except OutputError as error:
-        return status or _say_unwritten(error)
+        return status or _say_unwritten(error, words)
     except KeyboardInterrupt:
         return INTERRUPTED_STATUS
     return status
@@ -88,18 +99,22 @@ def _status(words: list[str]) -> int:
         return int(end.code or 0)
     except UserError as error:
         print(f"kbroker: {error}", file=sys.stderr)
-        return ERROR_STATUS
+        return _error_status(words)
     except KeyboardInterrupt:
         return INTERRUPTED_STATUS
     except OutputError as error:
-        return _say_unwritten(error)
+        return _say_unwritten(error, words)
 
 
-def _say_unwritten(error: OutputError) -> int:
+def _error_status(words: list[str]) -> int:
+    return COMPAT_ERROR_STATUS if words[:1] == ["compat"] else ERROR_STATUS
+
+
+def _say_unwritten(error: OutputError, words: list[str]) -> int:
     if error.is_unread:
         return UNREAD_STATUS
     print(f"kbroker: Cannot write the output: {error}.", file=sys.stderr)
-    return ERROR_STATUS
+    return _error_status(words)
 
 
 def _run(words: list[str]) -> int:

@@ -58,13 +58,13 @@ def secured(
         if security.tls is not None:
             stream = _TlsStream(stream, security.tls, host, failure)
         if sasl is not None:
-            stream = LoginStream(stream, lambda ask: _log_in(sasl, ask, failure))
+            stream = LoginStream(stream, lambda ask: log_in(sasl, ask, failure))
         return stream
 
     return connect_securely
 
 
-async def _log_in(sasl: SaslClient, ask: Ask, failure: Failure) -> float:
+async def log_in(sasl: SaslClient, ask: Ask, failure: Failure) -> float:
     """Log in, and return the time at which to do it again. Raises AuthenticationFailed."""
     began_s = trio.current_time()
     try:

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.client.connection import Connect
+    from kbroker.security.authentication.sides import ClientSecurity
 
 
 def connect_with(path: str | None) -> Connect:
@@ -41,6 +42,14 @@ def connect_as(properties: Mapping[str, str], source: str) -> Connect:
     Raises UserError, which names their `source`, if they are invalid.
     """
     from kbroker.client.security import secured
+
+    return secured(open_stream, read_security(properties, source)[0])
+
+
+def read_security(
+    properties: Mapping[str, str], source: str
+) -> tuple[ClientSecurity, dict[str, str]]:
+    """Return a client's security, and all settings that it comes from. Raises UserError."""
     from kbroker.clock import SystemClock
     from kbroker.config import ConfigError
     from kbroker.config.image_secrets import java_option_settings
@@ -48,7 +57,7 @@ def connect_as(properties: Mapping[str, str], source: str) -> Connect:
 
     try:
         settings = {**java_option_settings(os.environ), **properties}
-        return secured(open_stream, client_security(settings, SystemClock()))
+        return client_security(settings, SystemClock()), settings
     except ConfigError as error:
         raise _naming(source, error) from error
 

@@ -60,12 +60,19 @@ def _as_utf8(word: str) -> str:
 
 def open_cluster(arguments: argparse.Namespace) -> AbstractAsyncContextManager[Cluster]:
     """Connect to the cluster behind --bootstrap. Raises UserError for an invalid address."""
-    text = arguments.bootstrap or os.environ.get(BOOTSTRAP_VARIABLE) or BOOTSTRAP_DEFAULT
-    addresses = parse_bootstrap(text, "--bootstrap")
-    path = arguments.command_config
-    if path is None:
-        path = os.environ.get(COMMAND_CONFIG_VARIABLE) or None
-    return connect(addresses, connect_with(path))
+    addresses = parse_bootstrap(bootstrap_of(arguments), "--bootstrap")
+    return connect(addresses, connect_with(command_config_of(arguments)))
+
+
+def bootstrap_of(arguments: argparse.Namespace) -> str:
+    """Return the text of --bootstrap, or its default."""
+    return arguments.bootstrap or os.environ.get(BOOTSTRAP_VARIABLE) or BOOTSTRAP_DEFAULT
+
+
+def command_config_of(arguments: argparse.Namespace) -> str | None:
+    """Return the path of --command-config, or its default."""
+    path: str | None = arguments.command_config
+    return (os.environ.get(COMMAND_CONFIG_VARIABLE) or None) if path is None else path
 
 
 def parse_bootstrap(text: str, option: str) -> list[tuple[str, int]]:

@@ -1,0 +1,50 @@
+"""Keeps secrets, and the names of other people's topics and groups, out of the results.
+
+The guard hides foreign names from raw responses. This is for what stock clients put in messages.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from .results import Field
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from .results import Run
+
+QUOTED = re.compile(r"""(?<=['"])[^'"]+(?=['"])""")
+
+
+def redact(run: Run, secrets: Sequence[str], foreign_names: Collection[str]) -> None:
+    def hidden(value: Any) -> Any:
+        if isinstance(value, str):
+            for secret in secrets:
+                value = value.replace(secret, "[hidden]")
+        elif isinstance(value, list):
+            return [hidden(one) for one in value]
+        elif isinstance(value, dict):
+            return {key: hidden(one) for key, one in value.items()}
+        return value
+
+    def said(value: Any) -> Any:
+        if isinstance(value, str):
+            value = QUOTED.sub(lambda m: "[foreign]" if m[0] in foreign_names else m[0], value)
+        return hidden(value)
+
+    run.ended = said(run.ended)
+    run.left_behind = hidden(run.left_behind)
+    for check in run.checks:
+        check.reason = said(check.reason)
+        for index, one in enumerate(check.differences):
+            clean = said if one.failure else hidden
+            check.differences[index] = replace(
+                one,
+                request=hidden(one.request),
+                actual=hidden(one.actual),
+                failure=said(one.failure),
+                fields=tuple(Field(f.path, clean(f.expected), clean(f.actual)) for f in one.fields),
+            )

@@ -1,0 +1,140 @@
+"""Starts the worker, gathers its checks, and ends it when the run must stop."""
+
+from __future__ import annotations
+
+import os
+import pickle
+import signal
+import subprocess
+import sys
+import time
+from contextlib import contextmanager, suppress
+from math import inf
+from typing import TYPE_CHECKING
+
+from .plan import DONE, PLANNED, Events
+from .results import Check, Outcome
+from .watching import INTERVAL_S
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+    from .plan import Plan
+
+POLL_INTERVAL_S = 0.1
+LOG_CHARACTERS_SHOWN = 1500
+SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+
+
+class Worker:
+    """The worker's process group, and the checks that it has reported."""
+
+    def __init__(self, plan: Plan, root: Path) -> None:
+        self.checks: dict[str, Check] = {}
+        self.done_at: dict[str, float] = {}
+        self._started_at: dict[str, float] = {}
+        self._events = Events(plan)
+        self._log = plan.folder / "log"
+        (plan.folder / "plan").write_bytes(pickle.dumps(plan))
+        with self._log.open("wb") as log:
+            self._process = subprocess.Popen(
+                [sys.executable, "-m", "compat.command.worker", str(plan.folder)],
+                cwd=root,
+                env=_environment(root),
+                stdin=subprocess.PIPE,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,  # Ctrl-C is for the command, which then cleans up
+            )
+
+    def __enter__(self) -> Worker:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        assert self._process.stdin is not None
+        # One member of the group lives until its input closes, so the id is still ours.
+        with suppress(ProcessLookupError, PermissionError):
+            os.killpg(self._process.pid, signal.SIGKILL)
+        self._process.stdin.close()
+        self._process.wait()
+        self._gather()
+
+    def runs(self) -> bool:
+        """Wait a moment, take in the new checks, and return whether more may come."""
+        with suppress(subprocess.TimeoutExpired):
+            self._process.wait(POLL_INTERVAL_S)
+        self._gather()
+        return self._process.returncode is None
+
+    @property
+    def failure(self) -> str | None:
+        """Return why the worker itself failed, or None."""
+        if not self._process.returncode:
+            return None
+        said = self._log.read_text(errors="replace").strip()[-LOG_CHARACTERS_SHOWN:]
+        return f"the suite failed with status {self._process.returncode}: {said}"
+
+    @property
+    def counts(self) -> tuple[int, int, int]:
+        """Return how many checks are done, planned and different."""
+        different = sum(one.outcome is Outcome.DIFFERENT for one in self.checks.values())
+        return len(self.done_at), len(self.checks), different
+
+    def running_at(self, moment: float) -> str:
+        """Name the tests and scenarios that were under way at a moment, or just after it."""
+        names = [
+            check_id if "/test_" in check_id else check_id.partition("/")[0]
+            for check_id, started_at in self._started_at.items()
+            if started_at <= moment + INTERVAL_S and self.done_at.get(check_id, inf) >= moment
+        ]
+        return ", ".join(names) or "no check"
+
+    def results(self, reason: str, *, trusted_until: float | None) -> list[Check]:
+        """Return all checks. Those not done, or differing after `trusted_until`, get `reason`."""
+        found = []
+        for check in self.checks.values():
+            done_at = self.done_at.get(check.id)
+            if done_at is None or (check.differences and done_at > (trusted_until or inf)):
+                check = Check(check.id, check.area, reason=reason, steps=check.steps)
+            found.append(check)
+        return found
+
+    def _gather(self) -> None:
+        for kind, checks in self._events.new():
+            if kind in (PLANNED, DONE):
+                self.checks.update((check.id, check) for check in checks)
+            if kind != PLANNED:
+                times = self.done_at if kind == DONE else self._started_at
+                times.update((check.id, time.monotonic()) for check in checks)
+
+
+@contextmanager
+def noting_signals() -> Iterator[list[str]]:
+    """Yield a list that collects the names of signals. The third one raises KeyboardInterrupt."""
+    received: list[str] = []
+
+    def note(number: int, _frame: object) -> None:
+        received.append(signal.Signals(number).name)
+        if len(received) > 2:
+            raise KeyboardInterrupt
+
+    # A signal that is ignored, as under nohup, stays so.
+    heeded = [one for one in SIGNALS if signal.getsignal(one) is not signal.SIG_IGN]
+    before = {number: signal.signal(number, note) for number in heeded}
+    try:
+        yield received
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)
+
+
+def _environment(root: Path) -> dict[str, str]:
+    """Return the user's environment, without what would change how the tests run."""
+    ignored = ("PYTEST_", "PYTHONOPTIMIZE", "PYTHONWARNINGS", "PYTHONSAFEPATH", "PYTHONDEVMODE")
+    kept = {name: value for name, value in os.environ.items() if not name.startswith(ignored)}
+    paths = [os.path.abspath(one) for one in kept.get("PYTHONPATH", "").split(os.pathsep) if one]
+    return kept | {
+        "PYTHONPATH": os.pathsep.join([str(root), *paths]),
+        "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+    }

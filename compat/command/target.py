@@ -1,0 +1,113 @@
+"""What the broker under test says about itself before the run, and how to connect to it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from compat import login
+from compat.brokers import Address
+from compat.differential.playing import Side
+from compat.guard import BROKER, Guard
+from compat.leftovers import Asker, made_by
+from compat.raw import RawClient, Terms
+from kbroker.wire.messages.api_versions import ApiVersionsRequest
+from kbroker.wire.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
+from kbroker.wire.messages.list_groups import ListGroupsRequest
+from kbroker.wire.messages.metadata import MetadataRequest
+
+if TYPE_CHECKING:
+    from compat.differential.playing import Served
+
+DEFAULT_SOURCE = 5  # of a config that nobody has set
+FIRST_WITH_FEATURES = 3  # version of ApiVersions
+
+
+class Advertised(Address):
+    """A broker under the address that it advertises, which clients reach through `given`."""
+
+    def __init__(self, port: int, host: str, given: str) -> None:
+        super().__init__(port, host)
+        self._given = given
+
+    @property
+    def bootstrap(self) -> str:
+        return self._given
+
+
+@dataclass
+class Target:
+    """The broker that raw requests go to, and the cluster around it."""
+
+    broker: Advertised
+    routes: dict[tuple[str, int], tuple[str, int]]
+    node_id: int
+    nodes: dict[int, tuple[str, int]]
+    served: Served
+    features: dict[str, int] = field(default_factory=dict)  # finalized levels
+    settings: dict[str, str | None] = field(default_factory=dict)  # empty if it does not tell
+    changed_keys: frozenset[str] = frozenset()  # the settings that someone has set
+    foreign_names: frozenset[str] = frozenset()  # of topics and groups
+    foreign_topic_ids: frozenset[bytes] = frozenset()
+
+    @property
+    def side(self) -> Side:
+        others = {port: node for node, (_, port) in self.nodes.items() if node != self.node_id}
+        return Side(self.broker.host, self.broker.port, self.node_id, self.served, others)
+
+    def impose_terms(self, seed: str, timeout_s: float, *, is_disposable: bool) -> None:
+        """Make all raw connections of this process log in, and pass the guard."""
+        guard = Guard(made_by(session_of(seed)), self.foreign_topic_ids, is_disposable)
+        RawClient.terms = Terms(guard, login.chosen(), timeout_s, self.routes)
+
+
+def session_of(seed: str) -> str:
+    """Return the session name that gives tests' names the mark that scenarios' names have."""
+    return f"{seed}r"
+
+
+def survey(host: str, port: int, timeout_s: float) -> Target:
+    """Ask a broker about itself, and change nothing. Raises one of `leftovers.FAILURES`."""
+    # Every name has the empty mark, so nothing is hidden yet.
+    RawClient.terms = Terms(Guard(""), login.chosen(), timeout_s)
+    with Asker(host, port) as asker:
+        cluster = asker.newest(MetadataRequest(topics=None, allow_auto_topic_creation=True))
+        nodes = {one.node_id: (one.host, one.port) for one in cluster.brokers}
+        if not nodes:
+            raise ValueError("its Metadata lists no broker")
+        same_port = [node for node in nodes if nodes[node][1] == port]
+        reached = [node for node in same_port if nodes[node][0] == host]
+        if not reached and len(nodes) == 1:
+            reached = list(nodes)
+        elif not reached and len(same_port) == 1:
+            reached = same_port
+        # Behind a load balancer, only an advertised address leads to one broker.
+        node_id = (reached or sorted(nodes))[0]
+        routes = {nodes[node_id]: (host, port)} if reached else {}
+        given = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+        broker = Advertised(nodes[node_id][1], nodes[node_id][0], given)
+        target = Target(broker, routes, node_id, nodes, asker.served)
+        topics = [one for one in cluster.topics if not one.is_internal]
+        target.foreign_topic_ids = frozenset(t.topic_id for t in cluster.topics if any(t.topic_id))
+        target.foreign_names = frozenset(one.name for one in topics if one.name)
+        _ask_for_details(asker, target)
+    return target
+
+
+def _ask_for_details(asker: Asker, target: Target) -> None:
+    if asker.version(ApiVersionsRequest) >= FIRST_WITH_FEATURES:
+        request = ApiVersionsRequest(client_software_name="compat", client_software_version="1")
+        features = asker.newest(request, FIRST_WITH_FEATURES).finalized_features
+        target.features = {one.name: one.max_version_level for one in features}
+    if asker.version(ListGroupsRequest) >= 0:
+        target.foreign_names |= {one.group_id for one in asker.newest(ListGroupsRequest()).groups}
+    if asker.version(DescribeConfigsRequest) >= 1:
+        resource = DescribeConfigsResource(
+            resource_type=BROKER, resource_name=str(target.node_id), configuration_keys=None
+        )
+        results = asker.newest(DescribeConfigsRequest(resources=[resource])).results
+        configs = [config for one in results for config in one.configs]
+        target.settings = {one.name: one.value for one in configs}
+        target.changed_keys = frozenset(
+            one.name for one in configs if one.config_source != DEFAULT_SOURCE
+        )

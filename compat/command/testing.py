@@ -1,0 +1,130 @@
+"""Collects the tests of behaviour/ and clients/ with pytest, and offers them as jobs."""
+
+from __future__ import annotations
+
+import signal
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from compat import login
+from compat.raw import RawClient
+
+from .assumptions import Doubts
+from .plan import DONE, PLANNED, STARTED
+from .pytest_checks import Observer, planned_check
+from .results import Check, Outcome
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from .plan import Plan
+    from .worker import Job
+
+SUITE = Path(__file__).resolve().parents[1]
+TIMEOUTS_PER_TEST = 4  # a test may take this many times --request-timeout
+# These wait longest, so they start first.
+SLOW = ("clients.groups/", "clients.codecs/", "behaviour.timeouts_and_fencing/test_a_timed_out")
+
+
+def with_tests(
+    plan: Plan, folders: Sequence[str], run: Callable[[list[Job], list[Job]], None]
+) -> None:
+    """Call `run` inside a pytest session, with the jobs of the tests and of the slow tests."""
+    settings = plan.folder / "pytest.ini"
+    settings.write_text("[pytest]\nmarkers = full\n")
+    tests = _Tests(plan, run)
+    status = pytest.main(
+        [
+            *(str(SUITE / folder) for folder in folders),
+            *("-c", str(settings), f"--rootdir={SUITE.parent}", f"--confcutdir={SUITE}"),
+            *("-p", "kbroker.pytest_plugin", "-p", "no:cacheprovider", "-p", "no:faulthandler"),
+            *("--import-mode=importlib", "--capture=no", "--tb=line", "-qq"),
+            *(f"--basetemp={plan.folder / 'pytest'}", f"--kafka={plan.release}"),
+            "--bootstrap=unused:0",
+        ],
+        plugins=[tests, Observer(tests.conclude)],
+    )
+    if status not in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
+        raise SystemExit(f"pytest ended with status {status}")
+
+
+class _Tests:
+    """A pytest plugin that replaces the loop over the tests."""
+
+    def __init__(self, plan: Plan, run: Callable[[list[Job], list[Job]], None]) -> None:
+        self._plan = plan
+        self._run = run
+        self._doubts = Doubts(plan)
+
+    def pytest_runtestloop(self, session: pytest.Session) -> bool:
+        if session.testsfailed:
+            raise session.Interrupted("the tests could not be collected")
+        if self._plan.target is not None:
+            session.config.option.bootstrap = self._plan.target.broker
+        planned, omitted = [], []
+        batches: dict[str, list[pytest.Item]] = {}
+        for item in session.items:
+            check = planned_check(item.nodeid)
+            check.reason = self._why_not(item, check)
+            if check.reason.startswith("needs Java") or not self._plan.wants(check):
+                continue
+            planned.append(check)
+            if check.reason:
+                omitted.append(check)
+            else:
+                batch = item.nodeid.partition("::")[0] if _shares_a_fixture(item) else item.nodeid
+                batches.setdefault(batch, []).append(item)
+        self._plan.emit(PLANNED, planned)
+        self._plan.emit(DONE, omitted)
+        jobs: tuple[list[Job], list[Job]] = [], []
+        for items in batches.values():
+            is_slow = planned_check(items[0].nodeid).id.startswith(SLOW)
+            jobs[is_slow].append(partial(self._run_batch, items))
+        self._run(*jobs)
+        return True
+
+    def conclude(self, check: Check) -> None:
+        assert RawClient.terms is not None
+        if refusal := RawClient.terms.guard.refusal:
+            check = Check(check.id, check.area, reason=f"needs --disposable: {refusal}")
+        elif check.outcome is Outcome.DIFFERENT:
+            check = self._doubts.reconsidered(check)
+        self._plan.emit(DONE, [check])
+
+    def _why_not(self, item: pytest.Item, check: Check) -> str:
+        if mark := item.get_closest_marker("skip"):
+            return str(mark.kwargs.get("reason", "skipped"))
+        if (mark := item.get_closest_marker("disposable")) and not self._plan.is_disposable:
+            return f"needs --disposable: {mark.args[0]}"
+        if item.get_closest_marker("full") and not self._plan.is_long:
+            return "needs --long"
+        chosen = login.chosen()
+        if check.area == "clients" and chosen and chosen.unusable_by_clients:
+            return chosen.unusable_by_clients
+        return self._doubts.about(check.id)
+
+    def _run_batch(self, items: list[pytest.Item]) -> None:
+        assert RawClient.terms is not None
+        limit_s = self._plan.request_timeout_s * TIMEOUTS_PER_TEST
+        signal.signal(signal.SIGALRM, lambda *_: pytest.fail(f"not finished after {limit_s:g} s"))
+        # With the session as the next item, pytest keeps only the fixtures of the session.
+        following: list[Any] = [*items[1:], items[0].session]
+        for item, after in zip(items, following, strict=True):
+            self._plan.emit(STARTED, [planned_check(item.nodeid)])
+            RawClient.terms.guard.refusal = ""
+            signal.setitimer(signal.ITIMER_REAL, limit_s)
+            try:
+                item.ihook.pytest_runtest_protocol(item=item, nextitem=after)
+            finally:
+                signal.setitimer(signal.ITIMER_REAL, 0)
+
+
+def _shares_a_fixture(item: pytest.Item) -> bool:
+    """Return whether a test uses something costly that is made once for its module."""
+    definitions = item._fixtureinfo.name2fixturedefs  # type: ignore[attr-defined]
+    return any(
+        found[-1].scope == "module" for name, found in definitions.items() if name != "broker"
+    )

@@ -1,0 +1,79 @@
+"""Notices a broker that has stopped answering, so that the run ends and says why."""
+
+from __future__ import annotations
+
+import ssl
+import threading
+import time
+from typing import TYPE_CHECKING
+
+from compat.leftovers import FAILURES, ONE_LISTING, Asker
+from compat.login import LoginFailed
+from compat.raw import ConnectionClosed
+from kbroker.wire.messages.metadata import MetadataRequest
+
+if TYPE_CHECKING:
+    from compat.brokers import Broker
+
+INTERVAL_S = 0.5
+# A broker that refuses or closes connections this often in a row is gone.
+FAILURES_MAX = 4
+
+
+def describe_failure(error: BaseException) -> str:
+    """Return what a broker does, for a sentence whose subject is the broker."""
+    if isinstance(error, LoginFailed):
+        return f"refuses the login: {error}"
+    if isinstance(error, TimeoutError):
+        return "does not respond"
+    if isinstance(error, ConnectionRefusedError):
+        return "refuses connections"
+    if isinstance(error, ConnectionClosed | ConnectionResetError):
+        return "closes connections without a response"
+    if isinstance(error, ssl.SSLError):
+        return f"fails the TLS handshake: {error.reason or error}"
+    if isinstance(error, OSError):
+        return f"cannot be reached: {error.strerror or error}"
+    return f"sends responses that cannot be used: {error}"
+
+
+class Watch:
+    """Asks a broker for ApiVersions and Metadata, on a new connection each time."""
+
+    def __init__(self, broker: Broker) -> None:
+        self._broker = broker
+        self._stopped = threading.Event()
+        self._hurried = threading.Event()
+        self.well_at = time.monotonic()  # when the last probe that succeeded began
+        self.failure: str | None = None
+
+    def __enter__(self) -> Watch:
+        threading.Thread(target=self._run, daemon=True).start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stopped.set()
+
+    def settle(self) -> None:
+        """Wait until a probe that begins after now has succeeded, or the broker has failed."""
+        now = time.monotonic()
+        self._hurried.set()
+        while self.well_at < now and not self.failure:
+            time.sleep(0.01)
+
+    def _run(self) -> None:
+        failures = 0
+        while not self._stopped.is_set():
+            self._hurried.wait(INTERVAL_S)
+            self._hurried.clear()
+            began = time.monotonic()
+            try:
+                with Asker(self._broker.host, self._broker.port) as asker:
+                    asker.newest(MetadataRequest(topics=[]), ONE_LISTING)
+            except FAILURES as error:
+                failures += 1
+                if failures == FAILURES_MAX or isinstance(error, TimeoutError):
+                    self.failure = describe_failure(error)
+                    return
+            else:
+                failures, self.well_at = 0, began

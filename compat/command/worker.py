@@ -1,0 +1,109 @@
+"""The process that runs a plan: `python -m compat.command.worker FOLDER`.
+
+It loads the recording and collects the tests once, and then forks, since most checks wait. It leads
+a process group, which the command kills to end the run, and which ends when the command does.
+"""
+
+from __future__ import annotations
+
+import gc
+import mmap
+import os
+import pickle
+import signal
+import sys
+import threading
+import traceback
+from fcntl import LOCK_EX, LOCK_UN, lockf
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from compat import apache
+from kbroker.releases.release import find_release
+
+from .plan import PLANNED
+from .replaying import Replays
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from .plan import Plan
+
+    Job = Callable[[], None]
+
+TEST_FOLDERS = ("behaviour", "clients")
+
+
+def main(folder: Path) -> None:
+    plan: Plan = pickle.loads((folder / "plan").read_bytes())
+    if os.fork() == 0:
+        _end_with_the_command()
+    release = find_release(plan.release)
+    apache.choose(release)
+    if plan.target is not None:
+        plan.target.impose_terms(
+            plan.seed, plan.request_timeout_s, is_disposable=plan.is_disposable
+        )
+    replays = Replays(plan, release)
+
+    def run(tests: Sequence[Job], slow_tests: Sequence[Job]) -> None:
+        plan.emit(PLANNED, replays.planned)
+        if plan.target is None:
+            return
+        together, alone = replays.jobs()
+        if plan.is_disposable:  # some tests change the cluster, which scenarios would see
+            _side_by_side([*slow_tests, *tests], plan)
+            _side_by_side(together, plan)
+        else:
+            _side_by_side([*slow_tests, *together, *tests], plan)
+        for job in alone:
+            job()
+
+    if plan.areas or not plan.words or any(word.startswith(TEST_FOLDERS) for word in plan.words):
+        from .testing import with_tests
+
+        with_tests(plan, TEST_FOLDERS, run)
+    else:
+        run([], [])
+
+
+def _end_with_the_command() -> None:
+    """Kill this process group when the command closes our standard input, or dies."""
+    sys.stdin.buffer.read()
+    os.killpg(0, signal.SIGKILL)
+
+
+def _side_by_side(jobs: Sequence[Job], plan: Plan) -> None:
+    """Run the jobs in order in forked processes, each of which takes the next when it is free."""
+    assert threading.active_count() == 1, "a fork would lose the other threads' locks"
+    gc.freeze()  # or each process would copy the recording by collecting garbage
+    with mmap.mmap(-1, 4) as counter, (plan.folder / "lock").open("w") as lock:
+
+        def take() -> int:
+            lockf(lock, LOCK_EX)
+            index = int.from_bytes(counter[:])
+            counter[:] = (index + 1).to_bytes(4)
+            lockf(lock, LOCK_UN)
+            return index
+
+        children = []
+        for _ in range(min(plan.at_once, len(jobs))):
+            if (pid := os.fork()) == 0:
+                status = 1
+                try:
+                    while (index := take()) < len(jobs):
+                        jobs[index]()
+                    status = 0
+                except BaseException:
+                    traceback.print_exc()
+                finally:
+                    sys.stderr.flush()
+                    os._exit(status)
+            children.append(pid)
+        statuses = [os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) for pid in children]
+    if any(statuses):
+        raise SystemExit(f"a process ended with status {next(filter(None, statuses))}")
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]))

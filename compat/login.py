@@ -1,0 +1,196 @@
+"""Logs raw connections and the three Python clients in, with a properties file of Java's client.
+
+`kbroker compat` names the file in $KBROKER_COMPAT_LOGIN, so that the programs which tests start
+log in too. Without the variable, every connection is plain.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import time
+from contextlib import chdir
+from functools import cache
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    import socket
+
+    from compat.raw import RawClient
+    from kbroker.security.authentication.sasl.exchange import ClientExchange
+
+FILE_VARIABLE = "KBROKER_COMPAT_LOGIN"
+FOLDER_VARIABLE = "KBROKER_COMPAT_LOGIN_FOLDER"  # where the file's relative paths start
+TOKEN_LIFETIME_S = 60  # librdkafka asks for a new token before this is over
+SECRET_KEYS = re.compile(r"password|secret|\.key$|jaas\.config$")
+
+
+class LoginFailed(ConnectionError):
+    """The broker refused the login."""
+
+
+class Login:
+    """The TLS and SASL settings of a file. Raises UserError if they are invalid."""
+
+    def __init__(self, path: str) -> None:
+        from kbroker.local.command_config import read_client_properties, read_security
+        from kbroker.security.authentication.settings import SecuritySettings
+
+        self._properties = read_client_properties(path)
+        self._security, merged = read_security(self._properties, path)
+        self._settings = SecuritySettings(merged)
+        self.protocol = merged.get("security.protocol", "PLAINTEXT").upper()
+        self._pem = self._stores_as_pem() if self._security.tls else {}
+        self._options = self._jaas_options() if self._security.sasl else {}
+
+    @property
+    def secrets(self) -> list[str]:
+        """Return the texts that no report may contain, longest first."""
+        found = [value for key, value in self._properties.items() if SECRET_KEYS.search(key)]
+        found += [value for key, value in self._options.items() if SECRET_KEYS.search(key.lower())]
+        return sorted(filter(None, found), key=len, reverse=True)
+
+    def wrap(self, plain: socket.socket, host: str) -> socket.socket:
+        """Return the socket, with TLS if the file asks for it."""
+        tls = self._security.tls
+        return plain if tls is None else tls.wrap_socket(plain, server_hostname=host)
+
+    def authenticate(self, raw: RawClient) -> None:
+        """Log in with SASL, if the file asks for it. Raises LoginFailed."""
+        from kbroker.client.errors import AuthenticationFailed
+        from kbroker.client.security import log_in
+
+        sasl = self._security.sasl
+        if sasl is None:
+            return
+
+        async def ask(request: Any, response: Any) -> Any:
+            return raw.ask(request, 1, response)  # Apache Kafka has both APIs' v1 since 2.2
+
+        def failure(reason: str) -> AuthenticationFailed:
+            return AuthenticationFailed(reason)
+
+        try:
+            _run(log_in, sasl, ask, failure)
+        except AuthenticationFailed as error:
+            raise LoginFailed(str(error)) from error
+
+    def for_librdkafka(self) -> dict[str, Any]:
+        config: dict[str, Any] = {"security.protocol": self.protocol, **self._pem}
+        if tls := self._security.tls:
+            algorithm = "https" if tls.check_hostname else "none"
+            config["ssl.endpoint.identification.algorithm"] = algorithm
+        if (sasl := self._security.sasl) is None:
+            return config
+        config["sasl.mechanism"] = sasl.mechanism
+        if sasl.mechanism != "OAUTHBEARER":
+            user, password = self._options["username"], self._options["password"]
+            return config | {"sasl.username": user, "sasl.password": password}
+
+        def token(_: str) -> tuple[str, float, str, dict[str, str]]:
+            value, extensions = self._bearer()
+            return value, time.time() + TOKEN_LIFETIME_S, "compat", extensions
+
+        return config | {"oauth_cb": token}
+
+    def for_python(self, provider: type, *, is_async: bool) -> dict[str, Any]:
+        """Return the options of kafka-python or aiokafka, given its class of token providers."""
+        options: dict[str, Any] = {"security_protocol": self.protocol}
+        if self._security.tls:
+            options["ssl_context"] = self._security.tls
+        if (sasl := self._security.sasl) is None:
+            return options
+        options["sasl_mechanism"] = sasl.mechanism
+        if sasl.mechanism != "OAUTHBEARER":
+            user, password = self._options["username"], self._options["password"]
+            return options | {"sasl_plain_username": user, "sasl_plain_password": password}
+        bearer = self._bearer
+
+        async def token_later(_: object) -> str:
+            return bearer()[0]
+
+        methods = {
+            "token": token_later if is_async else lambda _: bearer()[0],
+            "extensions": lambda _: bearer()[1],
+        }
+        return options | {"sasl_oauth_token_provider": type("Tokens", (provider,), methods)()}
+
+    @property
+    def unusable_by_clients(self) -> str | None:
+        """Return why the Python clients cannot use this login, or None if they can."""
+        is_token = self._options.get("tokenauth", "").lower() == "true"
+        return "the Python clients cannot log in with a delegation token" if is_token else None
+
+    def _bearer(self) -> tuple[str, dict[str, str]]:
+        """Return a token and its extensions, from the first message of a login (RFC 7628)."""
+        assert self._security.sasl is not None
+        exchange: ClientExchange = _run(self._security.sasl.begin)
+        pairs = dict(one.split("=", 1) for one in next(exchange).decode().split("\x01")[1:] if one)
+        return pairs.pop("auth").removeprefix("Bearer "), pairs
+
+    def _jaas_options(self) -> dict[str, str]:
+        from kbroker.security.authentication.sasl.modules import CLIENT_SECTIONS, find_jaas
+
+        modules = find_jaas(self._settings, CLIENT_SECTIONS).modules
+        return {key: value for one in reversed(modules) for key, value in one.options.items()}
+
+    def _stores_as_pem(self) -> dict[str, str]:
+        """Return the stores as librdkafka's settings, since it reads no Java key store."""
+        from cryptography.hazmat.primitives import serialization as s
+
+        from kbroker.security.authentication.tls.stores import load_identities, load_trusted
+
+        def pem(certificates: Any) -> str:
+            return "".join(one.public_bytes(s.Encoding.PEM).decode() for one in certificates)
+
+        found = {}
+        if trusted := load_trusted(self._settings):
+            found["ssl.ca.pem"] = pem(trusted)
+        for identity in load_identities(self._settings)[:1]:
+            key = identity.key.private_bytes(
+                s.Encoding.PEM, s.PrivateFormat.PKCS8, s.NoEncryption()
+            )
+            found |= {"ssl.certificate.pem": pem(identity.chain), "ssl.key.pem": key.decode()}
+        return found
+
+
+@cache
+def chosen() -> Login | None:
+    """Return the login of this run, or None if it has none."""
+    path = os.environ.get(FILE_VARIABLE)
+    if not path:
+        return None
+    with chdir(os.environ.get(FOLDER_VARIABLE) or "."):
+        return Login(path)
+
+
+def for_librdkafka(bootstrap: str) -> dict[str, Any]:
+    """Return the settings with which librdkafka connects."""
+    login = chosen()
+    return {"bootstrap.servers": bootstrap, **(login.for_librdkafka() if login else {})}
+
+
+def for_kafka_python(bootstrap: str) -> dict[str, Any]:
+    """Return the options with which kafka-python connects."""
+    options = {"bootstrap_servers": bootstrap}
+    if (login := chosen()) is None:
+        return options
+    from kafka.net.sasl.oauth import AbstractTokenProvider
+
+    return options | login.for_python(AbstractTokenProvider, is_async=False)
+
+
+def for_aiokafka(bootstrap: str) -> dict[str, Any]:
+    """Return the options with which aiokafka connects."""
+    options = {"bootstrap_servers": bootstrap}
+    if (login := chosen()) is None:
+        return options
+    from aiokafka.abc import AbstractTokenProvider
+
+    return options | login.for_python(AbstractTokenProvider, is_async=True)
+
+
+def _run(function: Any, *arguments: Any) -> Any:
+    import trio
+
+    return trio.run(function, *arguments)
