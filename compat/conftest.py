@@ -105,6 +105,7 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "client(name): which of the stock clients judges")
     config.addinivalue_line("markers", "java: needs Java and Maven")
     config.addinivalue_line("markers", "own_broker: starts one itself, whichever is judged")
+    config.addinivalue_line("markers", "disposable(why): a stock client changes the cluster")
     config.addinivalue_line("markers", "needs(*requests): not judged where these are not served")
     # Only our own warnings are errors. These come from importing the clients' modules.
     config.addinivalue_line("filterwarnings", r"ignore::DeprecationWarning:(aio)?kafka\.")
@@ -112,6 +113,8 @@ def pytest_configure(config: pytest.Config) -> None:
     kind = config.getoption("broker")
     config.stash[VERDICT] = Verdict(bootstrap.bootstrap if bootstrap else kind)
     config.stash[SESSION] = f"{os.getpid():x}{os.urandom(2).hex()}"
+    if RawClient.terms is not None:
+        config.stash[SESSION] = RawClient.terms.guard.mark.strip("-")
     if bootstrap and config.option.tbstyle == "auto":
         # The verdict summarizes failures. --tb=short and -rA bring the details back.
         config.option.tbstyle = "no"
@@ -131,6 +134,8 @@ def pytest_report_header(config: pytest.Config) -> list[str]:
 
 def missing_java() -> str | None:
     """Return the first missing tool that Java's client needs, or None."""
+    if RawClient.terms is not None:
+        return "java"  # `kbroker compat` uses none, so its results do not depend on the machine
     tools = (
         ("java", "javac", "mvn") if "KBROKER_KAFKA_LIBS" not in os.environ else ("java", "javac")
     )
@@ -147,7 +152,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     # Under xdist, the longest tests start first so that the workers finish together.
     items.sort(key=lambda item: not item.nodeid.startswith(LONGEST))
     for item in items:
-        why = _not_judged(item) if bootstrap else None
+        why = not_judged(item) if bootstrap else None
         if why:
             item.add_marker(pytest.mark.skip(reason=why))
         if folder not in item.path.parents:
@@ -157,7 +162,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         item.add_marker(pytest.mark.filterwarnings(*FOREIGN_WARNINGS))
 
 
-def _not_judged(item: pytest.Item) -> str | None:
+def not_judged(item: pytest.Item) -> str | None:
     """Return why a test cannot run against an external broker, or None if it can."""
     fixtures = getattr(item, "fixturenames", ())
     if "new_broker" in fixtures or item.get_closest_marker("own_broker"):
@@ -251,7 +256,7 @@ def pytest_runtest_makereport(
 
 def pytest_sessionfinish(session: pytest.Session) -> None:
     bootstrap = session.config.getoption("bootstrap")
-    if bootstrap and not session.config.option.collectonly:
+    if bootstrap and not session.config.option.collectonly and RawClient.terms is None:
         left = remove(bootstrap, session.config.stash[SESSION])
         session.config.stash[VERDICT].left_behind = left
     for path in session.config.getoption("matrix"):
@@ -359,7 +364,7 @@ def unique(request: pytest.FixtureRequest) -> Callable[[str], str]:
     """Provide a function that makes a name, from a prefix, that no test or session has used."""
     session = request.config.stash[SESSION]
     numbers = itertools.count()
-    return lambda prefix: f"{prefix}{made_by(session)}{next(numbers)}"
+    return lambda prefix: f"{prefix}{made_by(session)}{os.getpid():x}n{next(numbers)}"
 
 
 @pytest.fixture(scope="session")

@@ -53,7 +53,8 @@ WRITES = _apis(
     TXN_OFFSET_COMMIT ALTER_CONFIGS INCREMENTAL_ALTER_CONFIGS CREATE_PARTITIONS DELETE_GROUPS
     ELECT_LEADERS ALTER_PARTITION_REASSIGNMENTS OFFSET_DELETE CONSUMER_GROUP_HEARTBEAT
     SHARE_GROUP_HEARTBEAT SHARE_FETCH SHARE_ACKNOWLEDGE STREAMS_GROUP_HEARTBEAT
-    ALTER_SHARE_GROUP_OFFSETS DELETE_SHARE_GROUP_OFFSETS STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE"""
+    ALTER_SHARE_GROUP_OFFSETS DELETE_SHARE_GROUP_OFFSETS
+    STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE"""
 )
 # Patterns for the paths of fields, such as `topics.name`.
 TOPIC_FIELDS = re.compile(
@@ -149,7 +150,7 @@ class Guard:
             api, version = API_TABLE.get(header.api_key), header.api_version
             if header.api_key == ApiKey.API_VERSIONS and version >= 0:
                 return  # a version that is too new is how clients negotiate
-            if api is None or not api.min_version <= version <= api.max_version:
+            if api is None or not 0 <= version <= api.max_version:
                 raise Unsafe("it sends an unknown API or version")
             if api.key not in READS and api.key not in WRITES:
                 raise Unsafe(f"it sends {api.name}")

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 
+from compat import login
 from compat.raw import RawClient
 from kbroker.storage.compression import Codec
 from tests.kit.waiting import WaitTimeout, attempts
@@ -131,7 +132,7 @@ def test_a_stock_consumer_reads_across_compaction_gaps(
         end = list_offset(raw, topic.name, LATEST).offset
     consumer = Consumer(
         {
-            "bootstrap.servers": broker.bootstrap,
+            **login.for_librdkafka(broker.bootstrap),
             "group.id": unique("gaps"),
             "enable.auto.commit": False,
         }

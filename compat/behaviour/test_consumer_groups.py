@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 from confluent_kafka import Consumer
 
+from compat import login
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from kbroker.wire.messages.consumer_group_heartbeat import (
@@ -308,7 +309,7 @@ def test_a_librdkafka_consumer_shares_partitions_with_a_raw_protocol_member(
         assert_none(produce(raw, topic, batch(b"v"), partition=partition).error_code)
     consumer = Consumer(
         {
-            "bootstrap.servers": broker.bootstrap,
+            **login.for_librdkafka(broker.bootstrap),
             "group.id": group,
             "group.protocol": "consumer",
             "auto.offset.reset": "earliest",

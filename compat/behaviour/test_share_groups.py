@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 from confluent_kafka import Producer
 
-from compat import apache
+from compat import apache, login
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.describe_share_group_offsets import DescribeShareGroupOffsetsRequest
@@ -284,7 +284,7 @@ def test_the_share_isolation_level_decides_whether_aborted_records_are_delivered
     seen: list[bytes],
 ) -> None:
     producer = Producer(
-        {"bootstrap.servers": broker.bootstrap, "transactional.id": unique("sharing")}
+        {**login.for_librdkafka(broker.bootstrap), "transactional.id": unique("sharing")}
     )
     producer.init_transactions(60)
     producer.begin_transaction()

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, OffsetAndMetadata, TopicPartition
 
+from compat import login
 from compat.clients.records import Fetched, Position, Record, fetched_from
 
 if TYPE_CHECKING:
@@ -35,7 +36,7 @@ class Aiokafka:
     ) -> list[int]:
         async def run() -> list[int]:
             producer = AIOKafkaProducer(
-                bootstrap_servers=bootstrap,
+                **login.for_aiokafka(bootstrap),
                 acks="all",
                 compression_type=None if codec == "none" else codec,
                 enable_idempotence=idempotent,
@@ -134,7 +135,7 @@ class Aiokafka:
         from aiokafka.admin import AIOKafkaAdminClient
 
         async def run() -> Position | None:
-            admin = AIOKafkaAdminClient(bootstrap_servers=bootstrap)
+            admin = AIOKafkaAdminClient(**login.for_aiokafka(bootstrap))
             await admin.start()
             try:
                 found = await admin.list_consumer_group_offsets(group)
@@ -149,7 +150,7 @@ class Aiokafka:
 @asynccontextmanager
 async def _consumer(bootstrap: str, group: str | None = None) -> AsyncIterator[Any]:
     consumer = AIOKafkaConsumer(
-        bootstrap_servers=bootstrap, group_id=group, enable_auto_commit=False
+        **login.for_aiokafka(bootstrap), group_id=group, enable_auto_commit=False
     )
     await consumer.start()
     try:

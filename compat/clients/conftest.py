@@ -9,6 +9,7 @@ from confluent_kafka import TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
 from confluent_kafka.cimpl import NewTopic
 
+from compat import login
 from compat.clients.java_client import JavaClient
 from compat.conftest import CLIENTS, missing_java
 from tests.kit.waiting import comes_to
@@ -65,7 +66,7 @@ def create_topic(bootstrap: str, name: str, partitions: int = 1, **config: str) 
     batches at once would see the first of them refused and the next ones taken.
     """
     settings = {key.replace("_", "."): value for key, value in config.items()}
-    admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})
+    admin = AdminClient({**login.for_librdkafka(bootstrap), "log_level": 0})
     topic = NewTopic(name, partitions, 1, config=settings)
     admin.create_topics([topic], operation_timeout=30)[name].result(30)
     latest = {TopicPartition(name, index): OffsetSpec.latest() for index in range(partitions)}

@@ -9,6 +9,7 @@ from typing import Any
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.structs import OffsetAndMetadata
 
+from compat import login
 from compat.clients.records import Fetched, Position, Record, fetched_from
 from tests.kit.waiting import attempts
 
@@ -33,7 +34,7 @@ class KafkaPython:
         request_bytes_max: int = 1 << 20,
     ) -> list[int]:
         producer = KafkaProducer(
-            bootstrap_servers=bootstrap,
+            **login.for_kafka_python(bootstrap),
             acks="all",
             compression_type=None if codec == "none" else codec,
             enable_idempotence=idempotent,
@@ -133,7 +134,9 @@ class KafkaPython:
 
 
 def _consumer(bootstrap: str, group: str | None = None) -> KafkaConsumer:
-    return KafkaConsumer(bootstrap_servers=bootstrap, group_id=group, enable_auto_commit=False)
+    return KafkaConsumer(
+        **login.for_kafka_python(bootstrap), group_id=group, enable_auto_commit=False
+    )
 
 
 def _take(consumer: KafkaConsumer, count: int) -> list[Any]:

@@ -6,6 +6,7 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
+from compat import login
 from compat.clients.records import Fetched, Position, Record
 from tests.kit.waiting import attempts
 
@@ -31,7 +32,7 @@ class Librdkafka:
     ) -> list[int]:
         producer = Producer(
             {
-                "bootstrap.servers": bootstrap,
+                **login.for_librdkafka(bootstrap),
                 "compression.type": codec,
                 "enable.idempotence": idempotent,
                 "message.max.bytes": request_bytes_max,
@@ -150,7 +151,7 @@ class Librdkafka:
 def _consumer(bootstrap: str, group: str = "unused", **config: Any) -> Consumer:
     return Consumer(
         {
-            "bootstrap.servers": bootstrap,
+            **login.for_librdkafka(bootstrap),
             "group.id": group,
             "enable.auto.commit": False,
             "check.crcs": True,

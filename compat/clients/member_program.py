@@ -16,6 +16,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from compat import login
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
@@ -110,7 +112,7 @@ def _kafka_python(options: Options) -> None:
         "cooperative-sticky": CooperativeStickyAssignor,
     }
     consumer = KafkaConsumer(
-        bootstrap_servers=options.bootstrap,
+        **login.for_kafka_python(options.bootstrap),
         group_id=options.group,
         group_instance_id=options.instance,
         partition_assignment_strategy=[assignors[options.assignor]],
@@ -192,7 +194,7 @@ async def _aiokafka(options: Options) -> None:
         "sticky": StickyPartitionAssignor,
     }
     consumer = AIOKafkaConsumer(
-        bootstrap_servers=options.bootstrap,
+        **login.for_aiokafka(options.bootstrap),
         group_id=options.group,
         group_instance_id=options.instance,
         partition_assignment_strategy=[assignors[options.assignor]],
@@ -222,7 +224,7 @@ def _librdkafka(options: Options) -> None:
     from confluent_kafka import Consumer, KafkaError, KafkaException
 
     config: dict[str, Any] = {
-        "bootstrap.servers": options.bootstrap,
+        **login.for_librdkafka(options.bootstrap),
         "group.id": options.group,
         "auto.offset.reset": "earliest",
         "enable.auto.commit": False,

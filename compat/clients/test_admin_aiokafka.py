@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from compat import login
 from compat.clients.records import Position
 from tests.kit.waiting import comes_to_asyncio
 
@@ -24,7 +25,7 @@ def run(broker: Broker, work: Callable[[Any], Awaitable[None]]) -> None:
     from aiokafka.admin import AIOKafkaAdminClient
 
     async def with_client() -> None:
-        admin = AIOKafkaAdminClient(bootstrap_servers=broker.bootstrap)
+        admin = AIOKafkaAdminClient(**login.for_aiokafka(broker.bootstrap))
         await admin.start()
         try:
             await work(admin)

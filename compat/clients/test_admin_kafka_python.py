@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
+from compat import login
 from compat.clients.records import Position
 from tests.kit.waiting import comes_to
 
@@ -22,7 +23,7 @@ pytestmark = [pytest.mark.client("kafka-python")]
 def admin(broker: Broker) -> Iterator[Any]:
     from kafka import KafkaAdminClient
 
-    client = KafkaAdminClient(bootstrap_servers=broker.bootstrap)
+    client = KafkaAdminClient(**login.for_kafka_python(broker.bootstrap))
     yield client
     client.close()
 

@@ -19,6 +19,7 @@ from confluent_kafka.admin import (
 )
 from confluent_kafka.cimpl import NewPartitions, NewTopic
 
+from compat import login
 from compat.clients.records import Position, sample_records
 from tests.kit.waiting import comes_to
 
@@ -34,7 +35,7 @@ TIMEOUT_S = 30
 
 @pytest.fixture
 def admin(broker: Broker) -> AdminClient:
-    return AdminClient({"bootstrap.servers": broker.bootstrap, "log_level": 0})
+    return AdminClient({**login.for_librdkafka(broker.bootstrap), "log_level": 0})
 
 
 def error_name(future: Any) -> str:

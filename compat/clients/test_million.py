@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
+from compat import login
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -22,7 +24,7 @@ def number(bootstrap: str, topic: str, codec: str) -> None:
     """Produce value i to partition i % PARTITIONS with librdkafka."""
     producer = Producer(
         {
-            "bootstrap.servers": bootstrap,
+            **login.for_librdkafka(bootstrap),
             "enable.idempotence": True,
             "compression.type": codec,
             "linger.ms": 20,
@@ -50,7 +52,7 @@ def number(bootstrap: str, topic: str, codec: str) -> None:
 def count(bootstrap: str, topic: str) -> int:
     """Read all records with librdkafka, check their order, and return their number."""
     consumer = Consumer(
-        {"bootstrap.servers": bootstrap, "group.id": "unused", "enable.auto.commit": False}
+        {**login.for_librdkafka(bootstrap), "group.id": "unused", "enable.auto.commit": False}
     )
     consumer.assign([TopicPartition(topic, p, 0) for p in range(PARTITIONS)])
     following = [0] * PARTITIONS

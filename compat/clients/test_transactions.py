@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from compat import login
 from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
@@ -29,9 +30,9 @@ COMMITTED = [b"%d" % i for i in OFFSETS]
 
 def write_with_librdkafka(bootstrap: str, topic: str, group: str, transactional_id: str) -> None:
     producer = Producer(
-        {"bootstrap.servers": bootstrap, "transactional.id": transactional_id, "log_level": 0}
+        {**login.for_librdkafka(bootstrap), "transactional.id": transactional_id, "log_level": 0}
     )
-    position = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "log_level": 0})
+    position = Consumer({**login.for_librdkafka(bootstrap), "group.id": group, "log_level": 0})
     producer.init_transactions(TIMEOUT_S)
     for start, committed in zip((0, 11, 22), ENDS, strict=True):
         producer.begin_transaction()
@@ -53,7 +54,7 @@ def write_with_kafka_python(bootstrap: str, topic: str, group: str, transactiona
     from kafka import TopicPartition as Partition
     from kafka.structs import OffsetAndMetadata
 
-    producer = KafkaProducer(bootstrap_servers=bootstrap, transactional_id=transactional_id)
+    producer = KafkaProducer(**login.for_kafka_python(bootstrap), transactional_id=transactional_id)
     producer.init_transactions()
     for start, committed in zip((0, 11, 22), ENDS, strict=True):
         producer.begin_transaction()
@@ -76,7 +77,7 @@ def read_with_librdkafka(bootstrap: str, topic: str, isolation: str) -> list[tup
     """Return offsets and values up to the end of the partition, read with librdkafka."""
     consumer = Consumer(
         {
-            "bootstrap.servers": bootstrap,
+            **login.for_librdkafka(bootstrap),
             "group.id": "unused",
             "isolation.level": isolation,
             "enable.auto.commit": False,
@@ -104,7 +105,7 @@ def read_with_kafka_python(bootstrap: str, topic: str, isolation: str) -> list[t
     from kafka import TopicPartition as Partition
 
     consumer = KafkaConsumer(
-        bootstrap_servers=bootstrap, isolation_level=isolation, enable_auto_commit=False
+        **login.for_kafka_python(bootstrap), isolation_level=isolation, enable_auto_commit=False
     )
     partition = Partition(topic, 0)
     consumer.assign([partition])

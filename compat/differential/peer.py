@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, TypeVar
 
+from compat.guard import Unsafe
 from compat.raw import ConnectionClosed, RawClient
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codec import decode, encode
@@ -32,11 +33,13 @@ if TYPE_CHECKING:
 TIMEOUT_S = 60.0
 PATIENCE_S = 120.0
 SILENCE_S = 5.0  # the wait for a response that may never come
+SILENCES_MAX = 1  # in a scenario on someone else's broker, since each takes the whole timeout
 POLL_INTERVAL_S = 0.02
 SHOWN_BYTES_MAX = 1 << 12  # of a frame
 CLIENT_ID = "differential"
 FRAMES, NOTE = "frames", "note"  # in the place of an API, where a step is of none
 CLOSED, SILENT, GARBLED, ANSWERED = "closed", "silent", "garbled", "answered"
+WITHHELD = "withheld"  # the outcome of a request that the guard did not let out
 # With its size: key 18, version 0, correlation id 1, no client id.
 API_VERSIONS_V0 = b"\0\0\0\x0a\0\x12\0\0\0\0\0\1\xff\xff"
 
@@ -84,12 +87,13 @@ class Pending:
     request: Tree  # taken when it was sent: a scenario may change it after that
     correlation_id: int
     silence_expected: bool = False
+    refusal: Unsafe | None = None
 
     def answer(self, response: type[R]) -> R:
         """Wait for the response. Raises NoAnswer if there is none."""
         found = self.peer.receive(self)
         if not isinstance(found, response):
-            raise NoAnswer(self.step)
+            raise self.refusal or NoAnswer(self.step)
         return found
 
     def outcome(self) -> None:
@@ -115,6 +119,7 @@ class Peer:
     latest: Entry | None = None  # the last exchange, even if it was a preparation
     _clients: dict[str, RawClient] = field(default_factory=dict)
     _correlation_id: int = 0
+    _silences: int = 0
 
     def name(self, text: str) -> str:
         """Return a topic or group name that only this scenario uses."""
@@ -198,7 +203,7 @@ class Peer:
         holds: Callable[[R], bool],
     ) -> R:
         """Repeat a request, unrecorded, until `holds`. Raises NoAnswer after PATIENCE_S."""
-        deadline = time.monotonic() + PATIENCE_S
+        deadline = time.monotonic() + RawClient.capped(PATIENCE_S)
         while not holds(found := self.quietly(request, version, response)):
             if time.monotonic() > deadline:
                 raise NoAnswer(f"still {found}")
@@ -217,12 +222,18 @@ class Peer:
         """Send a request without waiting. Responses on one connection come in order."""
         self._correlation_id += 1
         header = request_header(request.API_KEY or 0, version, self._correlation_id, client_id)
-        # If the connection is closed already, the following read reports that.
-        with suppress(ConnectionClosed):
-            self._client(connection).send_frame(header + encode(request, version))
+        refusal = None
+        try:
+            # If the connection is closed already, the following read reports that.
+            with suppress(ConnectionClosed):
+                self._client(connection).send_frame(header + encode(request, version))
+        except Unsafe as error:
+            refusal = error
         sent = tree_of(request, version)
         key = request.API_KEY or 0
-        return Pending(self, connection, step, key, version, sent, self._correlation_id)
+        return Pending(
+            self, connection, step, key, version, sent, self._correlation_id, refusal=refusal
+        )
 
     def unanswered(self, request: Message, version: int, *, connection: str = "main") -> None:
         """Send a request that gets no response."""
@@ -233,18 +244,21 @@ class Peer:
         api = API_TABLE[pending.api_key]
         answer: Tree
         message: Message | None = None
+        if pending.refusal is not None:
+            self._keep(pending.step, api.name, pending.version, pending.request, WITHHELD)
+            return None
         try:
             frame = self._client(pending.connection).read_frame()
             correlation_id, position = parse_response_header(api.key, pending.version, frame)
             if correlation_id != pending.correlation_id:
                 raise ProtocolError(f"an answer to {correlation_id}")
-            message = decode(api.response, pending.version, frame, position)
+            message = RawClient.screened(decode(api.response, pending.version, frame, position))
             answer = tree_of(message, pending.version)
         except ConnectionClosed:
             answer = CLOSED
         except TimeoutError:
             answer = SILENT
-        except ProtocolError as error:
+        except (ProtocolError, ValueError) as error:
             answer = f"{GARBLED}: {error}"
         if message is None:
             self.drop(pending.connection)
@@ -294,6 +308,8 @@ class Peer:
         try:
             client.send_bytes(data)
             return client.read_frame()
+        except Unsafe:
+            return WITHHELD
         except ConnectionClosed:
             answer = CLOSED
         except TimeoutError:
@@ -333,6 +349,9 @@ class Peer:
         step = step.replace(self.prefix, "@")
         self.latest = Entry(step, api, version, request, answer, silence_expected)
         self.transcript.append(self.latest)
+        self._silences += answer == SILENT and not silence_expected
+        if RawClient.terms is not None and self._silences > SILENCES_MAX:
+            raise NoAnswer(f"the broker left {self._silences} requests unanswered")
 
 
 def _fits(request: Message, version: int) -> bool:
