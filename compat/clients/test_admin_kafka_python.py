@@ -58,7 +58,7 @@ def test_invalid_admin_requests_raise_kafkas_errors(
     with pytest.raises(errors.TopicAlreadyExistsError):
         admin.create_topics([name])
     with pytest.raises(errors.InvalidTopicError):
-        admin.create_topics(["no/slash"])
+        admin.create_topics([unique("no/slash")])
     with pytest.raises(errors.InvalidReplicationFactorError):
         admin.create_topics({unique("rf"): {"replication_factor": 7}})
     with pytest.raises(errors.InvalidPartitionsError):

@@ -51,7 +51,7 @@ def partitions_of(admin: AdminClient, topic: str) -> int:
 def test_librdkafka_creates_describes_and_deletes_topics(
     admin: AdminClient, unique: Callable[[str], str]
 ) -> None:
-    good, bad = unique("topic"), "no/slash"
+    good, bad = unique("topic"), unique("no/slash")
     new = [NewTopic(good, 3, 1), NewTopic(bad, 1, 1)]
     created = admin.create_topics(new, operation_timeout=TIMEOUT_S)
     assert error_name(created[good]) == ""

@@ -7,11 +7,10 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from compat.differential.peer import WITHHELD
-from compat.differential.playing import askable, play_all, playable
+from compat.differential.playing import askable, play_all
 from compat.differential.recording import read, recorded
 from compat.differential.run import numbered
 from compat.differential.scenarios import all_scenarios
-from kbroker.wire.api_keys import API_TABLE
 
 from .assumptions import DISPOSABLE, Doubts
 from .plan import DONE, STARTED
@@ -68,10 +67,8 @@ class Replays:
         reason = self._doubts.about(scenario.name)
         if scenario.alone and not plan.is_disposable:
             reason = f"{DISPOSABLE}: it changes the cluster"
-        if not playable([scenario], versions):
-            keys = (request.API_KEY or 0 for request in scenario.requests)
-            lacking = next(API_TABLE[key].name for key in keys if not versions.get(key))
-            reason = f"the scenario needs {lacking}, which is not advertised"
+        if not scenario.is_playable(versions):
+            reason = "the scenario needs an API or version that is not advertised"
         if reason:
             return scenario_checks(scenario, self._recording, target.served, None, reason=reason)
         (played,) = play_all([scenario], {"r": target.side}, versions, plan.seed, at_once=1)

@@ -40,6 +40,7 @@ REASONS = {CLOSED: "Bad file descriptor", FULL: "No space left on device"}
 OK, ERROR, UNREAD_STATUS = 0, 1, 141
 
 SERVERS = ("serve", "cluster start", "console", "host")  # these run until they are stopped
+ELSEWHERE = ("compat",)  # its statuses are its own, and compat/command/ tests them
 
 # Repeatable arguments for each command. {n} is a name that is unique to the case.
 WORDS = {
@@ -317,7 +318,7 @@ def test_every_command_exits_with_the_expected_status_and_no_traceback(
     served: dict[str, str], tmp_path: Path
 ) -> None:
     """Run only the cases with working streams."""
-    assert set(every_leaf()) == {*WORDS, *CONTROL_WORDS, *SERVERS}
+    assert set(every_leaf()) == {*WORDS, *CONTROL_WORDS, *SERVERS, *ELSEWHERE}
     short = Table(tmp_path, served)
     for leaf in WORDS:
         short.add(leaf, None, FINE)
