@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, TypeVar
 import trio
 
 from kbroker.apis import apis_of
+from kbroker.client.connection import node_versions
 from kbroker.config import BrokerConfig
 from kbroker.node.broker import Broker
 from kbroker.node.settings import BrokerSettings, TopicSpec
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
 
     from kbroker.clock import Clock
     from kbroker.network.transport import Stream
+    from kbroker.releases.release import Release
     from kbroker.wire.message import Message
 
     from .network import MemoryStream
@@ -48,7 +50,8 @@ class ConnectionEnded(Exception):
 class Caller:
     """One connection; requests one after the other, at the newest version that is served."""
 
-    def __init__(self, stream: Stream) -> None:
+    def __init__(self, stream: Stream, release: Release = DEFAULT) -> None:
+        self._release = release
         self.stream = stream
         self._correlation_id = 0
         self._answered_id = 0
@@ -58,6 +61,8 @@ class Caller:
         """Send a request and return its response. Raises ConnectionEnded."""
         assert request.API_KEY is not None
         version = NEWEST_SERVED.get(request.API_KEY, 0) if version is None else version
+        if self._release is not DEFAULT:
+            version = min(version, node_versions(self._release)[request.API_KEY][1])
         await self.send(request, version)
         return await self.receive(request.API_KEY, response, version)
 

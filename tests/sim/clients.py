@@ -17,6 +17,7 @@ from kbroker.client.group_offsets import commit_offsets
 from kbroker.client.groups import committed_offsets
 from kbroker.client.records import BEGINNING, Isolation, Reader
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
+from kbroker.releases.release import DEFAULT, RELEASES
 from kbroker.storage import formats
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
@@ -68,6 +69,7 @@ class Scene:
 
     def __init__(self, cluster: SimCluster, model: Model, finish: trio.Event) -> None:
         self.cluster = cluster
+        self.release = RELEASES[cluster.node(1).settings.get("kbroker.release", DEFAULT.name)]
         self.model = model
         self.finish = finish
         self.lulls = Lulls(())
@@ -158,7 +160,7 @@ class Scene:
         except OSError as error:
             raise ConnectionEnded from error
         async with aclosing(stream):
-            yield Caller(stream)
+            yield Caller(stream, self.release)
 
 
 MAY_PASS = (TryAgain, ConnectionEnded, trio.TooSlowError)

@@ -86,7 +86,7 @@ class Transactor:
         self._name = name
         self._rng = rng
         # Producers of either kind: since transaction.version 2 partitions add themselves.
-        self._is_implicit = rng.random() < 0.7
+        self._is_implicit = rng.random() < 0.7 and "transaction.version" in scene.release.features
         self._timeout_ms = rng.choice((SHORT_TIMEOUT_MS, LONG_TIMEOUT_MS))
         self._producer = (-1, -1)
         self._sequences: dict[Where, int] = {}
