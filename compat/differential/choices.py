@@ -117,6 +117,7 @@ CHOICES: tuple[Choice, ...] = (
         Choice("a clear error", f"twice_groups.protocols: {step}", "", SILENT)
         for step in ("the same", "other metadata")
     ),
+    Choice("a clear error", "group_offsets.committed: fetch v? no groups", "", SILENT),
     Choice("a clear error", "produce.bad_batches: null", "", SILENT),
     Choice(
         "a clear error",

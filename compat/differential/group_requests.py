@@ -33,6 +33,8 @@ from tests.kit import request_for
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from kbroker.wire.message import Message
+
     from .peer import Peer, Pending
 
 # Long enough never to expire. Scenarios that test expiry set their own.
@@ -154,11 +156,11 @@ def commit(
     )
 
 
-def probe_commit(peer: Peer, step: str, request: OffsetCommitRequest, version: int) -> None:
-    """Compare the response to a commit of several partitions.
+def probe_commit(peer: Peer, step: str, request: Message, version: int) -> None:
+    """Compare the response to an OffsetCommit or TxnOffsetCommit of several partitions.
 
-    The releases that serve version 1 list them in the order of a hash map, which depends on the
-    topics' names. Their responses are sorted.
+    The releases that serve OffsetCommit v1 list them in the order of a hash map, which depends on
+    the topics' names. Their responses are sorted.
     """
     if peer.probe(step, request, version) and peer.shared(OffsetCommitRequest, last=1):
         topics = peer.transcript[-1].answer["topics"]

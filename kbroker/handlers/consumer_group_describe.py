@@ -31,7 +31,7 @@ async def handle(
         CONSUMER, request.group_ids, CONSUMER.rules_class.describe, DescribedGroup
     )
     if request.include_authorized_operations:
-        set_group_operations(groups)
+        set_group_operations(groups, ctx.services.config.release)
     return ConsumerGroupDescribeResponse(groups=groups)
 
 

@@ -25,7 +25,7 @@ MESSAGES_SINCE: Final = 6
 async def handle(request: DescribeGroupsRequest, ctx: RequestContext) -> DescribeGroupsResponse:
     groups = await ctx.services.groups.describe_groups(request.groups, ctx.api_version)
     if request.include_authorized_operations:
-        set_group_operations(groups)
+        set_group_operations(groups, ctx.services.config.release)
     return DescribeGroupsResponse(groups=groups)
 
 

@@ -12,6 +12,7 @@ import trio
 from kbroker.config.values import java_integer
 from kbroker.coordinators.runtime.finder import FIND_TIMEOUT_S
 from kbroker.errors import refusal
+from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import (
     Coordinator,
@@ -92,11 +93,11 @@ async def _find(
         coordinator = ctx.services.groups
     elif key_type == TRANSACTION:
         coordinator = ctx.services.transactions
-    elif (
-        key_type == SHARE
-        and ctx.api_version >= VERSION_WITH_SHARE
-        and (share_key := _share_key(key))
-    ):
+    elif key_type != SHARE or ctx.api_version < VERSION_WITH_SHARE:
+        return ErrorCode.INVALID_REQUEST, NO_NODE
+    elif not ctx.services.config.release.has_api(ApiKey.READ_SHARE_GROUP_STATE):
+        return ErrorCode.COORDINATOR_NOT_AVAILABLE, NO_NODE
+    elif share_key := _share_key(key):
         coordinator, key = ctx.services.shares.service.coordinator, share_key
     else:
         return ErrorCode.INVALID_REQUEST, NO_NODE

@@ -26,7 +26,7 @@ async def handle(
         SHARE, request.group_ids, SHARE.rules_class.describe, DescribedGroup
     )
     if request.include_authorized_operations:
-        set_group_operations(groups)
+        set_group_operations(groups, ctx.services.config.release)
     return ShareGroupDescribeResponse(groups=groups)
 
 

@@ -33,7 +33,7 @@ async def handle(
         STREAMS, request.group_ids, STREAMS.rules_class.describe, DescribedGroup
     )
     if request.include_authorized_operations:
-        set_group_operations(groups)
+        set_group_operations(groups, ctx.services.config.release)
     if request.include_topology_description:
         for group in groups:
             if group.error_code == ErrorCode.NONE:

@@ -76,6 +76,7 @@ async def _commit(
     if not request.group_id:
         raise RequestError(ErrorCode.INVALID_GROUP_ID)
     producer = ProducerAndEpoch(request.producer_id, request.producer_epoch)
+    ctx.services.groups.expect_transactional_commit(request.group_id)
     verification = await _verified(request, producer, ctx)
     answer = ctx.services.groups.commit_offsets(
         commit, ctx.api_version, Writer(*producer, verification)

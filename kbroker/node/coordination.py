@@ -58,9 +58,9 @@ def create_coordination(
         await create_topic(channel, internal_topic(name, config))
 
     def create_groups() -> GroupCoordinator:
-        from kbroker.coordinators.group.coordinator import GroupCoordinator
+        from kbroker.coordinators.group.coordinator import coordinator_class
 
-        return GroupCoordinator(
+        return coordinator_class(config)(
             node_id=config.node_id,
             config=config,
             clock=clock,

@@ -46,6 +46,20 @@ class Behaviour(NamedTuple):
     """A JoinGroup for a consumer group gets INCONSISTENT_GROUP_PROTOCOL if migration is disabled or
     its subscription is malformed."""
 
+    has_old_group_coordinator: bool = False
+    """Unless the consumer protocol or group.coordinator.new.enable is set, groups behave as in the
+    coordinator that Kafka 4.0 removed (`coordinators/group/old_shard.py`)."""
+
+    stores_topic_ids_of_offsets: bool = True
+    """The record of a committed offset has version 4 and the topic's id, instead of version 3."""
+
+    defers_errors_while_marking: bool = True
+    """While a transaction's markers are written, even a fenced producer, or one that asks for the
+    opposite outcome, gets CONCURRENT_TRANSACTIONS."""
+
+    starts_groups_at_epoch_one: bool = True
+    """A new modern group has epoch 1, so its first member gets 2. Otherwise it has epoch 0."""
+
     shares_added_partitions_from_start: bool = True
     """A share group reads a partition that is added to one of its topics from offset 0."""
 
@@ -101,6 +115,10 @@ _V3_9: Final = _V4_3._replace(
     # APIs and the server
     # Records
     # Groups and transactions
+    has_old_group_coordinator=True,
+    stores_topic_ids_of_offsets=False,
+    defers_errors_while_marking=False,
+    starts_groups_at_epoch_one=False,
     # Directories and clusters
     upgrades_static_quorum=False,
 )

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Final, Protocol
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from kbroker.releases.release import Release
+
 _READ, _WRITE, _CREATE, _DELETE, _ALTER, _DESCRIBE = (1 << code for code in range(3, 9))
 _CLUSTER_ACTION, _DESCRIBE_CONFIGS, _ALTER_CONFIGS, _IDEMPOTENT_WRITE = (
     1 << code for code in range(9, 13)
@@ -36,8 +38,11 @@ class _DescribedGroup(Protocol):
     authorized_operations: int
 
 
-def set_group_operations(groups: Iterable[_DescribedGroup]) -> None:
+def set_group_operations(groups: Iterable[_DescribedGroup], release: Release) -> None:
     """Report all operations for each group that was described without an error."""
+    operations = GROUP_OPERATIONS
+    if not release.keys("GROUP"):
+        operations &= ~(_DESCRIBE_CONFIGS | _ALTER_CONFIGS)
     for group in groups:
         if not group.error_code:
-            group.authorized_operations = GROUP_OPERATIONS
+            group.authorized_operations = operations

@@ -11,6 +11,7 @@ from compat.differential.group_requests import (
     probe_commit,
     subscription,
 )
+from compat.differential.peer import SILENCE_S
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.groups import describe
 from compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
@@ -128,7 +129,7 @@ def committed(peer: Peer) -> None:
                 groups=[fetch_group(g, None) for g in (group, peer.name("none"), group)]
             )
             peer.probe(v + "several groups", several, version)
-            peer.probe(v + "no groups", OffsetFetchRequest(), version)
+            peer.probe(v + "no groups", OffsetFetchRequest(), version, timeout_s=SILENCE_S)
         if version >= 9:
             member = fetch(version, group, asked)
             member.groups[0].member_id = one.id

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import await_coordinator
+from compat.differential.group_requests import await_coordinator, probe_commit
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.group_offsets import fetch as fetch_offsets
 from compat.differential.topic_requests import NO_SUCH_ID, Topic, batch, make_topic, produce_request
@@ -204,7 +204,7 @@ def offsets(peer: Peer) -> None:
             ("long metadata", commit_request(one, group, topic, {0: 8}, metadata="x" * 4097)),
             ("no group", commit_request(one, "", topic, {0: 8})),
         ):
-            peer.probe(v + step, request, version)
+            probe_commit(peer, v + step, request, version)
         if version >= 3:
             stray = commit_request(one, group, topic, {0: 9}, generation=4, member="nobody")
             peer.probe(v + "a member of none", stray, version)

@@ -22,6 +22,8 @@ DOCS: Final[Mapping[str, str]] = {
     "message.timestamp.difference.max.ms": "Replaces message.timestamp.before.max.ms and "
     "message.timestamp.after.max.ms where they have no limit.",
     "delegation.token.master.key": "The old name of delegation.token.secret.key.",
+    "group.coordinator.new.enable": "Whether classic groups behave as in the new group "
+    "coordinator, which the consumer protocol also turns on.",
     "inter.broker.protocol.version": "The metadata.version of a new cluster, unless "
     "zookeeper.connect is set.",
     "log.message.downconversion.enable": "The default of message.downconversion.enable.",

@@ -111,14 +111,15 @@ class GroupAdministration(Coordinator[GroupShard]):
         """List this broker's groups. Filters are case-insensitive, and empty ones match all."""
         if self._runtime.is_loading:
             return ListGroupsResponse(error_code=ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
-        wanted_states = {state.strip().lower() for state in states}
-        wanted_types = {type_.strip().lower() for type_ in types}
+        return await self._list_loaded(
+            {state.strip().lower() for state in states}, {type_.strip().lower() for type_ in types}
+        )
+
+    async def _list_loaded(self, states: set[str], types: set[str]) -> ListGroupsResponse:
         found = [
             (
                 each,
-                each.shard.list_groups(
-                    wanted_states, wanted_types, committed_end=each.replica.high_watermark
-                ),
+                each.shard.list_groups(states, types, committed_end=each.replica.high_watermark),
             )
             for each in self._runtime.loaded_partitions()
         ]

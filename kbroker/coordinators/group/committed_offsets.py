@@ -82,6 +82,9 @@ class CommittedOffsets:
             for partition, entry in partitions.items():
                 yield topic, partition, entry.value
 
+    def has_open_transactions(self, group_id: str) -> bool:
+        return group_id in self._open
+
     # --- OffsetCommit
 
     def decide_commit(
@@ -259,10 +262,13 @@ class CommittedOffsets:
                     for topics in self._all_of(group_id)
                     if partition in topics.get(topic, {})
                 ]
-                if entries and all(
-                    entry.value.topic_id in (ZERO_UUID, deleted[topic]) for entry in entries
-                ):
+                if entries and all(self.is_of_deleted(topic, e.value, deleted) for e in entries):
                     yield [OffsetRemoved(group_id, topic, partition)]
+
+    @staticmethod
+    def is_of_deleted(topic: str, value: CommittedOffset, deleted: Mapping[str, bytes]) -> bool:
+        """Return True if an offset is for one of the `deleted` topics (name to id)."""
+        return topic in deleted and value.topic_id in (ZERO_UUID, deleted[topic])
 
     def _all_of(self, group_id: str) -> list[_GroupOffsets]:
         """Return the group's committed offsets, followed by those of each open transaction."""
@@ -283,7 +289,7 @@ class CommittedOffsets:
         lost its last member. Offsets of subscribed topics are kept (KIP-211).
         """
         group_id = group.group_id
-        has_open_transactions = group_id in self._open
+        has_open_transactions = self.has_open_transactions(group_id)
         topics = self._groups.get(group_id)
         if topics is None:
             return [], not has_open_transactions

@@ -35,6 +35,7 @@ from .errors import (
 from .modern.change import Change
 from .replay import GroupReplay
 from .shard import GroupShard
+from .types import CONSUMER
 
 if TYPE_CHECKING:
     import random
@@ -76,6 +77,8 @@ T = TypeVar("T")
 class GroupCoordinator(GroupAdministration):
     """The groups that this broker coordinates."""
 
+    shard_class = GroupShard
+
     def __init__(
         self,
         *,
@@ -92,7 +95,7 @@ class GroupCoordinator(GroupAdministration):
         RequestError.
         """
         super().__init__(
-            _consumer_offsets(config, image),
+            _consumer_offsets(config, image, self.shard_class),
             clock,
             partition_count=config.offsets_topic_num_partitions,
             node_id=node_id,
@@ -245,7 +248,18 @@ class GroupCoordinator(GroupAdministration):
         error = self._runtime.apply(partition, result)
         if error is not ErrorCode.NONE or result.response is None:
             return commit_error(request, error)
-        return self._when_committed(partition, result.response, partial(commit_error, request))
+        return self._when_committed(
+            partition, result.response, partial(self._commit_failed, request)
+        )
+
+    def _commit_failed(
+        self, request: OffsetCommitRequest, error: ErrorCode
+    ) -> OffsetCommitResponse:
+        """Build the response to a commit whose records were appended, but not committed."""
+        return commit_error(request, error)
+
+    def expect_transactional_commit(self, group_id: str) -> None:
+        """Note a TxnOffsetCommit before it is verified. Only the old coordinator acts on it."""
 
     def fetch_offsets(
         self, request: OffsetFetchRequestGroup, api_version: int, *, require_stable: bool
@@ -308,17 +322,36 @@ class GroupCoordinator(GroupAdministration):
         return self._partition(group_id) if group_id else ErrorCode.INVALID_GROUP_ID
 
 
-def _consumer_offsets(config: BrokerConfig, image: MetadataImage) -> CoordinatedTopic[GroupShard]:
+def coordinator_class(config: BrokerConfig) -> type[GroupCoordinator]:
+    """Return the class that behaves as the group coordinator that Kafka would start."""
+    if (
+        not config.release.behaviour.has_old_group_coordinator
+        or config.value("group.coordinator.new.enable")
+        or CONSUMER.is_configured(config)
+    ):
+        return GroupCoordinator
+    from .old_coordinator import OldGroupCoordinator
+
+    return OldGroupCoordinator
+
+
+def _consumer_offsets(
+    config: BrokerConfig, image: MetadataImage, shard_class: type[GroupShard]
+) -> CoordinatedTopic[GroupShard]:
     """Describe __consumer_offsets to the coordinator runtime."""
 
     def new_shard(index: int, deadlines: Deadlines[GroupEvent]) -> GroupShard:
-        return GroupShard(index, config, deadlines, image)
+        return shard_class(index, config, deadlines, image)
 
     return CoordinatedTopic(
         name=CONSUMER_OFFSETS,
         new_shard=new_shard,
         new_replay=GroupReplay,
-        encode=group_records.encode,
+        encode=(
+            group_records.encode
+            if config.release.behaviour.stores_topic_ids_of_offsets
+            else group_records.encode_without_topic_id
+        ),
         codec=Codec(config.offsets_topic_compression_codec),
         commit_timeout_ms=config.offsets_commit_timeout_ms,
         read_bytes_max=config.offsets_load_buffer_size,

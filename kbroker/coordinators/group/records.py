@@ -40,6 +40,7 @@ _LEGACY_TYPE: Final = _INT16.pack(LEGACY_OFFSET_COMMIT)
 
 KEY_VERSION: Final = 0
 OFFSET_VERSION: Final = 4
+OFFSET_VERSION_WITHOUT_TOPIC_ID: Final = 3
 OFFSET_VERSION_WITH_EXPIRY: Final = 1  # the only one with an expire timestamp
 GROUP_VERSION: Final = 3
 MODERN_VERSION: Final = 0
@@ -134,13 +135,21 @@ def encode(record: Record) -> tuple[bytes, bytes | None]:
     if isinstance(record, ModernRecord):
         return _encode_modern(record)
     if isinstance(record, OffsetStored):
-        return _offset_key(record), _offset_value(record.value)
+        return _offset_key(record), _offset_value(record.value, OFFSET_VERSION)
     if isinstance(record, OffsetRemoved):
         return _offset_key(record), None
     key = _key_encoder(GroupMetadataKey)(GroupMetadataKey(record.group_id))
     if isinstance(record, GroupRemoved):
         return key, None
     return key, _value_encoder(GroupMetadataValue, GROUP_VERSION)(record.value)
+
+
+def encode_without_topic_id(record: Record) -> tuple[bytes, bytes | None]:
+    """Encode a record like `encode`, but an offset in the version that has no topic id."""
+    if not isinstance(record, OffsetStored):
+        return encode(record)
+    value = record.value._replace(topic_id=ZERO_UUID)
+    return _offset_key(record), _offset_value(value, OFFSET_VERSION_WITHOUT_TOPIC_ID)
 
 
 def decode(key: bytes | memoryview, value: bytes | memoryview | None) -> Record:
@@ -225,9 +234,9 @@ def _offset_key(record: OffsetStored | OffsetRemoved) -> bytes:
     return _key_encoder(OffsetCommitKey)(key)
 
 
-def _offset_value(value: CommittedOffset) -> bytes:
-    has_expiry = value.expire_timestamp_ms != NO_TIMESTAMP
-    version = OFFSET_VERSION_WITH_EXPIRY if has_expiry else OFFSET_VERSION
+def _offset_value(value: CommittedOffset, version: int) -> bytes:
+    if value.expire_timestamp_ms != NO_TIMESTAMP:
+        version = OFFSET_VERSION_WITH_EXPIRY
     return _value_encoder(OffsetCommitValue, version)(OffsetCommitValue(*value))
 
 

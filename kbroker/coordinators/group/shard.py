@@ -81,6 +81,8 @@ CLEANUPS_APART_MS = 100
 class GroupShard:
     """Routes decisions to the parts that make them, and records to what they change."""
 
+    classic_group_class = ClassicGroup
+
     def __init__(
         self,
         index: int,
@@ -89,7 +91,7 @@ class GroupShard:
         image: MetadataImage,
     ) -> None:
         self.index = index  # of the partition
-        self._classic = ClassicGroups(self, config, deadlines)
+        self._classic = ClassicGroups(self, config, deadlines, self.classic_group_class)
         self.groups = self._classic.groups  # the classic ones
         self.modern = ModernGroups(config, image, self._classic, Timers(self, deadlines))
         self.offsets = CommittedOffsets(config, partial(_topic_id, image))

@@ -36,11 +36,16 @@ class GroupType(Generic[RulesT]):
         module = import_module(f"{__package__}.{self.name}.rules")
         return cast("type[RulesT]", getattr(module, self.rules_name))
 
+    def is_configured(self, config: BrokerConfig) -> bool:
+        return self.name in config.group_coordinator_rebalance_protocols
+
     def is_enabled(self, config: BrokerConfig, image: MetadataImage) -> bool:
-        """Return True if both the broker's configuration and the feature level allow the type."""
-        return (
-            self.name in config.group_coordinator_rebalance_protocols
-            and image.features.get(self.feature, 0) > 0
+        """Return True if both the broker's configuration and the feature level allow the type.
+
+        A release from before the feature goes by the configuration alone.
+        """
+        return self.is_configured(config) and (
+            image.features.get(self.feature, 0) > 0 or self.feature not in config.release.features
         )
 
 

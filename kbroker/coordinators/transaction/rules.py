@@ -89,6 +89,11 @@ def initialized(
 def check_expected(current: Transaction, expected: ProducerAndEpoch | None) -> None:
     """Raise RequestError if the producer was replaced, or markers are being written."""
     check_marked(current)
+    check_not_replaced(current, expected)
+
+
+def check_not_replaced(current: Transaction, expected: ProducerAndEpoch | None) -> None:
+    """Raise RequestError if a recovering producer has an id that is no longer valid."""
     if not (
         expected is None
         or current.producer_epoch == NO_PRODUCER_EPOCH
@@ -108,6 +113,12 @@ def check_marked(current: Transaction | None) -> None:
     """
     if current is not None and current.state in PREPARED:
         raise RequestError(ErrorCode.CONCURRENT_TRANSACTIONS)
+
+
+def check_outcome(current: Transaction, *, is_commit: bool) -> None:
+    """Raise RequestError if the markers of the opposite outcome are being written."""
+    if current.state in PREPARED and current.is_commit is not is_commit:
+        raise RequestError(ErrorCode.INVALID_TXN_STATE)
 
 
 def check_producer(current: Transaction | None, producer_id: int, epoch: int) -> Transaction:

@@ -89,6 +89,7 @@ class TransactionShard:
         self.transactions: dict[str, Transaction] = {}
         self._replaced: Replaced[str, Transaction] = Replaced()
         self._config = config
+        self._fences_first = not config.release.behaviour.defers_errors_while_marking
         self._deadlines = deadlines
         self._tasks = tasks
         self._transaction_version = transaction_version
@@ -110,6 +111,8 @@ class TransactionShard:
         Raises RequestError if the request is refused, and NeedsProducerId if a new id is required.
         """
         current = self.transactions.get(transactional_id)
+        if current is not None and self._fences_first:
+            rules.check_not_replaced(current, expected)
         if current is None or current.state is not State.ONGOING:
             following = rules.initialized(
                 current, timeout_ms, expected, new_producer_id, now.wall_ms
@@ -137,6 +140,8 @@ class TransactionShard:
     ) -> TransactionResult:
         """Decide AddPartitionsToTxn or AddOffsetsToTxn. Raises RequestError if refused."""
         found = self.transactions.get(transactional_id)
+        if self._fences_first:
+            rules.check_producer(found, *producer)
         rules.check_marked(found)
         current = rules.check_producer(found, *producer)
         following = rules.joined(current, partitions, client_version, now.wall_ms)
@@ -173,8 +178,11 @@ class TransactionShard:
 
         Raises RequestError if the request is refused, and NeedsProducerId if a new id is required.
         """
+        current = self.transactions.get(transactional_id)
+        if self._fences_first:
+            rules.check_outcome(rules.check_producer(current, *producer), is_commit=is_commit)
         following = rules.ended(
-            self.transactions.get(transactional_id),
+            current,
             producer,
             client_version,
             new_producer_id,

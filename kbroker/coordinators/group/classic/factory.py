@@ -19,8 +19,9 @@ if TYPE_CHECKING:
 class GroupFactory:
     """Creates the groups of one shard, which is the `owner` of their deadlines."""
 
-    def __init__(self, owner: DeadlineOwner) -> None:
+    def __init__(self, owner: DeadlineOwner, group_class: type[ClassicGroup]) -> None:
         self._owner = owner
+        self._group_class = group_class
 
     def new_group(
         self,
@@ -33,7 +34,7 @@ class GroupFactory:
         protocol_name: str | None = None,
         leader_id: str | None = None,
     ) -> ClassicGroup:
-        return ClassicGroup(
+        return self._group_class(
             group_id,
             state=state,
             state_timestamp_ms=state_timestamp_ms,

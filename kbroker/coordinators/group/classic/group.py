@@ -18,7 +18,7 @@ from .member import Member
 from .subscription import CONSUMER_PROTOCOL, subscription_topics
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Sequence
 
     from kbroker.coordinators.group.deadlines import GroupEvent
     from kbroker.coordinators.runtime.deadlines import Deadline
@@ -339,7 +339,12 @@ class ClassicGroup:
                 votes[choice] = votes.get(choice, 0) + 1
         if len(votes) <= 1:
             return next(iter(votes), None)
-        return max(hash_map_order(votes, string_hash), key=votes.__getitem__)
+        return max(self.in_counting_order(votes), key=votes.__getitem__)
+
+    @staticmethod
+    def in_counting_order(protocols: Collection[str]) -> list[str]:
+        """Order protocols as Kafka's map of votes does. The first one wins a tie."""
+        return hash_map_order(protocols, string_hash)
 
     def compute_subscribed_topics(self) -> set[str] | None:
         if not self.uses_consumer_protocol:

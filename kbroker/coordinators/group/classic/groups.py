@@ -33,11 +33,15 @@ class ClassicGroups:
     """Groups by id, including those that only hold offsets."""
 
     def __init__(
-        self, owner: DeadlineOwner, config: BrokerConfig, deadlines: Deadlines[GroupEvent]
+        self,
+        owner: DeadlineOwner,
+        config: BrokerConfig,
+        deadlines: Deadlines[GroupEvent],
+        group_class: type[ClassicGroup],
     ) -> None:
         self.groups: dict[str, ClassicGroup] = {}
         self.replaced: Replaced[str, ClassicGroup] = Replaced()  # of groups that came or went
-        self.factory = GroupFactory(owner)
+        self.factory = GroupFactory(owner, group_class)
         self.rebalance_rules = RebalanceRules(config, deadlines)
         self.join_rules = JoinRules(
             self.groups, self.factory, self.rebalance_rules, config, deadlines

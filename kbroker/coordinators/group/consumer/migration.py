@@ -13,7 +13,6 @@ from kbroker.coordinators.group.classic.group import GroupState
 from kbroker.coordinators.group.classic.member import Member as ClassicMember
 from kbroker.coordinators.group.classic.rebalance_rules import group_record
 from kbroker.coordinators.group.classic.subscription import CONSUMER_PROTOCOL
-from kbroker.coordinators.group.modern.group import INITIAL_EPOCH
 from kbroker.wire.errors import ErrorCode, ProtocolError, RequestError
 from kbroker.wire.records.consumer_protocol_assignment import ConsumerProtocolAssignment
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
@@ -54,7 +53,7 @@ def upgrade(rules: Rules, change: Change[ConsumerGroup], classic: ClassicGroup) 
         }
     except ProtocolError as error:
         raise _cannot_upgrade(classic, "the embedded consumer protocol is malformed") from error
-    rules.write_epoch(change, max(classic.generation_id, INITIAL_EPOCH))
+    rules.write_epoch(change, max(classic.generation_id, change.group.epoch))
     rules.write_targets(change, targets, 0)
 
     def hand_over() -> None:

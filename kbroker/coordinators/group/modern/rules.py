@@ -112,6 +112,8 @@ class ModernRules(ABC, Generic[GroupT]):
         if group_id in self.modern.groups:
             return Change(self.find(group_id), now)
         change = Change(self.group_class(group_id), now)
+        if not self.config.release.behaviour.starts_groups_at_epoch_one:
+            change.group.epoch = change.group.assignment_epoch = 0
         classic = self.modern.classic.groups.get(group_id)
         if classic is not None:
             change.records.append(GroupRemoved(group_id))
@@ -163,6 +165,8 @@ class ModernRules(ABC, Generic[GroupT]):
         """Return True if the target assignment is stale and the assignment interval has passed."""
         if group.assignment_epoch >= group.epoch:
             return False
+        if not self.config.release.has_key("BROKER", "group.consumer.assignment.interval.ms"):
+            return True
         # The age is negative if the previous coordinator's clock was ahead: do not wait for that.
         age_ms = now.wall_ms - group.assignment_timestamp_ms
         return not 0 <= age_ms < self.setting(group.group_id, "assignment_interval_ms")

@@ -1,0 +1,96 @@
+"""Where Kafka's old group coordinator responds differently: while it loads, after it has moved,
+and when a write times out. `old_shard.py` has the differences of the groups themselves.
+"""
+
+from __future__ import annotations
+
+from inspect import iscoroutine
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.messages.join_group import JoinGroupResponse
+from kbroker.wire.messages.sync_group import SyncGroupResponse
+
+from .coordinator import GroupCoordinator
+from .errors import commit_error
+from .old_shard import OldGroupShard
+
+if TYPE_CHECKING:
+    from collections.abc import Coroutine
+
+    from kbroker.wire.messages.describe_groups import DescribedGroup
+    from kbroker.wire.messages.join_group import JoinGroupRequest
+    from kbroker.wire.messages.list_groups import ListGroupsResponse
+    from kbroker.wire.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
+    from kbroker.wire.messages.sync_group import SyncGroupRequest
+
+    from .classic.join_rules import Client
+
+ResponseT = TypeVar("ResponseT", JoinGroupResponse, SyncGroupResponse)
+
+
+class OldGroupCoordinator(GroupCoordinator):
+    """The group coordinator, with the responses of Kafka's old one."""
+
+    shard_class = OldGroupShard
+
+    def join_group(
+        self, request: JoinGroupRequest, client: Client
+    ) -> JoinGroupResponse | Coroutine[Any, Any, JoinGroupResponse]:
+        partition = self._partition_of_named(request.group_id)
+        if isinstance(partition, ErrorCode):
+            return JoinGroupResponse(member_id=request.member_id, error_code=partition)
+        response = super().join_group(request, client)
+        return self._stored(request.group_id, response) if iscoroutine(response) else response
+
+    def sync_group(
+        self, request: SyncGroupRequest
+    ) -> SyncGroupResponse | Coroutine[Any, Any, SyncGroupResponse]:
+        if self._partition_of_named(request.group_id) is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS:
+            return SyncGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS)
+        response = super().sync_group(request)
+        return self._stored(request.group_id, response) if iscoroutine(response) else response
+
+    async def _stored(self, group_id: str, waiting: Coroutine[Any, Any, ResponseT]) -> ResponseT:
+        response = await waiting
+        if self._has_timed_out(group_id, response.error_code):
+            response.error_code = ErrorCode.REBALANCE_IN_PROGRESS
+        return response
+
+    def _commit_failed(
+        self, request: OffsetCommitRequest, error: ErrorCode
+    ) -> OffsetCommitResponse:
+        has_timed_out = self._has_timed_out(request.group_id, error)
+        return commit_error(request, ErrorCode.REQUEST_TIMED_OUT if has_timed_out else error)
+
+    def _has_timed_out(self, group_id: str, error: int) -> bool:
+        """Return True if a wait for a commit failed although enough replicas are in sync."""
+        partition = self._partition(group_id)
+        if error != ErrorCode.COORDINATOR_NOT_AVAILABLE or isinstance(partition, ErrorCode):
+            return False
+        try:
+            partition.replica.check_min_isr()
+        except RequestError:
+            return False
+        return True
+
+    def expect_transactional_commit(self, group_id: str) -> None:
+        partition = self._partition(group_id)
+        if not isinstance(partition, ErrorCode):
+            assert isinstance(partition.shard, OldGroupShard)
+            partition.shard.ensure_group(group_id, self._runtime.now())
+
+    async def describe_groups(self, group_ids: list[str], api_version: int) -> list[DescribedGroup]:
+        """Describe groups in the order of the request."""
+        found = {
+            each.group_id: each for each in await super().describe_groups(group_ids, api_version)
+        }
+        return [found[group_id] for group_id in group_ids]
+
+    async def list_groups(self, states: list[str], types: list[str]) -> ListGroupsResponse:
+        """List groups. Filters are not trimmed, and an error still has the loaded groups."""
+        is_loading = self._runtime.is_loading
+        response = await self._list_loaded({*map(str.lower, states)}, {*map(str.lower, types)})
+        if is_loading:
+            response.error_code = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+        return response
