@@ -18,6 +18,7 @@ ELIGIBLE_LEADER_REPLICAS: Final = "eligible.leader.replicas.version"
 KRAFT_VERSION: Final = "kraft.version"
 
 # The metadata.version that introduced each capability.
+BOOTSTRAP_SINCE: Final = 4  # 3.3-IV0
 CONTROLLED_SHUTDOWN_SINCE: Final = 7  # 3.3-IV3
 MIGRATION_SINCE: Final = 8  # 3.4-IV0
 SCRAM_SINCE: Final = 11  # 3.5-IV2
@@ -30,6 +31,12 @@ ELR_SINCE: Final = 23  # 4.0-IV1
 CORDONED_DIRECTORIES_SINCE: Final = 30  # 4.3-IV0
 CIDR_HOSTS_SINCE: Final = 32  # 4.4-IV1
 CONTROLLER_UNREGISTRATION_SINCE: Final = 33  # 4.4-IV2
+
+# Kafka 3.9 also advertises the levels of KRaft's previews, which have other records and rules.
+LOWEST_RUNNABLE: Final = 7  # 3.3-IV3
+PREVIEW_LEVELS: Final = (
+    f"kbroker cannot run at the levels of KRaft's previews, below {LOWEST_RUNNABLE} (3.3-IV3)"
+)
 
 
 class UnsupportedLevel(ValueError):
@@ -78,6 +85,8 @@ class FeatureLevels:
             return  # Its level is in control records, not in metadata records.
         low, high = self.supported.get(name, (0, 0))
         if low <= level <= high:
+            if name == METADATA_VERSION and level < LOWEST_RUNNABLE:
+                raise UnsupportedLevel(f"{name} is at level {level}, but {PREVIEW_LEVELS}")
             return
         if high == 0:
             raise UnsupportedLevel(

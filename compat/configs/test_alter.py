@@ -123,6 +123,8 @@ def test_dynamic_config_values_are_accepted_or_refused_as_by_apache_kafka(
     brokers: list[RawClient], resource: ConfiguredResource, name: str
 ) -> None:
     keys = {key: RELEASE.key(resource, key) for key in RELEASE.keys(resource)}
+    if not keys:
+        pytest.skip(f"this release has no configuration for a {resource}")
     changes = [
         (key, text)
         for key, facts in keys.items()

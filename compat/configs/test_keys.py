@@ -13,7 +13,7 @@ import pytest
 from compat import apache
 from compat.configs.candidates import candidates
 from kbroker.config.broker import broker_keys
-from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
+from kbroker.config.client_metrics import client_metrics_keys
 from kbroker.config.errors import ConfigError
 from kbroker.config.topic import group_keys, topic_keys
 
@@ -31,8 +31,10 @@ OURS: Mapping[ConfiguredResource, Mapping[str, Key[Value]]] = {
     "BROKER": broker_keys(RELEASE),
     "TOPIC": topic_keys(RELEASE),
     "GROUP": group_keys(RELEASE),
-    "CLIENT_METRICS": CLIENT_METRICS_KEYS,
+    "CLIENT_METRICS": client_metrics_keys(RELEASE),
 }
+# Kafka 3.9 finds a host and a port anywhere in an entry. kbroker refuses these, as 4.x does.
+BLANK_IN_HOST = () if RELEASE.behaviour.tidies_lists else ("h h:1", "1@ h:1")
 
 
 @pytest.mark.parametrize("resource", OURS)
@@ -52,6 +54,6 @@ def test_each_config_key_accepts_and_refuses_the_same_values_as_kafka(
                 answer = None
             except ConfigError as error:
                 answer = str(error)
-            if answer != said:
+            if answer != said and (answer is None or text not in BLANK_IN_HOST):
                 differences.append(f"{name}={text!r}: {answer!r} for {said!r}")
     assert not differences, "\n".join(differences)

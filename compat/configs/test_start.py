@@ -39,13 +39,29 @@ CHOICES: Mapping[str, tuple[str, ...] | None] = {
     # No address to tell a client.
     "advertised.listeners": ("PLAINTEXT://[::]:1",),
 }
+if RELEASE.has_key("BROKER", "zookeeper.connect"):
+    # These pass KafkaConfig of 3.9, and fail or do harm later. kbroker refuses them at once.
+    _TIMES = ("append.linger", "election.backoff.max", "election.timeout", "fetch.timeout")
+    CHOICES = {
+        **CHOICES,
+        **{
+            f"controller.quorum.{name}.ms": ("-1", "-2147483648", "-2147483647")
+            for name in (*_TIMES, "request.timeout", "retry.backoff")
+        },
+        "controller.quorum.voters": ("", " ", "1@ h:1"),
+        "controller.quorum.bootstrap.servers": ("h h:1",),
+        "metadata.log.segment.bytes": ("12", "13"),
+        "metadata.log.segment.min.bytes": ("2147483646", "2147483647"),
+        "num.replica.fetchers": ("-1", "0", "-0", "-2147483648", "-2147483647"),
+    }
 # For these, only the refusal is compared. kbroker has its own message where Apache Kafka reports an
 # internal exception (`begin 0, end -1, length 1`), or a feature is not built.
 OWN_WORDS = {
     *("node.id", "process.roles", "controller.quorum.voters", "controller.listener.names"),
     *("listeners", "advertised.listeners", "listener.security.protocol.map"),
     *("max.connections.per.ip.overrides", "inter.broker.listener.name", "log.cleaner.threads"),
-    *("early.start.listeners",),
+    *("early.start.listeners", "control.plane.listener.name"),
+    "zookeeper.metadata.migration.enable",
 }
 
 
@@ -69,7 +85,7 @@ def test_startup_fails_for_the_same_config_values_as_in_kafka(kafka: KafkaConfig
             settings = {**BASE, name: text}
             answer, said = starts(settings), kafka.start(settings)
             if said is not None:
-                said = said.removeprefix("requirement failed: ")
+                said = said.removeprefix("requirement failed: ").replace("equals to", "equal to")
             differs = answer != said
             if name in OWN_WORDS:
                 differs = (answer is None) != (said is None)

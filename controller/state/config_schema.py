@@ -25,12 +25,16 @@ class ConfigSchema(Protocol):
     live.
     """
 
+    def has_resource(self, resource_type: int) -> bool:
+        """Return True if resources of this type have stored configs in the release."""
+        ...
+
     def is_list(self, resource_type: int, key: str) -> bool:
         """Return True if APPEND and SUBTRACT work on the key."""
         ...
 
     def is_ignored(self, resource_type: int, key: str) -> bool:
-        """Return True if a stored value of the key is ignored, because it cannot be dynamic."""
+        """Return True if a stored value is ignored: it cannot be dynamic, or is unknown."""
         ...
 
     def default_text(self, resource_type: int, key: str) -> str | None:

@@ -122,7 +122,7 @@ def _alter(
     """Return the records that change one resource. Raises RequestError if a change is invalid."""
     resource_type, name = resource.resource_type, resource.resource_name
     check_changes(resource.configs)
-    _check_resource(resource_type, name)
+    _check_resource(resource_type, name, schema)
     current = image.configs.get((resource_type, name), {})
     values = altered(current, resource, schema)
     records = [
@@ -153,7 +153,7 @@ def _replace(
     """
     resource_type, name = resource.resource_type, resource.resource_name
     check_values(resource.configs)
-    _check_resource(resource_type, name)
+    _check_resource(resource_type, name, schema)
     values = {each.name: each.value for each in resource.configs if each.value is not None}
     problem = schema.check(resource_type, name, values)
     if problem is not None:
@@ -181,14 +181,8 @@ def _clear_elr(resource_type: int, name: str) -> ClearElrRecord:
     return ClearElrRecord(topic_name=name if resource_type == ResourceType.TOPIC else "")
 
 
-def _check_resource(resource_type: int, name: str) -> None:
-    known = (
-        ResourceType.TOPIC,
-        ResourceType.BROKER,
-        ResourceType.CLIENT_METRICS,
-        ResourceType.GROUP,
-    )
-    if resource_type not in known:
+def _check_resource(resource_type: int, name: str, schema: ConfigSchema) -> None:
+    if not schema.has_resource(resource_type):
         raise RequestError(ErrorCode.INVALID_REQUEST, f"Unknown resource type {resource_type}")
     if resource_type == ResourceType.TOPIC:
         if not name:

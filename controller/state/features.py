@@ -1,6 +1,6 @@
 """Decides UpdateFeatures: the levels at which the cluster runs (KIP-584, KIP-778, KIP-1022).
 
-Either all of a request is changed or nothing.
+Either all of a request is changed or nothing, except in releases that decide each feature alone.
 
 Source: FeatureControlManager, QuorumFeatures, Feature.validateVersion;
 ConfigurationControlManager.maybeGenerateElrSafetyRecords.
@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.controller.bootstrap import MIN_INSYNC_REPLICAS, cluster_min_isr
 from kbroker.controller.features import (
+    BOOTSTRAP_SINCE,
     CONTROLLER_REGISTRATION_SINCE,
     ELIGIBLE_LEADER_REPLICAS,
     KRAFT_VERSION,
@@ -20,7 +21,7 @@ from kbroker.controller.features import (
 from kbroker.controller.model import NO_LEADER
 from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType, UpgradeType
 from kbroker.wire.errors import ErrorCode, RequestError
-from kbroker.wire.messages.update_features import UpdateFeaturesResponse
+from kbroker.wire.messages.update_features import UpdatableFeatureResult, UpdateFeaturesResponse
 from kbroker.wire.records.config_record import ConfigRecord
 from kbroker.wire.records.feature_level_record import FeatureLevelRecord
 from kbroker.wire.records.no_op_record import NoOpRecord
@@ -50,6 +51,8 @@ def decide_update_features(
     # If a feature is listed twice, the last entry wins.
     updates = {each.feature: each for each in request.feature_updates}
     proposed = {**image.features, **{k: each.max_version_level for k, each in updates.items()}}
+    if not settings.release.behaviour.updates_features_together:
+        return _decide_each(context, updates, request.validate_only)
     records: list[Message] = []
     try:
         for update in updates.values():
@@ -74,6 +77,24 @@ def decide_update_features(
     return Result(
         tuple(records), response, kraft_version=wanted if wanted > kraft_version else None
     )
+
+
+def _decide_each(
+    context: DecisionContext, updates: Mapping[str, FeatureUpdateKey], validate_only: bool
+) -> Result[UpdateFeaturesResponse]:
+    """Update the features that can be, and give each its result, in the order of their names."""
+    image, response = context.image, UpdateFeaturesResponse()
+    records: list[Message] = []
+    for name, update in sorted(updates.items()):
+        result = UpdatableFeatureResult(feature=name, error_message=None)
+        try:
+            record = _update(image, update, image.features, context.settings, context.kraft_version)
+        except RequestError as error:
+            result.error_code, result.error_message = error.code, error.message
+        else:
+            records += [] if record is None or validate_only else [record]
+        response.results.append(result)
+    return Result(tuple(records), response)
 
 
 def _update(
@@ -112,14 +133,18 @@ def _update(
         raise _invalid(update, "Can't downgrade to a newer version.")
     if name == METADATA_VERSION:
         if level < current:
-            _check_metadata_downgrade(update, current, settings.levels)
+            _check_metadata_downgrade(update, current, settings)
     elif name == KRAFT_VERSION:
         if level < current:
             raise _invalid(update, "Can't downgrade the version of this feature.")
+        if level > current and not settings.release.behaviour.upgrades_kraft_version:
+            raise _invalid(update, "This level can only be chosen when the cluster is formatted.")
         # The quorum has control records of its own for it.
         return NoOpRecord() if is_upgrade else None
-    else:
+    elif settings.release.behaviour.updates_features_together:
         _check_dependencies(update, proposed, settings.levels)
+    else:
+        return None  # turning off an unknown feature changes nothing
     return FeatureLevelRecord(name=name, feature_level=level)
 
 
@@ -154,20 +179,25 @@ def _range_text(low: int, high: int) -> str:
 
 
 def _check_metadata_downgrade(
-    update: FeatureUpdateKey, current: int, levels: FeatureLevels
+    update: FeatureUpdateKey, current: int, settings: ControllerSettings
 ) -> None:
-    if not levels.loses_metadata(current, update.max_version_level):
+    level = update.max_version_level
+    if not settings.levels.loses_metadata(current, level):
         return
-    raise RequestError(
-        ErrorCode.INVALID_UPDATE_VERSION,
-        f"Unsupported metadata.version downgrade from {current} to {update.max_version_level}. "
-        + (
-            "Unsafe metadata downgrade is not supported in this version."
-            if update.upgrade_type == UpgradeType.UNSAFE_DOWNGRADE
-            else "Refusing to perform the requested downgrade because it might delete metadata "
+    if update.upgrade_type == UpgradeType.UNSAFE_DOWNGRADE:
+        why = "Unsafe metadata downgrade is not supported in this version."
+    else:
+        why = (
+            "Refusing to perform the requested downgrade because it might delete metadata "
             "information."
-        ),
-    )
+        )
+    what = f"Unsupported metadata.version downgrade from {current} to {level}."
+    if not settings.release.behaviour.updates_features_together:
+        what = f"Invalid metadata.version {level}."
+        if level < BOOTSTRAP_SINCE:
+            first = settings.release.metadata_level_names[BOOTSTRAP_SINCE]
+            why = f"Unable to set a metadata.version less than {first}"
+    raise RequestError(ErrorCode.INVALID_UPDATE_VERSION, f"{what} {why}")
 
 
 def _check_dependencies(

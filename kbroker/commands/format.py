@@ -13,13 +13,20 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.commands.shared.configuration import add_configuration, configured_keys
 from kbroker.commands.shared.levels import named_level, parse_levels
-from kbroker.controller.features import KRAFT_VERSION, METADATA_VERSION, SCRAM_SINCE, levels_of
+from kbroker.controller.features import (
+    KRAFT_VERSION,
+    LOWEST_RUNNABLE,
+    METADATA_VERSION,
+    PREVIEW_LEVELS,
+    SCRAM_SINCE,
+    levels_of,
+)
 from kbroker.controller.raft.voters import VoterSet
 from kbroker.local.inputs import UserError
 from kbroker.local.settings import broker_settings
 from kbroker.metadata_log.format import InitialVoters
 from kbroker.node.errors import StartupError
-from kbroker.node.formatting import format_node
+from kbroker.node.formatting import format_node, new_levels
 from kbroker.node.log_paths import log_paths
 from kbroker.node.quorum import initial_controllers, standalone
 from kbroker.security.authentication.scram_users import credential_of, parse_users
@@ -35,7 +42,6 @@ if TYPE_CHECKING:
 
     from kbroker.config import BrokerConfig
     from kbroker.controller.features import FeatureLevels
-    from kbroker.releases.release import Release
     from kbroker.wire.message import Message
 
 
@@ -117,7 +123,7 @@ def format_directories(arguments: argparse.Namespace) -> Formatted:
     if arguments.data is not None:
         keys["log.dirs"] = arguments.data
     config = broker_settings(keys, None, (), release=arguments.release).config
-    features = _features(arguments, config.release)
+    features = _features(arguments, config)
     rng = random.SystemRandom()
     try:
         paths = log_paths(config, None)
@@ -166,8 +172,9 @@ def _initial(
     return None
 
 
-def _features(arguments: argparse.Namespace, release: Release) -> Mapping[str, int]:
+def _features(arguments: argparse.Namespace, config: BrokerConfig) -> Mapping[str, int]:
     """Return the cluster's initial feature levels. Raises UserError if they are invalid."""
+    release = config.release
     levels = levels_of(release)
     asked = parse_levels(arguments.feature, "--feature", release)
     if arguments.release_version is not None:
@@ -179,7 +186,13 @@ def _features(arguments: argparse.Namespace, release: Release) -> Mapping[str, i
         asked[METADATA_VERSION] = named_level(
             arguments.release_version, "--release-version", release
         )
-    found = {**levels.at(asked.get(METADATA_VERSION, levels.fresh[METADATA_VERSION])), **asked}
+    try:
+        defaults = (
+            levels.at(asked[METADATA_VERSION]) if METADATA_VERSION in asked else new_levels(config)
+        )
+    except StartupError as error:
+        raise UserError(str(error)) from error
+    found = {**defaults, **asked}
     if KRAFT_VERSION in found:
         # The quorum stores this level itself, so it gets no FeatureLevelRecord.
         _check_kraft_version(found.pop(KRAFT_VERSION), arguments)
@@ -214,6 +227,8 @@ def _check(features: Mapping[str, int], levels: FeatureLevels) -> None:
         low, high = levels.supported[name]
         if not low <= level <= high:
             raise UserError(f"{what}: the level must be from {low} to {high}.")
+        if name == METADATA_VERSION and level < LOWEST_RUNNABLE:
+            raise UserError(f"{name} cannot be {level}: {PREVIEW_LEVELS}.")
         for other, needed in levels.dependencies(name, level).items():
             if features.get(other, 0) < needed:
                 raise UserError(f"{what}: this level needs {other} at level {needed} or higher.")

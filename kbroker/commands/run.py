@@ -69,7 +69,10 @@ def run(arguments: argparse.Namespace) -> int:
         command = command[1:]
     if not command:
         raise UserError("No command was given. Example: kbroker run -- pytest.")
-    keys = with_test_defaults({**file_keys(arguments), **parse_settings(arguments.set, "--set")})
+    keys = {**file_keys(arguments), **parse_settings(arguments.set, "--set")}
+    if arguments.release is not None:
+        keys["kbroker.release"] = arguments.release
+    keys = with_test_defaults(keys)
     start = _run_with_broker if arguments.nodes is None else _run_with_cluster
     with temporary_secure_setting(arguments) as secure:
         keys |= secure
@@ -90,7 +93,7 @@ def _run_with_broker(arguments: argparse.Namespace, keys: dict[str, str], comman
     if address is not None:
         keys = move_listener(keys, *address)
     keys.setdefault("listeners", listener(HOST, FREE_PORT))
-    settings = broker_settings(keys, None, arguments.topic, release=arguments.release)
+    settings = broker_settings(keys, None, arguments.topic)
     try:
         with reserve_for_imports():
             return trio.run(_run, settings, command)
@@ -101,8 +104,6 @@ def _run_with_broker(arguments: argparse.Namespace, keys: dict[str, str], comman
 def _run_with_cluster(
     arguments: argparse.Namespace, settings: dict[str, str], command: _Command
 ) -> int:
-    if arguments.release is not None:
-        settings["kbroker.release"] = arguments.release
     with cluster_ports(arguments, FREE_PORT) as ports:
         status = command.companions.run_cluster(
             ports,

@@ -6,16 +6,21 @@ Source: KIP-714, ClientMetricsConfigs.
 from __future__ import annotations
 
 import re
+from functools import cache
 from typing import TYPE_CHECKING
 
 from kbroker.config.keys.client_metrics import ClientMetricsKeys
 from kbroker.patterns import Pattern, PatternError
 
 from .errors import ConfigError
-from .key import Key, T, keys_of
+from .key import Key, T, keys_of, known_keys
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+
+    from kbroker.releases.release import Release
+
+    from .values import Value
 
 INTERVAL_MS_MIN = 100
 INTERVAL_MS_MAX = 3_600_000
@@ -41,10 +46,16 @@ class ClientMetricsConfig(ClientMetricsKeys):
 
     def resolve(self, key: Key[T]) -> T:
         text = self.overrides.get(key.name)
-        return key.default if text is None else key.parse(text)
+        return key.default if text is None else key.parse_stored(text)
 
 
 CLIENT_METRICS_KEYS = keys_of(ClientMetricsConfig)
+
+
+@cache
+def client_metrics_keys(release: Release) -> Mapping[str, Key[Value]]:
+    """Return the keys of subscriptions as a release has them."""
+    return known_keys(CLIENT_METRICS_KEYS, release, "CLIENT_METRICS")
 
 
 def match_patterns(config: ClientMetricsConfig) -> dict[str, Pattern]:

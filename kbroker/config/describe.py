@@ -16,7 +16,7 @@ from .topic import TopicConfig, group_keys, topic_keys
 from .values import JAVA_BLANKS, ConfigType, text_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Iterator
+    from collections.abc import Callable, Container, Iterator, Mapping
 
     from .broker import BrokerConfig
     from .key import Key
@@ -103,6 +103,13 @@ def describe_client_metrics(
         own = SynonymValue(name, value, ConfigSource.DYNAMIC_CLIENT_METRICS_CONFIG)
         synonyms = [own] if name in subscription.overrides else []
         yield _described(name, value, key.type, synonyms, key.doc)
+
+
+def describe_stored_subscription(values: Mapping[str, str]) -> Iterator[DescribedConfig]:
+    """Yield a subscription's stored values, without types or synonyms."""
+    source = ConfigSource.DYNAMIC_CLIENT_METRICS_CONFIG
+    for name, text in values.items():
+        yield _described(name, text, ConfigType.UNKNOWN, [], "")._replace(source=source)
 
 
 def describe_broker(

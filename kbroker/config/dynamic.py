@@ -121,15 +121,17 @@ class DynamicConfigs:
         return str(self.broker.node_id)
 
     def _update_broker(self) -> frozenset[str]:
-        defaults = dict(self.overrides(ResourceType.BROKER, CLUSTER_DEFAULT))
-        own = dict(self.overrides(ResourceType.BROKER, self._node))
-        try:
-            return self.broker.update_dynamic(defaults, own)
-        except ConfigError as error:
-            # Another Kafka version may have stored a value that this one rejects. Keep the old
-            # values.
-            logger.error("Dynamic broker configuration is not applied: %s", error)
-            return frozenset()
+        return self.broker.update_dynamic(self._valid(CLUSTER_DEFAULT), self._valid(self._node))
+
+    def _valid(self, resource_name: str) -> dict[str, str]:
+        """Return a broker resource's values, without those that only another release accepts."""
+        valid: dict[str, str] = {}
+        for name, text in self.overrides(ResourceType.BROKER, resource_name).items():
+            if problem := _problem(self.broker.find_key(name), text):
+                logger.error("Dynamic broker configuration is not applied: %s", problem)
+            else:
+                valid[name] = text
+        return valid
 
     def _tell_without_effect(self, resource_type: int, name: str) -> None:
         """Warn about set keys that have no effect, once per resource type and key."""
@@ -137,6 +139,8 @@ class DynamicConfigs:
         fixed: list[str] = []
         for key_name, text in self.overrides(resource_type, name).items():
             key = self._find(resource_type, key_name)
+            if resource_type == ResourceType.TOPIC and (problem := _problem(key, text)):
+                logger.warning("topic %s keeps a value of another release: %s", name, problem)
             is_idle = key is None or (not key.has_effect and text != text_of(key.default))
             if key_name in QUOTA_KEYS:
                 is_idle = False
@@ -171,6 +175,16 @@ class DynamicConfigs:
     def _tell_topics(self, name: str | None) -> None:
         for listener in self._topic_listeners:
             listener(name)
+
+
+def _problem(key: Key[Value] | None, text: str) -> str | None:
+    """Return why a known key's value is invalid, or None if it is valid."""
+    try:
+        if key is not None:
+            key.parse(text)
+    except ConfigError as error:
+        return str(error)
+    return None
 
 
 def _resource_text(resource_type: int, name: str) -> str:

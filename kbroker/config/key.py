@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar, cast, overload
 
 from kbroker.releases.release import NEWEST
 
+from .errors import ConfigError
 from .validators import ListOf
 from .values import ConfigType, Value, parse
 
@@ -103,6 +104,13 @@ class Key(Generic[T]):
         if self.validator is not None:
             self.validator(self.name, value)
         return cast("T", value)
+
+    def parse_stored(self, text: str) -> T:
+        """Parse a value from the metadata, which another release may have validated."""
+        try:
+            return self.parse(text)
+        except ConfigError:
+            return cast("T", parse(self.name, self.type, text))
 
     @overload
     def __get__(self, holder: None, owner: type[Keyed]) -> Key[T]: ...

@@ -15,10 +15,10 @@ from kbroker.wire.errors import ErrorCode
 from .broker import BrokerConfig
 from .checks import check_update, has_repeated
 from .client_metrics import (
-    CLIENT_METRICS_KEYS,
     INTERVAL_MS_MAX,
     INTERVAL_MS_MIN,
     ClientMetricsConfig,
+    client_metrics_keys,
     match_patterns,
 )
 from .describe import ALL, describe_topic
@@ -59,12 +59,16 @@ class ConfigSchema:
             ResourceType.TOPIC: topic_keys(broker.release),
             ResourceType.BROKER: broker.keys,
             ResourceType.GROUP: group_keys(broker.release),
-            ResourceType.CLIENT_METRICS: CLIENT_METRICS_KEYS,
+            ResourceType.CLIENT_METRICS: client_metrics_keys(broker.release),
         }
         # The cached configs of a topic without overrides, sorted by name, and the broker's update
         # count when they were computed.
         self._plain_topic: dict[str, EffectiveConfig] = {}
         self._plain_topic_since = -1
+
+    def has_resource(self, resource_type: int) -> bool:
+        """Return True if resources of this type have stored configs in the release."""
+        return bool(self._keys.get(resource_type))
 
     def is_list(self, resource_type: int, key: str) -> bool:
         """Return True if APPEND and SUBTRACT work on the key."""
@@ -72,8 +76,10 @@ class ConfigSchema:
         return found is not None and found.type is ConfigType.LIST
 
     def is_ignored(self, resource_type: int, key: str) -> bool:
-        """Return True if a stored value of the key is ignored, because it cannot be dynamic."""
-        return resource_type == ResourceType.BROKER and self._broker.is_fixed(key)
+        """Return True if a stored value is ignored: it cannot be dynamic, or is unknown."""
+        if resource_type == ResourceType.BROKER:
+            return self._broker.is_fixed(key)
+        return key not in self._keys.get(resource_type, {})
 
     def default_text(self, resource_type: int, key: str) -> str | None:
         """Return the key's default as text, from which APPEND and SUBTRACT start."""
@@ -137,8 +143,8 @@ class ConfigSchema:
             if name not in self._keys[ResourceType.TOPIC]:
                 raise ConfigError(f"Unknown topic config name: {name}")
         config = TopicConfig(values, self._broker)
-        for name in values:
-            config.value(name)
+        for name, text in values.items():
+            self._keys[ResourceType.TOPIC][name].parse(text)
         check_topic(config)
         if config.remote_storage_enable and not self._broker.remote_log_storage_system_enable:
             raise ConfigError(
@@ -222,12 +228,13 @@ class ConfigSchema:
     def _check_client_metrics(self, name: str, values: Mapping[str, str]) -> ConfigProblem | None:
         if not name:
             return _invalid_request("Subscription name can't be empty")
+        keys = self._keys[ResourceType.CLIENT_METRICS]
         for key in values:
-            if key not in CLIENT_METRICS_KEYS:
+            if key not in keys:
                 return _invalid_request(f"Unknown client metrics configuration: {key}")
         config = ClientMetricsConfig(values)
-        for key in values:
-            config.resolve(CLIENT_METRICS_KEYS[key])
+        for key, text in values.items():
+            keys[key].parse(text)
         if not INTERVAL_MS_MIN <= config.interval_ms <= INTERVAL_MS_MAX:
             return _invalid_request(
                 f"Invalid value {config.interval_ms} for interval.ms, interval must be between "

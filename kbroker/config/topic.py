@@ -53,7 +53,10 @@ class TopicConfig(Overrides, TopicKeys):
     """A topic's typed config values. Rebuilt when they or the broker's change."""
 
     def resolve(self, key: Key[T]) -> T:
-        value = cast("T", super().resolve(topic_keys(self.broker.release).get(key.name, key)))
+        own, text = topic_keys(self.broker.release).get(key.name), self.overrides.get(key.name)
+        if own is None:
+            return key.default
+        value = cast("T", super().resolve(own) if text is None else own.parse_stored(text))
         if key.name == "retention.ms" and isinstance(value, int) and value < 0:
             return cast("T", -1)  # log.retention.hours=-1 is -3600000 ms: all negatives are "never"
         return value

@@ -11,6 +11,7 @@ import trio
 from kbroker.client.cluster import connect
 from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.client.errors import BrokerError, Disconnected
+from kbroker.releases.release import DEFAULT, RELEASES
 
 from .errors import ControlError, InvalidArgument, WaitTimeout
 from .journal import Journal
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster
     from kbroker.client.connection import Connect
     from kbroker.network.transport import Stream
+    from kbroker.releases.release import Release
 
     from .agent.files import Files
     from .chaos.director import Director
@@ -74,11 +76,12 @@ class Snapshot:
 
 
 class Modes(NamedTuple):
-    """The keys kbroker.check, kbroker.check.allow and kbroker.chaos, which nodes bring along."""
+    """The keys kbroker.check, .check.allow, .chaos and .release, which nodes bring along."""
 
     check: bool = False
     allow: tuple[str, ...] = ()
     chaos: int | None = None
+    release: str = DEFAULT.name
 
 
 class Hub:
@@ -106,6 +109,11 @@ class Hub:
         self.lock = trio.Lock()  # of operations that must not overlap
         self.nursery: trio.Nursery  # for operations that must outlast their caller
         self._version = 0
+
+    @property
+    def release(self) -> Release:
+        """The release of Apache Kafka that the nodes respond as."""
+        return RELEASES[self.modes.release]
 
     async def serve_agent(self, call: Call, name: str, arguments: Fields) -> Any:
         """Serve "join", "take", "hold" or "provoke" for the agent that `call` leads to."""

@@ -16,6 +16,7 @@ from kbroker.config.describe import (
     describe_client_metrics,
     describe_cluster_default,
     describe_group,
+    describe_stored_subscription,
     describe_topic,
 )
 from kbroker.config.values import ConfigType, java_integer
@@ -44,8 +45,10 @@ NO_EFFECT = "kbroker knows this key, but the key has no effect."
 
 
 def handle(request: DescribeConfigsRequest, ctx: NodeContext) -> DescribeConfigsResponse:
+    has_groups = bool(ctx.services.config.release.keys("GROUP"))
     for resource in request.resources:
-        if resource.resource_type not in _DESCRIBE:
+        kind = resource.resource_type
+        if kind not in _DESCRIBE or (kind == ResourceType.GROUP and not has_groups):
             raise RequestError(
                 ErrorCode.INVALID_REQUEST,
                 f"Unexpected resource type {resource.resource_type} for resource "
@@ -147,6 +150,8 @@ def _client_metrics(
             ErrorCode.INVALID_REQUEST, "Client metrics subscription name must not be empty"
         )
     values = services.configs.overrides(ResourceType.CLIENT_METRICS, name)
+    if not services.config.release.behaviour.describes_default_subscriptions:
+        return describe_stored_subscription(values)
     return describe_client_metrics(ClientMetricsConfig(values), wanted)
 
 
@@ -178,8 +183,8 @@ def _result(
     entry: DescribedConfig, request: DescribeConfigsRequest
 ) -> DescribeConfigsResourceResult:
     documentation = None
-    if entry.source is ConfigSource.DYNAMIC_BROKER_LOGGER_CONFIG:
-        documentation = ""  # Kafka leaves it empty for loggers
+    if entry.type is ConfigType.UNKNOWN and not entry.is_sensitive:
+        documentation = ""  # Kafka leaves it empty for loggers, and for values without a key
     elif request.include_documentation and entry.type is not ConfigType.UNKNOWN:
         documentation = entry.doc or NO_EFFECT
     return DescribeConfigsResourceResult(

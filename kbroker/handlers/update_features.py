@@ -22,7 +22,8 @@ WITH_RESULTS_LAST = 1
 
 async def handle(request: UpdateFeaturesRequest, ctx: NodeContext) -> UpdateFeaturesResponse:
     response = await forward(request, ctx)
-    if ctx.api_version <= WITH_RESULTS_LAST and response.error_code == ErrorCode.NONE:
+    is_whole = response.error_code == ErrorCode.NONE and not response.results
+    if ctx.api_version <= WITH_RESULTS_LAST and is_whole:
         response.results = [
             # On success, Kafka sets the error message to "NONE".
             UpdatableFeatureResult(feature=each.feature, error_message=ErrorCode.NONE.name)

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from kbroker.config import BrokerConfig, ConfigError
+from kbroker.config.broker import OWN_KEYS
 from kbroker.config.listener_texts import without_empty_entries
 from kbroker.config.providers import resolve
 from kbroker.node.settings import BrokerSettings, TopicSpec
+from kbroker.releases.release import UnknownRelease, find_release
 
 from .inputs import UserError, address_text, parse_topic
 from .secure import SECURE_DIR
@@ -42,12 +45,17 @@ def with_test_defaults(settings: Mapping[str, str]) -> dict[str, str]:
     """Return the user's settings over DEFAULTS.
 
     A key whose minimum the user sets keeps Kafka's default, because ours could be below it.
-    So does the limit on timestamps, if the broker is to be strict.
+    So does the limit on timestamps, if the broker is to be strict. Keys that the release lacks
+    are left out.
     """
     bounded = {key.replace(".min.", ".") for key in settings}
     is_strict = settings.get("kbroker.strict", "").strip().lower() == "true"
     if is_strict or settings.get("kbroker.chaos"):
         bounded.add("log.message.timestamp.after.max.ms")
+    if name := settings.get("kbroker.release"):
+        with suppress(UnknownRelease):  # BrokerConfig reports it
+            known = find_release(name.strip()).keys("BROKER")
+            bounded |= {key for key in DEFAULTS if key not in known and key not in OWN_KEYS}
     return {key: value for key, value in DEFAULTS.items() if key not in bounded} | dict(settings)
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
+from kbroker.controller.features import LOWEST_RUNNABLE, PREVIEW_LEVELS, levels_of
 from kbroker.metadata_log.format import format_log_dir
 from kbroker.releases.release import NEWEST
 from kbroker.storage.checkpoints import MetaProperties
@@ -30,6 +31,23 @@ if TYPE_CHECKING:
     from kbroker.wire.message import Message
 
     from .log_paths import LogPaths
+
+
+def new_levels(config: BrokerConfig) -> Mapping[str, int]:
+    """Return a new cluster's feature levels, which a release before 4.0 takes from a key.
+
+    Raises StartupError if kbroker cannot run at the level that the key names.
+    """
+    levels, name = levels_of(config.release), "inter.broker.protocol.version"
+    if name not in config.keys or name not in config.static or "zookeeper.connect" in config.static:
+        return levels.fresh
+    from kbroker.controller.releases import metadata_level
+
+    level = metadata_level(str(config.value(name)), config.release)
+    if level is None or level < LOWEST_RUNNABLE:
+        why = "this level is not ready for production" if level is None else PREVIEW_LEVELS
+        raise StartupError(f"{name}={config.value(name)} cannot start a cluster: {why}.")
+    return levels.at(level)
 
 
 def format_node(

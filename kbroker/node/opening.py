@@ -30,7 +30,7 @@ from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.uuids import random_uuid, uuid_text
 
-from .formatting import check_release, format_others
+from .formatting import check_release, format_others, new_levels
 from .quorum import check_implicit_format, raft_config, static_voters
 
 if TYPE_CHECKING:
@@ -284,6 +284,7 @@ def _open_controller(
         release=config.release,
         rng=rng,
         now_ms=now_ms,
+        features=new_levels(config),
     )
     if new_cluster_id not in (None, IMAGE_CLUSTER_ID, meta.cluster_id):
         log.warning(

@@ -23,6 +23,16 @@ class Behaviour(NamedTuple):
     tidies_lists: bool = True
     """A list's repeated entries count once, and an empty entry has its own error (KIP-1161)."""
 
+    describes_default_subscriptions: bool = True
+    """DescribeConfigs shows a client metrics subscription's defaults and types, and only the
+    requested keys. Otherwise it shows all stored values, and nothing else."""
+
+    updates_features_together: bool = True
+    """UpdateFeatures changes all of its features or none. Otherwise each has its own result."""
+
+    upgrades_kraft_version: bool = True
+    """UpdateFeatures can turn a static quorum into a dynamic one."""
+
     formats_with_snapshot: bool = True
     """A formatted directory has its bootstrap records in a snapshot of the metadata log; otherwise
     they are in `bootstrap.checkpoint`, the only place where the release looks for them."""
@@ -112,6 +122,9 @@ _V4_3: Final = _V4_4._replace(
 _V3_9: Final = _V4_3._replace(
     # Keys and features
     tidies_lists=False,
+    describes_default_subscriptions=False,
+    updates_features_together=False,
+    upgrades_kraft_version=False,
     # APIs and the server
     # Records
     # Groups and transactions

@@ -17,7 +17,6 @@ import java.util.Properties;
 import java.util.TreeMap;
 import org.apache.kafka.common.config.ConfigDef;
 import org.apache.kafka.common.utils.Utils;
-import org.apache.kafka.coordinator.group.GroupConfig;
 import org.apache.kafka.server.config.AbstractKafkaConfig;
 import org.apache.kafka.server.metrics.ClientMetricsConfigs;
 import org.apache.kafka.storage.internals.log.LogConfig;
@@ -29,8 +28,19 @@ public class Configs {
     static {
         KEYS.put("BROKER", AbstractKafkaConfig.CONFIG_DEF.configKeys());
         KEYS.put("TOPIC", LogConfig.configKeys());
-        KEYS.put("GROUP", GroupConfig.CONFIG_DEF.configKeys());
+        KEYS.put("GROUP", groupKeys());
         KEYS.put("CLIENT_METRICS", ClientMetricsConfigs.configDef().configKeys());
+    }
+
+    private static Map<String, ConfigDef.ConfigKey> groupKeys() {
+        try {
+            Class<?> config = Class.forName("org.apache.kafka.coordinator.group.GroupConfig");
+            return ((ConfigDef) config.getField("CONFIG_DEF").get(null)).configKeys();
+        } catch (ClassNotFoundException absent) {
+            return Map.of(); // in Kafka 3.9, groups have no configuration
+        } catch (ReflectiveOperationException error) {
+            throw new IllegalStateException(error);
+        }
     }
 
     public static void main(String[] args) throws Exception {

@@ -9,17 +9,20 @@ from kbroker.commands.shared.arguments import add_action, add_actions
 from kbroker.commands.shared.levels import named_level, parse_levels
 from kbroker.commands.shared.output import FAINT, GOOD, Column, add_json, print_json, print_table
 from kbroker.commands.shared.remote import add_bootstrap, with_cluster
-from kbroker.controller.features import METADATA_VERSION
+from kbroker.controller.features import KRAFT_VERSION, METADATA_VERSION
 from kbroker.controller.releases import release_levels
 from kbroker.local.inputs import UserError
-from kbroker.releases.release import NEWEST
+from kbroker.releases.release import NEWEST, RELEASES
 from kbroker.wire.codes import UpgradeType
+from kbroker.wire.messages.update_features import UpdateFeaturesRequest
 
 if TYPE_CHECKING:
     import argparse
+    from collections.abc import Mapping
 
     from kbroker.client.cluster import Cluster
     from kbroker.commands.shared.output import Json
+    from kbroker.wire.messages.api_versions import ApiVersionsResponse
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -70,12 +73,15 @@ def run(arguments: argparse.Namespace) -> None:
     if action == "describe":
         with_cluster(arguments, lambda cluster: _describe(cluster, arguments.json))
         return
-    levels = _levels(arguments)
+    asked = _levels(arguments)
     way = UpgradeType.UPGRADE
     if action != "upgrade":
         way = UpgradeType.UNSAFE_DOWNGRADE if arguments.unsafe else UpgradeType.SAFE_DOWNGRADE
 
     async def update(cluster: Cluster) -> None:
+        levels = asked
+        if arguments.feature_action != "disable" and arguments.release_version is not None:
+            levels = _changeable(asked, await cluster_state.api_versions(cluster))
         await cluster_state.update_features(
             cluster, levels, way, validate_only=arguments.validate_only
         )
@@ -102,8 +108,23 @@ def _levels(arguments: argparse.Namespace) -> dict[str, int]:
     return parse_levels(arguments.levels, arguments.feature_action, NEWEST)
 
 
+def _changeable(levels: Mapping[str, int], cluster: ApiVersionsResponse) -> dict[str, int]:
+    """Leave out kraft.version and unknown features at level 0, for a cluster before Kafka 4.0."""
+    update = UpdateFeaturesRequest.API_KEY
+    if any(each.api_key == update and each.max_version >= 2 for each in cluster.api_keys):
+        return dict(levels)
+    return {name: level for name, level in levels.items() if level and name != KRAFT_VERSION}
+
+
+def _level_name(feature: str, level: int) -> str | None:
+    if feature != METADATA_VERSION:
+        return None
+    names = (each.metadata_level_names.get(level) for each in reversed([*RELEASES.values()]))
+    return next(filter(None, names), None)
+
+
 def _level_text(feature: str, level: int) -> str:
-    name = NEWEST.metadata_level_names.get(level) if feature == METADATA_VERSION else None
+    name = _level_name(feature, level)
     return f"{level} ({name})" if name else str(level)
 
 
@@ -116,11 +137,7 @@ async def _describe(cluster: Cluster, as_json: bool) -> None:
             "level": feature.level,
             "min_supported": feature.min_level,
             "max_supported": feature.max_level,
-            "level_name": (
-                NEWEST.metadata_level_names.get(feature.level)
-                if feature.name == METADATA_VERSION
-                else None
-            ),
+            "level_name": _level_name(feature.name, feature.level),
         }
         for feature in found
     ]

@@ -106,7 +106,7 @@ class Agent:
             self._is_new = not any(map(was_used, self._log_dirs))
             config = self._settings.config
             modes = (config.kbroker_check, config.kbroker_check_allow, config.kbroker_chaos)
-            joined = {"node": self._node_id, "modes": modes}
+            joined = {"node": self._node_id, "modes": (*modes, config.release.name)}
             await self.do_set_state(await self._call_hub("join", joined))
             async with plain_nursery() as self._nursery:
                 await self.do_start()

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from typing import Annotated, TypeAlias
 
 from kbroker.client.configs import Change, Resource, alter_configs, describe_configs
-from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 from kbroker.control.errors import InvalidArgument, unknown
 from kbroker.control.hub import Hub
 from kbroker.control.messages import Fields
@@ -53,7 +52,7 @@ def _resource(topic: str | None, group: str | None) -> Resource:
 
 
 async def _alter(hub: Hub, resource: Resource, changes: Sequence[Change]) -> None:
-    known = TOPIC_KEYS if resource.type is ResourceType.TOPIC else GROUP_KEYS
+    known = hub.release.keys("TOPIC" if resource.type is ResourceType.TOPIC else "GROUP")
     for each in changes:
         if each.name not in known:
             raise unknown(f"{resource.type.name.lower()} config", each.name, known)

@@ -147,6 +147,8 @@ def _check_effect(hub: Hub, effect: Effect, api: str | None) -> None:
     errors = [code.name for code in ErrorCode if code is not ErrorCode.NONE]
     if effect.error is not None and effect.error not in errors:
         raise unknown("error", effect.error, errors)
+    if effect.error is not None and not hub.release.has_error(ErrorCode[effect.error]):
+        raise InvalidArgument(f"Apache Kafka {hub.release.name} has no error {effect.error}.")
     if (effect.error is not None) + effect.no_response + (effect.disconnect is not None) > 1:
         raise InvalidArgument("A rule can have only one of error, no_response and disconnect.")
     if effect.after and effect.error is None:

@@ -1,13 +1,12 @@
 """Creates topics, all or none, and warns of names and sizes that look like mistakes."""
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Annotated, Final
 
 from kbroker.client.cluster import Cluster
 from kbroker.client.errors import BrokerError
 from kbroker.client.topics import create_topic
-from kbroker.config import TOPIC_KEYS
 from kbroker.control.errors import InvalidArgument, suggestion
 from kbroker.control.hub import Hub
 from kbroker.control.messages import Fields
@@ -47,7 +46,7 @@ async def create(
 
 async def create_all(hub: Hub, wanted: Sequence[TopicArgument]) -> None:
     """Create the missing topics. Raises InvalidArgument, before any change, if one is invalid."""
-    _check_together(wanted)
+    _check_together(wanted, hub.release.keys("TOPIC"))
     async with hub.changing_metadata() as cluster:
         for each in wanted:
             await _validate(cluster, each)
@@ -76,15 +75,15 @@ def similar_name(name: str, others: Iterable[str]) -> str | None:
     return None
 
 
-def _check_together(wanted: Sequence[TopicArgument]) -> None:
+def _check_together(wanted: Sequence[TopicArgument], known: Collection[str]) -> None:
     """Find the mistakes that the controller misses in topics that exist, or do not exist yet."""
     names: dict[str, str] = {}
     for name, _, configs in wanted:
         for key in configs:
-            if key not in TOPIC_KEYS:
+            if key not in known:
                 raise InvalidArgument(
                     f"Topic {name!r} could not be created: Unknown topic config name: {key[:200]}."
-                    f"{suggestion(key, TOPIC_KEYS)}"
+                    f"{suggestion(key, known)}"
                 )
         other = names.setdefault(name.replace(".", "_"), name)
         if other != name:
