@@ -105,7 +105,7 @@ def test_a_broker_does_not_start_on_a_metadata_version_newer_than_its_release(
         (["--as", "4.3", "--release-version", "4.4"], "'4.4' is not a release or the name"),
         (
             ["--as", "4.1"],
-            "kbroker does not know this release of Apache Kafka; it knows 4.3 and 4.4",
+            "kbroker does not know this release of Apache Kafka; it knows 3.9, 4.3 and 4.4",
         ),
         (["--feature", "nosuch=1"], "there is no such feature. The features are metadata.version,"),
         (["--feature", "share.version=3"], "share.version=3: the level must be from 0 to 2."),
