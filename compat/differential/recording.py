@@ -1,12 +1,17 @@
 """The answers of a broker, in a file: another broker is compared with them where it is not at hand.
 
 What is kept is what was answered, before any normalisation, with what the normalisations need (the
-address, the clock, ids): rules may change, and a recording stays good. The file is JSON under zstd:
+address, the clock, ids): rules may change, and a recording stays good. The file is two lines of
+JSON, each in a zstd frame. The first is:
 
-    {"format": 1, "software": "Apache Kafka 4.4.0", "made": "2026-12-18", "seed": "3f9a01",
+    {"format": 2, "software": "Apache Kafka 4.4.0", "made": "2026-12-18", "seed": "3f9a01",
      "settings": {...}, "served": {"0": [0, 13], ...},
-     "scenarios": {NAME: {"names": {...}, "end": "", "steps": [[step, api, version, request,
-     answer], ...]}}}
+     "scenarios": {NAME: {"names": {...}, "end": "", "columns": COLUMNS}}}
+
+The second has each scenario's column of requests. A comparison does without it, so an installed
+package has only the first, whose size stands in a skippable frame at the start. `columns.py` has
+the columns. Format 1 is still read: one line, with "steps" instead of "columns", each of which is
+[step, api, version, request, answer].
 
 Requests and answers are fields by name, as `tree.py` makes them.
 """
@@ -21,6 +26,7 @@ from typing import TYPE_CHECKING, Any
 
 import zstandard
 
+from .columns import pack_column, pack_steps, unpack_steps
 from .normal import Names
 from .peer import Entry
 from .playing import Played, Side, askable, play_all, playable
@@ -33,7 +39,9 @@ if TYPE_CHECKING:
     from .playing import Served
     from .scenarios import Scenario
 
-FORMAT = 1
+FORMAT = 2
+FORMATS_READ = (1, 2)
+SKIPPABLE_FRAME = b"\x50\x2a\x4d\x18\x04\0\0\0"  # of 4 bytes; packaging/wheel/suite.py knows it too
 FOLDER = Path(__file__).parent / "recorded"
 COMPRESSION_LEVEL = 19
 UNPACKED_BYTES_MAX = 1 << 30
@@ -108,39 +116,59 @@ def write(recording: Recording, path: Path) -> None:
         "served": {key: [r.start, r.stop - 1] for key, r in sorted(recording.served.items())},
         "scenarios": {name: _packed(one) for name, one in recording.scenarios.items()},
     }
-    text = json.dumps(document, separators=(",", ":")).encode()
+    requests = {
+        name: pack_column(entry.request for entry in one.transcript)
+        for name, one in recording.scenarios.items()
+    }
+    compressor = zstandard.ZstdCompressor(level=COMPRESSION_LEVEL)
+    first, second = (
+        compressor.compress(json.dumps(line, separators=(",", ":")).encode() + b"\n")
+        for line in (document, requests)
+    )
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_bytes(zstandard.ZstdCompressor(level=COMPRESSION_LEVEL).compress(text))
+    path.write_bytes(SKIPPABLE_FRAME + len(first).to_bytes(4, "little") + first + second)
 
 
 def read(path: Path) -> Recording:
     """Read a recording. Raises RecordingError if it is invalid, and OSError if it is missing."""
     data = path.read_bytes()
     try:
-        text = zstandard.ZstdDecompressor().decompress(data, max_output_size=UNPACKED_BYTES_MAX)
-        document = json.loads(text)
+        document, *more = (
+            json.loads(zstandard.decompress(frame, UNPACKED_BYTES_MAX)) for frame in _frames(data)
+        )
         found = document["format"]
     except (zstandard.ZstdError, ValueError, KeyError, TypeError) as error:
         raise RecordingError(f"{path} is not a recording: {error}") from error
-    if found != FORMAT:
+    if found not in FORMATS_READ:
         raise RecordingError(f"{path} is of format {found}, not {FORMAT}: record it again")
+    requests = more[0] if more else {}
     return Recording(
         document["software"],
         document["made"],
         document["seed"],
         document["settings"],
         {int(key): range(first, last + 1) for key, (first, last) in document["served"].items()},
-        {name: _unpacked(one) for name, one in document["scenarios"].items()},
+        {name: _unpacked(one, requests.get(name)) for name, one in document["scenarios"].items()},
     )
+
+
+def _frames(data: bytes) -> list[bytes]:
+    if not data.startswith(SKIPPABLE_FRAME):
+        return [data]
+    start = len(SKIPPABLE_FRAME) + 4
+    end = start + int.from_bytes(data[start - 4 : start], "little")
+    return [data[start:end], data[end:]] if data[end:] else [data[start:end]]
 
 
 def _packed(played: Played) -> dict[str, Any]:
     names = asdict(played.names)
     del names["given"], names["others"]  # a recording is of one broker
-    steps = [[e.step, e.api, e.version, e.request, e.answer] for e in played.transcript]
-    return {"names": names, "end": played.end, "steps": steps}
+    return {"names": names, "end": played.end, "columns": pack_steps(played.transcript)}
 
 
-def _unpacked(document: Mapping[str, Any]) -> Played:
-    transcript = [Entry(*step) for step in document["steps"]]
+def _unpacked(document: Mapping[str, Any], requests: list[Any] | None) -> Played:
+    if "steps" in document:
+        transcript = [Entry(*step) for step in document["steps"]]
+    else:
+        transcript = unpack_steps(document["columns"], requests)
     return Played(Names(**document["names"]), transcript, document["end"])
