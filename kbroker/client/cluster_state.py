@@ -100,14 +100,29 @@ class Election:
 
 
 async def describe_cluster(cluster: Cluster) -> ClusterDescription:
-    async def ask() -> DescribeClusterResponse:
+    """Describe the cluster and its brokers, including the fenced ones.
+
+    Before Kafka 4.0, a fenced broker is known only by its replicas, and has an empty host.
+    """
+
+    async def ask(*, with_fenced: bool) -> DescribeClusterResponse:
         response = await cluster.ask_any(
-            DescribeClusterRequest(include_fenced_brokers=True), DescribeClusterResponse
+            DescribeClusterRequest(include_fenced_brokers=with_fenced), DescribeClusterResponse
         )
         check(response.error_code, "Cannot describe the cluster", response.error_message)
         return response
 
-    response = await cluster.retry(ask)
+    try:
+        response = await cluster.retry(lambda: ask(with_fenced=True))
+    except Unsupported:
+        response = await cluster.retry(lambda: ask(with_fenced=False))
+        await cluster.refresh(None)
+        partitions = [each for topic in cluster.topics.values() for each in topic.partitions]
+        missing = {node for each in partitions for node in each.replicas}
+        response.brokers += [
+            DescribeClusterBroker(broker_id=node, host="", port=-1, rack=None, is_fenced=True)
+            for node in missing - {each.broker_id for each in response.brokers}
+        ]
     brokers = sorted(response.brokers, key=lambda broker: broker.broker_id)
     return ClusterDescription(response.cluster_id, response.controller_id, brokers)
 

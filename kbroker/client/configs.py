@@ -23,7 +23,7 @@ from kbroker.wire.messages.list_config_resources import (
 )
 
 from .cluster_state import check_serves
-from .errors import ClientError, check
+from .errors import ClientError, Unsupported, check
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -171,22 +171,37 @@ async def list_config_resources(
     cluster: Cluster, types: Iterable[ResourceType] = ()
 ) -> list[Resource]:
     """List the resources of these types, or of all known types, that can have configs."""
-    wanted = [int(each) for each in types]
+    asked = list(types)
+    # Naming the types keeps version 0, which lists only client metrics, from passing for all.
+    wanted = asked or list(ResourceType)
+    try:
+        return sorted(await _listed(cluster, wanted))
+    except Unsupported:
+        if ResourceType.GROUP in asked:
+            raise Unsupported("The broker's release of Kafka cannot list group configs.") from None
+    await cluster.refresh(None)
+    found = [Resource(ResourceType.TOPIC, name) for name in cluster.topics]
+    for kind in (ResourceType.BROKER, ResourceType.BROKER_LOGGER):
+        found += [Resource(kind, str(node_id)) for node_id in cluster.node_ids]
+    if ResourceType.CLIENT_METRICS in wanted:
+        found += await _listed(cluster, ())
+    return sorted(each for each in found if each.type in wanted)
 
+
+async def _listed(cluster: Cluster, types: Sequence[ResourceType]) -> list[Resource]:
     async def ask() -> ListConfigResourcesResponse:
-        response = await cluster.ask_any(
-            ListConfigResourcesRequest(resource_types=wanted), ListConfigResourcesResponse
-        )
+        request = ListConfigResourcesRequest(resource_types=[int(each) for each in types])
+        response = await cluster.ask_any(request, ListConfigResourcesResponse)
         check(response.error_code, "Cannot list the resources")
         return response
 
     response = await cluster.retry(ask)
     known = set(ResourceType)
-    return sorted(
+    return [
         Resource(ResourceType(found.resource_type), found.resource_name)
         for found in response.config_resources
         if found.resource_type in known
-    )
+    ]
 
 
 def resource_text(resource: Resource) -> str:

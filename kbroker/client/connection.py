@@ -12,7 +12,7 @@ import trio
 
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE, ApiKey
-from kbroker.wire.errors import EncodeError, ErrorCode, ProtocolError
+from kbroker.wire.errors import EncodeError, ErrorCode, ProtocolError, UnsupportedFieldError
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
 from .errors import ClientError, Disconnected, Refused, Unsupported, check
@@ -40,7 +40,7 @@ _TLS_ALERT = b"\x15\x03"  # as a size, this is above RESPONSE_BYTES_MAX
 # The version ranges that this client uses, where narrower than the schemas'. In higher versions,
 # topics are identified by id, and transactions add partitions implicitly and bump the producer
 # epoch when they end. In lower versions, coordinators are looked up one at a time, groups have no
-# state, only client metrics are listed, and there is no upgrade type.
+# state, and there is no upgrade type.
 COMMAND_VERSIONS: Mapping[int, tuple[int, int]] = {
     ApiKey.PRODUCE: (3, 11),
     ApiKey.FETCH: (4, 12),
@@ -57,7 +57,6 @@ COMMAND_VERSIONS: Mapping[int, tuple[int, int]] = {
     ApiKey.TXN_OFFSET_COMMIT: (0, 4),
     ApiKey.END_TXN: (0, 4),
     ApiKey.DELETE_TOPICS: (1, 5),
-    ApiKey.LIST_CONFIG_RESOURCES: (1, 1),
     ApiKey.UPDATE_FEATURES: (1, 2),
 }
 
@@ -203,7 +202,7 @@ class Connection:
         if version < max(low, served_low):
             raise Unsupported(
                 f"The broker at {self.address} does not support {api.name} in any version from "
-                f"{low} to {high}."
+                f"{low} to {high}. Its release of Kafka lacks this feature."
             )
         return version
 
@@ -334,6 +333,10 @@ class Connection:
 def _encoded(request: Message, api_key: int, version: int) -> bytes:
     try:
         return codec.encode(request, version)
+    except UnsupportedFieldError as error:
+        raise Unsupported(
+            f"The broker's release of Kafka is too old for this request: {error}."
+        ) from error
     except EncodeError as error:
         name = API_TABLE[api_key].name
         raise ClientError(f"The {name} request cannot be encoded: {error}.") from error

@@ -22,7 +22,7 @@ class AuthenticationFailed(ClientError):
 
 
 class Unsupported(ClientError):
-    """The broker lacks the API, or all versions of it that this client speaks."""
+    """The broker lacks the API, all versions of it that this client speaks, or a set field."""
 
 
 class BrokerError(ClientError):

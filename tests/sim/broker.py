@@ -61,13 +61,18 @@ class Caller:
         """Send a request and return its response. Raises ConnectionEnded."""
         assert request.API_KEY is not None
         version = NEWEST_SERVED.get(request.API_KEY, 0) if version is None else version
-        if self._release is not DEFAULT:
-            version = min(version, node_versions(self._release)[request.API_KEY][1])
         await self.send(request, version)
         return await self.receive(request.API_KEY, response, version)
 
+    def _served(self, api_key: int, version: int) -> int:
+        """Lower a version to the highest that an older release has."""
+        if self._release is DEFAULT:
+            return version
+        return min(version, node_versions(self._release)[api_key][1])
+
     async def receive(self, api_key: int, response: type[T], version: int) -> T:
         """Read the response to the oldest outstanding request. Raises ConnectionEnded."""
+        version = self._served(api_key, version)
         (size,) = struct.unpack(">i", await self._read(4))
         answer = memoryview(await self._read(size))
         correlation_id, position = frame.parse_response_header(api_key, version, answer)
@@ -78,6 +83,7 @@ class Caller:
     async def send(self, request: Message, version: int) -> None:
         """Send a request without waiting for its response. Raises ConnectionEnded."""
         assert request.API_KEY is not None
+        version = self._served(request.API_KEY, version)
         self._correlation_id += 1
         body = frame.request_header(request.API_KEY, version, self._correlation_id, "sim")
         body += codec.encode(request, version)

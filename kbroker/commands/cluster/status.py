@@ -220,8 +220,8 @@ def _brokers(
     return [
         {
             "id": broker.broker_id,
-            "host": broker.host,
-            "port": broker.port,
+            "host": broker.host or None,
+            "port": broker.port if broker.host else None,
             "rack": broker.rack,
             "fenced": broker.is_fenced,
             "unreachable": broker.broker_id in unreachable,

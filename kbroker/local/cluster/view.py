@@ -122,7 +122,8 @@ class _View:
             if not any(each.id == controller and each.pid is not None for each in self._nodes):
                 return None
             brokers = (await self._describe(ports.client_address, BROKERS)).brokers
-            fenced = frozenset(each.broker_id for each in brokers if each.is_fenced)
+            # Every node is a broker. Not all releases can list the fenced ones.
+            fenced = frozenset({each.id for each in self._nodes} - {b.broker_id for b in brokers})
             # Count only when needed: there may be thousands of partitions.
             is_whole = not fenced and not self._seen.leaderless
             leaderless = 0 if is_whole else await self._count_leaderless(ports.client_address)
@@ -133,9 +134,7 @@ class _View:
     async def _describe(
         self, address: tuple[str, int], endpoint_type: int
     ) -> DescribeClusterResponse:
-        request = DescribeClusterRequest(
-            endpoint_type=endpoint_type, include_fenced_brokers=endpoint_type == BROKERS
-        )
+        request = DescribeClusterRequest(endpoint_type=endpoint_type)
         return await (await self._connection(address)).ask(request, DescribeClusterResponse)
 
     async def _count_leaderless(self, address: tuple[str, int]) -> int:

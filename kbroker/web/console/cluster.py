@@ -34,7 +34,7 @@ async def overview(context: Context) -> Fields:
         "nodes": [
             {
                 "id": node,
-                "address": address_text(host, port),
+                "address": address_text(host, port) if host else "",
                 "rack": rack,
                 "state": "fenced" if is_fenced else "running",
                 "leaders": leaders[node],
