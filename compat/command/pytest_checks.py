@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
@@ -17,9 +18,14 @@ from .results import Check, Difference, Field, Outcome
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator
 
+SUITE = Path(__file__).parents[1]
 # A skip with such a reason means that the broker lacks something.
 UNSUPPORTED = re.compile(r"is not (served|advertised|finalized)|is refused")
-TEXT_CHARACTERS_MAX = 4000
+# Stock clients say so if the broker does not advertise an API that they need.
+UNSUPPORTED_BY_CLIENTS = re.compile(r"_UNSUPPORTED_FEATURE|IncompatibleBrokerVersion")
+# Helpers that prepare a test. A failure in one says nothing about the test's subject.
+PREPARATIONS = {"make_topic", "create_topic", "coordinate"}
+TEXT_CHARACTERS_MAX = 2000
 
 
 def planned_check(nodeid: str, reason: str = "") -> Check:
@@ -63,12 +69,27 @@ class Observer:
             check.reason = str(call.excinfo.value)
             if UNSUPPORTED.search(check.reason):
                 check.outcome = Outcome.NOT_SUPPORTED
+        elif UNSUPPORTED_BY_CLIENTS.search(text := call.excinfo.exconly()):
+            check.outcome, check.reason = Outcome.NOT_SUPPORTED, text.splitlines()[0]
         else:
-            check.outcome = Outcome.DIFFERENT
-            check.differences.append(self._difference(call.excinfo))
+            difference = self._difference(call.excinfo, is_setup=call.when == "setup")
+            check.differences.append(difference)
+            if difference.is_preparation:
+                check.reason = f"a preparation failed: {difference.place}"
+            else:
+                check.outcome = Outcome.DIFFERENT
         return report
 
-    def _difference(self, failure: pytest.ExceptionInfo[BaseException]) -> Difference:
+    def _difference(
+        self, failure: pytest.ExceptionInfo[BaseException], *, is_setup: bool
+    ) -> Difference:
+        own = [entry for entry in failure.traceback if Path(entry.path).is_relative_to(SUITE)]
+        own = own or [failure.traceback[-1]]
+        helper = next((entry.name for entry in own if entry.name in PREPARATIONS), None)
+        is_preparation = is_setup or helper is not None
+        statements = [" ".join(str(entry.statement).split()) for entry in own]
+        place = f"in {helper or own[-1].name}" if is_preparation else f"at {statements[0][:200]}"
+        calls = (f"{entry.name}: {text}" for entry, text in zip(own, statements, strict=True))
         exchange = {}
         if RawClient.latest is not None:
             request, version, response = RawClient.latest
@@ -80,8 +101,10 @@ class Observer:
             }
         return Difference(
             step="",
-            fields=(self._compared,) if self._compared else (),
-            failure=failure.exconly()[:TEXT_CHARACTERS_MAX],
+            fields=(self._compared,) if self._compared and failure.type is AssertionError else (),
+            failure="\n".join([failure.exconly()[:TEXT_CHARACTERS_MAX], "", *calls]),
+            place=f"{failure.typename} {place}",
+            is_preparation=is_preparation,
             **exchange,
         )
 

@@ -19,6 +19,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from compat.differential.tree import Tree
 
+ORDER = " (order)"  # ends the path of a list that has Kafka's entries in another order
+
 
 class Outcome(StrEnum):
     EQUAL = "equal"
@@ -41,7 +43,9 @@ class Difference:
     """A step with another outcome than on Apache Kafka, or a failed test.
 
     `expected` and `actual` are normalised responses. A test has a `failure`, and no recorded
-    response: its `request` and `actual` are its last exchange, if it had one.
+    response: its `request` and `actual` are its last exchange, if it had one. The same goes for
+    a failed preparation, which leaves its check not judged. `place` names a failure in words
+    that are the same in every run.
     """
 
     step: str
@@ -52,6 +56,9 @@ class Difference:
     actual: Tree = None
     fields: tuple[Field, ...] = ()
     failure: str = ""
+    place: str = ""
+    is_preparation: bool = False
+    after: str = ""  # an earlier write of the scenario that only one of the brokers accepted
 
 
 @dataclass(slots=True)
@@ -64,7 +71,7 @@ class Check:
     reason: str = ""
     differences: list[Difference] = field(default_factory=list)
     steps: int = 1
-    steps_not_compared: int = 0
+    not_compared: list[str] = field(default_factory=list)  # names of steps
 
 
 @dataclass(slots=True, kw_only=True)
@@ -90,3 +97,10 @@ class Run:
 def selects(word: str, check_id: str) -> bool:
     """Return whether `word` is the id, or its start up to a dot, slash or opening bracket."""
     return check_id == word or check_id.startswith((f"{word}.", f"{word}/", f"{word}["))
+
+
+def printable(text: str) -> str:
+    """Escape all that is not printable, except line feeds: a broker's text may hold anything."""
+    if text.isprintable():
+        return text
+    return "".join(c if c.isprintable() or c == "\n" else ascii(c)[1:-1] for c in text)

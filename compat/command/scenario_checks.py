@@ -2,26 +2,33 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from compat.differential.compare import unequal
-from compat.differential.normal import normalised
-from compat.differential.peer import FRAMES, NOTE
-from compat.differential.run import numbered
+from compat.differential.peer import FRAMES, NOTE, Entry, NoAnswer, NotServed
+from compat.differential.run import numbered, paired
 from kbroker.wire.api_keys import API_TABLE
+from kbroker.wire.errors import UnsupportedFieldError
 
 from .areas import area_of_api
-from .results import Check, Difference, Field, Outcome
+from .fairness import differing_fields, names_a_broker, renumbered
+from .results import Check, Difference, Outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from compat.differential.peer import Entry
     from compat.differential.playing import Played, Served
     from compat.differential.recording import Recording
     from compat.differential.scenarios import Scenario
+    from compat.differential.tree import Tree
 
+    Key = tuple[str, str, int, int]
+
+# Scenarios that go through all APIs, and in which one API does not build on another.
+INDEPENDENT = re.compile(r"(boundaries|twice|frames)\.")
+READS = re.compile(r"Fetch|List|Metadata|OffsetF|Find|ApiVersions|Read|Sasl|.*Describe")
 KEYS = {api.name: key for key, api in API_TABLE.items()}
 
 
@@ -54,44 +61,139 @@ def scenario_checks(
     """
     recorded = recording.scenarios[scenario.name]
     checks = {check.id: check for check in planned_checks(scenario.name, recorded)}
+    offer = _Offer(recording.served, served)
     theirs, ours = numbered(recorded.transcript), numbered(played.transcript if played else [])
-    common = [key for key in ours if key in theirs]
-    if played:
-        expected = normalised([theirs[key] for key in common], recorded.names)
-        actual = normalised([ours[key] for key in common], played.names)
-        for key, one, other in zip(common, expected, actual, strict=True):
-            entry = ours[key]
-            if fields := tuple(Field(*found) for found in unequal(one, other)):
-                checks[_id(scenario.name, entry)].differences.append(
-                    Difference(
-                        step=entry.step,
-                        api=entry.api,
-                        version=entry.version,
-                        request=entry.request,
-                        expected=one,
-                        actual=other,
-                        fields=fields,
-                    )
-                )
-        reason = reason or played.end or "the scenario took another course"
+    compared = paired(recorded, played) if played else {}
+    differences = dict(_differences(ours, compared))
+    stop = _why_not_reached(scenario, offer, played, reason, list(differences.values()))
+    is_other_node = played is not None and played.names.node_id != recorded.names.node_id
+    # Why an earlier write took effect only on Kafka, through no fault of the broker.
+    detours: dict[str, str] = {}
     for key, entry in theirs.items():
-        check = checks[_id(scenario.name, entry)]
-        if entry.api in KEYS and entry.version not in served.get(KEYS[entry.api], ()):
-            check.outcome = Outcome.NOT_SUPPORTED
-            check.reason = f"{entry.api} v{entry.version} is not advertised"
-            check.differences.clear()
-        elif key not in ours:
-            check.steps_not_compared += 1
+        check, difference = checks[_id(scenario.name, entry)], differences.get(key)
+        scope = entry.api if INDEPENDENT.match(scenario.name) else ""
+        excuse = offer.lacks(entry.api, entry.version)
+        if excuse:
+            check.outcome, check.reason = Outcome.NOT_SUPPORTED, excuse
+        elif key not in compared:
             if not withheld(entry):
-                check.reason = reason or "not run"
+                check.outcome, check.reason = stop.outcome, stop.reason
+                check.differences += [d for d in stop.differences if d not in check.differences]
+        elif difference is None:
+            continue
+        elif is_other_node and names_a_broker(entry.request):
+            excuse = check.reason = f"needs a broker with node id {recorded.names.node_id}"
+        elif scope in detours:
+            check.reason = f"may depend on an earlier step that was not judged: {detours[scope]}"
+        else:
+            check.differences.append(difference)
+            continue
+        check.not_compared.append(entry.step)
+        if excuse and not READS.match(entry.api):
+            detours.setdefault(scope, excuse)
     for check in checks.values():
-        if check.differences:
-            check.outcome = Outcome.DIFFERENT
-        elif not check.reason and check.steps_not_compared == check.steps:
+        if any(not difference.is_preparation for difference in check.differences):
+            check.outcome, check.reason = Outcome.DIFFERENT, ""
+        elif not check.reason and len(check.not_compared) == check.steps:
             check.reason = "needs --disposable"
         elif not check.reason:
             check.outcome = Outcome.EQUAL
     return list(checks.values())
+
+
+@dataclass
+class _Offer:
+    """The versions that Apache Kafka and the broker advertise."""
+
+    reference: Served
+    served: Served
+
+    def lacks(self, api: str, version: int) -> str:
+        """Return a reason if only Apache Kafka advertises this version."""
+        key = KEYS.get(api, -1)
+        if version not in self.reference.get(key, ()) or version in self.served.get(key, ()):
+            return ""
+        return f"{api} v{version} is not advertised" if key in self.served else _unadvertised(api)
+
+    def lacks_newest(self, api: str) -> str:
+        versions = self.reference.get(KEYS.get(api, -1))
+        return self.lacks(api, versions[-1]) if versions else ""
+
+
+def _why_not_reached(
+    scenario: Scenario,
+    offer: _Offer,
+    played: Played | None,
+    reason: str,
+    differences: Sequence[Difference],
+) -> Check:
+    """Return the outcome, reason and differences for the steps that a scenario did not reach."""
+
+    def verdict(lack: str, otherwise: str, *found: Difference) -> Check:
+        if lack:
+            return Check("", "", Outcome.NOT_SUPPORTED, lack)
+        return Check("", "", Outcome.NOT_JUDGED, otherwise, list(found))
+
+    needed = [API_TABLE[request.API_KEY or 0].name for request in scenario.requests]
+    absent = next((_unadvertised(api) for api in needed if KEYS[api] not in offer.served), "")
+    older = next(filter(None, map(offer.lacks_newest, needed)), "")
+    if played is None:
+        lack = absent or older or "a version that it needs is not advertised"
+        return verdict("" if scenario.is_playable(offer.served) else lack, reason or "not run")
+    if reason or not played.end:
+        return verdict("" if reason else older, reason or "the scenario took another course")
+    kind, _, text = played.end.partition(": ")
+    if kind == NotServed.__name__:
+        return verdict(_unadvertised(text.partition(" ")[0]), "")
+    if kind == UnsupportedFieldError.__name__:
+        return verdict(f"needs a newer version of {text.partition('Request')[0]}", "")
+    last = played.latest or Entry("", "", 0, None, None)
+    # A scenario is written for Kafka's newest versions, and may not understand older responses.
+    misread = "" if kind == NoAnswer.__name__ else offer.lacks_newest(last.api)
+    if lack := offer.lacks(last.api, last.version) or misread:
+        return verdict(lack, "")
+    if differences:
+        return verdict("", f"{scenario.name} stopped after a difference in {differences[-1].api}")
+    failed = Difference(
+        step="",
+        api=last.api,
+        version=last.version,
+        request=last.request,
+        actual=last.answer,
+        failure=played.end,
+        place=f"{kind} in {played.end.rpartition('(')[2].rstrip(')')}",
+        is_preparation=True,
+    )
+    return verdict("", f"a preparation failed at {last.api or 'its start'}", failed)
+
+
+def _differences(
+    entries: Mapping[Key, Entry], compared: Mapping[Key, tuple[Tree, Tree]]
+) -> Iterator[tuple[Key, Difference]]:
+    after = ""
+    for key, (expected, answer) in zip(compared, renumbered(compared.values()), strict=True):
+        actual, fields = differing_fields(expected, answer)
+        if not fields:
+            continue
+        entry = entries[key]
+        difference = Difference(
+            step=entry.step,
+            api=entry.api,
+            version=entry.version,
+            request=entry.request,
+            expected=expected,
+            actual=actual,
+            fields=fields,
+            after=after,
+        )
+        yield key, difference
+        is_one_sided = any("NONE" in (one.expected, one.actual) for one in fields)
+        if is_one_sided and not READS.match(entry.api):
+            after = f"{entry.api} at “{entry.step}”"
+
+
+def _unadvertised(api: str) -> str:
+    return f"{api} is not advertised"
 
 
 def _id(scenario: str, entry: Entry) -> str:

@@ -34,13 +34,18 @@ def unequal(left: Tree, right: Tree, path: str = "") -> Iterator[tuple[str, Tree
     """Yield (path, left, right) for each field that differs."""
     if isinstance(left, dict) and isinstance(right, dict):
         for key in [*left, *(key for key in right if key not in left)]:
-            below = f"{path}.{key}" if path else str(key)
+            below = path_below(path, key)
             yield from unequal(left.get(key, ABSENT), right.get(key, ABSENT), below)
     elif isinstance(left, list) and isinstance(right, list):
         if len(left) != len(right):
             yield path, left, right
             return
         for index, (one, other) in enumerate(zip(left, right, strict=True)):
-            yield from unequal(one, other, f"{path}[{index}]")
+            yield from unequal(one, other, path_below(path, index))
     elif left != right or type(left) is not type(right):
         yield path, left, right
+
+
+def path_below(path: str, key: int | str) -> str:
+    """Return the path of a list's entry, or of a struct's field."""
+    return f"{path}[{key}]" if isinstance(key, int) else f"{path}.{key}" if path else key

@@ -182,7 +182,8 @@ def await_coordinator(peer: Peer, *groups: str) -> None:
             OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group, topics=[])]),
             9,
             OffsetFetchResponse,
-            lambda answer: not answer.groups[0].error_code,
+            # Some brokers refuse to tell the offsets of a group that does not exist yet.
+            lambda answer: answer.groups[0].error_code in (0, ErrorCode.GROUP_ID_NOT_FOUND),
         )
 
 

@@ -189,12 +189,11 @@ def _compare_scenario(
 ) -> None:
     """Compare two transcripts. Steps are matched by name, since a recording may lack some."""
     numbered_left, numbered_right = numbered(left.transcript), numbered(right.transcript)
-    common = [key for key in numbered_right if key in numbered_left]
-    lefts = [numbered_left[key] for key in common]
+    common = paired(left, right)
     rights = [numbered_right[key] for key in common]
     report.scenarios[name] = len(common)
-    answers = normalised(lefts, left.names), normalised(rights, right.names)
-    for one, other, first, second in zip(lefts, rights, *answers, strict=True):
+    for key, (first, second) in common.items():
+        one, other = numbered_left[key], numbered_right[key]
         report.asked[one.api, one.version] += 1
         fields = list(unequal(first, second))
         if not fields and one.unheard and other.unheard:
@@ -223,6 +222,15 @@ def _compare_scenario(
         if step is not None:
             ending = [("(end)", said[0], said[1])]
             report.partings.append(_parting(name, step, ("", ""), (said[0], said[1]), ending))
+
+
+def paired(left: Played, right: Played) -> dict[tuple[str, str, int, int], tuple[Tree, Tree]]:
+    """Return both normalised responses of each step that both sides took, by its `numbered` key."""
+    lefts, rights = numbered(left.transcript), numbered(right.transcript)
+    common = [key for key in rights if key in lefts]
+    firsts = normalised([lefts[key] for key in common], left.names)
+    seconds = normalised([rights[key] for key in common], right.names)
+    return dict(zip(common, zip(firsts, seconds, strict=True), strict=True))
 
 
 def numbered(transcript: Sequence[Entry]) -> dict[tuple[str, str, int, int], Entry]:

@@ -2,19 +2,28 @@
 
 from __future__ import annotations
 
-from collections import Counter
+import json
+import sys
 from typing import TYPE_CHECKING
 
-from compat.command.results import Outcome
+from compat.command.baseline import Baseline, BaselineError, read_baseline
+
+from .document import document_of
+from .page import as_html
+from .text import as_junit, as_summary
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from pathlib import Path
 
-    from compat.command.baseline import Baseline
     from compat.command.results import Run
 
-SUFFIXES = (".html", ".json", ".xml")
+FORMS = {
+    ".html": as_html,
+    ".json": lambda document: json.dumps(document, indent=1) + "\n",
+    ".xml": as_junit,
+}
+SUFFIXES = tuple(FORMS)
 
 
 def conclude(
@@ -24,15 +33,37 @@ def conclude(
     reports: Sequence[Path] = (),
     write_baseline: Path | None = None,
 ) -> int:
-    """Print the summary, write the files, and return the exit status.
+    """Write the files, print the summary, and return the exit status.
 
-    The caller has checked that each report's name ends in one of SUFFIXES.
+    The caller has checked that each report's name ends in one of SUFFIXES. A file that cannot be
+    written makes the status 2, and does not keep the others from being written.
     """
-    counts = Counter(check.outcome for check in run.checks)
-    print(", ".join(f"{counts[outcome]} {outcome}" for outcome in Outcome))
-    for check in run.checks:
-        if check.differences:
-            print(
-                check.id, ascii(check.differences[0].failure or check.differences[0].fields)[:200]
-            )
-    return 2 if run.ended else 1 if counts[Outcome.DIFFERENT] else 0
+    document = document_of(run, baseline)
+    problems = [_write(path, FORMS[path.suffix.lower()](document)) for path in reports]
+    if write_baseline and document["ended"]:
+        problems.append(f"{write_baseline} is not written, since the run is incomplete")
+    elif write_baseline:
+        problems.append(_renew(write_baseline, run, baseline))
+    encoding = sys.stdout.encoding or "utf-8"
+    print(as_summary(document).encode(encoding, "backslashreplace").decode(encoding), end="")
+    for problem in filter(None, problems):
+        print(f"kbroker compat: {problem}", file=sys.stderr)
+    return 2 if any(problems) else document["status"]
+
+
+def _renew(path: Path, run: Run, baseline: Baseline | None) -> str | None:
+    """Write a baseline with the reasons of the old ones. Return the problem, if there is one."""
+    try:
+        old = read_baseline(path) if path.is_file() and path.stat().st_size else Baseline()
+    except BaselineError as error:
+        return f"{error}; it is left as it is"
+    known = Baseline((baseline.reasons if baseline else {}) | old.reasons)
+    return _write(path, known.renewed(run.checks).text())
+
+
+def _write(path: Path, text: str) -> str | None:
+    try:
+        path.write_text(text, encoding="utf-8")
+    except OSError as error:
+        return f"cannot write {path}: {error.strerror}"
+    return None

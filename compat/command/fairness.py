@@ -1,0 +1,103 @@
+"""Keep a broker from being blamed for what the protocol leaves open, or for the suite's habits."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import defaultdict
+from typing import TYPE_CHECKING, Any
+
+from compat.differential.compare import path_below, unequal
+
+from .results import ORDER, Field
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from compat.differential.tree import Tree
+
+# The names that normalisation gives to generated values, numbered in order of appearance.
+GENERATED = re.compile(r"\b(producer-|member-|uuid-|session-|topic-id-|id (?=\d+ of ))\d+")
+# The fields that tell the entries of a list apart.
+IDENTITY = ("topic", "topic_name", "topic_id", "name", "group_id", "partition_index", "partition")
+BROKER_FIELDS = ("broker_ids", "replicas", "broker_id", "replica_id")
+BROKER_RESOURCES = (4, 8)  # the types of a broker's configs and loggers
+
+
+def renumbered(pairs: Iterable[tuple[Tree, Tree]]) -> Iterator[tuple[Tree, Tree]]:
+    """Give the same number to generated values that first appear in the same step.
+
+    Otherwise one id too many would shift all later numbers, and each would be a difference.
+    """
+    seen: set[str] = set()
+    names: dict[str, str] = {}
+    for expected, actual in pairs:
+        fresh = defaultdict(list)
+        for found in GENERATED.finditer(json.dumps(expected)):
+            if found[0] not in seen:
+                seen.add(found[0])
+                fresh[found[1]].append(found[0])
+        text = json.dumps(actual)
+        for found in GENERATED.finditer(text):
+            name, unused = found[0], fresh[found[1]]
+            if name in names:
+                continue
+            if unused:
+                names[name] = unused.pop(unused.index(name) if name in unused else 0)
+            else:
+                names[name] = f"other {name}" if name in names.values() else name
+        renamed = GENERATED.sub(lambda found: names[found[0]], text)
+        yield expected, actual if renamed == text else json.loads(renamed)
+
+
+def differing_fields(expected: Tree, actual: Tree) -> tuple[Tree, tuple[Field, ...]]:
+    """Return the response with its lists in Kafka's order, and the fields that differ.
+
+    Another order is one difference, and not one in every field. A broker may have a rack.
+    """
+    if next(unequal(expected, actual), None) is None:
+        return actual, ()
+    orders: list[Field] = []
+    actual = _aligned(expected, actual, "", orders)
+    fields = (Field(*found) for found in unequal(expected, actual))
+    kept = [f for f in fields if not (f.path.endswith(".rack") and f.expected is None and f.actual)]
+    return actual, (*kept, *orders)
+
+
+def names_a_broker(request: Tree) -> bool:
+    """Return whether a request has a node id in it."""
+    if isinstance(request, list):
+        return any(map(names_a_broker, request))
+    if not isinstance(request, dict):
+        return False
+    if request.get("resource_type") in BROKER_RESOURCES and request.get("resource_name"):
+        return str(request["resource_name"]).isdigit()
+    ids = (request.get(name) for name in BROKER_FIELDS)
+    is_named = any(one >= 0 if isinstance(one, int) else bool(one) for one in ids)
+    return is_named or any(map(names_a_broker, request.values()))
+
+
+def _aligned(expected: Any, actual: Any, path: str, orders: list[Field]) -> Tree:
+    if isinstance(expected, dict) and isinstance(actual, dict):
+        return {
+            key: _aligned(expected.get(key), one, path_below(path, key), orders)
+            for key, one in actual.items()
+        }
+    if not (isinstance(expected, list) and isinstance(actual, list)):
+        return actual
+    if len(expected) != len(actual):
+        return actual
+    theirs, ours = ([_identity(one) for one in side] for side in (expected, actual))
+    if theirs != ours and sorted(theirs) == sorted(ours):
+        orders.append(Field(path + ORDER, theirs, ours))
+        entries = defaultdict(list)
+        for identity, one in zip(ours, actual, strict=True):
+            entries[identity].append(one)
+        actual = [entries[identity].pop(0) for identity in theirs]
+    pairs = enumerate(zip(expected, actual, strict=True))
+    return [_aligned(one, other, path_below(path, i), orders) for i, (one, other) in pairs]
+
+
+def _identity(entry: Tree) -> str:
+    names = [name for name in IDENTITY if name in entry] if isinstance(entry, dict) else []
+    return " ".join(str(entry[name]) for name in names)

@@ -1,0 +1,229 @@
+"""Name the cause of a difference, rank it, and say why a client cares.
+
+The sentences are in `impact.toml`. Differences with equal titles are reported together.
+"""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from dataclasses import dataclass
+from enum import IntEnum
+from functools import cache
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from compat.differential.compare import ABSENT, path_below
+from compat.differential.peer import ANSWERED, CLOSED, GARBLED, NOTE, SILENT
+from kbroker.wire.api_keys import API_TABLE
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.schema import tagged, untagged
+
+from .results import ORDER
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from compat.differential.tree import Tree
+    from kbroker.wire.message import Struct
+
+    from .results import Difference, Field
+
+APIS = {api.name: api for api in API_TABLE.values()}
+WRITES = re.compile(r"Produce$|Commit|EndTxn|ToTxn|InitProducerId|ShareAcknowledge|DeleteRecords")
+WORDING = re.compile(r"error_message$|^documentation$|^status_detail$")
+BATCH_FIELDS = """size_bytes base_offset leader_epoch magic crc attributes last_offset_delta
+    base_timestamp max_timestamp producer_id producer_epoch base_sequence record_count offset
+    timestamp key value headers cut_off_bytes"""
+INSTEAD = {CLOSED: "a closed connection", SILENT: "silence", GARBLED: "an unreadable response"}
+
+
+class Severity(IntEnum):
+    DATA = 0
+    CLIENTS = 1
+    DETAIL = 2
+    WORDING = 3
+
+    @property
+    def label(self) -> str:
+        return ("risks data", "breaks clients", "detail", "wording")[self]
+
+
+@dataclass(frozen=True, slots=True)
+class Cause:
+    severity: Severity
+    title: str
+    why: str
+
+
+def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | None]]:
+    """Return a difference's causes, each with its field. Beside another error, no field counts."""
+    api = difference.api
+    if difference.is_preparation:
+        title = f"A preparation fails{' at ' if api else ''}{api}: {difference.place}"
+        why = f"An ordinary request goes wrong, so these checks were not judged. {_purpose(api)}"
+        return [(Cause(Severity.CLIENTS, title, why), None)]
+    if difference.failure:
+        return [(_of_test(check_id), None)]
+    errors = [one for one in difference.fields if is_error(api, one)]
+    failed = tuple(_failed_parts(difference.expected, ""))
+    excuse = _lookup("harmless", f"{check_id}: {difference.step}")
+    found: list[tuple[Cause, Field | None]] = []
+    for field in errors or difference.fields:
+        lesser = excuse
+        if errors:
+            cause = _of_error(api, str(field.expected), str(field.actual))
+        elif api == NOTE:
+            title = f"{check_id.partition('/')[0]}: a value derived from responses differs"
+            cause = Cause(Severity.DETAIL, title, "A client sees another state than on Kafka.")
+        elif not field.path:
+            cause = _of_outcome(check_id, api, field)
+        else:
+            cause = _of_field(api, field, is_beside_error=field.path.startswith(failed))
+            if difference.after and cause.severity < Severity.DETAIL:
+                lesser = f"It may only follow from the difference in {difference.after}."
+        if lesser and not difference.step.endswith(" whole"):
+            cause = Cause(
+                max(cause.severity, Severity.DETAIL), cause.title, f"{cause.why} {lesser}"
+            )
+        found.append((cause, field))
+    return found
+
+
+def is_error(api: str, field: Field) -> bool:
+    """Return whether a field is an error code. Normalisation groups Metadata's topics by theirs."""
+    is_group = api == "Metadata" and re.fullmatch(r"topics\[\d+\]\[0\]", field.path)
+    return bool(is_group) or leaf(api, field.path).endswith("error_code")
+
+
+def leaf(api: str, path: str) -> str:
+    """Return the last field name in a path, without the indexes and keys of list entries."""
+    names = _field_names(api)
+    parts = (part.partition("[")[0] for part in reversed(path.split(".")))
+    return next((part for part in parts if part in names), "")
+
+
+def outcome_of(response: Tree) -> str:
+    """Return CLOSED, SILENT or GARBLED, or ANSWERED for any response."""
+    word = response.partition(":")[0] if isinstance(response, str) else ""
+    return word if word in INSTEAD else ANSWERED
+
+
+def _of_test(check_id: str) -> Cause:
+    module, _, name = check_id.partition("/")
+    severity, why = _lookup("tests", module) or ("clients", "Clients rely on this behaviour.")
+    claim = name.partition("[")[0].removeprefix("test_").replace("_", " ")
+    return Cause(Severity[severity.upper()], f"{module}: it is not true that {claim}", why)
+
+
+def _of_outcome(check_id: str, api: str, field: Field) -> Cause:
+    expected, actual = outcome_of(field.expected), outcome_of(field.actual)
+    subject = "Raw frames" if check_id.startswith("frames.") else api
+    said = [INSTEAD.get(one, "a response") for one in (actual, expected)]
+    title = f"{subject}: {said[0]} instead of {said[1]}"
+    if expected == actual:
+        return Cause(
+            Severity.DETAIL, f"{subject}: other bytes", "The response is encoded otherwise."
+        )
+    if expected != ANSWERED:
+        return Cause(Severity.DETAIL, title, _sentences()["expected"][expected])
+    return Cause(Severity.CLIENTS, title, f"{_sentences()['actual'][actual]} {_purpose(api)}")
+
+
+def _of_error(api: str, expected: str, actual: str) -> Cause:
+    title = f"{api}: {actual} instead of {expected}"
+    if expected == "UNKNOWN_SERVER_ERROR":
+        why = f"Apache Kafka fails internally here, so no client relies on it. {_reaction(actual)}"
+        return Cause(Severity.DETAIL, title, why.strip())
+    if expected == "NONE":
+        why = f"A request that Kafka accepts is refused. {_reaction(actual)} {_purpose(api)}"
+        return Cause(Severity.CLIENTS, title, why)
+    if actual == "NONE":
+        guard = _lookup("guards", expected)
+        if guard and WRITES.search(api):
+            return Cause(Severity.DATA, title, f"A write that Kafka refuses succeeds. {guard}")
+        why = f"The client is told of a success where Kafka refuses. {_reaction(expected)}"
+        is_known = _lookup("reactions", expected)
+        return Cause(Severity.CLIENTS if is_known else Severity.DETAIL, title, why)
+    is_alike = _action(expected) == _action(actual)
+    why = f"{_reaction(expected)} {_reaction(actual)}"
+    return Cause(Severity.DETAIL if is_alike else Severity.CLIENTS, title, why)
+
+
+def _of_field(api: str, field: Field, *, is_beside_error: bool) -> Cause:
+    name = leaf(api, field.path.removesuffix(ORDER)) or "the response"
+    if field.path.endswith(ORDER):
+        why = "The protocol allows any order. Only code that matches by position is affected."
+        return Cause(Severity.DETAIL, f"{api}: {name} in another order", why)
+    if WORDING.search(name):
+        why = f"People read {name} in logs and tools. Only code that matches the text is affected."
+        return Cause(Severity.WORDING, f"{api}: other text in {name}", why)
+    if field.expected in (None, [], "") and field.actual in (None, [], ""):
+        title = f"{api}: {name} is {'null' if field.actual is None else 'empty'}"
+        return Cause(Severity.DETAIL, title, "Only code that tells null from empty is affected.")
+    if is_beside_error:
+        why = f"Both brokers return the same error, after which few clients read {name}."
+        return Cause(Severity.DETAIL, f"{api}: {name} differs beside an error", why)
+    if field.actual == ABSENT:
+        how = "lacks entries"
+    elif field.expected == ABSENT:
+        how = "has more entries"
+    elif isinstance(field.expected, list) and isinstance(field.actual, list):
+        how = "lacks entries" if len(field.actual) < len(field.expected) else "has more entries"
+    else:
+        how = "differs"
+    known = _lookup("fields", f"{api}.{name}")
+    severity, why = known or ("detail", f"Code that reads {name} gets another value.")
+    return Cause(Severity[severity.upper()], f"{api}: {name} {how}", f"{why} {_purpose(api)}")
+
+
+def _failed_parts(response: Tree, path: str) -> Iterator[str]:
+    """Yield the start of the paths in each part of a response that has an error."""
+    if isinstance(response, dict) and response.get("error_code", "NONE") != "NONE":
+        yield path and f"{path}."
+    elif isinstance(response, dict | list):
+        for key, one in enumerate(response) if isinstance(response, list) else response.items():
+            yield from _failed_parts(one, path_below(path, key))
+
+
+def _action(code: str) -> str:
+    known = ErrorCode.__members__.get(code)
+    default = "retries" if known is not None and known.retriable else "fails the call"
+    return _lookup("reactions", code) or default
+
+
+def _reaction(code: str) -> str:
+    return "" if code == "NONE" else f"On {code}, a client {_action(code)}."
+
+
+def _purpose(api: str) -> str:
+    found = _lookup("apis", api)
+    return f"{api} is how {found}." if found else ""
+
+
+def _lookup(table: str, name: str) -> Any:
+    """Return the first entry of a table in impact.toml whose pattern matches the whole name."""
+    entries = _sentences()[table].items()
+    return next((value for pattern, value in entries if re.fullmatch(pattern, name)), None)
+
+
+@cache
+def _sentences() -> dict[str, Any]:
+    return tomllib.loads(Path(__file__).with_suffix(".toml").read_text())
+
+
+@cache
+def _field_names(api: str) -> frozenset[str]:
+    def below(struct: type[Struct], version: int) -> set[str]:
+        names = set()
+        for field in untagged(struct, version) + tagged(struct, version):
+            names.add(field.name)
+            if field.element == "records":
+                names.update(BATCH_FIELDS.split())
+            elif not isinstance(field.element, str):
+                names |= below(field.element, version)
+        return names
+
+    known = APIS.get(api)
+    versions = range(known.min_version, known.max_version + 1) if known else ()
+    return frozenset(name for version in versions for name in below(known.response, version))

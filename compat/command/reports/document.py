@@ -1,0 +1,154 @@
+"""The report as JSON data, from which every other form is made. docs/compat.md describes it."""
+
+from __future__ import annotations
+
+import math
+import shlex
+from collections import Counter
+from typing import TYPE_CHECKING, Any
+
+from compat.command.areas import AREAS
+from compat.command.baseline import Baseline
+from compat.command.results import Outcome
+from compat.differential.compare import path_below
+
+from .findings import findings_of
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from compat.command.results import Check, Difference, Run
+    from compat.differential.tree import Tree
+
+    from .findings import Finding
+
+FORMAT = 1
+EXAMPLES_MAX = 500  # findings after these have none
+FIELDS_MAX = 20  # of an example
+ENTRIES_MAX = 12  # of a list in an example, besides those that differ
+VALUES_MAX = 400  # of a request or response
+CHARACTERS_MAX = 300  # of a value
+TEXT_CHARACTERS_MAX = 3000  # of a failure or reason
+
+
+def document_of(run: Run, baseline: Baseline | None) -> dict[str, Any]:
+    findings = findings_of(run.checks, baseline or Baseline())
+    totals = _counts(run.checks)
+    ended = run.ended
+    if not (ended or findings or totals["equal"]):
+        ended = "none of the selected checks could be judged"
+    is_new = any(not finding.is_accepted for finding in findings)
+    areas = {area: [check for check in run.checks if check.area == area] for area in AREAS}
+    gone = baseline.gone(run.checks) if baseline else []
+    return {
+        "format": FORMAT,
+        "target": run.target,
+        "reference": run.reference,
+        "disposable": run.disposable,
+        "seconds": round(run.seconds, 1),
+        "status": 2 if ended else int(is_new),
+        "ended": ended and cut(ended, TEXT_CHARACTERS_MAX),
+        "left_behind": run.left_behind,
+        "notes": run.notes,
+        "totals": totals,
+        "areas": [{"area": area, **_counts(checks)} for area, checks in areas.items() if checks],
+        "findings": described(findings, run.command),
+        "no_longer_different": [{"step": step, "field": name} for step, name in gone],
+        "checks": [
+            {
+                "id": check.id,
+                "area": check.area,
+                "outcome": check.outcome.value,
+                "reason": cut(check.reason),
+                "steps": check.steps,
+                "steps_not_compared": len(check.not_compared),
+            }
+            for check in run.checks
+        ],
+    }
+
+
+def described(findings: Sequence[Finding], command: Sequence[str]) -> list[dict[str, Any]]:
+    """Return findings as JSON data. With an empty `command`, none says how to repeat it."""
+    return [
+        {
+            "title": cut(finding.cause.title),
+            "severity": finding.cause.severity.label,
+            "area": finding.area,
+            "why": " ".join(finding.cause.why.split()),
+            "accepted": finding.is_accepted,
+            "reasons": sorted(finding.reasons),
+            "count": finding.count,
+            "steps": finding.steps,
+            "repeat": shlex.join([*command, "--check", finding.check.id]) if command else None,
+            "example": _example(finding.check.id, finding.example) if i < EXAMPLES_MAX else None,
+        }
+        for i, finding in enumerate(findings)
+    ]
+
+
+def cut(text: str, characters_max: int = CHARACTERS_MAX) -> str:
+    more = len(text) - characters_max
+    return text if more <= 0 else f"{text[:characters_max]}... ({more} more characters)"
+
+
+def _counts(checks: Sequence[Check]) -> dict[str, int]:
+    counts = Counter(check.outcome for check in checks)
+    return {outcome.name.lower(): counts[outcome] for outcome in Outcome}
+
+
+def _example(check_id: str, difference: Difference) -> dict[str, Any]:
+    fields = difference.fields[:FIELDS_MAX]
+    paths = [one.path for one in fields]
+    limit = TEXT_CHARACTERS_MAX if difference.failure else CHARACTERS_MAX
+    return {
+        "check": check_id,
+        "step": difference.step,
+        "api": difference.api or None,
+        "version": difference.version if difference.api else None,
+        "failure": cut(difference.failure, TEXT_CHARACTERS_MAX) or None,
+        "request": _shortened(difference.request),
+        "expected": _shortened(difference.expected, paths),
+        "actual": _shortened(difference.actual, paths),
+        "fields": [
+            {
+                "path": cut(one.path),
+                "expected": _shortened(one.expected, characters_max=limit),
+                "actual": _shortened(one.actual, characters_max=limit),
+            }
+            for one in fields
+        ],
+        "more_fields": len(difference.fields) - len(fields),
+    }
+
+
+def _shortened(
+    tree: Tree, paths: Collection[str] = (), characters_max: int = CHARACTERS_MAX
+) -> Tree:
+    """Return a bounded copy of a tree, which still leads to each of the paths."""
+    values = 0
+
+    def copy(value: Tree, path: str) -> Tree:
+        nonlocal values
+        values += 1
+        if isinstance(value, str):
+            return cut(value, characters_max)
+        if isinstance(value, float) and not math.isfinite(value):
+            return str(value)  # JSON has no such numbers
+        if not isinstance(value, dict | list):
+            return value
+        is_list = isinstance(value, list)
+        is_long = len(value) > (ENTRIES_MAX if is_list else 2 * ENTRIES_MAX)
+        kept = {}
+        for number, (key, one) in enumerate(enumerate(value) if is_list else value.items()):
+            below = path_below(path, key)
+            fits = values < VALUES_MAX and not (is_long and number >= 3)
+            if fits or any(p == below or p.startswith((f"{below}.", f"{below}[")) for p in paths):
+                kept[key if is_list else cut(key)] = copy(one, below)
+        if len(kept) == len(value):
+            return list(kept.values()) if is_list else kept
+        # A shortened list becomes an object, so that its entries keep their indexes.
+        named = {f"[{key}]" if is_list else key: one for key, one in kept.items()}
+        return named | {"...": f"{len(value) - len(kept)} more"}
+
+    return copy(tree, "")

@@ -1,0 +1,105 @@
+"""The one HTML page of every report: tables and findings, in a file that needs nothing else."""
+
+from __future__ import annotations
+
+import json
+import re
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from compat.command.areas import AREAS
+from compat.command.results import Outcome, printable
+from compat.differential.compare import path_below
+
+from .text import COLUMNS, headline, remarks, unjudged
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Mapping, Sequence
+
+    from compat.differential.tree import Tree
+
+ROWS_MAX = 300
+STYLES = {"equal": "good", "different": "bad", "not_supported": "warn", "not_judged": ""}
+
+
+@dataclass
+class Table:
+    """A table. A cell is a value, or a pair of a value and `good`, `warn` or `bad`."""
+
+    heading: str
+    columns: Sequence[str]
+    rows: Sequence[Sequence[object]]
+
+
+@dataclass
+class Page:
+    """A page: `tables`, then `findings` as in the JSON report, then the folded `appendix`."""
+
+    title: str
+    headline: str
+    is_good: bool
+    remarks: Sequence[str] = ()
+    tables: Sequence[Table] = ()
+    findings: Sequence[Mapping[str, Any]] = ()
+    appendix: Sequence[Table] = field(default_factory=list)
+    sides: tuple[str, str] = ("expected", "actual")
+
+    def html(self) -> str:
+        # Only HTML needs this dependency of the extra `compat`.
+        from jinja2 import Environment, StrictUndefined
+
+        environment = Environment(
+            autoescape=True,
+            undefined=StrictUndefined,
+            trim_blocks=True,
+            finalize=lambda value: printable(value) if type(value) is str else value,
+        )
+        template = environment.from_string(Path(__file__).with_suffix(".html.jinja").read_text())
+        return template.render(vars(self), lines=_lines, rows_max=ROWS_MAX)
+
+
+def as_html(document: Mapping[str, Any]) -> str:
+    rows = [
+        [
+            row["area"],
+            *((row[key], STYLES[key] if row[key] else "") for key in COLUMNS),
+            AREAS.get(row["area"], ""),
+        ]
+        for row in [*document["areas"], {"area": "total", **document["totals"]}]
+    ]
+    gone = [[one["step"], one["field"]] for one in document["no_longer_different"]]
+    mode = "with" if document["disposable"] else "without"
+    return Page(
+        f"{document['target']} compared with {document['reference']}",
+        headline(document),
+        document["status"] == 0,
+        [f"The run took {document['seconds']} s, {mode} --disposable.", *remarks(document)],
+        [Table("Checks by area", ["area", *(outcome.value for outcome in Outcome), ""], rows)],
+        document["findings"],
+        [
+            Table("No longer different: remove from the baseline", ["step", "field"], gone),
+            Table("Not supported or not judged", ["", "reason", "checks"], unjudged(document)),
+        ],
+        (document["reference"], document["target"]),
+    ).html()
+
+
+def _lines(
+    value: Tree, marked: Collection[str] = (), path: str = "", label: str = "", depth: int = -1
+) -> Iterator[tuple[str, bool]]:
+    """Yield a tree's indented lines, each with whether it is in one of the `marked` paths."""
+    is_marked = path in marked
+    start = "  " * depth + label
+    if not (value and isinstance(value, dict | list)):
+        text = json.dumps(value, ensure_ascii=False)
+        yield f"{start} {text}" if label else value if isinstance(value, str) else text, is_marked
+        return
+    if label:
+        yield start, is_marked
+    for key, one in enumerate(value) if isinstance(value, list) else value.items():
+        name = f"[{key}]" if isinstance(key, int) else f"{key}:"
+        # The keys of a shortened list are indexes already.
+        below = path + key if re.fullmatch(r"\[\d+\]", str(key)) else path_below(path, key)
+        for line, is_below in _lines(one, marked, below, name, depth + 1):
+            yield line, is_marked or is_below

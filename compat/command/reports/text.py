@@ -1,0 +1,124 @@
+"""The report as text: the summary for a terminal, and JUnit XML."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from typing import TYPE_CHECKING, Any
+from xml.etree import ElementTree
+
+from compat.command.results import Outcome, printable
+
+from .document import cut
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    Document = Mapping[str, Any]
+
+FINDINGS_MAX = 10  # in the terminal, and for one check in JUnit
+LINE_CHARACTERS_MAX = 600
+COLUMNS = [outcome.name.lower() for outcome in Outcome]
+
+
+def headline(document: Document) -> str:
+    """Return the result in one sentence."""
+    if document["ended"]:
+        return f"The run is incomplete: {document['ended']}"
+    accepted = sum(finding["accepted"] for finding in document["findings"])
+    new = len(document["findings"]) - accepted
+    if not accepted:
+        return f"{_differences(new)} from {document['reference']}."
+    return f"{_differences(new, 'new ')} from {document['reference']}; {accepted} in the baseline."
+
+
+def remarks(document: Document) -> list[str]:
+    """Return the run's notes, and what it left behind."""
+    left = document["left_behind"]
+    return document["notes"] + ([f"Could not be removed: {', '.join(left)}"] if left else [])
+
+
+def unjudged(document: Document) -> list[tuple[str, str, int]]:
+    """Return (outcome, reason, number of checks) for the checks without a verdict."""
+    counts = Counter(
+        (check["outcome"], check["reason"])
+        for check in document["checks"]
+        if check["outcome"] in (Outcome.NOT_SUPPORTED, Outcome.NOT_JUDGED)
+    )
+    return [(*key, count) for key, count in counts.most_common()]
+
+
+def as_summary(document: Document) -> str:
+    lines = [f"{'area':<16}" + "".join(f"{outcome:>15}" for outcome in Outcome)]
+    for row in [*document["areas"], {"area": "total", **document["totals"]}]:
+        lines.append(f"{row['area']:<16}" + "".join(f"{row[key]:>15}" for key in COLUMNS))
+    new = [finding for finding in document["findings"] if not finding["accepted"]]
+    for finding in new[:FINDINGS_MAX]:
+        lines += ["", *_finding(finding)]
+    if len(new) > FINDINGS_MAX:
+        lines += ["", f"... and {len(new) - FINDINGS_MAX} more; --report FILE.html has them."]
+    if gone := document["no_longer_different"]:
+        lines += ["", f"No longer different, so remove from the baseline ({len(gone)}):"]
+        lines += [f"  {one['step']}: {one['field']}" for one in gone[:FINDINGS_MAX]]
+        lines += ["  ..."] * (len(gone) > FINDINGS_MAX)
+    lines += ["", *remarks(document), headline(document)]
+    # Line breaks are escaped too, so that a broker's text cannot pose as a line of the summary.
+    shown = (printable(cut(line, LINE_CHARACTERS_MAX)).replace("\n", "\\n") for line in lines)
+    return "\n".join(shown) + "\n"
+
+
+def as_junit(document: Document) -> str:
+    """Format a suite for each area and a case for each check. Accepted differences are skipped."""
+    findings: dict[str, list[Document]] = {}
+    for finding in document["findings"]:
+        for check_id in finding["steps"]:
+            findings.setdefault(check_id, []).append(finding)
+    root = _element(None, "testsuites", name="kbroker compat", time=str(document["seconds"]))
+    suites = {r["area"]: _element(root, "testsuite", name=r["area"]) for r in document["areas"]}
+    for check in document["checks"]:
+        case = _element(
+            suites[check["area"]], "testcase", classname=check["area"], name=check["id"]
+        )
+        found = findings.get(check["id"], [])
+        if new := [finding for finding in found if not finding["accepted"]]:
+            text = "\n\n".join("\n".join(_finding(finding)) for finding in new[:FINDINGS_MAX])
+            failure = _element(case, "failure", message=new[0]["title"], type=new[0]["severity"])
+            failure.text = printable(text)
+        elif found:
+            _element(case, "skipped", message=f"in the baseline: {found[0]['title']}")
+        elif check["outcome"] != Outcome.EQUAL:
+            _element(case, "skipped", message=f"{check['outcome']}: {check['reason']}")
+    if document["ended"]:
+        suite = _element(root, "testsuite", name="run")
+        case = _element(suite, "testcase", classname="run", name="the run is complete")
+        _element(case, "error", message=document["ended"])
+    tags = {"tests": "testcase", "failures": "failure", "errors": "error", "skipped": "skipped"}
+    for element in [root, *root]:
+        element.attrib |= {name: str(len(list(element.iter(tag)))) for name, tag in tags.items()}
+    ElementTree.indent(root)
+    return ElementTree.tostring(root, "utf-8", xml_declaration=True).decode() + "\n"
+
+
+def _finding(finding: Document) -> list[str]:
+    times = f" ({finding['count']} times)" if finding["count"] > 1 else ""
+    lines = [f"[{finding['severity']}] {finding['title']}{times}", f"  {finding['why']}"]
+    if example := finding["example"]:
+        if example["step"]:
+            lines.append(f"  step:   {example['step']}")
+        if example["failure"]:
+            lines.append(f"  failed: {example['failure'].splitlines()[0]}")
+        for one in example["fields"][:2]:
+            expected, actual = (cut(json.dumps(one[key]), 120) for key in ("expected", "actual"))
+            lines.append(f"  {one['path'] or 'result'}: expected {expected}, got {actual}")
+    return [*lines, f"  repeat: {finding['repeat']}"]
+
+
+def _differences(count: int, kind: str = "") -> str:
+    return f"{count or 'No'} {kind}difference{'' if count == 1 else 's'}"
+
+
+def _element(parent: ElementTree.Element | None, tag: str, **values: str) -> ElementTree.Element:
+    element = ElementTree.Element(tag, {key: printable(text) for key, text in values.items()})
+    if parent is not None:
+        parent.append(element)
+    return element
