@@ -383,7 +383,11 @@ def records(
     """
     if header is None:
         header = BatchHeader(batch)
-    data = payload(batch, header, max_bytes)
+    yield from records_in(payload(batch, header, max_bytes), header)
+
+
+def records_in(data: bytes, header: BatchHeader) -> Iterator[Record]:
+    """Yield the records in a decompressed payload. Raises InvalidRecord at a corrupt one."""
     base_offset = header.base_offset
     base_timestamp, append_time = time_base(header)
     for (

@@ -1,6 +1,6 @@
 """Record batches of every format that a log may contain: 0, 1 and 2.
 
-Code that reads a log or fetched data uses this module. Producers send only format 2, so code that
+Code that reads a log or fetched data uses this module. Only format 2 is appended, so code that
 appends uses `batch`. For later formats, only the magic is known.
 """
 

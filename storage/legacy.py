@@ -5,7 +5,7 @@ format 1 on a timestamp, then key and value, each after its size (LegacyRecord).
 name a codec, the value is compressed messages, and the batch has the offset of the last of them
 (AbstractLegacyRecordBatch). In format 0 these have offsets of their own. In format 1 theirs count
 from the first one's, and with LogAppendTime all have the timestamp of the batch. Such batches are
-read and served, but never written.
+read and served, but never appended: see `up_conversion` and `down_conversion`.
 """
 
 from __future__ import annotations
@@ -130,7 +130,7 @@ def records(
     for message in _messages(batch, header, max_bytes):
         if check_crc:
             verify_crc(message.bytes)
-        key, value = _key_and_value(message.bytes)
+        key, value = key_and_value(message.bytes)
         yield Record(message.offset, message.timestamp, key, value)
 
 
@@ -168,10 +168,10 @@ def _messages(
     max_bytes: int,
     message_bytes_max: int = RECORD_BYTES_MAX,
 ) -> list[_Message]:
-    codec = _codec(header)
+    codec = codec_of_wrapper(header)
     if codec is Codec.NONE:
         return [_Message(header.base_offset, header.max_timestamp, batch)]
-    _, value = _key_and_value(batch)
+    _, value = key_and_value(batch)
     if value is None:
         raise InvalidRecord("a compressed batch without a value")
     try:
@@ -195,7 +195,8 @@ def _messages(
     return [message._replace(offset=message.offset + shift) for message in inner]
 
 
-def _codec(header: BatchHeader) -> Codec:
+def codec_of_wrapper(header: BatchHeader) -> Codec:
+    """Return a batch's codec. Raises InvalidRecord unless the old formats have it."""
     try:
         codec = header.codec
     except UnsupportedCompression as error:
@@ -237,7 +238,7 @@ def _inner(content: memoryview, wrapper: BatchHeader, message_bytes_max: int) ->
         position = end
 
 
-def _key_and_value(message: memoryview) -> tuple[bytes | None, bytes | None]:
+def key_and_value(message: memoryview) -> tuple[bytes | None, bytes | None]:
     """Parse a whole message's key and value. Raises InvalidRecord if they overrun it."""
     key, position = _sized(message, _KEY_SIZE_AT[message[_MAGIC_AT]])
     value, _ = _sized(message, position)

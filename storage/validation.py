@@ -110,7 +110,7 @@ def prepare(
     if is_client and header.base_offset:
         raise InvalidRecord(f"the base offset of a batch must be 0, not {header.base_offset}")
     if size > config.max_message_bytes:
-        raise _too_large(size, config)
+        raise too_large(size, config)
     if crc32c(view[ATTRIBUTES_AT:]) != header.crc:
         verify_crc(view)  # raises
     count = header.record_count
@@ -178,7 +178,7 @@ def _apply_config(
             view = _rebuild(content, header, config, Codec(codec_wanted), found)
             header = BatchHeader(view)
             if len(view) > config.max_message_bytes:
-                raise _too_large(len(view), config)
+                raise too_large(len(view), config)
     if is_append_time:
         set_max_timestamp(view, TimestampType.LOG_APPEND_TIME, now_ms)
         return Prepared(view, BatchHeader(view), now_ms, codec_wanted != codec_id)
@@ -186,6 +186,20 @@ def _apply_config(
         set_max_timestamp(view, TimestampType.CREATE_TIME, max_timestamp)
         header = BatchHeader(view)
     return Prepared(view, header, NO_TIMESTAMP, codec_wanted != codec_id)
+
+
+def stored_codec(config: LogConfig, sent: Codec) -> Codec:
+    """Return the codec in which a topic stores records that were sent in the codec `sent`."""
+    return sent if config.compression_type == PRODUCER else _CODECS[config.compression_type]
+
+
+def compression_level(config: LogConfig, codec: Codec) -> int | None:
+    """Return a topic's level for `codec`, or None if the codec has no levels."""
+    return {
+        Codec.GZIP: config.compression_gzip_level,
+        Codec.LZ4: config.compression_lz4_level,
+        Codec.ZSTD: config.compression_zstd_level,
+    }.get(codec)
 
 
 # The batch.
@@ -230,7 +244,8 @@ def _whole_batch_size(view: memoryview) -> int | None:
     return size if size <= len(view) else None
 
 
-def _too_large(size: int, config: LogConfig) -> RecordTooLarge:
+def too_large(size: int, config: LogConfig) -> RecordTooLarge:
+    """Build the error for a batch that exceeds max.message.bytes."""
     return RecordTooLarge(
         f"a record batch of {size} bytes exceeds the maximum of {config.max_message_bytes}"
     )
@@ -334,11 +349,6 @@ def _rebuild(
     content: bytes, header: BatchHeader, config: LogConfig, codec: Codec, found: _Found
 ) -> memoryview:
     """Recompress the batch with `codec`, re-encoding records only if their deltas are off."""
-    level = {
-        Codec.GZIP: config.compression_gzip_level,
-        Codec.LZ4: config.compression_lz4_level,
-        Codec.ZSTD: config.compression_zstd_level,
-    }.get(codec)
     attributes = header.attributes & TRANSACTIONAL_MASK
     base_timestamp = header.base_timestamp
     if not found.is_sequential or header.attributes & TIMESTAMP_TYPE_MASK:
@@ -365,7 +375,7 @@ def _rebuild(
             leader_epoch=NO_LEADER_EPOCH,
             attributes=attributes,
             codec=codec,
-            level=level,
+            level=compression_level(config, codec),
             last_offset_delta=header.last_offset_delta,
             base_timestamp=base_timestamp,
             max_timestamp=found.max_timestamp,

@@ -8,10 +8,14 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING
 
+from kbroker.storage import legacy
 from kbroker.storage.batch import ATTRIBUTES_AT, HEADER, BatchHeader, TimestampType, records
+from kbroker.storage.compression import Codec
 from kbroker.storage.crc import crc32c
 from kbroker.storage.errors import StorageError
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.fetch import PartitionData
+from kbroker.wire.messages.produce import PartitionProduceData
 from kbroker.wire.schema import tagged, untagged
 
 if TYPE_CHECKING:
@@ -23,14 +27,19 @@ if TYPE_CHECKING:
     Tree = None | bool | int | float | str | Sequence["Tree"] | Mapping[str, "Tree"]
 
 RECORDS_SHOWN_MAX = 50
+# Before these versions, the field `records` has messages of formats 0 and 1.
+FORMAT_2_VERSIONS = {PartitionProduceData: 3, PartitionData: 4}
 
 
 def tree_of(struct: Struct, version: int) -> dict[str, Tree]:
     """Convert the fields that this version has. Bytes become hex, and error codes names."""
-    return {
+    tree = {
         field.name: _value(field, getattr(struct, field.name), version)
         for field in fields_in(type(struct), version)
     }
+    if version < FORMAT_2_VERSIONS.get(type(struct), 0) and struct.records is not None:
+        tree["records"] = _old_messages(memoryview(bytes(struct.records)))
+    return tree
 
 
 @cache
@@ -116,6 +125,48 @@ def _batch(header: BatchHeader, view: memoryview) -> Tree:
         "base_sequence": header.base_sequence,
         "record_count": header.record_count,
         "records": shown,
+    }
+
+
+def _old_messages(view: memoryview) -> list[Tree]:
+    """Convert messages of formats 0 and 1, and then whatever follows them."""
+    found: list[Tree] = []
+    is_compressed = False
+    while len(view) >= legacy.SIZE_MIN and legacy.is_legacy(view):
+        header = legacy.LegacyHeader(view)
+        if not legacy.SIZE_MIN <= header.size_bytes <= len(view):
+            break
+        found.append(_old_message(header, view[: header.size_bytes]))
+        is_compressed |= header.is_compressed
+        view = view[header.size_bytes :]
+    # The size of the rest depends on how well the messages before it were compressed.
+    return found if is_compressed else found + _batches(bytes(view))
+
+
+def _old_message(header: BatchHeader, view: memoryview) -> Tree:
+    stamped = header.timestamp_type is TimestampType.LOG_APPEND_TIME
+    try:
+        legacy.verify_crc(view)
+        shown: list[Tree] = [
+            {
+                "offset": record.offset,
+                "timestamp": "of the batch" if stamped else record.timestamp,
+                "key": _hex(record.key),
+                "value": _hex(record.value),
+            }
+            for record in legacy.records(view, header, check_crc=True)
+        ]
+        if header.codec is Codec.LZ4:
+            shown.append({"lz4_header": _hex(legacy.key_and_value(view)[1][:7])})
+    except StorageError as error:
+        shown = [type(error).__name__]
+    return {
+        "size_bytes": header.size_bytes,
+        "last_offset": header.last_offset,
+        "magic": header.magic,
+        "attributes": header.attributes,
+        "max_timestamp": header.max_timestamp,
+        "records": shown[-RECORDS_SHOWN_MAX:],
     }
 
 

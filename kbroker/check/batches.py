@@ -6,9 +6,23 @@ from contextlib import suppress
 from functools import cached_property
 from typing import NamedTuple
 
-from kbroker.storage.batch import BatchHeader, payload, records
+from kbroker.storage import formats
+from kbroker.storage.batch import (
+    HEADER,
+    HEADER_STRUCT,
+    MAGIC,
+    NO_TIMESTAMP,
+    BatchHeader,
+    payload,
+    records,
+)
+from kbroker.storage.builder import BatchBuilder
 from kbroker.storage.errors import StorageError
+from kbroker.storage.legacy import is_legacy
 from kbroker.storage.record import keyed
+
+# The header of a batch without records and without a producer.
+_NO_RECORDS = HEADER_STRUCT.pack(0, 0, -1, MAGIC, 0, 0, -1, -1, -1, -1, -1, -1, 0)
 
 
 class Digest(NamedTuple):
@@ -23,9 +37,11 @@ class Batch:
     """A batch that cannot be decoded has only the records before the damage."""
 
     def __init__(self, content: bytes) -> None:
-        """`content` must be at least as long as a header."""
-        self._content = memoryview(content)
-        self.header = BatchHeader(content)
+        """`content` must reach as far as the magic."""
+        if is_legacy(content):
+            content = _converted(content)
+        self._content = memoryview(content.ljust(HEADER, b"\0"))
+        self.header = BatchHeader(self._content)
 
     @cached_property
     def digests(self) -> list[Digest]:
@@ -44,3 +60,13 @@ class Batch:
             return [each[4] for each in keyed(section, self.header.record_count) if each[4]]
         except StorageError:
             return []
+
+
+def _converted(messages: bytes) -> bytes:
+    """Put the records of formats 0 and 1 into one batch, as the broker does."""
+    builder = BatchBuilder()
+    with suppress(StorageError):
+        for header, message in formats.batches(memoryview(messages), partial_tail=True):
+            for each in formats.records(message, header):
+                builder.append(max(each.timestamp, NO_TIMESTAMP), each.key, each.value)
+    return builder.build() if builder.record_count else _NO_RECORDS

@@ -1,10 +1,10 @@
-"""Fetch (key 1), v4-18: reads partitions from their logs, and waits for min_bytes.
+"""Fetch (key 1), v0-18: reads partitions from their logs, and waits for min_bytes.
 
 A consumer gets records below the high watermark, or with read_committed below the last stable
 offset. A follower reads up to the log end offset, and its fetch tells the leader its progress. The
 first batch is returned whole even if it exceeds the limits (KIP-74). If any partition has an error,
 the response is sent at once. Records are sent as file ranges, so their bytes do not pass through
-this process.
+this process. `old_fetch` converts them for v0-3, in releases that have these versions.
 
 v7 fetch sessions (KIP-227) - v11 rack (KIP-392) - v12 diverging epoch (KIP-595) - v13 topic ids
 (KIP-516) - v15 replica state (KIP-903) - v16 leader hints (KIP-951) - v17 replica directory
@@ -49,6 +49,7 @@ if TYPE_CHECKING:
 
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
 STORAGE_ERROR_VERSION = 6
+ZSTD_VERSION = 10
 CONSUMERS_READ_REPLICAS_VERSION = 11
 TOPIC_IDS_VERSION = 13
 EMPTY = b""
@@ -89,6 +90,7 @@ def handle(
         return FetchResponse(error_code=context)
     reader = _Reader(request, ctx, context)
     reader.read()
+    result: FetchResponse | Coroutine[object, object, FetchResponse]
     if (
         request.max_wait_ms <= 0
         or reader.failed
@@ -96,9 +98,15 @@ def handle(
         or not context.has_partitions
         or ctx.services.stopping.is_set()
     ):
-        return reader.respond()
-    # Register the waiter now, because other tasks may append before the coroutine starts.
-    return _wait(reader, _Waiter(reader), request.max_wait_ms)
+        result = reader.respond()
+    else:
+        # Register the waiter now, because other tasks may append before the coroutine starts.
+        result = _wait(reader, _Waiter(reader), request.max_wait_ms)
+    if ctx.api_version < ZSTD_VERSION and ctx.services.config.release.behaviour.adapts_old_fetches:
+        from . import old_fetch
+
+        return old_fetch.adapt(result, request, ctx)
+    return result
 
 
 def refuse(

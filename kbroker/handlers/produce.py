@@ -1,4 +1,4 @@
-"""Produce (key 0), v3-13: appends one batch to each partition.
+"""Produce (key 0), v0-13: appends one batch to each partition.
 
 The answer is sent when as many replicas as `acks` says have the batch. With acks=0 there is no
 answer, and the connection is closed if the append fails, so that the producer learns of it. Batches
@@ -6,8 +6,8 @@ are appended in the order of the requests of a connection. A request that waits 
 watermark or for a flush does not hold up those behind it. One that waits for another broker, which
 coordinates its transaction, does.
 
-v0-2 are advertised though they are refused, as in Apache Kafka: old versions of librdkafka believe
-otherwise that the broker knows no compression (KAFKA-18659).
+`old_produce` serves v0-2 for releases that have them. The others refuse but advertise them: old
+versions of librdkafka believe otherwise that the broker knows no compression (KAFKA-18659).
 v7 zstd (KIP-110) - v8 record errors (KIP-467) - v10 leader hints (KIP-951) - v11
 TRANSACTION_ABORTABLE - v12 adds partitions to the transaction (KIP-890) - v13 topic ids (KIP-516)
 """
@@ -68,6 +68,7 @@ if TYPE_CHECKING:
 ADMIN_CLIENT_ID = (
     "__admin_client"  # Kafka's AdminUtils.ADMIN_CLIENT_ID may write to internal topics
 )
+FORMAT_2_VERSION = 3
 ZSTD_MIN_VERSION = 7
 TOPIC_IDS_VERSION = 13
 PARTITION_DATA = attrgetter("partition_data")
@@ -85,22 +86,40 @@ Waiting = list[tuple["Partition", "Wait", PartitionProduceResponse]]
 Answer = ProduceResponse | Later[ProduceResponse] | None
 
 
+class NothingToAppend(Exception):
+    """The records of an old request contain no whole message, which is no error."""
+
+
+class NoBatch:
+    """Stands for records that could not be converted. `reason` is raised in place of the append."""
+
+    def __init__(self, reason: Exception) -> None:
+        self.reason = reason
+
+    def __len__(self) -> int:
+        return 0
+
+
 def handle(request: ProduceRequest, ctx: RequestContext) -> Answer | Coroutine[Any, Any, Answer]:
+    if ctx.api_version < FORMAT_2_VERSION:
+        from . import old_produce
+
+        return old_produce.handle(request, ctx)
     if request.transactional_id is None:
-        return _append(request, ctx, None)
+        return append(request, ctx, None)
     admitted = admit(request, ctx)
     if isinstance(admitted, Admitted):
-        return _append(request, ctx, admitted)
+        return append(request, ctx, admitted)
     return _append_later(request, ctx, admitted)
 
 
 async def _append_later(
     request: ProduceRequest, ctx: RequestContext, admitted: Coroutine[Any, Any, Admitted]
 ) -> Answer:
-    return _append(request, ctx, await admitted)
+    return append(request, ctx, await admitted)
 
 
-def _append(request: ProduceRequest, ctx: RequestContext, admitted: Admitted | None) -> Answer:
+def append(request: ProduceRequest, ctx: RequestContext, admitted: Admitted | None) -> Answer:
     """Append the request's batches. `admitted` is set for a transactional producer."""
     acks = request.acks
     by_id = ctx.api_version >= TOPIC_IDS_VERSION
@@ -151,6 +170,8 @@ def _append(request: ProduceRequest, ctx: RequestContext, admitted: Admitted | N
                     _hint_leader(
                         current_leader(partition, name, index, ctx.services), answer, response, ctx
                     )
+            except NothingToAppend:
+                answer = _failure(index, ErrorCode.NONE)
             except StorageError as error:
                 failed = True
                 assert partition is not None
@@ -212,12 +233,16 @@ def _checked(
     if partition.topic in INTERNAL_TOPICS and ctx.client_id != ADMIN_CLIENT_ID:
         raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION)
     if type(records) is not memoryview:
+        if isinstance(records, NoBatch):
+            if request.acks == ACKS_ALL:
+                partition.check_min_isr()
+            raise records.reason
         raise RequestError(ErrorCode.INVALID_RECORD)
     size = len(records)
     length, magic, attributes = _unpack_head(records) if size >= HEADER else _NO_HEAD
     if length + LOG_OVERHEAD != size or magic != MAGIC:
         records = _first_batch(records)
-    if attributes & CODEC_MASK == _ZSTD and ctx.api_version < ZSTD_MIN_VERSION:
+    if attributes & CODEC_MASK == _ZSTD and FORMAT_2_VERSION <= ctx.api_version < ZSTD_MIN_VERSION:
         raise RequestError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
     if attributes & TRANSACTIONAL_MASK:
         if admitted is None:

@@ -43,6 +43,10 @@ class Behaviour(NamedTuple):
     says_that_broker_id_is_deprecated: bool = True
     """The error for a broker.id that differs from node.id says that broker.id is deprecated."""
 
+    adapts_old_fetches: bool = False
+    """A Fetch before v10 cannot read a topic with compression.type=zstd, and one before v4 gets its
+    records in an old format."""
+
     assigns_to_empty_groups: bool = True
     """When the last member leaves a modern group, the assignment epoch follows the group epoch."""
 
@@ -127,6 +131,7 @@ _V3_9: Final = _V4_3._replace(
     upgrades_kraft_version=False,
     # APIs and the server
     # Records
+    adapts_old_fetches=True,
     # Groups and transactions
     has_old_group_coordinator=True,
     stores_topic_ids_of_offsets=False,

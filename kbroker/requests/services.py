@@ -7,14 +7,14 @@ request.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar, Protocol
+
+import trio
 
 if TYPE_CHECKING:
     import random
     from collections.abc import Awaitable, Callable, Mapping
-
-    import trio
 
     from kbroker.clock import Clock
     from kbroker.config import BrokerConfig, DynamicConfigs
@@ -98,6 +98,8 @@ class Services(NodeServices):
     leader_throttle: Throttle
     telemetry: Telemetry
     stopping: trio.Event  # set when the broker begins to stop: long polls answer at once
+    # Limits the requests that convert between record formats, each of which needs much memory.
+    conversions: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
 
     @property
     def groups(self) -> GroupCoordinator:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.control.errors import ControlError
 from kbroker.control.rules import Rule
 from kbroker.control.targets import topic_of
-from kbroker.storage.batch import HEADER, BatchHeader
+from kbroker.storage.batch import HEADER, MAGIC, MAGIC_AT, BatchHeader
 from kbroker.wire.messages.end_txn import EndTxnRequest
 from kbroker.wire.messages.fetch import FetchRequest
 from kbroker.wire.messages.list_offsets import ListOffsetsRequest
@@ -95,7 +95,7 @@ def _sequences(request: ProduceRequest) -> list[int]:
         for topic in request.topic_data
         for each in topic.partition_data
         if isinstance(each.records, memoryview) and len(each.records) >= HEADER
-        if BatchHeader(each.records).producer_id >= 0
+        if each.records[MAGIC_AT] == MAGIC and BatchHeader(each.records).producer_id >= 0
     ]
 
 

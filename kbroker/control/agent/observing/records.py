@@ -17,7 +17,7 @@ from kbroker.check.events import (
     TransactionEnded,
     Written,
 )
-from kbroker.storage.batch import HEADER
+from kbroker.storage.formats import SIZE_MIN
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.end_txn import EndTxnRequest
 from kbroker.wire.messages.fetch import FetchRequest
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
 LATEST: Final = -1  # as the timestamp of ListOffsets
 READ_COMMITTED: Final = 1
+FORMAT_2_VERSION: Final = 3  # of Produce
 # Only after so long a request is it worth a system call to see if the client has given up.
 SLOW_S: Final = 0.02
 
@@ -48,7 +49,7 @@ class ProduceWatch(Watch[ProduceRequest]):
             topic = self.topic(entry)
             name = entry.name if topic is None else topic.name
             for each in entry.partition_data if name else ():
-                if isinstance(each.records, memoryview) and len(each.records) >= HEADER:
+                if isinstance(each.records, memoryview) and len(each.records) >= SIZE_MIN:
                     self._writes[name, each.index] = Written(
                         by,
                         Place(name, each.index, b"" if topic is None else topic.topic_id),
@@ -85,8 +86,11 @@ class ProduceWatch(Watch[ProduceRequest]):
                 write = self._writes.get((entry.name if topic is None else topic.name, each.index))
                 if write is not None and each.error_code:
                     write.failure = ErrorCode(each.error_code).name
-                elif write is not None and write.transactional_id is not None:
-                    write.offset = each.base_offset  # it may have waited for its coordinator first
+                elif write is not None and (
+                    write.transactional_id is not None or self.ctx.api_version < FORMAT_2_VERSION
+                ):
+                    # It may have waited for its coordinator, or for its conversion, first.
+                    write.offset = each.base_offset
         by = self.origin()
         for write in self._writes.values():
             write.by = by
