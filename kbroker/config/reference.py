@@ -2,23 +2,26 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from kbroker.config.keys.former import FORMER_KEYS
-from kbroker.releases.release import NAMES, RELEASES
+from kbroker.releases.release import NAMES, NEWEST, RELEASES
 
-from .broker import BROKER_KEYS, OWN_KEYS, BrokerConfig
+from .broker import BROKER_KEYS, OWN_KEYS, BrokerConfig, broker_keys
 from .client_metrics import CLIENT_METRICS_KEYS
 from .fixed import is_fixed_key
-from .topic import GROUP_KEYS, TOPIC_KEYS
+from .topic import GROUP_KEYS, TOPIC_KEYS, topic_keys
 from .values import ConfigType, Value, text_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
 
-    from kbroker.releases.release import ConfiguredResource
+    from kbroker.releases.release import ConfiguredResource, Release
 
     from .key import Key
+
+_PREVIOUS = RELEASES[NAMES[-2]]  # the tables mark what it lacks; older releases get a section
 
 
 def reference() -> str:
@@ -45,8 +48,9 @@ def reference() -> str:
                 _without_effect("Brokers", "BROKER", BROKER_KEYS),
             )
         ),
+        *(_differences(RELEASES[old], RELEASES[new]) for old, new in pairwise(NAMES[:-1])),
         "## Keys of older Kafkas",
-        "These keys are accepted without effect, and a warning names them at the start: "
+        "Unless a table above gives them one, these keys have no effect, and a warning names them at the start: "
         + ", ".join(_code(name) for name in sorted(FORMER_KEYS))
         + ".",
     ]
@@ -88,9 +92,59 @@ def _without_effect(
 
 
 def _since(resource: ConfiguredResource, name: str) -> str:
-    """Return a note on the release that added the key, or "" if the oldest one has it."""
-    having = [each.name for each in RELEASES.values() if name in each.keys(resource)]
-    return f" (since {having[0]})" if having and having[0] != NAMES[0] else ""
+    """Return a note for a key that only the newest release has, or else ""."""
+    is_new = NEWEST.has_key(resource, name) and not _PREVIOUS.has_key(resource, name)
+    return f" (since {NEWEST.name})" if is_new else ""
+
+
+def _differences(release: Release, later: Release) -> str:
+    """Render how an older release's topic and broker keys differ from those of the next."""
+    rows = ["| key | default | valid values | effect here |", "|---|---|---|---|"]
+    idle: list[str] = []
+    lacking: list[str] = []
+    for keys_of in (topic_keys, broker_keys):
+        keys, later_keys = keys_of(release), keys_of(later)
+        lacking += _shortened([name for name in later_keys if name not in keys], keys)
+        for name, key in sorted(keys.items()):
+            other = later_keys.get(name)
+            if other is None and not key.doc:
+                idle += [] if name in FORMER_KEYS else [name]
+            elif key.doc and (other is None or {*_limits(key)} - {*_limits(other), ""}):
+                doc = key.doc if other is None else f"as in {later.name}"
+                rows.append(f"| `{name}` | {' | '.join(_limits(key))} | {doc} |")
+    return "\n\n".join(
+        (
+            f"## Keys of Kafka {release.name}",
+            f"With `--as {release.name}`, these keys are added, or have other defaults or bounds:",
+            "\n".join(rows),
+            f"Without effect: {', '.join(map(_code, idle))}, and the release's other keys in the "
+            "next section.",
+            f"Unknown in {release.name}: {', '.join(map(_code, lacking))}.",
+        )
+    )
+
+
+def _limits(key: Key[Value]) -> tuple[str, str]:
+    """Return the cells for a key's default and, if it is a number, its bounds."""
+    if BrokerConfig.is_required(key.name):
+        return "", ""  # it has kbroker's default in every release
+    is_number = isinstance(key.default, int)
+    return (
+        _default(key) if key.default != () else "none",
+        _code(key.validator.text) if key.validator and is_number else "",
+    )
+
+
+def _shortened(names: Iterable[str], others: Iterable[str]) -> list[str]:
+    """Replace three or more names with `prefix.*`, if none of `others` has that prefix."""
+    groups: dict[str, list[str]] = {}
+    for name in sorted(names):
+        prefixes = (name[: at + 1] for at, letter in enumerate(name) if letter == ".")
+        free = (each for each in prefixes if not any(o.startswith(each) for o in others))
+        groups.setdefault(next(free, name), []).append(name)
+    return [
+        each for key, found in groups.items() for each in (found if len(found) < 3 else [f"{key}*"])
+    ]
 
 
 def _default(key: Key[Value]) -> str:
