@@ -50,9 +50,8 @@ def reference() -> str:
         ),
         *(_differences(RELEASES[old], RELEASES[new]) for old, new in pairwise(NAMES[:-1])),
         "## Keys of older Kafkas",
-        "Unless a table above gives them one, these keys have no effect, and a warning names them at the start: "
-        + ", ".join(_code(name) for name in sorted(FORMER_KEYS))
-        + ".",
+        "Unless a table above gives them one, these keys have no effect, and a warning names "
+        "them at the start: " + ", ".join(_code(name) for name in sorted(FORMER_KEYS)) + ".",
     ]
     return "\n\n".join(parts)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.controller.features import KRAFT_VERSION, METADATA_VERSION, levels_of
+from kbroker.controller.features import KRAFT_VERSION, METADATA_VERSION, UnsupportedLevel, levels_of
 from kbroker.controller.releases import metadata_level, release_levels
 from kbroker.releases.release import DEFAULT, RELEASES, Release
 
@@ -90,3 +90,11 @@ def test_an_older_release_enables_only_the_features_of_its_time(
     levels = release_levels(level, DEFAULT)
     assert levels.pop(METADATA_VERSION) == level
     assert {feature: number for feature, number in levels.items() if number} == raised
+
+
+def test_the_preview_levels_of_release_3_9_are_advertised_but_refused() -> None:
+    levels = levels_of(RELEASES["3.9"])
+    assert levels.supported == {"metadata.version": (1, 21), "kraft.version": (0, 1)}
+    levels.check("metadata.version", 7)
+    with pytest.raises(UnsupportedLevel, match="KRaft's previews"):
+        levels.check("metadata.version", 6)

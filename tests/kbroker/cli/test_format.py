@@ -161,3 +161,23 @@ def test_format_gives_several_log_directories_one_cluster_id_and_distinct_direct
     assert again is not None
     assert again.cluster_id == "mine"
     assert "belongs to cluster mine" in shell.run(*words, "--cluster-id", "other", status=1)
+
+
+def test_release_3_9_is_not_formatted_at_a_preview_level(shell: Terminal, tmp_path: Path) -> None:
+    options = ("--data", str(tmp_path / "data"), "--as", "3.9", "--release-version", "3.3-IV2")
+    assert "cannot run at the levels of KRaft's previews" in shell.run("format", *options, status=1)
+    assert not (tmp_path / "data").exists()
+
+
+@pytest.mark.slow
+def test_a_cluster_of_release_3_9_is_upgraded_from_its_protocol_version(
+    shell: Terminal, tmp_path: Path
+) -> None:
+    data = tmp_path / "data"
+    options = ("--as", "3.9", "--set", "inter.broker.protocol.version=3.3")
+    assert "metadata.version 3.3-IV3." in formatted(shell, data, *options)
+    with broker(settings={"kbroker.release": "3.9", "log.dirs": str(data)}) as kafka:
+        at = ("--bootstrap", kafka.bootstrap)
+        done = shell.run("cluster", "features", "upgrade", "--release-version", "3.9", *at)
+        assert done == "metadata.version is at level 21 (3.9-IV0) now.\n"
+        assert "1 (3.0-IV1)" in shell.run("cluster", "features", "describe", *at)
