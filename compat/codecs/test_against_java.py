@@ -1,6 +1,7 @@
 """Our codecs against Apache Kafka's own Java classes, byte for byte and value for value.
 
 Every schema at every version that the chosen release has, with random messages made on either side.
+The versions that Kafka 4.0 removed are always compared with the oldest release's classes.
 By default ten of each, and always the same ones: $KBROKER_CODEC_SAMPLES says how many (`all` for
 200), and another $KBROKER_CODEC_SEED makes others.
 """
@@ -9,6 +10,9 @@ from __future__ import annotations
 
 import os
 import random
+import re
+from contextlib import ExitStack
+from functools import cache
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -18,14 +22,16 @@ import pytest
 from compat import apache
 from compat.codecs.kafka_codecs import KafkaCodecs, as_json
 from compat.releases.module import module_name
-from kbroker.releases.release import NEWEST
+from kbroker.releases.release import NAMES, NEWEST, RELEASES
 from kbroker.wire import codec, generate
 from kbroker.wire.errors import EncodeError, ProtocolError
+from kbroker.wire.schema import versions_of
 from tests.wire.random_messages import all_versions, random_message
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
+    from kbroker.releases.release import Release
     from kbroker.wire.message import Message
 
 
@@ -33,20 +39,33 @@ SAMPLES_GIVEN = os.environ.get("KBROKER_CODEC_SAMPLES", "10")
 SAMPLES = 200 if SAMPLES_GIVEN == "all" else int(SAMPLES_GIVEN)
 SEED = int(os.environ.get("KBROKER_CODEC_SEED", "0"))
 
-# Up to 4.3 some of their fields have other names, or are not there, at the same versions.
-CHANGED = ("StreamsGroupHeartbeatResponse", "StreamsGroupMetadataValue", "TxnOffsetCommitRequest")
+OLDEST = RELEASES[NAMES[0]]
+# Up to these releases, the same versions have fields with other names, or lack some.
+CHANGED_AFTER = {
+    "4.3": r"StreamsGroupHeartbeatResponse|StreamsGroupMetadataValue|TxnOffsetCommitRequest",
+    # Its share APIs were drafts, and its records are compared as files, in compat/files.
+    "3.9": r"VoteRequest|ListConfigResources.*|.*Share.*|(?!.*(Request|Response)$).*",
+}
 
 
-def latest_version(cls: type[Message]) -> int:
-    """Return the message's latest version in the chosen release, stable or not, or -1."""
-    if cls.__name__ in CHANGED and apache.chosen() is not NEWEST:
-        return -1
-    facts = import_module(f"kbroker.releases.{module_name(apache.chosen().version)}")
+def judge_of(cls: type[Message], version: int) -> Release:
+    """Return the release to compare with: the oldest for a removed version, else the chosen."""
+    return OLDEST if version in cls.REMOVED_VERSIONS else apache.chosen()
+
+
+def versions_in(release: Release, cls: type[Message]) -> range:
+    """Return the message's versions in a release, stable or not."""
+    since = NAMES[NAMES.index(release.name) :]
+    if any(re.fullmatch(CHANGED_AFTER.get(name, ""), cls.__name__) for name in since):
+        return range(0)
     if cls.__name__.endswith("Header"):
-        return cls.MAX_VERSION
+        return versions_of(cls)
     if cls.__name__.endswith(("Request", "Response")):
-        return int(facts.APIS.get(cls.API_KEY, (-1,))[-1])
-    return int(facts.RECORDS.get(cls.__name__, (-1,))[-1])
+        facts = import_module(f"kbroker.releases.{module_name(release.version)}")
+        oldest, _, latest, _ = facts.APIS.get(cls.API_KEY, (0, -1, -1, ()))
+    else:
+        oldest, latest = release.record_versions(cls.__name__) or (0, -1)
+    return range(oldest, latest + 1)
 
 
 EVERY_VERSION = pytest.mark.parametrize(
@@ -54,19 +73,35 @@ EVERY_VERSION = pytest.mark.parametrize(
     [
         pytest.param(cls, version, id=f"{cls.__name__}-{version}")
         for cls, version in all_versions()
-        if cls.MIN_VERSION <= version <= latest_version(cls)
+        if version in versions_in(judge_of(cls, version), cls)
     ],
 )
 
 
 @pytest.fixture(scope="module")
-def kafka(tmp_path_factory: pytest.TempPathFactory) -> Iterator[KafkaCodecs]:
+def codecs_of(
+    tmp_path_factory: pytest.TempPathFactory,
+) -> Iterator[Callable[[Release], KafkaCodecs]]:
+    """Start the Java program with a release's jars when that release is first needed."""
     sources = (Path(__file__).parent / "java").glob("*.java")
     folder = apache.compile_java(sources, tmp_path_factory.mktemp("codecs"))
-    with KafkaCodecs(
-        apache.java_command("Codecs", flags=["-XX:+UseSerialGC"], classes=folder)
-    ) as codecs:
-        yield codecs
+    with ExitStack() as stack:
+
+        @cache
+        def start(release: Release) -> KafkaCodecs:
+            command = apache.java_command(
+                "Codecs", flags=["-XX:+UseSerialGC"], classes=folder, version=release.version
+            )
+            return stack.enter_context(KafkaCodecs(command))
+
+        yield start
+
+
+@pytest.fixture
+def kafka(
+    codecs_of: Callable[[Release], KafkaCodecs], cls: type[Message], version: int
+) -> KafkaCodecs:
+    return codecs_of(judge_of(cls, version))
 
 
 @pytest.fixture
@@ -129,7 +164,7 @@ def test_converting_a_message_to_another_version_matches_kafka(
 ) -> None:
     """Fields that a version lacks are left out where they are ignorable, and refused elsewhere."""
     for _ in range(SAMPLES):
-        other = rng.randint(cls.MIN_VERSION, latest_version(cls))
+        other = rng.choice(versions_in(judge_of(cls, version), cls))
         encoded = codec.encode(random_message(cls, version, rng), version)
         expected = kafka.convert(cls.__name__, version, encoded, other)
         message = codec.decode(cls, version, encoded)
@@ -141,5 +176,5 @@ def test_converting_a_message_to_another_version_matches_kafka(
 
 
 def test_the_generated_files_match_the_schemas_in_kafkas_jars() -> None:
-    jars = [str(apache.libs(version)) for version in (NEWEST.version, "3.9.1")]
+    jars = [str(apache.libs(each.version)) for each in (NEWEST, OLDEST)]
     assert generate.main(["--jars", *jars, "--check"]) == 0

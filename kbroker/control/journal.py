@@ -17,11 +17,14 @@ from kbroker.config.topic import TOPIC_KEYS
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import Struct
 from kbroker.wire.response_errors import error_codes
+from kbroker.wire.schema import fields_of
 from kbroker.wire.uuids import uuid_text
 
 from .targets import Target
 
 if TYPE_CHECKING:
+    from kbroker.wire.message import Message
+
     from .messages import Fields
     from .targets import Filter
 
@@ -62,18 +65,22 @@ def _has_failed(entry: Fields) -> bool:
     return bool(entry["errors"]) or entry["outcome"] in ("disconnected", "no_response")
 
 
-def body_of(request: Struct) -> Fields:
-    """Convert a request to plain values of a bounded size, without its secrets."""
-    return _Body().of_struct(request)
+def body_of(request: Message, version: int) -> Fields:
+    """Convert a request to plain values of a bounded size, without its secrets.
+
+    Fields of removed versions appear only in requests of such a version.
+    """
+    return _Body(min(version, request.MIN_VERSION)).of_struct(request)
 
 
 class _Body:
-    def __init__(self) -> None:
+    def __init__(self, oldest_version: int) -> None:
+        self._oldest_version = oldest_version
         self._items_left = ITEMS_MAX
 
     def of_struct(self, struct: Any) -> Fields:
         fields: Fields = {}
-        for name, is_uuid in _fields(struct.__class__):
+        for name, is_uuid in _fields(struct.__class__, self._oldest_version):
             value = getattr(struct, name)
             fields[name] = value if type(value) is int else self._of_value(value, is_uuid)
         if isinstance(fields.get("value"), str) and not _is_public(fields.get("name", "")):
@@ -101,8 +108,13 @@ def _is_public(config: str) -> bool:
 
 
 @cache
-def _fields(kind: Any) -> list[tuple[str, bool]]:
-    return [(name, of_type in ("uuid", ("uuid",))) for name, of_type, *_ in kind.FIELDS]
+def _fields(kind: Any, oldest_version: int) -> list[tuple[str, bool]]:
+    """Return each field that exists in `oldest_version` or later, and whether it holds UUIDs."""
+    return [
+        (each.name, each.element == "uuid")
+        for each in fields_of(kind)
+        if each.versions.last >= oldest_version
+    ]
 
 
 def note_errors(response: Any, names: list[str]) -> None:

@@ -82,7 +82,7 @@ def test_the_controller_handles_every_api_that_brokers_forward() -> None:
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.name)
 def test_every_api_can_encode_an_error_response_at_every_version(api: Api) -> None:
-    for version in range(api.min_version, api.max_version + 1):
+    for version in (*api.request.REMOVED_VERSIONS, *range(api.min_version, api.max_version + 1)):
         request: Any = api.request()
         if api.name == "Produce":
             request.acks = -1

@@ -249,7 +249,12 @@ public final class Codecs {
 
     /** By name, since the class has moved between packages. */
     private static Object records(byte[] bytes) throws ReflectiveOperationException {
-        Class<?> type = Class.forName("org.apache.kafka.common.record.internal.MemoryRecords");
+        Class<?> type;
+        try {
+            type = Class.forName("org.apache.kafka.common.record.internal.MemoryRecords");
+        } catch (ClassNotFoundException e) {
+            type = Class.forName("org.apache.kafka.common.record.MemoryRecords");
+        }
         return type.getMethod("readableRecords", ByteBuffer.class).invoke(null, ByteBuffer.wrap(bytes));
     }
 }

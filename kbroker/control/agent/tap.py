@@ -264,7 +264,7 @@ def _entry(api: Api, request: Message, ctx: RequestContext, topic_name: TopicNam
         "outcome": "pending",
         "errors": [],
         "faults": [],
-        "body": body_of(request),
+        "body": body_of(request, ctx.api_version),
         "targets": [tuple(each) for each in targets_of(request, topic_name)[:ITEMS_MAX]],
     }
 

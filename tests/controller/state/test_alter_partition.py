@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from kbroker.controller.channel import Caller
 from kbroker.controller.state.alter_partition import decide_alter_partition
+from kbroker.security.model.principal import ANONYMOUS
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_partition import (
@@ -154,3 +156,30 @@ def test_an_isr_change_without_broker_epochs_is_accepted_at_version_2(cluster: C
     assert result.response.topics[0].partitions[0].error_code == ErrorCode.NONE
     cluster.commit(result.records)
     assert partition.isr == [1, 3]
+
+
+def alter_by_name(cluster: Cluster, name: str, *isr: int) -> tuple[str, ErrorCode]:
+    """Send version 1, and return the topic's name and the error code from the response."""
+    partition = cluster.image.topics["t"].partitions[0]
+    asked = AlterPartitionRequestPartitionData(
+        new_isr=list(isr),
+        leader_epoch=partition.leader_epoch,
+        partition_epoch=partition.partition_epoch,
+    )
+    request = AlterPartitionRequest(
+        broker_id=1,
+        broker_epoch=cluster.image.brokers[1].epoch,
+        topics=[AlterPartitionRequestTopicData(topic_name=name, partitions=[asked])],
+    )
+    result = decide_alter_partition(cluster.context(caller=Caller(ANONYMOUS, "", "", 1)), request)
+    cluster.commit(result.records)
+    (found,) = decode(type(result.response), 1, encode(result.response, 1)).topics
+    return found.topic_name, ErrorCode(found.partitions[0].error_code)
+
+
+def test_versions_before_2_name_their_topics_and_get_older_error_codes(cluster: Cluster) -> None:
+    assert alter_by_name(cluster, "t", 1, 3) == ("t", ErrorCode.NONE)
+    assert cluster.image.topics["t"].partitions[0].isr == [1, 3]
+    assert alter_by_name(cluster, "x", 1) == ("x", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    cluster.heartbeat(2, want_fence=True)
+    assert alter_by_name(cluster, "t", 1, 2, 3) == ("t", ErrorCode.OPERATION_NOT_ATTEMPTED)

@@ -13,6 +13,7 @@ from kbroker.wire.messages.alter_configs import (
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.sasl_authenticate import SaslAuthenticateRequest
 from tests.kbroker.testing.inner import Session
+from tests.kit import request_for
 
 from .clients import send
 
@@ -45,17 +46,17 @@ def test_the_request_journal_records_decoded_requests_and_their_errors(kafka, cl
 
 
 def test_the_request_journal_hides_secrets():
-    assert body_of(SaslAuthenticateRequest(auth_bytes=b"\0u\0secret")) == {
+    assert body_of(SaslAuthenticateRequest(auth_bytes=b"\0u\0secret"), 1) == {
         "auth_bytes": {"bytes": 9}
     }
     names = ("ssl.key.password", "listener.name.a.plain.sasl.jaas.config", "custom", "retention.ms")
     resource = AlterConfigsResource(configs=[AlterableConfig(name=n, value="1") for n in names])
-    configs = body_of(AlterConfigsRequest(resources=[resource]))["resources"][0]["configs"]
+    configs = body_of(AlterConfigsRequest(resources=[resource]), 1)["resources"][0]["configs"]
     assert [each["value"] for each in configs] == ["[hidden]"] * 3 + ["1"]
 
 
 def test_the_journal_is_bounded_and_frequent_requests_do_not_push_out_rare_ones():
-    *kept, rest = body_of(DeleteGroupsRequest(groups_names=["g" * 999] * 150))["groups_names"]
+    *kept, rest = body_of(DeleteGroupsRequest(groups_names=["g" * 999] * 150), 1)["groups_names"]
     assert (len(kept), len(kept[0]), rest) == (ITEMS_MAX, 259, {"more": 50})
     journal = Journal()
     entry = {"node": 1, "client_id": "", "errors": [], "outcome": "done", "targets": [(None,) * 3]}
@@ -82,3 +83,9 @@ def test_the_pytest_failure_report_omits_member_id_required_errors(kafka, client
     kafka.wait.group("g", members=1)
     assert kafka.requests(api="JoinGroup")[0].errors == ["MEMBER_ID_REQUIRED"]
     assert "MEMBER_ID_REQUIRED" not in dict(sections())[f"Kafka at {kafka.bootstrap}"]
+
+
+@pytest.mark.parametrize(("version", "is_shown"), [(0, True), (1, False)])
+def test_a_field_of_a_removed_version_is_shown_only_at_such_a_version(version, is_shown):
+    body = body_of(request_for.list_offset("t", -1), version)
+    assert ("max_num_offsets" in body["topics"][0]["partitions"][0]) is is_shown

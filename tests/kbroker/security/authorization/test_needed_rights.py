@@ -1,11 +1,13 @@
 """Each API is refused with exactly one right too few, and served with only those that it needs."""
 
+from copy import copy
+
 import pytest
 import trio
 
-from kbroker.apis import APIS
+from kbroker.apis import APIS, apis_of
 from kbroker.controller_apis import CONTROLLER_APIS, controller_apis_of
-from kbroker.releases.release import NEWEST
+from kbroker.releases.release import NEWEST, RELEASES
 from kbroker.security.model.acl import CLUSTER_NAME, AclResource, Permission
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter
@@ -141,6 +143,45 @@ async def test_each_api_of_a_broker_needs_exactly_its_rights(autojump_clock):
         carol = await log_in(await machine.network.connect("broker", LOGIN_PORT), "carol")
         await create_what_is_described(examiner, carol)
         await examiner.check(OF_A_BROKER)
+
+
+def at_removed_versions(rows, apis):
+    """Repeat each row at the versions that only releases before 4.0 serve."""
+    removed = {api.name: api.request.REMOVED_VERSIONS for api in apis}
+    for row in rows:
+        for version in removed.get(row.api, ()):
+            old = copy(row)
+            old.version = version
+            if row.api == "CreateTopics":
+                # Its response has no configs to hide, and version 0 cannot only validate.
+                old.rights, old.shows = row.rights[:1], None
+            elif row.api == "OffsetFetch":  # unsupported, before its topics are looked at
+                old.rights = row.rights[:1]
+            elif row.api == "DescribeLogDirs":  # its response has no error code
+                old.shows = lambda response: response.results
+            needs_later_version = (
+                (row.api == "Produce" and len(row.rights) > 1)  # transactions
+                or (row.api == "CreateDelegationToken")  # for another owner
+                or (row.api == "DeleteTopics" and row.version is None)  # by id
+                or (row.api == "DescribeConfigs" and "GROUP" in row.rights[0])  # not in 3.9
+            )
+            if not needs_later_version:
+                yield old
+
+
+@pytest.mark.slow
+async def test_each_removed_version_needs_the_same_rights_as_later_ones(autojump_clock):
+    machine, release = Machine(), RELEASES["3.9"]
+    keys = {**TOKENS, "kbroker.release": release.name, "offsets.topic.num.partitions": "1"}
+    async with running(machine, keys) as (admin, alice):
+        examiner = Examiner(apis_of(release), admin, alice)
+        carol = await log_in(await machine.network.connect("broker", LOGIN_PORT), "carol")
+        assert not (await examiner.ask(carol, "CreateDelegationToken", 0, renewers=[])).error_code
+        await examiner.ask(admin, "FindCoordinator", 0, key="g")
+        await trio.sleep(1)
+        rows = list(at_removed_versions(OF_A_BROKER, apis_of(release)))
+        assert len({(row.api, row.version) for row in rows}) == 26
+        await examiner.check(rows)
 
 
 @pytest.mark.slow

@@ -1,0 +1,138 @@
+"""The API versions that Kafka 4.0 removed: served as 3.9, and refused as a later release."""
+
+import pytest
+import trio
+
+from kbroker.apis import apis_of
+from kbroker.check.events import Listed
+from kbroker.control.agent.observing.records import ListOffsetsWatch
+from kbroker.handlers import list_offsets
+from kbroker.node.settings import TopicSpec
+from kbroker.releases.release import RELEASES
+from kbroker.storage.origin import Origin
+from kbroker.wire.api_keys import API_TABLE, ApiKey
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
+from kbroker.wire.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
+from tests.kbroker.broker_parts import NOW_MS, WallClock
+from tests.kbroker.handlers.data_path import DataPath, batch
+from tests.kbroker.security.authorization.authorizing_broker import set_quota
+from tests.kit import request_for
+from tests.kit.messages import error_codes, filled
+from tests.sim.broker import Client, ConnectionEnded, Machine
+from tests.sim.cluster import simulate
+
+AS_3_9 = {"kbroker.release": "3.9", "offsets.topic.num.partitions": "1"}
+REMOVED = [
+    (api, version)
+    for api in API_TABLE.values()
+    if "broker" in api.listeners
+    for version in api.removed_versions
+]
+DAY_MS = 86_400_000
+
+
+def call(client, request, version):
+    return client.call(request, API_TABLE[request.API_KEY].response, version)
+
+
+@pytest.mark.parametrize("release", ["4.3", "4.4"])
+async def test_a_removed_version_closes_the_connection_in_later_releases(release, autojump_clock):
+    machine = Machine()
+    settings = {"kbroker.release": release, "listeners": "PLAINTEXT://broker:9092"}
+    async with machine.broker(settings=settings):
+        for api, version in REMOVED:
+            client = Client(await machine.network.connect("broker", 9092))
+            with pytest.raises(ConnectionEnded):
+                await call(client, filled(api.request, version, {"acks": 1}, {}), version)
+
+
+@pytest.mark.parametrize("release", RELEASES.values(), ids=str)
+def test_produce_is_advertised_from_version_0_in_every_release(release):
+    (produce,) = (api for api in apis_of(release) if api.key == ApiKey.PRODUCE)
+    assert produce.advertised_min_version == 0
+
+
+@pytest.mark.slow
+async def test_every_removed_version_gets_a_response_as_3_9(autojump_clock):
+    usual = {"acks": 1, "name": "t", "topic": "t", "group_id": "g", "records": b""}
+    usual |= dict.fromkeys(("resource_type", "resource_type_filter", "operation"), 2)
+    usual |= {"permission_type": 3, "resource_name": "t"}
+    async with Machine().broker(TopicSpec("t"), settings=AS_3_9) as client:
+        for api, version in REMOVED:
+            response = await call(client, filled(api.request, version, usual, {}), version)
+            assert ErrorCode.UNKNOWN_SERVER_ERROR not in error_codes(response), (api, version)
+
+
+async def start_coordinator(client):
+    await call(client, FindCoordinatorRequest(key="g"), 0)
+    await trio.sleep(1)
+
+
+async def committed(client, version=1):
+    """Return the offset and the error code of each partition of `t`."""
+    topics = [OffsetFetchRequestTopic(name="t", partition_indexes=[0, 1])]
+    response = await call(client, OffsetFetchRequest(group_id="g", topics=topics), version)
+    return [(each.committed_offset, each.error_code) for each in response.topics[0].partitions]
+
+
+async def test_offsets_in_zookeeper_are_refused_and_nothing_is_stored(autojump_clock):
+    unsupported = ErrorCode.UNSUPPORTED_VERSION
+    async with Machine().broker(TopicSpec("t", 2), settings=AS_3_9) as client:
+        await start_coordinator(client)
+        response = await call(client, request_for.commit("g", "t", {0: 5, 9: 5}), 0)
+        assert [each.error_code for each in response.topics[0].partitions] == [unsupported] * 2
+        for topic in ("t", "missing"):
+            response = await call(client, request_for.commit("g", topic, {9: 5}), 0)
+            assert error_codes(response) == {ErrorCode.UNKNOWN_TOPIC_OR_PARTITION}
+        assert await committed(client, 0) == [(-1, unsupported)] * 2
+        assert await committed(client, 1) == [(-1, 0)] * 2
+
+
+async def test_an_offset_expires_counted_from_the_commit_time_of_version_1(autojump_clock):
+    settings = {**AS_3_9, "offsets.retention.check.interval.ms": "1000"}
+    async with Machine().broker(TopicSpec("t", 2), settings=settings, clock=WallClock()) as client:
+        await start_coordinator(client)
+        request = request_for.commit("g", "t", {0: 5, 1: 6})
+        request.topics[0].partitions[0].commit_timestamp = NOW_MS - 8 * DAY_MS
+        assert error_codes(await call(client, request, 1)) == {0}
+        await trio.sleep(3)
+        assert await committed(client) == [(-1, 0), (6, 0)]
+
+
+async def test_a_version_without_a_throttle_time_delays_the_next_request(autojump_clock):
+    async with Machine().broker(settings=AS_3_9) as client:
+        await set_quota(client, {"client-id": "sim"}, producer_byte_rate=100)
+        await call(client, request_for.produce("t", bytes(5000), acks=1), 0)
+        answered_s = trio.current_time()
+        await call(client, request_for.list_offset("t", -1), 0)
+        assert trio.current_time() - answered_s > 10
+
+
+@pytest.mark.slow
+def test_a_broker_forwards_removed_versions_to_a_controller_on_another_node():
+    async def story(cluster):
+        await cluster.ready()
+        request = request_for.create_topic("t", timeout_ms=10_000)
+        deletion = API_TABLE[ApiKey.DELETE_TOPICS].request(topic_names=["t"], timeout_ms=10_000)
+        for node_id in (1, 2):  # at least one of them is not the active controller
+            client = Client(await cluster.here.open_stream(f"node{node_id}", 9092))
+            assert error_codes(await call(client, request, 0)) == {0}
+            assert error_codes(await call(client, request, 0)) == {ErrorCode.TOPIC_ALREADY_EXISTS}
+            assert error_codes(await call(client, deletion, 0)) == {0}
+            assert "t" not in cluster.node(node_id).image.topics
+
+    simulate(story, nodes=3, settings=lambda node_id: AS_3_9)
+
+
+@pytest.mark.parametrize(("count", "offsets"), [(5, [2]), (0, [])])
+def test_the_checker_sees_the_highest_offset_that_list_offsets_0_returns(tmp_path, count, offsets):
+    class Events(list):
+        add = list.append
+
+    path, events = DataPath(tmp_path), Events()
+    path.add("t").append(batch(b"a", b"b"), NOW_MS, Origin.CLIENT)
+    request, ctx = request_for.list_offset("t", -1), path.context(ApiKey.LIST_OFFSETS, 0)
+    request.topics[0].partitions[0].max_num_offsets = count
+    ListOffsetsWatch(events, request, ctx).ended(list_offsets.handle(request, ctx), None)
+    assert [each.offset for each in events if isinstance(each, Listed)] == offsets
