@@ -19,15 +19,18 @@ from __future__ import annotations
 import json
 from collections import Counter
 from dataclasses import dataclass, field
-from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from compat.items import ITEMS
 from kbroker.wire.api_keys import API_TABLE
 
+if TYPE_CHECKING:
+    from pathlib import Path
+
 FORMAT = 1
 PASSED, FAILED, NOT_JUDGED = "passed", "failed", "not judged"
 SIGNS = {PASSED: ".", FAILED: "!", NOT_JUDGED: "?"}
+STYLES = {PASSED: "good", FAILED: "bad", NOT_JUDGED: ""}
 WHY_MAX = 5
 WHY_CHARACTERS = 160
 
@@ -221,17 +224,30 @@ def _cell(why: list[str]) -> str:
 
 
 def _as_html(verdict: Verdict) -> str:
-    # A dependency of the extra `compat`, which the other forms do without.
-    from jinja2 import Environment, FileSystemLoader, StrictUndefined
+    # Imported here, since every pytest session imports this module.
+    from compat.command.reports.page import Page, Table, by_version
 
-    environment = Environment(
-        loader=FileSystemLoader(Path(__file__).parent), autoescape=True, undefined=StrictUndefined
-    )
-    document = verdict.document()
-    cells = {(row["api"], row["version"]): row for row in document["apis"]}
-    return environment.get_template("verdict.html.jinja").render(
-        document=document,
-        cells=cells,
-        apis=sorted({api for api, _ in cells}),
-        columns=range(1 + max((version for _, version in cells), default=0)),
-    )
+    def cells(row: Row) -> list[object]:
+        verdict = row.verdict, STYLES[row.verdict]
+        return [verdict, row.passed, row.failed, row.not_judged, "\n".join(row.why)]
+
+    columns = ["verdict", PASSED, FAILED, NOT_JUDGED, ""]
+    items = [[f"{item}. {ITEMS[item]}", *cells(row)] for item, row in verdict.items.items()]
+    clients = [*sorted(verdict.clients.items()), ("other tests", verdict.others)]
+    apis = {
+        key: (f"{row.passed}/{row.passed + row.failed}", STYLES[row.verdict])
+        for key, row in verdict.apis.items()
+    }
+    has_failed = any(row.failed for _, row in [*verdict.items.items(), *clients])
+    result = "Some tests failed." if has_failed else "No test failed."
+    return Page(
+        f"Verdict on {verdict.broker}",
+        f"Ended early: {verdict.ended}." if verdict.ended else result,
+        not (verdict.ended or has_failed),
+        [f"Could not be removed: {', '.join(verdict.left_behind)}."] * bool(verdict.left_behind),
+        [
+            Table("By item", ["what brokers that imitate Kafka get wrong", *columns], items),
+            Table("By stock client", ["client", *columns], [[n, *cells(r)] for n, r in clients]),
+            by_version("By API and version: tests that passed, of all that sent it", apis),
+        ],
+    ).html()

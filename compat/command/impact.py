@@ -64,7 +64,7 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
         why = f"An ordinary request goes wrong, so these checks were not judged. {_purpose(api)}"
         return [(Cause(Severity.CLIENTS, title, why), None)]
     if difference.failure:
-        return [(_of_test(check_id), None)]
+        return [(_of_test(check_id, difference), None)]
     errors = [one for one in difference.fields if is_error(api, one)]
     failed = tuple(_failed_parts(difference.expected, ""))
     excuse = _lookup("harmless", f"{check_id}: {difference.step}")
@@ -109,11 +109,14 @@ def outcome_of(response: Tree) -> str:
     return word if word in INSTEAD else ANSWERED
 
 
-def _of_test(check_id: str) -> Cause:
+def _of_test(check_id: str, difference: Difference) -> Cause:
     module, _, name = check_id.partition("/")
     severity, why = _lookup("tests", module) or ("clients", "Clients rely on this behaviour.")
     claim = name.partition("[")[0].removeprefix("test_").replace("_", " ")
-    return Cause(Severity[severity.upper()], f"{module}: it is not true that {claim}", why)
+    is_placeholder = any(one.expected == "-1" for one in difference.fields)
+    if is_placeholder and list(_failed_parts(difference.actual, "")):
+        severity, why = "detail", "Beside an error, Kafka returns -1. Few clients read that value."
+    return Cause(Severity[severity.upper()], f"{module}: the test “{claim}” fails", why)
 
 
 def _of_outcome(check_id: str, api: str, field: Field) -> Cause:

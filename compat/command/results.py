@@ -58,7 +58,7 @@ class Difference:
     failure: str = ""
     place: str = ""
     is_preparation: bool = False
-    after: str = ""  # an earlier write of the scenario that only one of the brokers accepted
+    after: str = ""  # an earlier write of the scenario after which the brokers' states differ
 
 
 @dataclass(slots=True)

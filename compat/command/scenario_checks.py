@@ -7,6 +7,7 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from compat.differential.compare import ABSENT
 from compat.differential.peer import FRAMES, NOTE, Entry, NoAnswer, NotServed
 from compat.differential.run import numbered, paired
 from kbroker.wire.api_keys import API_TABLE
@@ -14,7 +15,7 @@ from kbroker.wire.errors import UnsupportedFieldError
 
 from .areas import area_of_api
 from .fairness import differing_fields, names_a_broker, renumbered
-from .results import Check, Difference, Outcome
+from .results import Check, Difference, Field, Outcome
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -187,9 +188,14 @@ def _differences(
             after=after,
         )
         yield key, difference
-        is_one_sided = any("NONE" in (one.expected, one.actual) for one in fields)
-        if is_one_sided and not READS.match(entry.api):
+        if not READS.match(entry.api) and any(map(_parts_the_states, fields)):
             after = f"{entry.api} at “{entry.step}”"
+
+
+def _parts_the_states(field: Field) -> bool:
+    """Return whether a field of a write's response shows that the brokers did different things."""
+    is_offset = field.path.endswith("base_offset") and field.expected != -1
+    return is_offset or any(one in ("NONE", ABSENT) for one in (field.expected, field.actual))
 
 
 def _unadvertised(api: str) -> str:

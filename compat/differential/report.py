@@ -26,8 +26,14 @@ import json
 import re
 from collections import Counter
 from dataclasses import dataclass
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
+
+from compat.command import results
+from compat.command.areas import area_of_api
+from compat.command.baseline import Baseline, keyed_fields
+from compat.command.reports.document import described
+from compat.command.reports.findings import findings_of
+from compat.command.reports.page import Page, Table, by_version
 
 from .choices import REASONS
 from .normal import normalisations
@@ -35,11 +41,9 @@ from .normal import normalisations
 if TYPE_CHECKING:
     from .compare import Difference
     from .run import Parting, Report
-    from .tree import Tree
 
 FORMAT = 1
 VALUE_SHOWN_MAX = 400
-ANSWER_SHOWN_MAX = 20_000
 STEPS_SHOWN_MAX = 6
 INDEX = re.compile(r"\[\d+\]")
 
@@ -53,10 +57,8 @@ class Cell:
     explained: int = 0
 
     @property
-    def verdict(self) -> str:
-        if not self.steps:
-            return "none"
-        return "bad" if self.unexplained else "meant" if self.explained else "good"
+    def style(self) -> str:
+        return "bad" if self.unexplained else "warn" if self.explained else "good"
 
 
 def as_text(report: Report) -> str:
@@ -79,6 +81,15 @@ def as_text(report: Report) -> str:
         lines.append(f"        {report.left}  {left}")
         lines.append(f"        {report.right}  {right}")
         lines.append(f"        request: {_short(request)}")
+    lines += _not_compared(report)
+    chosen = Counter(choice.name for choice, _ in report.chosen)
+    for name, count in sorted(chosen.items()):
+        lines.append(f"meant (docs/differences.md): {name}: {count} fields")
+    return "\n".join([*lines, _totals(report)]) + "\n"
+
+
+def _not_compared(report: Report) -> list[str]:
+    lines = []
     if report.only_left:
         lines.append(f"only {report.left} serves: {', '.join(report.only_left)}")
     if report.only_right:
@@ -91,14 +102,14 @@ def as_text(report: Report) -> str:
     if report.lacking:
         lines.append(f"{len(report.lacking)} steps are not in the recording, record it again:")
         lines += [f"    {step}" for step in report.lacking[: 2 * STEPS_SHOWN_MAX]]
-    chosen = Counter(choice.name for choice, _ in report.chosen)
-    for name, count in sorted(chosen.items()):
-        lines.append(f"meant (docs/differences.md): {name}: {count} fields")
-    lines.append(
+    return lines
+
+
+def _totals(report: Report) -> str:
+    return (
         f"{len(report.scenarios)} scenarios, {report.steps} steps, "
         f"{len(report.differences)} differences, {report.seconds:.1f} s"
     )
-    return "\n".join(lines) + "\n"
 
 
 def _short(value: object) -> str:
@@ -182,41 +193,42 @@ def cells(report: Report) -> dict[tuple[str, int], Cell]:
 
 
 def as_html(report: Report) -> str:
-    """Format the report as a self-contained HTML page."""
-    # Only HTML needs this dependency of the extra `compat`.
-    from jinja2 import Environment, FileSystemLoader, StrictUndefined
-
-    environment = Environment(
-        loader=FileSystemLoader(Path(__file__).parent),
-        autoescape=True,
-        undefined=StrictUndefined,
-        trim_blocks=True,
-        lstrip_blocks=True,
-    )
-    environment.filters["shown"] = _shown
-    found = cells(report)
-    partings: dict[str, dict[str, list[Parting]]] = {"unexplained": {}, "explained": {}}
+    """Format the report as a self-contained HTML page. Intended differences show as accepted."""
+    checks, intended = [], Baseline()
     for one in report.partings:
-        kind = "explained" if one.explained else "unexplained"
-        names = {choice.name for _, choice in one.fields if choice}
-        heading = min(names) if one.explained else one.scenario
-        partings[kind].setdefault(heading, []).append(one)
+        difference = results.Difference(
+            step=one.step,
+            api=one.api,
+            version=one.version,
+            request=one.requests[1],
+            expected=one.answers[0],
+            actual=one.answers[1],
+            fields=tuple(results.Field(d.path, d.left, d.right) for d, _ in one.fields),
+        )
+        check_id = f"{one.scenario}/{one.api}/v{one.version}"
+        checks.append(results.Check(check_id, area_of_api(one.api), differences=[difference]))
+        keyed = list(zip(keyed_fields(check_id, difference), one.fields, strict=True))
+        unexplained = {key for (key, _), (_, choice) in keyed if choice is None}
+        for (key, _), (_, choice) in keyed:
+            if choice and key not in unexplained:
+                intended.reasons[key] = f"{choice.name}: {REASONS[choice.name]}"
+    steps = {key: (cell.steps, cell.style) for key, cell in cells(report).items()}
     failed = Counter(d.scenario for d in report.differences)
-    return environment.get_template("report.html.jinja").render(
-        report=report,
-        cells=found,
-        apis=sorted({api for api, _ in found}),
-        columns=range(1 + max((version for _, version in found), default=0)),
-        empty=Cell(),
-        partings=partings,
-        reasons=REASONS,
-        failed=failed,
-        normalisations=normalisations(),
-    )
-
-
-def _shown(value: Tree) -> str:
-    """Format a request or response with one field per line, and shorten it if it is long."""
-    text = value if isinstance(value, str) else json.dumps(value, indent=1, ensure_ascii=False)
-    cut = len(text) - ANSWER_SHOWN_MAX
-    return text if cut <= 0 else f"{text[:ANSWER_SHOWN_MAX]}\n... and {cut} characters more"
+    scenarios = [
+        [name, count, (failed[name], "bad" if failed[name] else "good")]
+        for name, count in report.scenarios.items()
+    ]
+    return Page(
+        f"{report.right} compared with {report.left}",
+        f"{_totals(report)}; {len(report.chosen)} more fields differ by choice.",
+        not (report.differences or report.lacking),
+        _not_compared(report),
+        findings=described(findings_of(checks, intended), ()),
+        appendix=[
+            by_version("Steps by API and version", steps),
+            Table("Scenarios", ["scenario", "steps", "fields not explained"], scenarios),
+            Table("Not in the recording", ["step"], [[step] for step in report.lacking]),
+            Table("What is not compared, and why", ["what", "reason"], normalisations()),
+        ],
+        sides=(report.left, report.right),
+    ).html()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -42,7 +42,7 @@ class Page:
     remarks: Sequence[str] = ()
     tables: Sequence[Table] = ()
     findings: Sequence[Mapping[str, Any]] = ()
-    appendix: Sequence[Table] = field(default_factory=list)
+    appendix: Sequence[Table] = ()
     sides: tuple[str, str] = ("expected", "actual")
 
     def html(self) -> str:
@@ -57,6 +57,14 @@ class Page:
         )
         template = environment.from_string(Path(__file__).with_suffix(".html.jinja").read_text())
         return template.render(vars(self), lines=_lines, rows_max=ROWS_MAX)
+
+
+def by_version(heading: str, cells: Mapping[tuple[str, int], object]) -> Table:
+    """Return a table with a row for each API and a column for each version."""
+    versions = range(1 + max((version for _, version in cells), default=0))
+    apis = sorted({api for api, _ in cells})
+    rows = [[api, *(cells.get((api, version), "") for version in versions)] for api in apis]
+    return Table(heading, ["API", *(f"v{version}" for version in versions)], rows)
 
 
 def as_html(document: Mapping[str, Any]) -> str:

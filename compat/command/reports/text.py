@@ -107,8 +107,9 @@ def _finding(finding: Document) -> list[str]:
             lines.append(f"  step:   {example['step']}")
         if example["failure"]:
             lines.append(f"  failed: {example['failure'].splitlines()[0]}")
+        show = str if example["failure"] else json.dumps  # a test's values are text already
         for one in example["fields"][:2]:
-            expected, actual = (cut(json.dumps(one[key]), 120) for key in ("expected", "actual"))
+            expected, actual = (cut(show(one[key]), 120) for key in ("expected", "actual"))
             lines.append(f"  {one['path'] or 'result'}: expected {expected}, got {actual}")
     return [*lines, f"  repeat: {finding['repeat']}"]
 
