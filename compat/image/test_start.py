@@ -10,6 +10,7 @@ import pytest
 
 from compat.image.engine import PACKAGING, require, run
 from compat.raw import RawClient
+from compat.scripts.running import run_script
 from kbroker.config.environment import IMAGE_CLUSTER_ID
 from kbroker.config.properties import load_properties
 from tests.kit.ports import free_ports
@@ -142,6 +143,26 @@ def test_the_log_lines_and_the_health_check_follow_the_broker(tmp_path):
         process.send_signal(signal.SIGTERM)
         assert process.wait(30) == 0
     assert not is_healthy()
+
+
+def test_the_release_variable_applies_to_the_broker_and_the_scripts(tmp_path, monkeypatch):
+    (port,) = free_ports(1)
+    monkeypatch.setenv("KAFKA_KBROKER_RELEASE", "3.9")
+    variables = (f"KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:{port}", f"KAFKA_LOG_DIRS={tmp_path}/data")
+    with started("run", *variables):
+        for line, part in (
+            ("kafka-topics --version", "3.9.1"),
+            ("kafka-topics --create --topic t --config segment.bytes=200", "Created"),
+            ("kafka-topics --describe", "segment.bytes=200"),
+            ("kafka-configs --describe --entity-type client-metrics", ""),
+            ("kafka-consumer-groups --list", ""),
+            ("kafka-cluster cluster-id", IMAGE_CLUSTER_ID),
+            ("kafka-broker-api-versions", "Produce(0): 0 to 11"),
+        ):
+            result = run_script(*line.split(), "--bootstrap-server", f"127.0.0.1:{port}")
+            assert result.status == 0, result
+            assert part in result.stdout, line
+    assert (tmp_path / "data/bootstrap.checkpoint").exists()
 
 
 def test_a_start_that_fails_prints_none_of_the_log_lines(tmp_path):

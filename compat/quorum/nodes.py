@@ -195,6 +195,41 @@ def added_nodes(
     ]
 
 
+def added_brokers(
+    folder: Path, cluster: Sequence[Node], *, count: int, settings: Mapping[str, str]
+) -> list[Node]:
+    """Create Apache Kafka brokers for a running cluster with a static quorum."""
+    return [
+        Node(
+            folder / f"node{i}",
+            i,
+            is_ours=False,
+            ports=pair,
+            quorum=_static_quorum(cluster),
+            roles=BROKER,
+            settings=settings,
+        )
+        for i, pair in enumerate(_port_pairs(count), len(cluster) + 1)
+    ]
+
+
+def controller_in_place_of(node: Node, cluster: Sequence[Node]) -> Node:
+    """Create an Apache Kafka controller with the id, directory and port of a static voter."""
+    return Node(
+        node.folder,
+        node.id,
+        is_ours=False,
+        ports=(node.port, node.controller_port),
+        quorum=_static_quorum(cluster),
+        roles=CONTROLLER,
+    )
+
+
+def _static_quorum(cluster: Sequence[Node]) -> dict[str, str]:
+    voters = ",".join(f"{node.id}@{HOST}:{node.controller_port}" for node in cluster)
+    return {"controller.quorum.voters": voters}
+
+
 def _port_pairs(count: int) -> list[tuple[int, int]]:
     """Return a free client port and controller port for each node."""
     ports = free_ports(2 * count)

@@ -10,7 +10,7 @@ import pytest
 from confluent_kafka import Producer
 
 from compat import apache
-from compat.quorum.nodes import added_nodes, directory_id
+from compat.quorum.nodes import added_brokers, added_nodes, controller_in_place_of, directory_id
 from compat.replication import cluster_admin, count
 from compat.replication.load import Load
 from compat.replication.moving import move
@@ -58,6 +58,8 @@ def commit_a_transaction(cluster: list[Node]) -> None:
 def test_a_cluster_is_replaced_node_by_node_with_apache_kafka_under_load(
     tmp_path: Path, java_classes: Path, tools: ToolProcess
 ) -> None:
+    if not apache.chosen().behaviour.upgrades_static_quorum:
+        pytest.skip("the voters of this release's static quorum cannot change")
     with cluster_admin.running(tmp_path, ours=frozenset({1, 2, 3})) as old:
         cluster_admin.create(old, TOPIC, PARTITIONS)
         commit_a_transaction(old)
@@ -95,4 +97,38 @@ def test_a_cluster_is_replaced_node_by_node_with_apache_kafka_under_load(
                 assert count.all_wrong(new, load) == []
             finally:
                 for node in new:
+                    node.kill()
+
+
+@pytest.mark.full
+def test_apache_kafka_takes_the_partitions_and_then_the_places_of_the_static_voters(
+    tmp_path, java_classes, tools
+):
+    with cluster_admin.running(tmp_path, ours=frozenset({1, 2, 3})) as old:
+        cluster_admin.create(old, TOPIC, PARTITIONS)
+        commit_a_transaction(old)
+        brokers = added_brokers(tmp_path, old, count=3, settings=cluster_admin.SETTINGS)
+        controllers: list[Node] = []
+        with Load(old, TOPIC, PARTITIONS, java_classes, rate=300) as load:
+            load.goes_on()
+            try:
+                for node in brokers:
+                    node.begin()
+                for node in brokers:
+                    node.ready()
+                common = ["--bootstrap-server", cluster_admin.bootstrap(brokers)]
+                topics = tools.run("topics", *common, "--list").split()
+                assert {"__consumer_offsets", "__transaction_state"} <= set(topics)
+                move(tools, old, tmp_path, topics, [node.id for node in brokers])
+                for node in old:
+                    assert node.stop() == 0
+                    controllers.append(controller_in_place_of(node, old))
+                    controllers[-1].start()
+                    tools.run("cluster", "unregister", *common, "--id", str(node.id))
+                    load.goes_on()
+                cluster_admin.create(brokers, "later", PARTITIONS)
+                commit_a_transaction(brokers)
+                assert count.all_wrong(brokers, load) == []
+            finally:
+                for node in (*brokers, *controllers):
                     node.kill()

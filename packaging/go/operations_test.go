@@ -146,7 +146,7 @@ func TestRepeatedOptionsAddUpAndASeedIsRelativeToTheTest(t *testing.T) {
 	check(os.Chdir(t.TempDir()))
 	check(os.WriteFile("seed.jsonl", []byte(`{"topic": "prices", "value": "2.50"}`), 0o644))
 	kafka := kbroker.Start(t, kbroker.Seed("seed.jsonl"), kbroker.Topics("a"), kbroker.Topics("b"), kbroker.Registry(),
-		kbroker.Release("4.3"), kbroker.Settings(map[string]string{"log.retention.ms": "1", "message.max.bytes": "9000"}),
+		kbroker.Release("3.9"), kbroker.Settings(map[string]string{"log.retention.ms": "1", "message.max.bytes": "9000"}),
 		kbroker.Settings(map[string]string{"log.retention.ms": "77000"}))
 	equal(t, string(must(kafka.Records(ctx, "prices"))[0].Value), "2.50")
 	for _, topic := range []string{"a", "b"} {

@@ -150,7 +150,7 @@ test("brokers at the same time have their own options and data", async (t) => {
   const before = process.cwd();
   process.chdir(temporaryFolder(t));
   fs.writeFileSync(path.resolve("seed.jsonl"), '{"topic": "prices", "value": "2.50"}\n');
-  const options = { seed: "seed.jsonl", registry: true, release: "4.3", settings: { "log.retention.ms": 77_000 } };
+  const options = { seed: "seed.jsonl", registry: true, release: "3.9", settings: { "log.retention.ms": 77_000 } };
   const starting = Promise.all([startBroker(t, options), startBroker(t)]);
   process.chdir(before);
   const [seeded, empty] = await starting;

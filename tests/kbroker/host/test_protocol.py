@@ -102,7 +102,8 @@ def test_bytes_that_are_not_utf8_travel_as_base64(host, start):
 def test_settings_release_and_seed_take_effect(host, start, tmp_path):
     seed = tmp_path / "seed.jsonl"
     seed.write_text('{"topic": "prices", "value": "2.50"}\n')
-    broker = start(settings={"num.partitions": "4"}, release="4.3", seed=str(seed))["broker"]
+    settings = {"num.partitions": "4", "log.segment.bytes": "200"}  # 4.x needs 1 MiB
+    broker = start(settings=settings, release="3.9", seed=str(seed))["broker"]
     assert len(host.call(broker, "records", topic="prices")["records"]) == 1
     host.call(broker, "wait/topic", topic="prices", partitions=4, timeout=1)
     with pytest.raises(HostError, match=r"BrokerFailed: .*kbroker\.release"):

@@ -86,7 +86,7 @@ def test_levels(kafka):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("ini", "level"), [("", 33), ("kafka_release = 4.3", 30)])
+@pytest.mark.parametrize(("ini", "level"), [("", 33), ("kafka_release = 3.9", 21)])
 def test_the_kafka_release_ini_option_sets_the_brokers_metadata_version(
     tmp_path: Path, ini: str, level: int
 ) -> None:

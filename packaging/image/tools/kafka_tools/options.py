@@ -5,6 +5,7 @@ Python's argparse differs from both: it refuses a value that begins with a dash,
 
 from __future__ import annotations
 
+import os
 import re
 import sys
 from typing import TYPE_CHECKING, NamedTuple
@@ -120,6 +121,17 @@ def integer(text: str, what: str) -> int:
     return int(text)
 
 
+def _broker_version() -> str:
+    """Return the version of Apache Kafka that the broker in this container responds as."""
+    from kbroker.releases.release import DEFAULT, UnknownRelease, find_release
+
+    name = os.environ.get("KAFKA_KBROKER_RELEASE", "").strip()
+    try:
+        return (find_release(name) if name else DEFAULT).version
+    except UnknownRelease as error:
+        raise UserError(f"KAFKA_KBROKER_RELEASE={name}: {error}.") from error
+
+
 def parse(syntax: Syntax, words: Sequence[str]) -> Options:
     """Parse as jopt-simple does for Kafka: no abbreviations, and stray words are no error."""
     syntax = syntax._replace(flags=f"{syntax.flags} help version")
@@ -127,9 +139,7 @@ def parse(syntax: Syntax, words: Sequence[str]) -> Options:
     if "help" in options or not words:
         raise HelpWanted(syntax.help(), 1)
     if "version" in options:
-        from kbroker.releases.release import DEFAULT
-
-        raise HelpWanted(DEFAULT.version, 0)
+        raise HelpWanted(_broker_version(), 0)
     if stray_count:
         # They are not quoted, because the shell may have split a password into them.
         print(f"Ignoring arguments that belong to no option: {stray_count}.", file=sys.stderr)

@@ -200,7 +200,7 @@ class KBrokerApiTest {
         System.setProperty("kbroker.release", "0.1");
         try {
             assertSays("0.1", assertThrows(RuntimeException.class, KBroker.builder()::start));
-            KBroker.builder().release("4.3").start().close();
+            KBroker.builder().release("3.9").start().close();
             KBroker.builder().setting("kbroker.release", "4.3").start().close();
         } finally {
             System.clearProperty("kbroker.release");
