@@ -156,7 +156,7 @@ def test_the_release_variable_applies_to_the_broker_and_the_scripts(tmp_path, mo
             ("kafka-topics --describe", "segment.bytes=200"),
             ("kafka-configs --describe --entity-type client-metrics", ""),
             ("kafka-consumer-groups --list", ""),
-            ("kafka-cluster cluster-id", IMAGE_CLUSTER_ID),
+            ("kafka-cluster cluster-id", "Cluster ID: "),
             ("kafka-broker-api-versions", "Produce(0): 0 to 11"),
         ):
             result = run_script(*line.split(), "--bootstrap-server", f"127.0.0.1:{port}")

@@ -58,7 +58,7 @@ def commit_a_transaction(cluster: list[Node]) -> None:
 def test_a_cluster_is_replaced_node_by_node_with_apache_kafka_under_load(
     tmp_path: Path, java_classes: Path, tools: ToolProcess
 ) -> None:
-    if not apache.chosen().behaviour.upgrades_static_quorum:
+    if not apache.chosen().behaviour.upgrades_kraft_version:
         pytest.skip("the voters of this release's static quorum cannot change")
     with cluster_admin.running(tmp_path, ours=frozenset({1, 2, 3})) as old:
         cluster_admin.create(old, TOPIC, PARTITIONS)

@@ -68,7 +68,7 @@ class Following:
         """
         node = self._node
         if node.kraft_version == 0:
-            is_useful = node.config.upgrades_static_quorum and node.is_voter
+            is_useful = node.config.upgrades_kraft_version and node.is_voter
             return is_useful and bool(node.endpoints) and not self._is_described
         return node.is_listed_otherwise
 

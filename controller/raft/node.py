@@ -70,7 +70,7 @@ class RaftConfig(NamedTuple):
     the listener that quorum nodes use. A node that `can_become_voter` flushes its log before each
     fetch, because the leader may count it as a voter before it knows that itself.
 
-    Without `has_pre_vote`, a voter becomes a candidate at once. Without `upgrades_static_quorum`,
+    Without `has_pre_vote`, a voter becomes a candidate at once. Without `upgrades_kraft_version`,
     static voters do not tell the leader their directories, which kraft.version 1 would need.
     """
 
@@ -86,7 +86,7 @@ class RaftConfig(NamedTuple):
     listener: str = "CONTROLLER"
     can_become_voter: bool = True
     has_pre_vote: bool = True
-    upgrades_static_quorum: bool = True
+    upgrades_kraft_version: bool = True
 
 
 class RaftNode:

@@ -134,7 +134,7 @@ def raft_config(config: BrokerConfig) -> RaftConfig:
         listener=config.controller_listener_names[0],
         can_become_voter=CONTROLLER in config.process_roles,
         has_pre_vote=vote_version >= PRE_VOTE_SINCE,
-        upgrades_static_quorum=config.release.behaviour.upgrades_static_quorum,
+        upgrades_kraft_version=config.release.behaviour.upgrades_kraft_version,
     )
 
 

@@ -98,9 +98,6 @@ class Behaviour(NamedTuple):
     limits_decompressed_telemetry: bool = True
     """telemetry.max.bytes also limits the size of pushed metrics after decompression."""
 
-    upgrades_static_quorum: bool = True
-    """A running cluster can go from kraft.version 0 to 1, which lets its voters change."""
-
 
 # Each release is the next one with its differences.
 _V4_4: Final = Behaviour()
@@ -138,7 +135,6 @@ _V3_9: Final = _V4_3._replace(
     defers_errors_while_marking=False,
     starts_groups_at_epoch_one=False,
     # Directories and clusters
-    upgrades_static_quorum=False,
 )
 
 BEHAVIOUR: Final[Mapping[str, Behaviour]] = {"3.9": _V3_9, "4.3": _V4_3, "4.4": _V4_4}

@@ -28,7 +28,7 @@ def test_acknowledged_records_survive_any_faults_and_all_logs_agree(tens: int) -
 
 @pytest.mark.slow
 def test_acknowledged_records_survive_any_faults_without_pre_votes():
-    config = CONFIG._replace(has_pre_vote=False, upgrades_static_quorum=False)
+    config = CONFIG._replace(has_pre_vote=False, upgrades_kraft_version=False)
     seeds = range(FIRST_SEED, FIRST_SEED + SEEDS // 6)
     assert sum(len(storm(seed, config=config).model.acknowledged) for seed in seeds) > 10
 
