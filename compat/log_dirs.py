@@ -101,6 +101,6 @@ def produce_one(
     """Produce one record and return (error code, offset)."""
     batch = build_batch([NewRecord(now_ms(), b"k", value)])
     request = request_for.produce(topic, batch, partition=index)
-    response = raw.ask(request, 12, ProduceResponse)
+    response = raw.ask(request, 11, ProduceResponse)
     answer = response.responses[0].partition_responses[0]
     return ErrorCode(answer.error_code), answer.base_offset

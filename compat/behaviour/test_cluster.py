@@ -10,6 +10,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
+from .release import versions
 from .topic_requests import assert_error, assert_none
 
 if TYPE_CHECKING:
@@ -23,7 +24,7 @@ ALL_CLUSTER_OPERATIONS = 0x1FA0
 NOT_ASKED = -(2**31)
 
 
-@pytest.mark.parametrize("version", range(3))
+@pytest.mark.parametrize("version", versions(DescribeClusterRequest))
 def test_describe_cluster_returns_the_same_cluster_id_and_broker_as_metadata(
     raw: RawClient, broker: Broker, version: int
 ) -> None:

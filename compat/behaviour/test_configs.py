@@ -23,6 +23,7 @@ from kbroker.wire.messages.incremental_alter_configs import (
 )
 from tests.kit.waiting import comes_to
 
+from .release import versions
 from .topic_requests import assert_error, assert_none, describe, make_topic
 
 if TYPE_CHECKING:
@@ -37,6 +38,7 @@ SET, DELETE, APPEND, SUBTRACT = 0, 1, 2, 3
 DYNAMIC_TOPIC, DYNAMIC_DEFAULT_BROKER, DEFAULT = 1, 3, 5
 
 RELEASE = apache.chosen()
+ELR = "eligible.leader.replicas.version"
 TYPES = ("BOOLEAN", "STRING", "INT", "SHORT", "LONG", "DOUBLE", "LIST")  # from 1 on
 
 
@@ -99,7 +101,8 @@ def test_every_topic_config_has_its_value_type_and_source(raw: RawClient, topic:
     }
     for name, config in found.items():
         # With eligible leader replicas (KIP-966) the cluster's default of this key is explicit.
-        expected = DYNAMIC_DEFAULT_BROKER if name == "min.insync.replicas" else DEFAULT
+        is_explicit = name == "min.insync.replicas" and ELR in RELEASE.features
+        expected = DYNAMIC_DEFAULT_BROKER if is_explicit else DEFAULT
         assert config.config_source == expected, name
         assert (config.read_only, config.is_sensitive) == (False, False), name
 
@@ -121,7 +124,7 @@ def test_config_synonyms_show_the_source_of_a_value(raw: RawClient, topic: str) 
     comes_to(lambda: one(raw, topic, "max.message.bytes"), before)
 
 
-@pytest.mark.parametrize("version", range(1, 5))
+@pytest.mark.parametrize("version", versions(DescribeConfigsRequest, first=1))
 def test_every_describe_configs_version_returns_the_requested_key(
     raw: RawClient, topic: str, version: int
 ) -> None:

@@ -15,10 +15,11 @@ from kbroker.wire.messages.delete_topics import (
     DeleteTopicsResponse,
     DeleteTopicState,
 )
-from kbroker.wire.messages.fetch import FetchPartition, FetchResponse
+from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse
 from tests.kit import request_for
 from tests.kit.batches import batch
 
+from .release import versions
 from .topic_requests import (
     assert_error,
     assert_none,
@@ -201,7 +202,7 @@ def test_the_id_of_a_deleted_topic_is_unknown_after_its_name_is_reused(
     assert_none(fetch(raw, fetch_request(new_id, 0, max_wait_ms=0)).error_code)
 
 
-@pytest.mark.parametrize("version", range(4, 19))
+@pytest.mark.parametrize("version", versions(FetchRequest, first=4))
 def test_every_fetch_version_returns_the_records(
     raw: RawClient, five: tuple[str, bytes], version: int
 ) -> None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat import apache
 from compat.raw import ConnectionClosed, RawClient
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.fetch import FetchResponse
@@ -25,30 +26,32 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.item(4)]
 
+# API keys and versions that some or all releases do not serve.
+UNSUPPORTED = [
+    (0, 2),  # Produce before records of format 2, though 0 is advertised
+    (0, 14),
+    (1, 3),
+    (1, 19),
+    (2, 0),
+    (3, 14),
+    (4, 7),  # LeaderAndIsr is gone
+    (5, 0),
+    (6, 8),
+    (7, 3),
+    (8, 1),
+    (11, 10),
+    (19, 1),
+    (22, 6),  # in the schema, but unstable
+    (52, 0),  # Vote belongs to the controllers' listener
+    (62, 0),
+    (93, 1),
+    (1000, 0),
+    (-1, 0),
+]
+
 
 @pytest.mark.parametrize(
-    ("key", "version"),
-    [
-        (0, 2),  # Produce before records of format 2, though 0 is advertised
-        (0, 14),
-        (1, 3),
-        (1, 19),
-        (2, 0),
-        (3, 14),
-        (4, 7),  # LeaderAndIsr is gone
-        (5, 0),
-        (6, 8),
-        (7, 3),
-        (8, 1),
-        (11, 10),
-        (19, 1),
-        (22, 6),  # in the schema, but unstable
-        (52, 0),  # Vote belongs to the controllers' listener
-        (62, 0),
-        (93, 1),
-        (1000, 0),
-        (-1, 0),
-    ],
+    ("key", "version"), [one for one in UNSUPPORTED if not apache.chosen().has_api(*one)]
 )
 def test_an_unsupported_api_or_version_closes_the_connection(
     broker: Broker, key: int, version: int

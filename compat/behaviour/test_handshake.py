@@ -12,7 +12,9 @@ from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.frame import request_header
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from kbroker.wire.messages.produce import ProduceRequest
 
+from .release import versions
 from .topic_requests import assert_error, assert_none
 
 if TYPE_CHECKING:
@@ -42,7 +44,7 @@ def test_api_versions_lists_kafkas_version_ranges(raw: RawClient, version: int) 
     assert_none(response.error_code)
     found = {one.api_key: (one.min_version, one.max_version) for one in response.api_keys}
     ranges = {key: RELEASE.api_versions(key) for key in SERVED}
-    ranges[0] = (0, 13)  # Produce: 3 is the first that works, 0 what old librdkafkas look at
+    ranges[0] = (0, versions(ProduceRequest)[-1])  # old librdkafkas look for version 0
     assert {key: found.get(key) for key in SERVED} == ranges
 
 
@@ -59,7 +61,9 @@ def test_api_versions_lists_the_features_of_a_fresh_cluster(raw: RawClient) -> N
         one.name: (one.min_version, one.max_version) for one in response.supported_features
     }
     assert supported["metadata.version"] == (min(LEVELS), max(LEVELS))
-    assert supported["group.version"] == (0, RELEASE.features["group.version"])
+    assert {name: supported[name] for name in RELEASE.features} == {
+        name: (0, level) for name, level in RELEASE.features.items()
+    }
     assert response.finalized_features_epoch >= 0
 
 

@@ -11,6 +11,7 @@ from kbroker.wire.codec import decode, encode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
+from .release import versions
 from .topic_requests import assert_none
 
 if TYPE_CHECKING:
@@ -52,7 +53,7 @@ def test_unknown_tags_in_header_and_body_are_skipped(raw: RawClient) -> None:
 
 def test_trailing_bytes_after_a_request_are_ignored(raw: RawClient) -> None:
     """librdkafka sends such bytes after a Metadata request for all topics."""
-    for version in (1, 12, 13):
+    for version in (1, *versions(MetadataRequest, first=12)):
         header = struct.pack(">hhih", 3, version, 9, -1) + (b"\0" if version >= 9 else b"")
         body = encode(MetadataRequest(topics=[]), version)
         frame = raw.exchange(header + body + b"\1\2\3")

@@ -17,6 +17,7 @@ from kbroker.wire.messages.offset_for_leader_epoch import (
 )
 from tests.kit.batches import batch
 
+from .release import versions
 from .topic_requests import await_leaders, describe, list_offset, make_topic, produce
 
 if TYPE_CHECKING:
@@ -40,7 +41,7 @@ def end_of(
     return answer.error_code, answer.leader_epoch, answer.end_offset
 
 
-@pytest.mark.parametrize("version", [2, 3, 4])
+@pytest.mark.parametrize("version", versions(OffsetForLeaderEpochRequest, first=1))
 def test_the_current_leader_epoch_ends_at_the_log_end_offset(
     raw: RawClient, unique: Callable[[str], str], version: int
 ) -> None:

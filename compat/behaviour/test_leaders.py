@@ -22,11 +22,12 @@ from kbroker.wire.messages.metadata import (
     MetadataResponse,
     MetadataResponseBroker,
 )
-from kbroker.wire.messages.produce import ProduceResponse
+from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse
 from tests.kit import request_for
 from tests.kit.batches import batch
 from tests.kit.waiting import comes_to
 
+from .release import versions
 from .topic_requests import LATEST, assert_error, assert_none, describe, fetch_request, list_offset
 
 if TYPE_CHECKING:
@@ -90,7 +91,7 @@ def address(broker: MetadataResponseBroker) -> tuple[int, str, int]:
     return broker.node_id, broker.host, broker.port
 
 
-@pytest.mark.parametrize("version", range(10, 13))
+@pytest.mark.parametrize("version", versions(ProduceRequest, 10, 12))
 def test_a_produce_to_a_non_leader_returns_the_current_leader_and_its_endpoint(
     other: RawClient,
     brokers: dict[int, MetadataResponseBroker],

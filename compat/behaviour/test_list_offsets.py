@@ -8,8 +8,10 @@ import pytest
 
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.list_offsets import ListOffsetsRequest
 from tests.kit.batches import batch
 
+from .release import versions
 from .topic_requests import EARLIEST, LATEST, assert_error, list_offset, make_topic, now_ms, produce
 
 if TYPE_CHECKING:
@@ -73,10 +75,11 @@ def test_earliest_latest_and_the_other_special_timestamps_return_kafkas_offsets(
     assert found(raw, topic, LATEST, isolation_level=1) == (0, -1, 2, 0)
     assert found(raw, topic, EARLIEST_LOCAL) == (0, -1, 0, 0)
     assert found(raw, topic, LATEST_TIERED) == (0, -1, -1, -1)
-    assert found(raw, topic, EARLIEST_PENDING, version=11) == (0, -1, -1, -1)
+    for version in versions(ListOffsetsRequest, first=11):
+        assert found(raw, topic, EARLIEST_PENDING, version=version) == (0, -1, -1, -1)
 
 
-@pytest.mark.parametrize("version", range(1, 12))
+@pytest.mark.parametrize("version", versions(ListOffsetsRequest, first=1))
 def test_every_list_offsets_version_finds_earliest_latest_and_a_timestamp(
     raw: RawClient, unique: Callable[[str], str], version: int
 ) -> None:
@@ -92,7 +95,13 @@ def test_every_list_offsets_version_finds_earliest_latest_and_a_timestamp(
 @pytest.mark.item(3)
 @pytest.mark.parametrize(
     ("timestamp", "version"),
-    [(MAX_TIMESTAMP, 6), (EARLIEST_LOCAL, 7), (LATEST_TIERED, 8), (EARLIEST_PENDING, 10), (-7, 11)],
+    [
+        (MAX_TIMESTAMP, 6),
+        (EARLIEST_LOCAL, 7),
+        (LATEST_TIERED, 8),
+        (EARLIEST_PENDING, versions(ListOffsetsRequest, last=10)[-1]),
+        (-7, versions(ListOffsetsRequest)[-1]),
+    ],
 )
 def test_a_special_timestamp_is_refused_by_versions_that_predate_it(
     raw: RawClient, unique: Callable[[str], str], timestamp: int, version: int

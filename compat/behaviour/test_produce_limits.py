@@ -7,14 +7,16 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat import apache
 from compat.raw import ConnectionClosed, RawClient
 from kbroker.storage.batch import batch_crc
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.produce import ProduceResponse
+from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse
 from tests.kit import request_for
 from tests.kit.batches import batch
 
+from .release import versions
 from .topic_requests import (
     LATEST,
     PRODUCE_VERSION,
@@ -165,7 +167,14 @@ def test_zstd_is_refused_before_produce_version_7(raw: RawClient, topic: str) ->
     assert_none(produce(raw, topic, squeezed, version=7).error_code)
 
 
-def test_a_timestamp_too_far_in_the_future_is_refused(raw: RawClient, topic: str) -> None:
+def test_a_timestamp_too_far_in_the_future_is_refused(
+    raw: RawClient, unique: Callable[[str], str]
+) -> None:
+    topic = unique("future")
+    if apache.chosen().key("TOPIC", "message.timestamp.after.max.ms").default == str(HOUR_MS):
+        make_topic(raw, topic)
+    else:
+        make_topic(raw, topic, message_timestamp_after_max_ms=str(HOUR_MS))
     now = now_ms()
     ahead = batch(b"a", b"b", b"c", timestamps=[now, now + 2 * HOUR_MS, now])
     answer = produce(raw, topic, ahead)
@@ -203,18 +212,19 @@ def test_a_produce_to_an_unknown_topic_or_partition_is_refused(
     assert_error(answer.error_code, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
 
-def test_produce_version_13_addresses_topics_by_id(
-    raw: RawClient, unique: Callable[[str], str]
+@pytest.mark.parametrize("version", versions(ProduceRequest, first=13))
+def test_produce_addresses_topics_by_id_since_version_13(
+    raw: RawClient, unique: Callable[[str], str], version: int
 ) -> None:
     name = unique("by-id")
     topic_id = make_topic(raw, name)
     request = request_for.produce("", batch(b"v"))
     request.topic_data[0].topic_id = topic_id
-    answer = raw.ask(request, 13, ProduceResponse).responses[0]
+    answer = raw.ask(request, version, ProduceResponse).responses[0]
     assert answer.topic_id == topic_id
     assert_none(answer.partition_responses[0].error_code)
     request.topic_data[0].topic_id = b"\x01" * 16
-    answer = raw.ask(request, 13, ProduceResponse).responses[0]
+    answer = raw.ask(request, version, ProduceResponse).responses[0]
     assert_error(answer.partition_responses[0].error_code, ErrorCode.UNKNOWN_TOPIC_ID)
 
 
@@ -234,7 +244,7 @@ def test_writing_to_an_internal_topic_is_refused(raw: RawClient) -> None:
     assert_error(answer.error_code, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
 
-@pytest.mark.parametrize("version", range(3, 14))
+@pytest.mark.parametrize("version", versions(ProduceRequest, first=3))
 def test_every_produce_version_appends_the_batch(
     raw: RawClient, unique: Callable[[str], str], version: int
 ) -> None:

@@ -42,6 +42,7 @@ from tests.kit import request_for
 from tests.kit.batches import batch
 from tests.kit.waiting import comes_to
 
+from .release import versions
 from .topic_requests import assert_error, assert_none, await_leaders, describe, make_topic, produce
 
 if TYPE_CHECKING:
@@ -175,7 +176,7 @@ def test_a_manual_replica_assignment_is_accepted_only_if_it_is_valid(
     assert_none(assign((0, [node]), (1, [node])))
 
 
-@pytest.mark.parametrize("version", range(2, 8))
+@pytest.mark.parametrize("version", versions(CreateTopicsRequest))
 def test_every_create_topics_version_creates_the_topic(
     raw: RawClient, unique: Callable[[str], str], version: int
 ) -> None:
@@ -257,7 +258,7 @@ def test_a_recreated_topic_has_a_new_id_and_no_records(
     assert len(set(ids)) == 3
 
 
-@pytest.mark.parametrize("version", range(1, 7))
+@pytest.mark.parametrize("version", versions(DeleteTopicsRequest))
 def test_every_delete_topics_version_succeeds(
     raw: RawClient, unique: Callable[[str], str], version: int
 ) -> None:
@@ -290,7 +291,7 @@ def test_metadata_auto_creates_a_requested_topic_with_a_valid_name(
     assert_error(answer.error_code, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
 
-@pytest.mark.parametrize("version", range(14))
+@pytest.mark.parametrize("version", versions(MetadataRequest))
 def test_every_metadata_version_describes_the_requested_topics(
     raw: RawClient, unique: Callable[[str], str], version: int
 ) -> None:

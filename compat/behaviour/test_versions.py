@@ -13,6 +13,8 @@ from kbroker.wire.errors import ProtocolError
 from kbroker.wire.frame import parse_response_header, request_header
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 
+from .release import versions
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
@@ -50,7 +52,7 @@ def test_every_advertised_api_version_returns_a_well_formed_response(broker: Bro
             continue
         api = API_TABLE[one.api_key]
         # Kafka too advertises versions of Produce that it refuses (KAFKA-18659).
-        first = max(one.min_version, api.min_version)
+        first = max(one.min_version, versions(api.request).start)
         for version in range(first, min(one.max_version, api.max_version) + 1):
             request = api.request()
             for name, value in ASKED[one.api_key].items():

@@ -38,7 +38,9 @@ if TYPE_CHECKING:
 
     from compat.raw import RawClient
 
-PRODUCE_VERSION = 12  # the last by topic name
+# The newest versions that every release serves.
+PRODUCE_VERSION = 11
+LIST_OFFSETS_VERSION = 9
 FETCH_VERSION = 17
 EARLIEST, LATEST = -2, -1
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
@@ -175,7 +177,7 @@ def list_offset(
     topic: str,
     timestamp: int,
     *,
-    version: int = 10,
+    version: int = LIST_OFFSETS_VERSION,
     leader_epoch: int = -1,
     isolation_level: int = READ_UNCOMMITTED,
     partition: int = 0,
