@@ -224,6 +224,7 @@ def _admin(names: Names) -> Requests:
         *(
             resource(ResourceType.GROUP, each, "consumer.session.timeout.ms", "50000")
             for each in names.ids
+            if ApiKey.SHARE_FETCH in names.peer.versions  # earlier releases have no group configs
         ),
         resource(ResourceType.BROKER, "1", "log.cleaner.threads", "1"),
         resource(ResourceType.BROKER_LOGGER, "1", "no.such.logger", "INFO"),

@@ -99,6 +99,8 @@ def _play(profile: str, user_name: str, peer: Peer) -> None:
     with closing(User.of(peer, user_name, CONTROLLER_LOGIN)) as user:
         del table[ApiKey.FETCH], table[ApiKey.DESCRIBE_CLUSTER]  # other APIs at a controller
         for api in user.quietly(ApiVersionsRequest(), 0, ApiVersionsResponse).api_keys:
+            if api.api_key not in API_TABLE:
+                continue  # ControlledShutdown, which 3.9 advertises but has no handler for
             _send(
                 user,
                 peer,

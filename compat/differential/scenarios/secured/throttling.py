@@ -20,6 +20,7 @@ from kbroker.wire.messages.create_partitions import CreatePartitionsRequest
 from kbroker.wire.messages.create_topics import CreateTopicsRequest
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.fetch import FetchRequest
+from tests.kit import request_for
 
 from .acls import reading
 
@@ -105,3 +106,8 @@ def mutations(peer: Peer) -> None:
         mutate(CreatePartitionsRequest, version, "ax")
     for version in (6, 5, 4):
         mutate(DeleteTopicsRequest, version, "ax")
+    # A client from before KIP-219 is not held back either: the response comes at once.
+    for version in peer.shared(CreateTopicsRequest, last=1):
+        request = request_for.create_topic(peer.name(f"old-{version}"), 2, timeout_ms=30_000)
+        peer.send(f"CreateTopicsRequest v{version}", request, version, client_id=client).outcome()
+        peer.drop("main")
