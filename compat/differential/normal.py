@@ -301,6 +301,7 @@ UNORDERED: Mapping[tuple[str, str], tuple[str, ...]] = {
     ("StreamsGroupDescribe", "groups"): ("group_id",),
     ("StreamsGroupDescribe", "members"): ("member_id",),
     ("ListGroups", "groups"): ("group_id",),
+    ("Metadata", "partitions"): ("partition_index",),  # before Kafka 4.0
     ("CreatePartitions", "results"): ("name",),
     ("DescribeConfigs", "configs"): ("name",),
     ("Produce", "responses"): ("topic_id", "name"),

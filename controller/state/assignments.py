@@ -14,7 +14,6 @@ from kbroker.wire.errors import ErrorCode, RequestError
 from .placement import PlacementError, default_directory, place_replicas
 
 if TYPE_CHECKING:
-    from random import Random
 
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image import MetadataImage
@@ -82,16 +81,16 @@ def check_alive(image: MetadataImage, partition_id: int, replicas: list[int]) ->
         )
 
 
-def placed(
-    image: MetadataImage, partitions: int, replication_factor: int, rng: Random
-) -> list[list[int]]:
+def placed(context: DecisionContext, partitions: int, replication_factor: int) -> list[list[int]]:
     """Choose replicas for new partitions. Raises RequestError if placement is impossible."""
     try:
-        return place_replicas(image.brokers.values(), partitions, replication_factor, rng)
+        brokers = context.image.brokers.values()
+        return place_replicas(brokers, partitions, replication_factor, context.rng)
     except PlacementError as error:
+        reason = error.message(context.settings.release)
         raise RequestError(
             ErrorCode.INVALID_REPLICATION_FACTOR,
-            f"Unable to replicate the partition {replication_factor} time(s): {error}",
+            f"Unable to replicate the partition {replication_factor} time(s): {reason}",
         ) from error
 
 

@@ -359,9 +359,10 @@ def decide_unregister_broker(
     image = context.image
     broker = image.brokers.get(request.broker_id)
     if broker is None:
+        is_explained = context.settings.release.behaviour.explains_unknown_brokers
         raise RequestError(
             ErrorCode.BROKER_ID_NOT_REGISTERED,
-            f"Broker ID {request.broker_id} is not currently registered",
+            f"Broker ID {request.broker_id} is not currently registered" if is_explained else "",
         )
     record = UnregisterBrokerRecord(broker_id=broker.broker_id, broker_epoch=broker.epoch)
     moves = when_broker_is_unregistered(image, context.schema, broker.broker_id)

@@ -133,7 +133,8 @@ def _assign(
             brokers = image.brokers.values()
             return place_replicas(brokers, asked.count - present, replication_factor, context.rng)
         except PlacementError as error:
-            raise RequestError(ErrorCode.INVALID_REPLICATION_FACTOR, str(error)) from error
+            reason = error.message(context.settings.release)
+            raise RequestError(ErrorCode.INVALID_REPLICATION_FACTOR, reason) from error
     assigned = [assignment.broker_ids for assignment in asked.assignments]
     for partition_id, replicas in enumerate(assigned, present):
         check_assignment(context, replicas, replication_factor)

@@ -245,10 +245,9 @@ def _assign(context: DecisionContext, topic: CreatableTopic) -> list[list[int]]:
     partitions, replicas = topic.num_partitions, topic.replication_factor
     settings = context.settings
     return placed(
-        context.image,
+        context,
         settings.num_partitions if partitions == -1 else partitions,
         settings.default_replication_factor if replicas == -1 else replicas,
-        context.rng,
     )
 
 

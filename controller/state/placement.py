@@ -17,10 +17,19 @@ if TYPE_CHECKING:
     from random import Random
 
     from kbroker.controller.image import BrokerImage, MetadataImage
+    from kbroker.releases.release import Release
 
 
 class PlacementError(Exception):
     """The replication factor cannot be met. The message gives the reason in Kafka's words."""
+
+    def __init__(self, reason: str, or_cordoned: str = "") -> None:
+        super().__init__(f"{reason}{or_cordoned}.")
+        self._reason = reason
+
+    def message(self, release: Release) -> str:
+        """Return the message, which mentions cordoned directories only if the release has them."""
+        return str(self) if release.has_key("BROKER", "cordoned.log.dirs") else f"{self._reason}."
 
 
 def place_replicas(
@@ -35,17 +44,17 @@ def place_replicas(
     if replication_factor <= 0:
         raise PlacementError(
             f"Invalid replication factor {replication_factor}: the replication factor must be "
-            "positive."
+            "positive"
         )
     if not any(not broker.fenced for broker in usable):
         raise PlacementError(
-            "All brokers are currently fenced, or have all their log directories cordoned."
+            "All brokers are currently fenced", ", or have all their log directories cordoned"
         )
     if replication_factor > len(usable):
         raise PlacementError(
             f"The target replication factor of {replication_factor} cannot be reached because only "
-            f"{len(usable)} broker(s) are registered or some brokers have all their log "
-            "directories cordoned."
+            f"{len(usable)} broker(s) are registered",
+            " or some brokers have all their log directories cordoned",
         )
     racks = _Racks(usable, rng)
     return [racks.place(replication_factor) for _ in range(partitions)]

@@ -61,11 +61,12 @@ def handle(request: ListOffsetsRequest, ctx: RequestContext) -> ListOffsetsRespo
             key = (topic.name, wanted.partition_index)
             (twice if key in seen else seen).add(key)
     topics = request.topics
-    if len(topics) > 1:
+    merges = ctx.services.config.release.behaviour.merges_listed_offsets
+    if merges and len(topics) > 1:
         topics = each_once((topic for topic in topics if topic.partitions), NAME)
     response = ListOffsetsResponse()
     for topic in topics:
-        if not topic.partitions:
+        if merges and not topic.partitions:
             continue
         answers: list[ListOffsetsPartitionResponse] = []
         response.topics.append(ListOffsetsTopicResponse(name=topic.name, partitions=answers))
@@ -73,8 +74,8 @@ def handle(request: ListOffsetsRequest, ctx: RequestContext) -> ListOffsetsRespo
             key = (topic.name, wanted.partition_index)
             if key in twice:
                 # One result covers all duplicates, because Kafka keys its results by partition.
-                if key in seen:
-                    seen.remove(key)
+                if key in seen or not merges:
+                    seen.discard(key)
                     answers.append(_failure(wanted, ErrorCode.INVALID_REQUEST))
                 continue
             answers.append(_answer(topic.name, wanted, request, ctx))

@@ -43,6 +43,13 @@ class Behaviour(NamedTuple):
     says_that_broker_id_is_deprecated: bool = True
     """The error for a broker.id that differs from node.id says that broker.id is deprecated."""
 
+    explains_unknown_brokers: bool = True
+    """UnregisterBroker for an unknown broker gets a message along with its error code."""
+
+    merges_listed_offsets: bool = True
+    """A ListOffsets response has each topic and partition once, and no topic without partitions.
+    Otherwise it has one result for each entry of the request."""
+
     adapts_old_fetches: bool = False
     """A Fetch before v10 cannot read a topic with compression.type=zstd, and one before v4 gets its
     records in an old format."""
@@ -127,6 +134,8 @@ _V3_9: Final = _V4_3._replace(
     updates_features_together=False,
     upgrades_kraft_version=False,
     # APIs and the server
+    explains_unknown_brokers=False,
+    merges_listed_offsets=False,
     # Records
     adapts_old_fetches=True,
     # Groups and transactions

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from itertools import product
 from typing import TYPE_CHECKING
 
 from compat.differential.scenarios import scenario
 from compat.differential.topic_requests import Topic, batch, fill, make_topic
 from kbroker.storage.compression import Codec
+from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsRequest,
 )
@@ -103,6 +105,23 @@ def listed(peer: Peer) -> None:
         twice.topics[0].partitions += offsets(topic.name, -2).topics[0].partitions
         peer.probe(f"{v}a partition twice", twice, version)
         peer.probe(f"{v}none", ListOffsetsRequest(replica_id=-1), version)
+    for version in peer.shared(ListOffsetsRequest, last=0):
+        segments(peer, version)
+
+
+def segments(peer: Peer, version: int) -> None:
+    """List the offsets of three segments, before and after the first record is deleted."""
+    topic = make_topic(peer, "segments", segment_bytes="200")
+    for _ in range(3):
+        fill(peer, topic, batch(peer, bytes(50), bytes(50)))
+    stamps = {"latest": -1, "earliest": -2, "past": 1, "future": peer.now_ms + HOUR_MS}
+    for state in ("whole", "trimmed"):
+        if state == "trimmed":
+            peer.quietly(request_for.delete_records(topic.name, 1), 0, DeleteRecordsResponse)
+        for (name, stamp), count in product(stamps.items(), (0, 1, 2, 2**31 - 1)):
+            request = offsets(topic.name, stamp)
+            request.topics[0].partitions[0].max_num_offsets = count
+            peer.probe(f"v{version} {state}: at most {count} for {name}", request, version)
 
 
 @scenario(OffsetForLeaderEpochRequest)

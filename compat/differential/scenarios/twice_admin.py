@@ -23,7 +23,7 @@ from compat.differential.scenarios.configs import (
     node_id,
 )
 from compat.differential.scenarios.topics import create, new
-from compat.differential.topic_requests import Topic, batch, fill, make_topic, usable
+from compat.differential.topic_requests import Topic, await_end, batch, fill, make_topic, usable
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -194,6 +194,7 @@ def deleted(peer: Peer) -> None:
         ):
             request = DeleteTopicsRequest(topics=states, timeout_ms=15_000)
             peer.probe(f"v{version} {step}", request, version)
+        await_end(peer, one.name)  # Apache Kafka responds before the broker has the change
         named(peer, f"v{version}", one.name)
 
 

@@ -98,6 +98,13 @@ async def test_a_topic_requested_by_name_is_returned_with_its_leader_and_replica
     assert partition.offline_replicas == []
 
 
+async def test_partitions_are_listed_in_ascending_order() -> None:
+    rig = ClusterRig()
+    rig.add_topic("a", range(20))
+    topic = only(await ask(rig, named("a")))
+    assert [each.partition_index for each in topic.partitions] == list(range(20))
+
+
 async def test_a_topic_requested_twice_is_returned_once() -> None:
     rig = ClusterRig()
     rig.add_topic("a")
