@@ -173,8 +173,8 @@ CHOICES: tuple[Choice, ...] = (
             "of_*: * with tags out of order*",
             "of_*: * with 2 GiB of tags*",  # which Apache Kafka reads as -1, and none
             "of_*: Metadata v* ff at 0",
-            "of_*: DescribeDelegationToken v1 ff at 0",
-            "of_*: DescribeLogDirs v1 ff at 0",
+            "of_*: DescribeDelegationToken v[01] ff at 0",
+            "of_*: DescribeLogDirs v[01] ff at 0",
             "of_*: OffsetFetch v[2-5] ff at 3?",
         )
     ),

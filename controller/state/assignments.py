@@ -14,7 +14,6 @@ from kbroker.wire.errors import ErrorCode, RequestError
 from .placement import PlacementError, default_directory, place_replicas
 
 if TYPE_CHECKING:
-
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image import MetadataImage
     from kbroker.wire.records.partition_record import PartitionRecord
