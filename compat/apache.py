@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from kbroker.releases.release import CHOICES, DEFAULT, UnknownRelease, find_release
+from kbroker.wire.api_keys import ApiKey
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
@@ -271,8 +272,12 @@ def run_tool(
 
 
 def compile_java(sources: Iterable[Path], into: Path) -> Path:
-    """Compile Java programs against the jars, or copy the cached classes. Return `into`."""
-    files = sorted(sources)
+    """Compile Java programs against the jars, or copy the cached classes. Return `into`.
+
+    Programs for share groups, named Share*.java, are left out if the release lacks those.
+    """
+    has_shares = _chosen.has_api(ApiKey.SHARE_FETCH)
+    files = sorted(each for each in sources if has_shares or not each.name.startswith("Share"))
     digest = hashlib.sha256(b"\0".join([bytes(libs()), *(file.read_bytes() for file in files)]))
     cache = CACHE / "classes" / digest.hexdigest()[:16]
     command = ["javac", "-nowarn", "--release", "17", "-cp", f"{libs()}/*", "-d", str(cache)]
