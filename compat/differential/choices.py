@@ -56,6 +56,7 @@ CHOICES: tuple[Choice, ...] = (
     ),
     # An exception inside Apache Kafka; a clear error here.
     Choice("a clear error", "streams_topologies.unusable: malformed * joins", "error_*"),
+    Choice("a clear error", "consumer_groups.errors: no name", "*.error_code", "UNKNOWN_S*"),
     Choice("a clear error", "consumer_groups.regexes: *", "error_message", "*internal error."),
     Choice(
         "a clear error", "share_groups.offsets: g: no name", "groups<0>.error_code", "UNKNOWN_S*"

@@ -28,7 +28,10 @@ async def handle(
     if not CONSUMER.is_enabled(services.config, services.image):
         return refuse(request, ctx.api_version, ErrorCode.UNSUPPORTED_VERSION, None)
     groups = await services.groups.describe_modern(
-        CONSUMER, request.group_ids, CONSUMER.rules_class.describe, DescribedGroup
+        CONSUMER,
+        request.group_ids,
+        lambda rules, group_id, committed_end: rules.describe(group_id, committed_end),
+        DescribedGroup,
     )
     if request.include_authorized_operations:
         set_group_operations(groups, ctx.services.config.release)

@@ -8,11 +8,12 @@ v2 all topics, an error code for the group - v5 leader epoch (KIP-320) - v7 requ
 from __future__ import annotations
 
 from inspect import iscoroutine
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.coordinators.group.errors import fetch_error
 from kbroker.errors import refusal
-from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
@@ -43,7 +44,7 @@ def handle(
     request: OffsetFetchRequest, ctx: RequestContext
 ) -> OffsetFetchResponse | Coroutine[Any, Any, OffsetFetchResponse]:
     if ctx.api_version == 0:
-        raise RequestError(ErrorCode.UNSUPPORTED_VERSION)
+        return _refuse_version_0(request)
     answers = [
         _fetch(group, ctx, require_stable=request.require_stable)
         for group in _groups(request, ctx.api_version)
@@ -60,6 +61,14 @@ def refuse(
 ) -> OffsetFetchResponse:
     groups = _groups(request, version)
     return _respond([fetch_error(group, version, code) for group in groups], version)
+
+
+def _refuse_version_0(request: OffsetFetchRequest) -> OffsetFetchResponse:
+    """Refuse each partition once: this version reads offsets from ZooKeeper."""
+    from kbroker.coordinators.group.partition_maps import each_partition_once
+
+    request.topics = each_partition_once(request.topics or (), attrgetter("partition_indexes"), int)
+    return refuse(request, 0, ErrorCode.UNSUPPORTED_VERSION, None)
 
 
 def _fetch(group: OffsetFetchRequestGroup, ctx: RequestContext, *, require_stable: bool) -> Answer:

@@ -78,8 +78,8 @@ class Behaviour(NamedTuple):
     """While a transaction's markers are written, even a fenced producer, or one that asks for the
     opposite outcome, gets CONCURRENT_TRANSACTIONS."""
 
-    starts_groups_at_epoch_one: bool = True
-    """A new modern group has epoch 1, so its first member gets 2. Otherwise it has epoch 0."""
+    has_consumer_protocol_preview: bool = False
+    """Consumer groups follow the preview of KIP-848 (`coordinators/group/consumer/preview.py`)."""
 
     shares_added_partitions_from_start: bool = True
     """A share group reads a partition that is added to one of its topics from offset 0."""
@@ -142,7 +142,7 @@ _V3_9: Final = _V4_3._replace(
     has_old_group_coordinator=True,
     stores_topic_ids_of_offsets=False,
     defers_errors_while_marking=False,
-    starts_groups_at_epoch_one=False,
+    has_consumer_protocol_preview=True,
     # Directories and clusters
 )
 

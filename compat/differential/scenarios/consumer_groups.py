@@ -95,7 +95,9 @@ def errors(peer: Peer) -> None:
             for name, owned in (("untold", None), ("all", everything), ("own", one.owned)):
                 one.send(f"epoch {epoch}, {name}", member_epoch=epoch, topic_partitions=owned)
         group.look("unchanged")
-        peer.probe("no name", ConsumerGroupDescribeRequest(group_ids=[group.id, ""]), version)
+        # The preview fails internally, which changes every field of a group beside the empty id.
+        names = [group.id, ""] if stage.has_group_configs else [""]
+        peer.probe("no name", ConsumerGroupDescribeRequest(group_ids=names), version)
         group.join("")
 
 

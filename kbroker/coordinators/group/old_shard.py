@@ -19,12 +19,12 @@ from kbroker.wire.messages.leave_group import LeaveGroupResponse, MemberResponse
 from .classic.group import ClassicGroup, GroupState
 from .classic.result import GroupCreated
 from .committed_offsets import NO_PRODUCER
+from .partition_maps import each_partition_once
 from .records import GroupRemoved, ModernRecord
 from .shard import GroupShard
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
-    from typing import Any, TypeVar
+    from collections.abc import Collection, Iterator, Mapping
 
     from kbroker.coordinators.runtime.result import Now, Parked
     from kbroker.wire.messages.describe_groups import DescribedGroup
@@ -38,8 +38,6 @@ if TYPE_CHECKING:
     from .classic.join_rules import Client
     from .classic.result import GroupResult
     from .records import Record
-
-    TopicT = TypeVar("TopicT")
 
 _INT_MASK: Final = 0xFFFFFFFF
 _INDEX: Final = attrgetter("partition_index")
@@ -118,7 +116,7 @@ class OldGroupShard(GroupShard):
     def _decide_commit(
         self, request: OffsetCommitRequest, api_version: int, now: Now, *, is_transactional: bool
     ) -> GroupResult[OffsetCommitResponse] | ErrorCode:
-        request.topics = _each_partition_once(request.topics, attrgetter("partitions"), _INDEX)
+        request.topics = each_partition_once(request.topics, attrgetter("partitions"), _INDEX)
         if is_transactional or request.generation_id_or_member_epoch < 0:
             self.ensure_group(request.group_id, now)
         elif request.group_id not in self.groups:
@@ -130,7 +128,7 @@ class OldGroupShard(GroupShard):
     ) -> OffsetFetchResponseGroup:
         if request.topics is not None:
             indexes = attrgetter("partition_indexes")
-            request.topics = _each_partition_once(request.topics, indexes, int)
+            request.topics = each_partition_once(request.topics, indexes, int)
         return super().fetch_offsets(
             request, require_stable=require_stable, committed_end=committed_end
         )
@@ -138,7 +136,7 @@ class OldGroupShard(GroupShard):
     def decide_delete_offsets(
         self, request: OffsetDeleteRequest, now: Now
     ) -> GroupResult[OffsetDeleteResponse]:
-        request.topics = _each_partition_once(request.topics, attrgetter("partitions"), _INDEX)
+        request.topics = each_partition_once(request.topics, attrgetter("partitions"), _INDEX)
         result = super().decide_delete_offsets(request, now)
         group = self.groups.get(request.group_id)
         if group is not None and request.topics and self._is_unused(group, len(result.records)):
@@ -186,22 +184,6 @@ class OldGroupShard(GroupShard):
         """Apply a record. Of a group of another protocol, only the offsets remain."""
         if not isinstance(record, ModernRecord):
             super().replay(record, record_offset, producer_id)
-
-
-def _each_partition_once(
-    topics: Iterable[TopicT],
-    partitions_of: Callable[[TopicT], list[Any]],
-    index_of: Callable[[Any], int],
-) -> list[TopicT]:
-    """Merge a request's topics as a map by partition does: a partition's last entry counts."""
-    merged: dict[str, tuple[TopicT, dict[int, Any]]] = {}
-    for topic in topics:
-        for partition in partitions_of(topic):
-            _, by_index = merged.setdefault(attrgetter("name")(topic), (topic, {}))
-            by_index[index_of(partition)] = partition
-    for topic, by_index in merged.values():
-        partitions_of(topic)[:] = by_index.values()
-    return [topic for topic, _ in merged.values()]
 
 
 def _improved(code: int) -> int:

@@ -52,13 +52,18 @@ def assign_range(members: Members, counts: Mapping[bytes, int]) -> dict[str, Ass
     return assignments
 
 
-def assign_uniform(members: Members, counts: Mapping[bytes, int]) -> dict[str, Assignment]:
-    """Even out the number of partitions per member, and move few partitions to do so."""
+def assign_uniform(
+    members: Members, counts: Mapping[bytes, int], *, favours_first: bool = False
+) -> dict[str, Assignment]:
+    """Even out the number of partitions per member, and move few partitions to do so.
+
+    With `favours_first`, the first members get the extra partitions, even if those have to move.
+    """
     subscriptions = {member.topic_ids for member in members.values()}
     subscribed = frozenset[bytes]().union(*subscriptions)
     plan = _Plan(members, {key: size for key, size in counts.items() if key in subscribed})
     if len(subscriptions) == 1:
-        plan.fill_quotas()
+        plan.fill_quotas(favours_first=favours_first)
     else:
         plan.spread(_subscribers(members, plan.loads))
     return {
@@ -95,14 +100,14 @@ class _Plan:
                     self.free[topic_id].difference_update(indexes)
             self.loads[member_id] = sum(map(len, held.values()))
 
-    def fill_quotas(self) -> None:
+    def fill_quotas(self, *, favours_first: bool) -> None:
         """Balance members that all have the same subscription, with the fewest possible moves."""
         pool = [(topic_id, i) for topic_id, free in self.free.items() for i in sorted(free)]
         share, extra = divmod(len(pool) + sum(self.loads.values()), len(self.loads))
         missing = {}
         for position, (member_id, load) in enumerate(self.loads.items()):
             quota = share
-            if extra and (load > share or len(self.loads) - position <= extra):
+            if extra and (favours_first or load > share or len(self.loads) - position <= extra):
                 quota, extra = share + 1, extra - 1
             if load < quota:
                 missing[member_id] = quota - load

@@ -48,6 +48,7 @@ class ClassicMembers:
 
     def __init__(self, rules: ConsumerRules) -> None:
         self._rules = rules
+        self._is_preview = rules.config.release.behaviour.has_consumer_protocol_preview
 
     def decide_join(
         self, request: JoinGroupRequest, client: Client, member_uuid: str, now: Now
@@ -113,7 +114,7 @@ class ClassicMembers:
         )
         owned = set(partitions_of(by_topic_id(subscription.owned_partitions, rules.image)))
         rules.update_member(change, member_id, member)
-        if not (replaces_consumer and can_downgrade(group, rules.config)):
+        if self._is_preview or not (replaces_consumer and can_downgrade(group, rules.config)):
             rules.advance(change, member_id, owned)
             rules.extend_session(group, member_id, change.now)
             rules.timers.cancel(group.group_id, member_id, JOIN)
@@ -214,6 +215,8 @@ class ClassicMembers:
                 member_id = group.static_members.get(instance_id, "")
             try:
                 check_member(group, member_id, instance_id)
+                if self._is_preview and not group.is_classic(member_id):
+                    raise RequestError(ErrorCode.UNKNOWN_MEMBER_ID)
             except RequestError as error:
                 outcome.error_code = error.code
             else:

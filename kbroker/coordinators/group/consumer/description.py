@@ -42,13 +42,13 @@ def _member(group: ConsumerGroup, member_id: str, image: MetadataImage) -> wire.
         client_host=member.client_host,
         subscribed_topic_names=member.subscribed_topic_names,
         subscribed_topic_regex=member.subscribed_topic_regex,
-        assignment=_with_names(by_topic(held_epochs(current)), image),
-        target_assignment=_with_names(group.target(member_id), image),
+        assignment=with_names(by_topic(held_epochs(current)), image),
+        target_assignment=with_names(group.target(member_id), image),
         member_type=CLASSIC_MEMBER if group.is_classic(member_id) else CONSUMER_MEMBER,
     )
 
 
-def _with_names(assignment: Assignment, image: MetadataImage) -> wire.Assignment:
+def with_names(assignment: Assignment, image: MetadataImage) -> wire.Assignment:
     return wire.Assignment(
         topic_partitions=[
             wire.TopicPartitions(topic_id=topic_id, topic_name=topic.name, partitions=indexes)

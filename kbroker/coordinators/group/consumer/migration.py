@@ -22,7 +22,6 @@ from .group import CURRENT, MEMBER, Current, Member, partitions_of, stored_epoch
 
 if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
-    from kbroker.controller.image import MetadataImage
     from kbroker.coordinators.group.classic.group import ClassicGroup
     from kbroker.coordinators.group.modern.change import Change
     from kbroker.coordinators.group.modern.rules import ModernRules
@@ -48,7 +47,7 @@ def upgrade(rules: Rules, change: Change[ConsumerGroup], classic: ClassicGroup) 
         raise _cannot_upgrade(classic, "the group size exceeds the consumer group maximum size")
     try:
         targets = {
-            member_id: target_value(_upgrade_member(change, classic, member, rules.image))
+            member_id: target_value(_upgrade_member(rules, change, classic, member))
             for member_id, member in classic.members.items()
         }
     except ProtocolError as error:
@@ -65,21 +64,18 @@ def upgrade(rules: Rules, change: Change[ConsumerGroup], classic: ClassicGroup) 
 
 
 def _upgrade_member(
-    change: Change[ConsumerGroup],
-    classic: ClassicGroup,
-    member: ClassicMember,
-    image: MetadataImage,
+    rules: Rules, change: Change[ConsumerGroup], classic: ClassicGroup, member: ClassicMember
 ) -> Assignment:
     assignment: Assignment = {}
     if member.assignment:
         assigned = decode_embedded(ConsumerProtocolAssignment, member.assignment)
-        if assigned.user_data:
+        if assigned.user_data and not rules.config.release.behaviour.has_consumer_protocol_preview:
             raise _cannot_upgrade(
                 classic,
                 "an unsupported custom assignor is in use. Please refer to the documentation or "
                 "switch to a default assignor before re-attempting the upgrade",
             )
-        assignment = by_topic_id(assigned.assigned_partitions, image)
+        assignment = by_topic_id(assigned.assigned_partitions, rules.image)
     # During a rebalance the group may have no protocol yet, or one that a newcomer lacks.
     metadata = dict(member.protocols).get(classic.protocol_name or "", member.protocols[0][1])
     subscription = decode_embedded(ConsumerProtocolSubscription, metadata)

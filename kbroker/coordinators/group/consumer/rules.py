@@ -16,6 +16,7 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatResponse,
 )
 
+from .assignors import ASSIGNORS
 from .classic_members import ClassicMembers
 from .description import describe_group
 from .group import (
@@ -47,6 +48,7 @@ if TYPE_CHECKING:
 
     from kbroker.coordinators.group.classic.group import ClassicGroup
     from kbroker.coordinators.group.classic.join_rules import Client
+    from kbroker.coordinators.group.modern.groups import ModernGroups
     from kbroker.coordinators.runtime.result import Now
     from kbroker.wire.messages.consumer_group_describe import DescribedGroup
     from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
@@ -63,6 +65,15 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
 
     group_class = ConsumerGroup
     check_heartbeat = staticmethod(check_heartbeat)
+    assignors = ASSIGNORS
+
+    @classmethod
+    def create(cls, modern: ModernGroups) -> ConsumerRules:
+        if not modern.config.release.behaviour.has_consumer_protocol_preview:
+            return cls(modern)
+        from .preview import PreviewRules
+
+        return PreviewRules(modern)
 
     @property
     def classic_members(self) -> ClassicMembers:
@@ -200,9 +211,8 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
         group = change.group
         if self.is_assignment_due(group, change.now):
             assignor = preferred_assignor(group, self.config)
-            self.write_targets(
-                change, changed_targets(group, assignor, self.image), change.now.wall_ms
-            )
+            targets = changed_targets(group, self.assignors[assignor], self.image)
+            self.write_targets(change, targets, change.now.wall_ms)
             log.info(
                 "group %s: epoch %d has %s (%s assignor)",
                 group.group_id,

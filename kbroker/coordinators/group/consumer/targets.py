@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
 
+    from .assignors import Assignor
     from .group import ConsumerGroup, Target
 
 log = logging.getLogger("kbroker.groups")
@@ -42,7 +43,9 @@ def preferred_assignor(group: ConsumerGroup, config: BrokerConfig) -> str:
     return max(candidates, key=votes.__getitem__, default=offered[0])
 
 
-def changed_targets(group: ConsumerGroup, assignor: str, image: MetadataImage) -> dict[str, Target]:
+def changed_targets(
+    group: ConsumerGroup, assign: Assignor, image: MetadataImage
+) -> dict[str, Target]:
     """Run the assignor and return the targets that differ from the stored ones, by member id."""
     subscriptions: dict[tuple[str | None, ...], frozenset[bytes]] = {}
     members = {}
@@ -59,6 +62,6 @@ def changed_targets(group: ConsumerGroup, assignor: str, image: MetadataImage) -
     counts = {topic.topic_id: len(topic.partitions) for topic in topics}
     return {
         member_id: target_value(assignment)
-        for member_id, assignment in ASSIGNORS[assignor](members, counts).items()
+        for member_id, assignment in assign(members, counts).items()
         if assignment != members[member_id].previous or member_id not in group.targets
     }

@@ -28,7 +28,7 @@ def check_heartbeat(
         check_not_blank(request.member_id, "MemberId")
     check_common_fields(request)
     if epoch == JOIN_EPOCH:
-        _check_join(request)
+        _check_join(request, config)
     elif epoch < STATIC_LEAVE_EPOCH:
         raise invalid_request("MemberEpoch is invalid.")
     offered = offered_assignors(config.group_consumer_assignors)
@@ -40,9 +40,14 @@ def check_heartbeat(
         )
 
 
-def _check_join(request: ConsumerGroupHeartbeatRequest) -> None:
+def _check_join(request: ConsumerGroupHeartbeatRequest, config: BrokerConfig) -> None:
     if request.topic_partitions != []:
         raise invalid_request("TopicPartitions must be empty when (re-)joining.")
+    if (
+        config.release.behaviour.has_consumer_protocol_preview
+        and not request.subscribed_topic_names
+    ):
+        raise invalid_request("SubscribedTopicNames must be set in first request.")
     if request.subscribed_topic_names is None and request.subscribed_topic_regex is None:
         raise invalid_request(
             "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when "

@@ -55,6 +55,11 @@ class ModernRules(ABC, Generic[GroupT]):
         self.timers = modern.timers
         self.type_name = self.group_class.TYPE.name
 
+    @classmethod
+    def create(cls, modern: ModernGroups) -> ModernRules[GroupT]:
+        """Return the rules of this type, as the broker's release has them."""
+        return cls(modern)
+
     @abstractmethod
     def validate_commit(
         self,
@@ -111,14 +116,15 @@ class ModernRules(ABC, Generic[GroupT]):
         """Return a change of the group that a member joins, which is new if there is none."""
         if group_id in self.modern.groups:
             return Change(self.find(group_id), now)
-        change = Change(self.group_class(group_id), now)
-        if not self.config.release.behaviour.starts_groups_at_epoch_one:
-            change.group.epoch = change.group.assignment_epoch = 0
+        change = Change(self.new_group(group_id), now)
         classic = self.modern.classic.groups.get(group_id)
         if classic is not None:
             change.records.append(GroupRemoved(group_id))
             self.take_over(change, classic)
         return change
+
+    def new_group(self, group_id: str) -> GroupT:
+        return self.group_class(group_id)
 
     def take_over(self, change: Change[GroupT], classic: ClassicGroup) -> None:
         """Fill a new group from the classic group that it replaces, or refuse to replace it."""
@@ -165,8 +171,6 @@ class ModernRules(ABC, Generic[GroupT]):
         """Return True if the target assignment is stale and the assignment interval has passed."""
         if group.assignment_epoch >= group.epoch:
             return False
-        if not self.config.release.has_key("BROKER", "group.consumer.assignment.interval.ms"):
-            return True
         # The age is negative if the previous coordinator's clock was ahead: do not wait for that.
         age_ms = now.wall_ms - group.assignment_timestamp_ms
         return not 0 <= age_ms < self.setting(group.group_id, "assignment_interval_ms")
