@@ -363,8 +363,14 @@ def normalisations() -> list[tuple[str, str]]:
 
 
 def normalised(transcript: Sequence[Entry], names: Names) -> list[Tree]:
-    """Return a transcript's responses in normalised form."""
-    return [_normal(entry.api, "", entry.answer, names) for entry in transcript]
+    """Return a transcript's responses in normalised form.
+
+    Most responses recur. Equal ones are normalised once, and share the result.
+    """
+    keys = [(entry.api, repr(entry.answer)) for entry in transcript]
+    distinct = dict(zip(keys, transcript, strict=True))
+    found = {key: _normal(entry.api, "", entry.answer, names) for key, entry in distinct.items()}
+    return [found[key] for key in keys]
 
 
 @cache

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import gc
 import threading
 import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -19,7 +21,7 @@ from .normal import Names
 from .peer import Peer
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
 
     from .peer import Entry
     from .scenarios import Scenario
@@ -82,6 +84,19 @@ def playable(scenarios: Sequence[Scenario], versions: Served) -> list[Scenario]:
     return [s for s in scenarios if s.is_playable(versions)]
 
 
+@contextmanager
+def without_collection() -> Iterator[None]:
+    """Pause the garbage collector, which would walk the growing transcripts over and over."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
+
+
+@without_collection()
 def play_all(
     scenarios: Sequence[Scenario],
     sides: Mapping[str, Side],

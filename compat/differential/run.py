@@ -13,7 +13,7 @@ from kbroker.wire.api_keys import API_TABLE
 from .choices import choice_for
 from .compare import UNHEARD, Difference, unequal
 from .normal import normalised
-from .playing import Side, askable, play_all, playable
+from .playing import Side, askable, play_all, playable, without_collection
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -167,6 +167,7 @@ def _shared(report: Report, left: Served, right: Served) -> Served:
     return askable(left, right)
 
 
+@without_collection()
 def _compare(run: Run, versions: Served, *, recorded: bool) -> None:
     report = run.report
     by_name = {API_TABLE[key].name: served for key, served in versions.items()}
@@ -192,10 +193,12 @@ def _compare_scenario(
     common = paired(left, right)
     rights = [numbered_right[key] for key in common]
     report.scenarios[name] = len(common)
+    compared: dict[tuple[int, int], list[tuple[str, Tree, Tree]]] = {}  # most pairs recur
     for key, (first, second) in common.items():
         one, other = numbered_left[key], numbered_right[key]
         report.asked[one.api, one.version] += 1
-        fields = list(unequal(first, second))
+        if (fields := compared.get((id(first), id(second)))) is None:
+            fields = compared[id(first), id(second)] = list(unequal(first, second))
         if not fields and one.unheard and other.unheard:
             # The outcomes are equal only because both timed out, so nothing was compared.
             fields = [(UNHEARD, first, second)]
