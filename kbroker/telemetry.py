@@ -105,8 +105,14 @@ class Telemetry:
     """A broker's telemetry clients. The least recently seen are evicted above a limit."""
 
     def __init__(
-        self, image: MetadataImage, rng: random.Random, bytes_max: Callable[[], int]
+        self,
+        image: MetadataImage,
+        rng: random.Random,
+        bytes_max: Callable[[], int],
+        *,
+        forgets_disconnected: bool = True,
     ) -> None:
+        self._forgets_disconnected = forgets_disconnected
         self._image = image
         self._rng = rng
         self._bytes_max = bytes_max
@@ -196,7 +202,8 @@ class Telemetry:
                 else known.attributes
             )
             known = self._instances[instance_id] = self._made(instance_id, attributes)
-            connection.when_lost("telemetry", partial(self._instances.pop, instance_id, None))
+            if self._forgets_disconnected:
+                connection.when_lost("telemetry", partial(self._instances.pop, instance_id, None))
         self._instances.move_to_end(instance_id)
         if len(self._instances) > INSTANCES_MAX:
             self._instances.popitem(last=False)

@@ -41,7 +41,7 @@ NO_LIMIT = {
 }
 # Listeners are those of the start; providers and hosts that can be none are refused.
 REFUSED = {
-    *("listeners", "listener.security.protocol.map", "config.providers"),
+    *("listeners", "advertised.listeners", "listener.security.protocol.map", "config.providers"),
     "max.connections.per.ip.overrides",
 }
 # Apache Kafka reports an internal exception here, so the message differs.

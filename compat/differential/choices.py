@@ -187,6 +187,20 @@ CHOICES: tuple[Choice, ...] = (
         "*-2147*",
         "None",
     ),
+    Choice(
+        "fixed listeners",
+        "configs.resources: v* advertised.listeners=*",
+        "responses<*>.error_message",
+        "*Advertised listeners cannot be altered*",
+        "Cannot update these configs dynamically*",
+    ),
+    *(
+        Choice("no false upgrade", "features.one_level: v1 kraft.version to 1, type 1", *values)
+        for values in (
+            ("results<*>.error_code", "NONE", "INVALID_UPDATE_VERSION"),
+            ("results<*>.error_message", "None", "*when the cluster is formatted."),
+        )
+    ),
     # The controller of a node alone is reached within the process.
     Choice("a node alone", "admin.quorum: v2 *", "nodes<*>.listeners", right="<>"),
     # kbroker does not parse the records of a batch that it stores unchanged.
@@ -244,6 +258,8 @@ CHOICES: tuple[Choice, ...] = (
 # In short. docs/differences.md says more, in the row marked `<!-- choice: NAME -->`.
 REASONS = {
     "tasks are kept": "A lost response or a static rejoin costs a streams member no tasks.",
+    "fixed listeners": "All changes of listeners at run time are refused with the same words.",
+    "no false upgrade": "Kafka 3.9 cannot make a static quorum dynamic, but reports success.",
     "a node alone": "A node's own controller is reached within the process.",
     "created topics": "Metadata that creates a topic is answered with the topic, not an error.",
     "a clear error": "Where Apache Kafka fails internally or is silent, an error says why.",

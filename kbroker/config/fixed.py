@@ -28,7 +28,7 @@ STORE_KEYS: Final = (
 )
 # Kafka reads these again when it adds a listener. Here listeners are fixed at the start.
 _OF_LISTENERS: Final = (
-    *("listeners", "listener.security.protocol.map"),
+    *("listeners", "advertised.listeners", "listener.security.protocol.map"),
     *("principal.builder.class", "ssl.engine.factory.class"),
 )
 

@@ -41,6 +41,13 @@ if TYPE_CHECKING:
     from collections.abc import Container, Mapping
 
 _TAGS = "streams.rack.aware.assignment.tags"
+_NOT_DYNAMIC = "Cannot update these configs dynamically"
+_ONLY_PER_BROKER = (
+    "Cannot update these configs at default cluster level, broker id must be specified"
+)
+_ONLY_PER_LISTENER = (
+    "These security configs can be dynamically updated only per-listener using the listener prefix"
+)
 
 
 class ConfigProblem(NamedTuple):
@@ -164,13 +171,10 @@ class ConfigSchema:
         known = [key for key in values if key in keys]
         fixed = [key for key in known if keys[key].scope is READ_ONLY]
         if fixed:
-            return _not_dynamic(fixed)
+            return self._refuse_keys(_NOT_DYNAMIC, fixed)
         security = [key for key in known if key in STORE_KEYS]
         if security:
-            return _invalid_request(
-                "These security configs can be dynamically updated only per-listener using the "
-                f"listener prefix: [{', '.join(security)}]"
-            )
+            return self._refuse_keys(_ONLY_PER_LISTENER, security)
         try:
             for key in QUOTA_KEYS:
                 if key in values:
@@ -181,12 +185,9 @@ class ConfigSchema:
                 keys[key].parse(values[key])
             own = [key for key in known if keys[key].scope is PER_BROKER]
             if own and name == CLUSTER_DEFAULT:
-                return _invalid_request(
-                    "Cannot update these configs at default cluster level, broker id must be "
-                    f"specified: [{', '.join(own)}]"
-                )
+                return self._refuse_keys(_ONLY_PER_BROKER, own)
             if fixed := [key for key in values if self._broker.is_fixed(key)]:
-                return _not_dynamic(fixed)
+                return self._refuse_keys(_NOT_DYNAMIC, fixed)
             for key, text in values.items():
                 if key not in keys and (prefixed := self._broker.find_key(key)) is not None:
                     prefixed.parse(text)
@@ -202,6 +203,10 @@ class ConfigSchema:
         except ConfigError as error:
             return _invalid_request(str(error))
         return None
+
+    def _refuse_keys(self, why: str, keys: list[str]) -> ConfigProblem:
+        form = "[{}]" if self._broker.release.behaviour.names_refused_keys_as_lists else "Set({})"
+        return _invalid_request(f"{why}: {form.format(', '.join(keys))}")
 
     def _check_group(self, name: str, values: Mapping[str, str]) -> ConfigProblem | None:
         if not name:
@@ -287,10 +292,6 @@ def _check_group_lists(config: GroupConfig) -> None:
 def _check_repeated(key: Key[Value], text: str) -> None:
     if key.type is ConfigType.LIST and has_repeated(text):
         raise ConfigError(f"Configuration '{key.name}' values must not be duplicated.")
-
-
-def _not_dynamic(keys: list[str]) -> ConfigProblem:
-    return _invalid_request(f"Cannot update these configs dynamically: [{', '.join(keys)}]")
 
 
 def _invalid_request(message: str) -> ConfigProblem:

@@ -138,7 +138,12 @@ def assemble(
         clock=clock,
         disk=disk,
     )
-    telemetry = Telemetry(image, rng, lambda: config.telemetry_max_bytes)
+    telemetry = Telemetry(
+        image,
+        rng,
+        lambda: config.telemetry_max_bytes,
+        forgets_disconnected=config.release.behaviour.forgets_disconnected_telemetry,
+    )
     controller.add_listener(lambda delta, offset, epoch: replicas.publisher.apply(delta, image))
     controller.add_listener(lambda delta, offset, epoch: registration.on_metadata(delta, image))
     controller.add_listener(lambda delta, offset, epoch: telemetry.on_metadata(delta))

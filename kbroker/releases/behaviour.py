@@ -27,6 +27,12 @@ class Behaviour(NamedTuple):
     """DescribeConfigs shows a client metrics subscription's defaults and types, and only the
     requested keys. Otherwise it shows all stored values, and nothing else."""
 
+    names_refused_keys_as_lists: bool = True
+    """An error about dynamic broker keys names them as `[a, b]`, not as `Set(a, b)`."""
+
+    forgets_disconnected_telemetry: bool = True
+    """A telemetry client's state ends with its connection, not only when it expires."""
+
     updates_features_together: bool = True
     """UpdateFeatures changes all of its features or none. Otherwise each has its own result."""
 
@@ -131,6 +137,8 @@ _V3_9: Final = _V4_3._replace(
     # Keys and features
     tidies_lists=False,
     describes_default_subscriptions=False,
+    names_refused_keys_as_lists=False,
+    forgets_disconnected_telemetry=False,
     updates_features_together=False,
     upgrades_kraft_version=False,
     # APIs and the server

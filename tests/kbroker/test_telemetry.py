@@ -167,6 +167,18 @@ async def test_a_client_instance_is_removed_when_it_disconnects(rig: TelemetryCl
     rig.get()
 
 
+async def test_in_release_3_9_a_client_is_remembered_after_it_disconnects(
+    rig: TelemetryClient,
+) -> None:
+    rig.telemetry = Telemetry(rig.image, random.Random(1), lambda: 1, forgets_disconnected=False)
+    rig.get()
+    rig.disconnect()
+    rig.connect()
+    with pytest.raises(RequestError) as refused:
+        rig.get()
+    assert refused.value.code == ErrorCode.THROTTLING_QUOTA_EXCEEDED
+
+
 async def test_an_idle_client_instance_is_removed_after_three_push_intervals(
     rig: TelemetryClient, mock_clock: MockClock
 ) -> None:

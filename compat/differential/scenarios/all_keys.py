@@ -57,6 +57,7 @@ def of_a_broker(peer: Peer) -> None:
             one.name: said(one)
             for one in answer.results[0].configs
             if one.name != "kbroker.release"
+            and (one.name not in OWN_KEYS or one.config_type)  # set, but unknown in this release
         }
         peer.note(step, dict(sorted(configs.items())))
 

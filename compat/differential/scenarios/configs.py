@@ -26,6 +26,14 @@ if TYPE_CHECKING:
 UNKNOWN, TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP = 0, 2, 4, 8, 16, 32
 SET, DELETE, APPEND, SUBTRACT = range(4)
 
+# Topic keys that Kafka 4.0 removed, and values that it began to refuse or to rewrite.
+OLD_CONFIGS = (
+    *(("message.format.version", each) for each in ("0.10.2.1", "2.8", "4.0", "4.0-IV1", "x")),
+    *(("message.downconversion.enable", each) for each in ("FALSE", "no")),
+    *(("message.timestamp.difference.max.ms", each) for each in ("-1", "1000")),
+    *(("segment.bytes", each) for each in ("13", "14")),
+    *(("cleanup.policy", each) for each in ("delete,delete", "delete,")),
+)
 # Of a broker, those that do not depend on where and how it was started.
 BROKER_KEYS = (
     "log.retention.hours",
@@ -211,6 +219,11 @@ def topic_changes(peer: Peer) -> None:
         applied.wait()
         then = describe(TOPIC, topic, ["retention.ms"])
         peer.probe(f"v{version} dry run then", then, peer.last(DescribeConfigsRequest))
+    if 0 in peer.shared(DescribeConfigsRequest):  # a release before 4.0
+        for key, value in OLD_CONFIGS:
+            if (key, value) not in CONFIGS:
+                change((key, SET, value))
+        peer.probe("with the old keys", describe(TOPIC, topic, synonyms=True), 1)
 
 
 @scenario(IncrementalAlterConfigsRequest, DescribeConfigsRequest, alone=True)

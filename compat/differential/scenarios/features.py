@@ -284,13 +284,16 @@ def telemetry(peer: Peer) -> None:
     get("after that, forgiven")
     push("a codec that there is not", compression_type=9)
     peer.drop("quiet")
-    # Both brokers notice a closed connection only after a moment.
-    peer.until(
-        GetTelemetrySubscriptionsRequest(client_instance_id=one),
-        0,
-        GetTelemetrySubscriptionsResponse,
-        lambda answer: not answer.error_code,
-    )
+    if 0 in peer.shared(DescribeConfigsRequest):  # a release before 4.0 remembers the client
+        get("on a new connection")
+    else:
+        # Both brokers notice a closed connection only after a moment.
+        peer.until(
+            GetTelemetrySubscriptionsRequest(client_instance_id=one),
+            0,
+            GetTelemetrySubscriptionsResponse,
+            lambda answer: not answer.error_code,
+        )
 
     subscription = get("the other", other)
     push("too much", other, subscription_id=subscription, metrics=bytes((1 << 20) + 1))

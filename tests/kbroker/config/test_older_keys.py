@@ -90,6 +90,11 @@ def test_a_topics_values_are_checked_by_the_rules_of_the_release(key, text, reas
     assert found is None if reason is None else reason in found
 
 
+def test_advertised_listeners_cannot_be_changed_although_the_release_lists_them_as_dynamic():
+    found = problem(old(), {"advertised.listeners": "PLAINTEXT://h:1"}, BROKER, "1")
+    assert found == "Cannot update these configs dynamically: Set(advertised.listeners)"
+
+
 def test_the_default_release_refuses_the_old_topic_keys_and_small_segments():
     assert "Unknown topic config name" in problem(BrokerConfig(), {DIFFERENCE: "5"})
     assert "at least 1048576" in problem(BrokerConfig(), {"segment.bytes": "200"})
