@@ -127,6 +127,8 @@ class DynamicConfigs:
         """Return a broker resource's values, without those that only another release accepts."""
         valid: dict[str, str] = {}
         for name, text in self.overrides(ResourceType.BROKER, resource_name).items():
+            if self.broker.is_fixed(name):
+                continue  # it has a warning of its own
             if problem := _problem(self.broker.find_key(name), text):
                 logger.error("Dynamic broker configuration is not applied: %s", problem)
             else:
