@@ -18,6 +18,7 @@ import trio
 from kbroker.config.client_metrics import ClientMetricsConfig, match_patterns
 from kbroker.config.errors import ConfigError
 from kbroker.java_order import hash_map_order, string_hash
+from kbroker.releases.release import DEFAULT
 from kbroker.storage.crc import crc32c
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     from kbroker.controller.image import MetadataImage
     from kbroker.network.connection_info import ConnectionInfo
     from kbroker.patterns import Pattern
+    from kbroker.releases.behaviour import Behaviour
 
 log = logging.getLogger("kbroker.telemetry")
 
@@ -109,10 +111,9 @@ class Telemetry:
         image: MetadataImage,
         rng: random.Random,
         bytes_max: Callable[[], int],
-        *,
-        forgets_disconnected: bool = True,
+        behaviour: Behaviour = DEFAULT.behaviour,
     ) -> None:
-        self._forgets_disconnected = forgets_disconnected
+        self._behaviour = behaviour
         self._image = image
         self._rng = rng
         self._bytes_max = bytes_max
@@ -151,7 +152,8 @@ class Telemetry:
             instance_id = random_uuid(self._rng)
         now_ms = _now_ms()
         instance = self._instance(instance_id, client_id, connection, now_ms)
-        if not instance.may_get(now_ms) and instance.last_error not in _FORGIVEN:
+        is_forgiven = self._behaviour.forgives_telemetry_errors and instance.last_error in _FORGIVEN
+        if not instance.may_get(now_ms) and not is_forgiven:
             raise RequestError(ErrorCode.THROTTLING_QUOTA_EXCEEDED)
         instance.last_error = ErrorCode.NONE
         return instance_id, instance
@@ -202,7 +204,7 @@ class Telemetry:
                 else known.attributes
             )
             known = self._instances[instance_id] = self._made(instance_id, attributes)
-            if self._forgets_disconnected:
+            if self._behaviour.forgets_disconnected_telemetry:
                 connection.when_lost("telemetry", partial(self._instances.pop, instance_id, None))
         self._instances.move_to_end(instance_id)
         if len(self._instances) > INSTANCES_MAX:

@@ -138,12 +138,7 @@ def assemble(
         clock=clock,
         disk=disk,
     )
-    telemetry = Telemetry(
-        image,
-        rng,
-        lambda: config.telemetry_max_bytes,
-        forgets_disconnected=config.release.behaviour.forgets_disconnected_telemetry,
-    )
+    telemetry = Telemetry(image, rng, lambda: config.telemetry_max_bytes, config.release.behaviour)
     controller.add_listener(lambda delta, offset, epoch: replicas.publisher.apply(delta, image))
     controller.add_listener(lambda delta, offset, epoch: registration.on_metadata(delta, image))
     controller.add_listener(lambda delta, offset, epoch: telemetry.on_metadata(delta))

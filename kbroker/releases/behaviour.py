@@ -33,6 +33,9 @@ class Behaviour(NamedTuple):
     forgets_disconnected_telemetry: bool = True
     """A telemetry client's state ends with its connection, not only when it expires."""
 
+    forgives_telemetry_errors: bool = True
+    """After a push with a stale subscription or an unknown codec, a client may ask at once."""
+
     updates_features_together: bool = True
     """UpdateFeatures changes all of its features or none. Otherwise each has its own result."""
 
@@ -139,6 +142,7 @@ _V3_9: Final = _V4_3._replace(
     describes_default_subscriptions=False,
     names_refused_keys_as_lists=False,
     forgets_disconnected_telemetry=False,
+    forgives_telemetry_errors=False,
     updates_features_together=False,
     upgrades_kraft_version=False,
     # APIs and the server

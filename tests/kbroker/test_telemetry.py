@@ -11,6 +11,7 @@ import trio.testing
 from kbroker.controller.delta import ImageDelta
 from kbroker.controller.image import MetadataImage
 from kbroker.network.connection_info import ConnectionInfo
+from kbroker.releases.release import RELEASES
 from kbroker.storage.compression import Codec, compress
 from kbroker.telemetry import INSTANCES_MAX, Telemetry
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -167,11 +168,12 @@ async def test_a_client_instance_is_removed_when_it_disconnects(rig: TelemetryCl
     rig.get()
 
 
-async def test_in_release_3_9_a_client_is_remembered_after_it_disconnects(
+async def test_in_release_3_9_a_client_is_throttled_even_after_an_error_and_a_disconnect(
     rig: TelemetryClient,
 ) -> None:
-    rig.telemetry = Telemetry(rig.image, random.Random(1), lambda: 1, forgets_disconnected=False)
-    rig.get()
+    rig.telemetry = Telemetry(rig.image, random.Random(1), lambda: 1, RELEASES["3.9"].behaviour)
+    subscription, _, _ = rig.get()
+    assert rig.push(subscription ^ 1) == ErrorCode.UNKNOWN_SUBSCRIPTION_ID
     rig.disconnect()
     rig.connect()
     with pytest.raises(RequestError) as refused:
