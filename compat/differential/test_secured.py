@@ -6,7 +6,6 @@ from compat.apache import chosen
 from compat.brokers import Kbroker
 from kbroker.apis import apis_of
 from kbroker.controller_apis import controller_apis_of
-from kbroker.releases.release import NEWEST
 
 from .recording import read
 from .report import as_text
@@ -16,19 +15,19 @@ from .scenarios.secured.rights import LOGINS
 from .secured import recorded_secured, secured_broker
 
 
-@pytest.mark.skipif(chosen() is not NEWEST, reason="only the newest release is recorded")
+@pytest.mark.skipif(not recorded_secured(chosen()).exists(), reason="this release is not recorded")
 def test_every_api_is_authorized_and_throttled_as_in_apache_kafka(tmp_path):
     broker = secured_broker(Kbroker, tmp_path)
     broker.start()
     try:
-        run = compare_with_recording(read(recorded_secured(NEWEST)), broker, secured_scenarios())
+        run = compare_with_recording(read(recorded_secured(chosen())), broker, secured_scenarios())
         assert "Traceback" not in broker.log.read_text()
     finally:
         broker.wipe()
     assert not run.report.differences, as_text(run.report)
     assert not run.report.lacking, "python -m compat.differential record --secured"
     sent = {entry.step for entry in run.right["rights.nothing_user"].transcript}
-    for where, apis in (("", apis_of(NEWEST)), ("controller ", controller_apis_of(NEWEST))):
+    for where, apis in (("", apis_of(chosen())), ("controller ", controller_apis_of(chosen()))):
         for api in apis:
             if api.is_advertised and api.key not in LOGINS:
                 assert f"{where}{api.name} v{api.max_version} #0" in sent

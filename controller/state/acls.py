@@ -38,7 +38,10 @@ from .result import Result
 
 if TYPE_CHECKING:
     from kbroker.controller.context import DecisionContext
+    from kbroker.releases.release import Release
     from kbroker.wire.message import Message
+
+TWO_PHASE_COMMIT = "transaction.two.phase.commit.enable"  # came with the operation (KIP-939)
 
 
 def decide_create_acls(
@@ -54,7 +57,7 @@ def decide_create_acls(
     results: list[AclCreationResult] = []
     for acl in acls:
         try:
-            _check_acl(acl)
+            _check_acl(acl, context.settings.release)
             _check_host(acl.host, context)
         except RequestError as error:
             results.append(AclCreationResult(error_code=error.code, error_message=error.message))
@@ -78,7 +81,7 @@ def decide_delete_acls(
     results: list[DeleteAclsFilterResult] = []
     for wanted in request.filters:
         selected = {acl_id: acl for acl_id, acl in acls.items() if is_selected(acl, wanted)}
-        problem = _filter_problem(wanted)
+        problem = _filter_problem(wanted, context.settings.release)
         if len(removed) + sum(each not in removed for each in selected) > RECORDS_A_REQUEST_MAX:
             problem = (
                 f"Cannot remove more than {RECORDS_A_REQUEST_MAX} acls in a single delete "
@@ -123,7 +126,7 @@ def _acl(creation: AclCreation) -> Acl:
     )
 
 
-def _check_acl(acl: Acl) -> None:
+def _check_acl(acl: Acl, release: Release) -> None:
     if acl.resource_type == AclResource.CLUSTER and acl.resource_name != CLUSTER_NAME:
         raise _invalid(f"The only valid name for the CLUSTER resource is {CLUSTER_NAME}")
     if not acl.resource_name:
@@ -131,7 +134,7 @@ def _check_acl(acl: Acl) -> None:
     for field, code in (
         ("resourceType", AclResource(acl.resource_type)),
         ("patternType", PatternType(acl.pattern_type)),
-        ("operation", AclOperation(acl.operation)),
+        ("operation", _operation(acl.operation, release)),
         ("permissionType", Permission(acl.permission_type)),
     ):
         if not code:
@@ -175,10 +178,17 @@ def _range_problem(host: str) -> str | None:
     return f"Could not parse [{host}] - prefix length must be between 0 and 128"
 
 
-def _filter_problem(wanted: DeleteAclsFilter) -> str | None:
+def _operation(code: int, release: Release) -> AclOperation:
+    """Return the operation with this code, or UNKNOWN if the release lacks it."""
+    if code == AclOperation.TWO_PHASE_COMMIT and not release.has_key("BROKER", TWO_PHASE_COMMIT):
+        return AclOperation.UNKNOWN
+    return AclOperation(code)
+
+
+def _filter_problem(wanted: DeleteAclsFilter, release: Release) -> str | None:
     if not (AclResource(wanted.resource_type_filter) and PatternType(wanted.pattern_type_filter)):
         return "Unknown patternFilter."
-    if not (AclOperation(wanted.operation) and Permission(wanted.permission_type)):
+    if not (_operation(wanted.operation, release) and Permission(wanted.permission_type)):
         return "Unknown entryFilter."
     return None
 

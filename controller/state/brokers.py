@@ -359,7 +359,7 @@ def decide_unregister_broker(
     image = context.image
     broker = image.brokers.get(request.broker_id)
     if broker is None:
-        is_explained = context.settings.release.behaviour.explains_unknown_brokers
+        is_explained = context.settings.release.behaviour.explains_refused_unregistration
         raise RequestError(
             ErrorCode.BROKER_ID_NOT_REGISTERED,
             f"Broker ID {request.broker_id} is not currently registered" if is_explained else "",

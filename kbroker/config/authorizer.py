@@ -21,6 +21,7 @@ class AuthorizerSettings(NamedTuple):
     super_users: frozenset[str]
     allows_without_acl: bool
     waits_for_acls: bool = True
+    matches_ranges: bool = True  # otherwise a host in CIDR notation is a text that matches nobody
 
 
 def authorizer_settings(config: BrokerConfig) -> AuthorizerSettings | None:

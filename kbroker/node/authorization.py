@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.config.authorizer import authorizer_settings
+from kbroker.controller.features import CIDR_HOSTS_SINCE
 
 if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
@@ -23,6 +24,8 @@ def with_authorizer(
     from kbroker.security.authorization.authorizer import Authorizer
     from kbroker.security.authorization.rules.call import guarded
 
+    has_ranges = CIDR_HOSTS_SINCE in config.release.metadata_level_names
+    settings = settings._replace(matches_ranges=has_ranges)
     authorizer = Authorizer(
         controller.image, settings, lambda: controller.has_loaded or not settings.waits_for_acls
     )

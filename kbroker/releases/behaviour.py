@@ -52,8 +52,14 @@ class Behaviour(NamedTuple):
     says_that_broker_id_is_deprecated: bool = True
     """The error for a broker.id that differs from node.id says that broker.id is deprecated."""
 
-    explains_unknown_brokers: bool = True
-    """UnregisterBroker for an unknown broker gets a message along with its error code."""
+    explains_refused_unregistration: bool = True
+    """A refused UnregisterBroker gets a message along with its error code."""
+
+    names_missing_cluster_right: bool = True
+    """The message that refuses a request for lack of a right on the cluster names that right."""
+
+    explains_denied_broker_configs: bool = False
+    """A broker that denies a change of its configs sends a message along with the error code."""
 
     merges_listed_offsets: bool = True
     """A ListOffsets response has each topic and partition once, and no topic without partitions.
@@ -146,7 +152,9 @@ _V3_9: Final = _V4_3._replace(
     updates_features_together=False,
     upgrades_kraft_version=False,
     # APIs and the server
-    explains_unknown_brokers=False,
+    explains_refused_unregistration=False,
+    names_missing_cluster_right=False,
+    explains_denied_broker_configs=True,
     merges_listed_offsets=False,
     # Records
     adapts_old_fetches=True,

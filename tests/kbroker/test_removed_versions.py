@@ -136,3 +136,15 @@ def test_the_checker_sees_the_highest_offset_that_list_offsets_0_returns(tmp_pat
     request.topics[0].partitions[0].max_num_offsets = count
     ListOffsetsWatch(events, request, ctx).ended(list_offsets.handle(request, ctx), None)
     assert [each.offset for each in events if isinstance(each, Listed)] == offsets
+
+
+@pytest.mark.parametrize(("release", "results"), [("3.9", [1, 1, 0]), ("4.4", [1])])
+async def test_list_offsets_merges_repeated_entries_only_in_later_releases(
+    release, results, autojump_clock
+):
+    request = request_for.list_offset("t", -1)
+    request.topics += [request.topics[0], type(request.topics[0])(name="no-partitions")]
+    async with Machine().broker(TopicSpec("t"), settings={"kbroker.release": release}) as client:
+        response = await call(client, request, 1)
+    assert [len(topic.partitions) for topic in response.topics] == results
+    assert error_codes(response) == {ErrorCode.INVALID_REQUEST}

@@ -210,11 +210,13 @@ class Access:
         denying = (AclOperation.ALL, operation)
         allowing = (*denying, *_IMPLIED_BY.get(operation, ()))
         principals = (self._principal, ALL_USERS)
+        matches_ranges = self._authorizer.settings.matches_ranges
         return [
             acl
             for acl in acls
             if acl.principal in principals
             and acl.operation in (allowing if acl.permission_type == Permission.ALLOW else denying)
+            and (matches_ranges or "/" not in acl.host)
             and matches_host(acl.host, self._host)
         ]
 

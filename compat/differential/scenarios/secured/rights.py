@@ -73,7 +73,7 @@ SEE_ALL_GROUPS = ("cluster_describe", "cluster_alter", "cluster_delete")
 NOT_AT_CONTROLLER = (ApiKey.DESCRIBE_DELEGATION_TOKEN, ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS)
 LOGINS = (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
 # Kafka prints the whole request there, with its connection and its buffers.
-REQUEST_TEXT = re.compile(r"Request .* (needs \w+ permission\.)", re.DOTALL)
+REQUEST_TEXT = re.compile(r"Request .* (needs \w+ permission\.|is not authorized\.)", re.DOTALL)
 
 
 def _play(profile: str, user_name: str, peer: Peer) -> None:

@@ -45,10 +45,21 @@ def _needs(operation: AclOperation) -> Rule:
     def rule(request: Message, call: Call) -> Result:
         if call.access.allows(operation, CLUSTER):
             return call.proceed(request)
-        usual = f"Request {call.api.name} needs {operation.name} permission."
-        return call.refuse(request, CLUSTER, _MESSAGES.get(call.api.name, usual))
+        return call.refuse(request, CLUSTER, _message(operation, call))
 
     return rule
+
+
+def _message(operation: AclOperation, call: Call) -> str | None:
+    """Return the message with which the release refuses this API, if it has one."""
+    name, behaviour = call.api.name, call.ctx.services.config.release.behaviour
+    if name in _MESSAGES:
+        return _MESSAGES[name]
+    if name == "UnregisterBroker" and not behaviour.explains_refused_unregistration:
+        return None
+    if behaviour.names_missing_cluster_right:
+        return f"Request {name} needs {operation.name} permission."
+    return f"Request {name} is not authorized."
 
 
 action: Final = _needs(AclOperation.CLUSTER_ACTION)

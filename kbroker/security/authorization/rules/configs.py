@@ -83,5 +83,8 @@ def _check(request: Any, operation: AclOperation, call: Call) -> tuple[Message, 
             alone = changed(request, resources=[resource])
             # Kafka's broker refuses these itself, without the message that its controller adds.
             is_local = call.ctx.services.is_broker and resource.resource_type in _OF_A_BROKER
-            refusals.append(call.refusal(alone, kind, None if is_local else DENIED[kind].message))
+            behaviour = call.ctx.services.config.release.behaviour
+            has_message = not is_local or behaviour.explains_denied_broker_configs
+            message = DENIED[kind].message if has_message else None
+            refusals.append(call.refusal(alone, kind, message))
     return changed(request, resources=allowed), refusals

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.coordinators.group.types import CONSUMER
 from kbroker.handlers import consumer_group_heartbeat
 from kbroker.requests.results import amended
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import (
     ConsumerGroupDescribeRequest,
     ConsumerGroupDescribeResponse,
@@ -22,6 +24,8 @@ if TYPE_CHECKING:
 
 def heartbeat(request: ConsumerGroupHeartbeatRequest, call: Call) -> Result:
     """Require Read on the group and Describe on each topic. A regex skips hidden topics."""
+    if _is_disabled(call):
+        return call.api.refuse(request, call.ctx.api_version, ErrorCode.UNSUPPORTED_VERSION, None)
     access = call.access
     if not access.allows(READ, GROUP, request.group_id):
         return call.refuse(request, GROUP)
@@ -36,6 +40,9 @@ def heartbeat(request: ConsumerGroupHeartbeatRequest, call: Call) -> Result:
 
 def describe(request: ConsumerGroupDescribeRequest, call: Call) -> Result:
     """Require Describe on each group, and on every topic that is assigned to its members."""
+
+    if _is_disabled(call):
+        return call.api.refuse(request, call.ctx.api_version, ErrorCode.UNSUPPORTED_VERSION, None)
 
     def checked(group: DescribedGroup) -> DescribedGroup:
         if all(
@@ -56,3 +63,9 @@ def describe(request: ConsumerGroupDescribeRequest, call: Call) -> Result:
         response.groups = [checked(group) for group in response.groups]
 
     return amended(describe_each(request, "group_ids", call), hide)
+
+
+def _is_disabled(call: Call) -> bool:
+    """Return True if the consumer protocol is off, which Kafka reports before it checks rights."""
+    services = call.ctx.services
+    return not CONSUMER.is_enabled(services.config, services.image)

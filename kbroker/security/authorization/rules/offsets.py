@@ -101,6 +101,8 @@ def fetch(request: OffsetFetchRequest, call: Call) -> Result:
     if call.ctx.api_version < VERSION_WITH_GROUPS:
         if not is_allowed(request):
             return call.refuse(request, GROUP)
+        if call.ctx.api_version == 0:
+            return call.proceed(request)  # which is refused as unsupported, whatever its topics
         return amended(call.proceed(request), lambda response: _hide(request, response, call))
 
     def hide_in_each(response: OffsetFetchResponse) -> None:

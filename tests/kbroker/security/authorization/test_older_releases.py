@@ -1,0 +1,93 @@
+"""Where authorization differs between the releases of Apache Kafka."""
+
+import pytest
+
+from kbroker.client.acls import creation_request
+from kbroker.security.model.acl import AclOperation, AclResource, PatternType
+from kbroker.wire.api_keys import API_TABLE, ApiKey
+from kbroker.wire.codes import ResourceType
+from kbroker.wire.errors import ErrorCode
+from tests.kit.messages import error_codes, filled
+from tests.sim.broker import Machine
+
+from .authorizing_broker import LOGIN_PORT, acl, add, log_in, running
+
+AS_3_9 = {"kbroker.release": "3.9"}
+
+
+async def ask(client, key, version, **fields):
+    api = API_TABLE[key]
+    return await client.call(filled(api.request, version, {}, fields), api.response, version)
+
+
+@pytest.mark.parametrize(
+    ("release", "of_cluster", "of_unregistration", "of_config"),
+    [
+        ("3.9", "is not authorized.", "", "Cluster authorization failed."),
+        (
+            "4.4",
+            "needs DESCRIBE permission.",
+            "Request UnregisterBroker needs ALTER permission.",
+            None,
+        ),
+    ],
+)
+async def test_a_denial_has_the_message_of_the_release(
+    release, of_cluster, of_unregistration, of_config, autojump_clock
+):
+    async with running(settings={"kbroker.release": release}) as (_, alice):
+        listed = await ask(alice, ApiKey.LIST_PARTITION_REASSIGNMENTS, 0)
+        assert listed.error_message == f"Request ListPartitionReassignments {of_cluster}"
+        assert (await ask(alice, ApiKey.UNREGISTER_BROKER, 0)).error_message == of_unregistration
+        broker = {"resource_type": ResourceType.BROKER, "resource_name": "1"}
+        altered = await ask(alice, ApiKey.INCREMENTAL_ALTER_CONFIGS, 0, **broker)
+        assert altered.responses[0].error_message == of_config
+
+
+async def test_what_3_9_does_not_support_is_refused_as_such_whatever_the_rights(autojump_clock):
+    async with running(settings=AS_3_9) as (admin, alice):
+        unsupported = {ErrorCode.UNSUPPORTED_VERSION}
+        for key in (ApiKey.CONSUMER_GROUP_HEARTBEAT, ApiKey.CONSUMER_GROUP_DESCRIBE):
+            response = await ask(alice, key, 0, group_id="g", group_ids=["g"])
+            assert error_codes(response) == unsupported
+        await add(admin, acl("DESCRIBE", "g", AclResource.GROUP))
+        fetched = await ask(
+            alice, ApiKey.OFFSET_FETCH, 0, group_id="g", name="t", partition_indexes=[0]
+        )
+        assert error_codes(fetched.topics) == unsupported
+
+
+@pytest.mark.parametrize(("release", "code"), [("3.9", ErrorCode.INVALID_REQUEST), ("4.3", 0)])
+async def test_an_acl_for_two_phase_commits_needs_a_release_that_knows_them(
+    release, code, autojump_clock
+):
+    async with running(settings={"kbroker.release": release}) as (admin, _):
+        request = creation_request([acl("TWO_PHASE_COMMIT")])
+        response = await admin.call(request, API_TABLE[ApiKey.CREATE_ACLS].response)
+        assert error_codes(response) == {code}
+
+
+@pytest.mark.parametrize(
+    ("release", "code"), [("3.9", ErrorCode.TOPIC_AUTHORIZATION_FAILED), ("4.4", 0)]
+)
+async def test_a_range_of_hosts_matches_only_in_a_release_that_has_ranges(
+    release, code, autojump_clock
+):
+    machine = Machine()
+    async with running(machine, {"kbroker.release": release}) as (admin, _):
+        await add(admin, acl("DESCRIBE", host="10.0.0.0/8"))
+        alice = await log_in(await machine.network.connect("broker", LOGIN_PORT, "10.1.2.3"))
+        assert error_codes(await ask(alice, ApiKey.LIST_OFFSETS, 1, name="t")) == {code}
+
+
+async def test_version_0_of_the_acl_apis_neither_shows_nor_deletes_a_prefixed_acl(autojump_clock):
+    async with running(settings=AS_3_9) as (admin, _):
+        await add(admin, acl("READ"), acl("WRITE", pattern_type=PatternType.PREFIXED))
+        every = dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
+        for name in ("resource_type_filter", "pattern_type_filter", "operation", "permission_type"):
+            every[name] = 1  # ANY
+        (shown,) = (await ask(admin, ApiKey.DESCRIBE_ACLS, 0, **every)).resources
+        assert [each.operation for each in shown.acls] == [AclOperation.READ]
+        await ask(admin, ApiKey.DELETE_ACLS, 0, **every)
+        (left,) = (await ask(admin, ApiKey.DESCRIBE_ACLS, 1, **every)).resources
+        assert left.pattern_type == PatternType.PREFIXED
