@@ -150,7 +150,16 @@ CHOICES: tuple[Choice, ...] = (
         )
         for path in ("*error_code", "*.partitions")
     ),
+    Choice("a clear error", "fetch.offsets: * isolation *", "*.records", "None", "<>"),
     Choice("a clear error", "boundaries.*: Fetch v* isolation_level=*", "*"),
+    Choice(
+        "a clear error", "old_formats.*: exception: *", "responses.*.error_code", "UNKNOWN_SERVER_*"
+    ),
+    # Apache Kafka 3.9 sends the batch after a marker twice, or nothing if only the marker fits.
+    *(
+        Choice("past markers", f"old_formats.markers: v? {step}", "responses*.records*")
+        for step in ("a marker and a record", "only a marker fits")
+    ),
     # Apache Kafka picks the session's cache shard with an id that overflows.
     *(
         Choice("a clear error", f"boundaries.*: Fetch v* session_id=*{session}", "*")
@@ -257,6 +266,7 @@ CHOICES: tuple[Choice, ...] = (
 
 # In short. docs/differences.md says more, in the row marked `<!-- choice: NAME -->`.
 REASONS = {
+    "past markers": "An old consumer gets the records after a transaction marker, and only once.",
     "tasks are kept": "A lost response or a static rejoin costs a streams member no tasks.",
     "fixed listeners": "All changes of listeners at run time are refused with the same words.",
     "no false upgrade": "Kafka 3.9 cannot make a static quorum dynamic, but reports success.",

@@ -15,6 +15,7 @@ from pathlib import Path
 
 CACHE = Path("~/.cache/kbroker/foreign").expanduser()
 GO_MODULE = Path(__file__).parent / "go"
+OLD_GO_MODULE = Path(__file__).parent / "go_old"
 
 
 class EnvironmentMissing(Exception):
@@ -68,7 +69,7 @@ def go() -> str:
     return found
 
 
-def go_program(name: str, folder: Path) -> list[str]:
+def go_program(name: str, folder: Path, module: Path = GO_MODULE) -> list[str]:
     program = str(folder / name)
-    subprocess.run([go(), "build", "-o", program, f"./{name}"], cwd=GO_MODULE, check=True)
+    subprocess.run([go(), "build", "-o", program, f"./{name}"], cwd=module, check=True)
     return [program]

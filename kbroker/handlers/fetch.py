@@ -419,6 +419,10 @@ class _Reader:
                 ]
         return answer
 
+    def _gets_leader_endpoints(self) -> bool:
+        behaviour = self.ctx.services.config.release.behaviour
+        return self.replica_id < 0 or behaviour.sends_leader_endpoints_to_followers
+
     def _is_settled(self, want: FetchPartition) -> bool:
         """Return True if the session can skip this partition until it changes."""
         return want.has_read_all and (self.replica_id < 0 or want.is_noted)
@@ -505,7 +509,7 @@ class _Reader:
                         session.to_the_end(want)
                 elif self._is_settled(want):
                     session.due.pop(want, None)
-        if self.failed and self.ctx.api_version >= 16 and self.replica_id < 0:
+        if self.failed and self.ctx.api_version >= 16 and self._gets_leader_endpoints():
             leader_ids = (answer.current_leader.leader_id for _, answer in self.answers)
             response.node_endpoints = leader_endpoints(leader_ids, NodeEndpoint, self.ctx)
         return response

@@ -42,6 +42,7 @@ FORMAT_1_VERSION: Final = 2
 WHOLE_FIRST_BATCH_VERSION: Final = 3  # KIP-74
 FORMAT_2_VERSION: Final = 4
 CONVERTED_BYTES_MAX: Final = 8 << 20
+_WITH_NULL_RECORDS: Final = (ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, ErrorCode.UNSUPPORTED_VERSION)
 
 
 @dataclass(slots=True)
@@ -186,4 +187,4 @@ def _fail(answer: PartitionData, code: ErrorCode) -> None:
     answer.error_code = code
     answer.high_watermark = answer.last_stable_offset = answer.log_start_offset = -1
     answer.aborted_transactions = []
-    answer.records = b""
+    answer.records = None if code in _WITH_NULL_RECORDS else b""

@@ -69,6 +69,9 @@ class Behaviour(NamedTuple):
     """A Fetch before v10 cannot read a topic with compression.type=zstd, and one before v4 gets its
     records in an old format."""
 
+    sends_leader_endpoints_to_followers: bool = False
+    """A follower, like a consumer, gets the current leader's address with a Fetch error."""
+
     assigns_to_empty_groups: bool = True
     """When the last member leaves a modern group, the assignment epoch follows the group epoch."""
 
@@ -158,6 +161,7 @@ _V3_9: Final = _V4_3._replace(
     merges_listed_offsets=False,
     # Records
     adapts_old_fetches=True,
+    sends_leader_endpoints_to_followers=True,
     # Groups and transactions
     has_old_group_coordinator=True,
     stores_topic_ids_of_offsets=False,

@@ -54,25 +54,36 @@ def fetch(*topics: FetchTopic, **more: int) -> FetchRequest:
     )
 
 
-def filled(peer: Peer) -> Topic:
+def filled(peer: Peer, name: str = "fetched", codec: Codec = Codec.SNAPPY) -> Topic:
     """Create a topic: partition 0 has batches of 1 to 4 records, 1 is empty, 2 has large ones."""
-    topic = make_topic(peer, "fetched", 4)
+    topic = make_topic(peer, name, 4)
     fill(
         peer,
         topic,
         batch(peer, b"a"),
         batch(peer, b"b", b"c"),
-        batch(peer, b"d", b"e", b"f", codec=Codec.SNAPPY),
+        batch(peer, b"d", b"e", b"f", codec=codec),
         batch(peer, b"g", b"h", b"i", b"j", key=None),
     )
     fill(peer, topic, *(batch(peer, b"%d" % i * 2000) for i in range(4)), partition=2)
     return topic
 
 
+def filled_by_version(peer: Peer) -> dict[int, Topic]:
+    """Return a filled topic for each version of Fetch.
+
+    Where records are converted, nothing is compressed: how many of them fit in the response would
+    depend on the broker's compressor.
+    """
+    topic = filled(peer)
+    old = peer.shared(FetchRequest, last=3)
+    plain = filled(peer, "plain", Codec.NONE) if old else topic
+    return {version: plain if version in old else topic for version in peer.shared(FetchRequest)}
+
+
 @scenario(FetchRequest)
 def offsets(peer: Peer) -> None:
-    topic = filled(peer)
-    for version in peer.shared(FetchRequest):
+    for version, topic in filled_by_version(peer).items():
         v = f"v{version} "
         for offset in (*range(12), -1, -2, 2**63 - 1):
             request = fetch(fetch_topic(topic, version, part(0, offset)))
@@ -101,11 +112,10 @@ def offsets(peer: Peer) -> None:
 
 @scenario(FetchRequest)
 def wrong_topics(peer: Peer) -> None:
-    topic = filled(peer)
     missing = Topic(peer.name("missing"), NO_SUCH_ID, 1)
     unnamed = Topic("", ZERO_UUID, 1)
     wrong = Topic("a b", NO_SUCH_ID, 1)
-    for version in peer.shared(FetchRequest):
+    for version, topic in filled_by_version(peer).items():
         v = f"v{version} "
         for label, one in (("missing", missing), ("unnamed", unnamed), ("wrong", wrong)):
             request = fetch(fetch_topic(one, version, part()), max_wait_ms=500, min_bytes=1)

@@ -193,6 +193,12 @@ async def test_damaged_bytes_do_not_get_a_valid_checksum(path):
     assert only(await send(path, request(wanted()))).error_code == ErrorCode.CORRUPT_MESSAGE
 
 
+async def test_a_follower_is_told_the_address_of_the_leader(path):
+    path.add("t", leader=2, replicas=(1, 2))
+    response = await send(path, request(wanted(), replica_id=3), 16)
+    assert [each.node_id for each in response.node_endpoints] == [2]
+
+
 async def test_a_long_poll_converts_the_records_that_end_it(path, autojump_clock):
     partition = path.add("t")
     waiting = fetch.handle(request(wanted(), wait_ms=9000), path.context(1, 2))
