@@ -5,10 +5,15 @@ from __future__ import annotations
 import pytest
 import trio
 
+from kbroker.client.cluster_state import update_features
 from kbroker.client.connection import NODE_CLIENT_ID
 from kbroker.client.topics import create_topic
+from kbroker.controller.features import levels_of
+from kbroker.controller.releases import release_levels
+from kbroker.releases.release import NEWEST
 from kbroker.wire import frame
 from kbroker.wire.api_keys import ApiKey
+from kbroker.wire.codes import UpgradeType
 from tests.sim.cluster import simulate
 from tests.sim.process import current
 
@@ -65,3 +70,18 @@ def test_an_upgraded_voter_with_the_longest_log_is_elected_by_a_voter_as_3_9():
         assert "t" in cluster.node(2).image.topics
 
     simulate(story, nodes=3, settings=as_3_9, limit_s=120)
+
+
+def test_a_cluster_restarted_node_by_node_as_4_4_takes_the_levels_of_4_4():
+    async def story(cluster):
+        await cluster.ready()
+        for node_id in (1, 2, 3):
+            await restart(cluster, node_id, "4.4")
+        await trio.sleep(2)  # the voters describe themselves to the leader
+        assert cluster.node(1).image.features == {"metadata.version": 21}
+        async with cluster.client(1) as client:
+            await update_features(client, release_levels(33, NEWEST), UpgradeType.UPGRADE)
+        assert cluster.node(1).image.features == levels_of(NEWEST).fresh
+        assert cluster.node(1).raft.kraft_version == 1
+
+    simulate(story, nodes=3, settings=as_3_9)
