@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
-from .compare import UNHEARD
+from .compare import ABSENT, UNHEARD
 from .peer import SILENT
 
 if TYPE_CHECKING:
@@ -119,6 +119,14 @@ CHOICES: tuple[Choice, ...] = (
         for step in ("the same", "other metadata")
     ),
     Choice("a clear error", "group_offsets.committed: fetch v? no groups", "", SILENT),
+    # Apache Kafka 3.9 drops the error, and responds without any partition.
+    Choice(
+        "a clear error",
+        "rights.*: OffsetFetch v1 *",
+        "topics.*",
+        ABSENT,
+        "*GROUP_AUTHORIZATION_FAILED*",
+    ),
     Choice("a clear error", "produce.bad_batches: null", "", SILENT),
     Choice(
         "a clear error",

@@ -59,7 +59,7 @@ class Behaviour(NamedTuple):
     """The message that refuses a request for lack of a right on the cluster names that right."""
 
     explains_denied_broker_configs: bool = False
-    """A broker that denies a change of its configs sends a message along with the error code."""
+    """A denied change of a broker's configs, other than its loggers, gets an error message."""
 
     merges_listed_offsets: bool = True
     """A ListOffsets response has each topic and partition once, and no topic without partitions.

@@ -6,6 +6,7 @@ import trio
 from kbroker.apis import apis_of
 from kbroker.check.events import Listed
 from kbroker.control.agent.observing.records import ListOffsetsWatch
+from kbroker.controller_apis import controller_apis_of
 from kbroker.handlers import list_offsets
 from kbroker.node.settings import TopicSpec
 from kbroker.releases.release import RELEASES
@@ -29,6 +30,11 @@ REMOVED = [
     if "broker" in api.listeners
     for version in api.removed_versions
 ]
+USUAL = {
+    **dict.fromkeys(("name", "topic", "resource_name"), "t"),
+    **dict.fromkeys(("resource_type", "resource_type_filter", "operation"), 2),
+    **{"acks": 1, "group_id": "g", "records": b"", "permission_type": 3},
+}
 DAY_MS = 86_400_000
 
 
@@ -55,12 +61,9 @@ def test_produce_is_advertised_from_version_0_in_every_release(release):
 
 @pytest.mark.slow
 async def test_every_removed_version_gets_a_response_as_3_9(autojump_clock):
-    usual = {"acks": 1, "name": "t", "topic": "t", "group_id": "g", "records": b""}
-    usual |= dict.fromkeys(("resource_type", "resource_type_filter", "operation"), 2)
-    usual |= {"permission_type": 3, "resource_name": "t"}
     async with Machine().broker(TopicSpec("t"), settings=AS_3_9) as client:
         for api, version in REMOVED:
-            response = await call(client, filled(api.request, version, usual, {}), version)
+            response = await call(client, filled(api.request, version, USUAL, {}), version)
             assert ErrorCode.UNKNOWN_SERVER_ERROR not in error_codes(response), (api, version)
 
 
@@ -123,6 +126,23 @@ def test_a_broker_forwards_removed_versions_to_a_controller_on_another_node():
             assert "t" not in cluster.node(node_id).image.topics
 
     simulate(story, nodes=3, settings=lambda node_id: AS_3_9)
+
+
+@pytest.mark.slow
+def test_a_controller_responds_to_its_removed_versions_as_3_9():
+    async def story(cluster):
+        await cluster.ready()
+        client = Client(await cluster.here.open_stream("node1", 9093))
+        asked = []
+        for api in controller_apis_of(RELEASES["3.9"]):
+            for version in api.request.REMOVED_VERSIONS:
+                request = filled(api.request, version, USUAL, {"topic": "__cluster_metadata"})
+                response = await call(client, request, version)
+                assert ErrorCode.UNKNOWN_SERVER_ERROR not in error_codes(response), request
+                asked.append((api.name, version))
+        assert {("AlterPartition", 0), ("Fetch", 0), ("CreateTopics", 1)} <= set(asked)
+
+    simulate(story, nodes=1, settings=lambda node_id: AS_3_9)
 
 
 @pytest.mark.parametrize(("count", "offsets"), [(5, [2]), (0, [])])

@@ -39,7 +39,6 @@ _PROTECTED_AS: Final[Mapping[int, AclResource]] = {
     ResourceType.BROKER_LOGGER: CLUSTER,
     ResourceType.CLIENT_METRICS: CLUSTER,
 }
-_OF_A_BROKER: Final = (ResourceType.BROKER, ResourceType.BROKER_LOGGER)
 
 
 def describe(request: DescribeConfigsRequest, call: Call) -> Result:
@@ -82,9 +81,12 @@ def _check(request: Any, operation: AclOperation, call: Call) -> tuple[Message, 
         else:
             alone = changed(request, resources=[resource])
             # Kafka's broker refuses these itself, without the message that its controller adds.
-            is_local = call.ctx.services.is_broker and resource.resource_type in _OF_A_BROKER
-            behaviour = call.ctx.services.config.release.behaviour
-            has_message = not is_local or behaviour.explains_denied_broker_configs
-            message = DENIED[kind].message if has_message else None
-            refusals.append(call.refusal(alone, kind, message))
+            is_local = call.ctx.services.is_broker and _is_checked_by_broker(resource, call)
+            refusals.append(call.refusal(alone, kind, None if is_local else DENIED[kind].message))
     return changed(request, resources=allowed), refusals
+
+
+def _is_checked_by_broker(resource: Any, call: Call) -> bool:
+    if resource.resource_type == ResourceType.BROKER:
+        return not call.ctx.services.config.release.behaviour.explains_denied_broker_configs
+    return bool(resource.resource_type == ResourceType.BROKER_LOGGER)

@@ -42,6 +42,9 @@ async def test_a_denial_has_the_message_of_the_release(
         broker = {"resource_type": ResourceType.BROKER, "resource_name": "1"}
         altered = await ask(alice, ApiKey.INCREMENTAL_ALTER_CONFIGS, 0, **broker)
         assert altered.responses[0].error_message == of_config
+        logger = broker | {"resource_type": ResourceType.BROKER_LOGGER}
+        altered = await ask(alice, ApiKey.INCREMENTAL_ALTER_CONFIGS, 0, **logger)
+        assert altered.responses[0].error_message is None
 
 
 async def test_what_3_9_does_not_support_is_refused_as_such_whatever_the_rights(autojump_clock):
