@@ -11,6 +11,9 @@ from compat import apache
 from compat.brokers import ApacheKafka, Kbroker
 from compat.configs.candidates import candidates
 from compat.raw import RawClient
+from kbroker.config.broker import broker_keys
+from kbroker.config.fixed import is_fixed_key
+from kbroker.config.key import READ_ONLY
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
@@ -28,7 +31,9 @@ if TYPE_CHECKING:
 
 RELEASE = apache.chosen()
 TOPIC = "configured"
-INVALID_REQUEST = 42
+INVALID_REQUEST, UNKNOWN_SERVER_ERROR = 42, -1
+# Kafka 3.9 stores a `match` that ends in a comma; kbroker refuses it.
+EMPTY_PATTERN = "Illegal client matching pattern: "
 WINDOW = 200  # requests in flight
 
 # Without effect here, so any valid value is taken: there are no thread pools, no Java classes.
@@ -39,10 +44,15 @@ NO_LIMIT = {
     "remote.log.manager.expiration.thread.pool.size",
     "remote.log.manager.follower.thread.pool.size",
 }
-# Listeners are those of the start; providers and hosts that can be none are refused.
+# Listeners and their security are fixed at the start; invalid providers and hosts are refused.
 REFUSED = {
     *("listeners", "advertised.listeners", "listener.security.protocol.map", "config.providers"),
     "max.connections.per.ip.overrides",
+    *(
+        name
+        for name, key in broker_keys(RELEASE).items()
+        if key.scope is not READ_ONLY and is_fixed_key(key)
+    ),
 }
 # Apache Kafka reports an internal exception here, so the message differs.
 OWN_WORDS = {"log.cleaner.threads"}
@@ -98,6 +108,10 @@ def answers(
 def differs(key: str, is_class: bool, ours: Answer, theirs: Answer) -> bool:
     if is_class or key in NO_LIMIT:
         return ours[0] not in (0, theirs[0])
+    if key == "interval.ms" and theirs[0] == UNKNOWN_SERVER_ERROR:
+        return ours[0] == UNKNOWN_SERVER_ERROR  # Kafka 3.9 fails to parse it
+    if key == "match" and not RELEASE.behaviour.tidies_lists:  # Kafka 3.9 does not trim the entry
+        return ours[0] != theirs[0] and ours[1] != EMPTY_PATTERN
     if key in REFUSED:
         return ours[0] not in (INVALID_REQUEST, theirs[0])
     if key in OWN_WORDS:

@@ -174,7 +174,7 @@ class ConfigSchema:
             return self._refuse_keys(_NOT_DYNAMIC, fixed)
         security = [key for key in known if key in STORE_KEYS]
         if security:
-            return self._refuse_keys(_ONLY_PER_LISTENER, security)
+            return self._refuse_keys(_ONLY_PER_LISTENER, security, "HashSet")
         try:
             for key in QUOTA_KEYS:
                 if key in values:
@@ -204,9 +204,12 @@ class ConfigSchema:
             return _invalid_request(str(error))
         return None
 
-    def _refuse_keys(self, why: str, keys: list[str]) -> ConfigProblem:
-        form = "[{}]" if self._broker.release.behaviour.names_refused_keys_as_lists else "Set({})"
-        return _invalid_request(f"{why}: {form.format(', '.join(keys))}")
+    def _refuse_keys(self, why: str, keys: list[str], scala_class: str = "Set") -> ConfigProblem:
+        names = ", ".join(keys)
+        is_list = self._broker.release.behaviour.names_refused_keys_as_lists
+        return _invalid_request(
+            f"{why}: [{names}]" if is_list else f"{why}: {scala_class}({names})"
+        )
 
     def _check_group(self, name: str, values: Mapping[str, str]) -> ConfigProblem | None:
         if not name:
@@ -245,6 +248,12 @@ class ConfigSchema:
                 f"Invalid value {config.interval_ms} for interval.ms, interval must be between "
                 f"{INTERVAL_MS_MIN} and {INTERVAL_MS_MAX} (1 hour)"
             )
+        if (
+            "match" in values
+            and not config.match
+            and not self._broker.release.behaviour.tidies_lists
+        ):
+            raise ConfigError(f"Illegal client matching pattern: {values['match']}")
         match_patterns(config)
         return None
 

@@ -105,6 +105,11 @@ def test_a_subscription_may_have_an_empty_metric_name_only_in_the_old_release():
     assert "must not be empty" in problem(BrokerConfig(), {"metrics": "a,,b"}, METRICS)
 
 
+def test_a_subscription_may_have_an_empty_match_only_in_a_later_release():
+    assert "Illegal client matching pattern" in problem(old(), {"match": ""}, METRICS)
+    assert problem(BrokerConfig(), {"match": ""}, METRICS) is None
+
+
 def test_a_listener_list_may_end_in_a_comma_and_is_described_as_written():
     config = old({"listeners": "PLAINTEXT://a:1, "})
     assert [(each.host, each.port) for each in client_listeners(config)] == [("a", 1)]
