@@ -27,6 +27,7 @@ from compat import apache
 from compat.brokers import Address, ApacheKafka, Broker, BrokerError, BrokerProcess, Kbroker
 from compat.checking import CHECKS
 from compat.leftovers import made_by, remove
+from compat.placing import is_coordinated_by
 from compat.raw import RawClient
 from compat.verdict import FAILED, NOT_JUDGED, PASSED, Verdict
 from kbroker.wire.api_keys import API_TABLE, ApiKey
@@ -62,6 +63,7 @@ OF_TRANSACTIONS = (
     ApiKey.END_TXN,
     ApiKey.TXN_OFFSET_COMMIT,
 )
+NAMES_TRIED_MAX = 1000  # for one whose coordinators are on the right broker
 VERDICT = pytest.StashKey[Verdict]()
 SESSION = pytest.StashKey[str]()  # part of every topic and group name of this session
 SERVED = pytest.StashKey[dict[int, range]]()
@@ -364,7 +366,16 @@ def unique(request: pytest.FixtureRequest) -> Callable[[str], str]:
     """Provide a function that makes a name, from a prefix, that no test or session has used."""
     session = request.config.stash[SESSION]
     numbers = itertools.count()
-    return lambda prefix: f"{prefix}{made_by(session)}{os.getpid():x}n{next(numbers)}"
+    broker = request.config.getoption("bootstrap")
+
+    def new(prefix: str) -> str:
+        for _ in range(NAMES_TRIED_MAX):
+            name = f"{prefix}{made_by(session)}{os.getpid():x}n{next(numbers)}"
+            if "topic" in prefix or is_coordinated_by(broker, name):
+                return name
+        pytest.skip("the broker at --bootstrap coordinates no group or no transaction")
+
+    return new
 
 
 @pytest.fixture(scope="session")

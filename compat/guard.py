@@ -60,9 +60,7 @@ WRITES = _apis(
 TOPIC_FIELDS = re.compile(
     r"(topics|topic_data|topics_data|topic_partitions)\.(name|topic)$|topic_names?$|_topics$"
 )
-OTHER_NAME_FIELDS = re.compile(
-    r"(group_ids?|^groups|groups_names|transactional_ids?|^key|coordinator_keys|topic_regex)$"
-)
+OTHER_NAME_FIELDS = re.compile(r"(group_ids?|^groups|groups_names|transactional_ids?|topic_regex)$")
 # The lists in responses that can show what belongs to others, and the name of an element.
 LISTINGS = {
     ApiKey.METADATA: ("topics", "name"),
@@ -200,8 +198,8 @@ class Guard:
     def _foreign_name(self, request: Message, version: int) -> str | None:
         """Return what a request names that could be someone else's, or None."""
         key = request.API_KEY
-        if key == ApiKey.DESCRIBE_QUORUM:
-            return None  # its topic is the metadata log
+        if key in (ApiKey.DESCRIBE_QUORUM, ApiKey.FIND_COORDINATOR):
+            return None  # their responses do not depend on what has such a name
         # Before v4, Metadata cannot turn auto-creation off, and the field has its default.
         writes = key in WRITES or getattr(request, "allow_auto_topic_creation", False)
         for kind, value in _names(request, version):

@@ -38,6 +38,7 @@ class Terms:
     timeout_max_s: float
     # The address to connect to, by the address that the broker advertises.
     routes: Mapping[tuple[str, int], tuple[str, int]] = field(default_factory=dict)
+    home_node: int | None = None  # the broker that raw requests go to, if there are several
 
 
 class RawClient:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
+from compat.placing import placed
 from kbroker.storage.batch import HEADER, BatchHeader, Record, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
@@ -59,7 +60,7 @@ def make_topic(raw: RawClient, name: str, partitions: int = 1, **config: str) ->
     topic = CreatableTopic(
         name=name, num_partitions=partitions, replication_factor=1, configs=configs
     )
-    response = raw.ask(CreateTopicsRequest(topics=[topic]), 7, CreateTopicsResponse)
+    response = raw.ask(CreateTopicsRequest(topics=[placed(topic)]), 7, CreateTopicsResponse)
     assert_none(response.topics[0].error_code)
     await_leaders(raw, name, partitions, response.topics[0].topic_id)
     return response.topics[0].topic_id

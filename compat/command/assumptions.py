@@ -1,35 +1,217 @@
-"""What checks assume about the broker, so that none is blamed for its ordinary settings."""
+"""What the checks assume about the broker, so that none is blamed for its ordinary settings.
+
+Apache Kafka was recorded as one node with default settings, but for no initial rebalance delay.
+Where the broker is otherwise, the checks that would see it are not judged. The patterns here are
+searched in a test's id, or in a scenario's "SCENARIO/API STEP".
+"""
 
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+from compat import login
+from kbroker.config.topic import group_keys, topic_keys
+from kbroker.releases.release import find_release
+
+from .results import Check, Outcome
+from .target import DEFAULT_SOURCE
 
 if TYPE_CHECKING:
-    from compat.differential.peer import Entry
+    from collections.abc import Iterator
+
     from compat.differential.playing import Played
+    from compat.differential.recording import Recording
 
     from .plan import Plan
-    from .results import Check
+    from .target import Target
 
 DISPOSABLE = "needs --disposable"
-# The guard would stop these anyway, and what remained of them would mean nothing.
-CHANGING = re.compile(r"frames\.(?!pipelined)|features\.|quotas\.|log_dirs\.")
+DELAY = "group.initial.rebalance.delay.ms"
+AUTO_CREATION = "auto.create.topics.enable"
+UNAUTHORIZED = re.compile(r"\w+_AUTHORIZATION_FAILED|\w+AuthorizationFailed")
+
+# The guard stops the heart of these, and what remains would mean nothing.
+CHANGING = (
+    r"^(frames\.(?!pipelined)|features\.|quotas\.|log_dirs\.|group_offsets\.unnamed)"
+    r"|^admin\.config_resources/\S+ v\d( \[(16)?\]|$)"
+)
+# These would wait in vain, so they do not start.
+NEED_AUTO_CREATION = r"^metadata\.auto_created|^behaviour\.topics/.*auto"
+NEED_DELETION = r"^deleted_topics|delete|made_again|come_and_go|that_change"
+NEED_ONE_BROKER = (
+    r"^(boundaries|consumer_|group|share_|static_|streams_|transactions|twice\.|twice_groups"
+    r"|deleted_topics\.used|frames\.of_|metadata\.auto_created|topics\.made_again)"
+)
+# These run, and only a difference is not judged.
+SEE_THE_DELAY = r"^$"
+SEE_OTHER_BROKERS = r"^$"
+SEE_THE_NODE_ID = r"^$"
+SEE_A_LOGIN = r"Sasl|Token"
+SEE_SETTINGS = {
+    r"authorizer\.class\.name": r"Acls|operations",
+    r"broker\.rack": r"^behaviour\.cluster/",
+    r"group\.(consumer|coordinator)\.": r"^(behaviour\.)?consumer_|ConsumerGroup",
+    r"group\.streams\.": r"^streams_|StreamsGroup",
+    r"(group\.)?share\.": r"^(behaviour\.)?share_",
+    r"group\.m(in|ax)\.": r"JoinGroup|^groups\.sessions|^(behaviour|clients)\.(groups|gone)",
+    r"offset\.metadata\.": r"OffsetCommit|OffsetFetch|offset_commits",
+    r"transaction\.(max|partition|two|abort)": r"transaction|Txn|InitProducerId|fencing",
+    r"(log\.message\.timestamp|message\.max\.bytes)": r"produce|Produce|timestamp|codecs|offsets",
+    r"(compression\.type|log\.cleanup\.policy)": r"produce|Produce|Fetch|ListOffsets|^[bc]\w+\.",
+    r"(num\.partitions|default\.replication\.factor)": r"CreateTopics|topics|auto_created|^streams_",
+    r"log\.|message\.max\.bytes|min\.insync|unclean\.": r"^(behaviour|clients)\..*config",
+}
+SEE_FEATURES = {
+    "metadata.version": r"^features\.|ApiVersions",
+    "transaction.version": r"transaction|Txn|InitProducerId|ApiVersions",
+    "group.version": r"consumer_|ConsumerGroup|ApiVersions",
+    "share.version": r"share_|ApiVersions",
+    "streams.version": r"streams_|StreamsGroup|ApiVersions",
+    "eligible.leader.replicas.version": r"ApiVersions|^all_keys|Configs",
+    "kraft.version": r"ApiVersions|Quorum|Voter|^features\.",
+}
+
+
+@dataclass(frozen=True)
+class Doubt:
+    reason: str
+    pattern: str
+    prevents: bool = False  # whether the check must not even start
 
 
 class Doubts:
-    def __init__(self, plan: Plan) -> None:
-        self._plan = plan
-        self.notes: list[str] = []
+    """The ways in which one broker is unlike the recorded one."""
 
-    def about(self, name: str) -> str:
-        return DISPOSABLE if CHANGING.match(name) and not self._plan.is_disposable else ""
+    def __init__(self, plan: Plan, recording: Recording) -> None:
+        self._doubts: list[Doubt] = []
+        self._touched: set[str] = set()  # the names of configs whose descriptions may differ
+        if plan.target is None:
+            return
+        touched = _touched_settings(plan.target, recording)
+        self._doubts = [*_of_the_cluster(plan, plan.target, recording), *_of_settings(touched)]
+        release = find_release(plan.release)
+        self._touched = set(touched) | {
+            name
+            for keys in (topic_keys(release), group_keys(release))
+            for name, key in keys.items()
+            if any(synonym.name in touched for synonym in key.synonyms)
+        }
 
-    def about_step(self, scenario: str, entry: Entry) -> str:
-        return ""
+    def against(self, name: str) -> str:
+        """Return why a test, scenario or step cannot be judged whatever it gives, or ""."""
+        return next(
+            (d.reason for d in self._doubts if d.prevents and re.search(d.pattern, name)), ""
+        )
 
     def reconsidered(self, check: Check) -> Check:
-        return check
+        """Return the check without the differences that the broker's settings may explain."""
+        kept, reason = [], ""
+        for one in check.differences:
+            name = check.id if "/test_" in check.id else _step_name(check.id, one.step)
+            found = next((d.reason for d in self._doubts if re.search(d.pattern, name)), "")
+            if refusal := UNAUTHORIZED.search(f"{one.failure} {[f.actual for f in one.fields]}"):
+                found = found or (f"the login lacks rights: {refusal[0]}" if self.has_acls else "")
+            if found:
+                reason = found
+                check.not_compared.append(one.step)
+            else:
+                kept.append(one)
+        if reason and not kept:
+            return replace(check, outcome=Outcome.NOT_JUDGED, reason=reason, differences=[])
+        return replace(check, differences=kept)
 
-    def without_settings(self, recorded: Played, played: Played) -> tuple[Played, Played]:
-        return recorded, played
+    @property
+    def has_acls(self) -> bool:
+        return login.chosen() is not None or "authorizer.class.name" in self._touched
+
+    def without_settings(self, played: Played) -> Played:
+        """Return a transcript whose responses do not describe the configs that were set."""
+        if not self._touched:
+            return played
+        transcript = [
+            replace(entry, answer=self._stripped(entry.answer))
+            if entry.api in ("DescribeConfigs", "CreateTopics", "note")
+            else entry
+            for entry in played.transcript
+        ]
+        return replace(played, transcript=transcript)
+
+    def _stripped(self, tree: Any) -> Any:
+        if isinstance(tree, dict):
+            return {
+                key: self._stripped(one) for key, one in tree.items() if key not in self._touched
+            }
+        if isinstance(tree, list):
+            return [self._stripped(one) for one in tree if not self._is_inherited(one)]
+        return tree
+
+    def _is_inherited(self, tree: Any) -> bool:
+        return isinstance(tree, dict) and "config_source" in tree and tree["name"] in self._touched
+
+
+def _step_name(check_id: str, step: str) -> str:
+    return "/".join(check_id.split("/")[:2]) + f" {step}"
+
+
+def _touched_settings(target: Target, recording: Recording) -> dict[str, bool]:
+    """Return the keys that someone has set differently, and whether each value differs too."""
+    theirs: Any = _recorded(recording, "all_keys.of_a_broker", "broker") or {}
+    touched = {}
+    for name, (value, source) in target.settings.items():
+        their_value, their_source, *_ = theirs.get(name, (None, DEFAULT_SOURCE))
+        if isinstance(their_value, bool):  # the recording has no value, since it is the node's own
+            continue
+        is_set = DEFAULT_SOURCE != source or their_source != DEFAULT_SOURCE
+        if is_set and (value, source) != (their_value, their_source):
+            touched[name] = value != their_value
+    return touched
+
+
+def _recorded(recording: Recording, scenario: str, step: str) -> Any:
+    played = recording.scenarios.get(scenario)
+    return next((e.answer for e in played.transcript if e.step == step), None) if played else None
+
+
+def _of_settings(touched: dict[str, bool]) -> Iterator[Doubt]:
+    for keys, pattern in SEE_SETTINGS.items():
+        for name, differs in touched.items():
+            if re.match(keys, name) and (differs or "config" in pattern):
+                yield Doubt(f"assumes the default of {name}", pattern)
+
+
+def _of_the_cluster(plan: Plan, target: Target, recording: Recording) -> Iterator[Doubt]:
+    def value(name: str) -> str | None:
+        return target.settings.get(name, (None,))[0]
+
+    if not plan.is_disposable:
+        yield Doubt(DISPOSABLE, CHANGING, prevents=True)
+    if len(target.nodes) > 1:
+        reason = "assumes a cluster of one broker"
+        yield Doubt(reason, NEED_ONE_BROKER, prevents=True)
+        yield Doubt(reason, SEE_OTHER_BROKERS)
+    if value(AUTO_CREATION) != "true":
+        reason = f"needs {AUTO_CREATION}=true"
+        yield Doubt(reason, NEED_AUTO_CREATION, prevents=value(AUTO_CREATION) is not None)
+    if value("delete.topic.enable") == "false":
+        yield Doubt("needs delete.topic.enable=true", NEED_DELETION, prevents=True)
+    if value(DELAY) != "0":
+        yield Doubt(f"needs {DELAY}=0", SEE_THE_DELAY)
+    if str(target.node_id) != recording.settings.get("node.id", "1"):
+        yield Doubt("needs a broker with node id 1", SEE_THE_NODE_ID)
+    if login.chosen() is not None:
+        yield Doubt("assumes a connection without a login", SEE_A_LOGIN)
+    for name, level in _recorded_levels(recording).items():
+        if target.features and target.features.get(name, 0) != level and name in SEE_FEATURES:
+            yield Doubt(f"assumes {name} at level {level}", SEE_FEATURES[name])
+
+
+def _recorded_levels(recording: Recording) -> dict[str, int]:
+    played = recording.scenarios.get("api_versions.versions")
+    for entry in played.transcript if played else ():
+        answer: Any = entry.answer
+        if isinstance(answer, dict) and answer.get("finalized_features"):
+            levels = {one["name"]: one["max_version_level"] for one in answer["finalized_features"]}
+            return dict.fromkeys(SEE_FEATURES, 0) | levels
+    return {}

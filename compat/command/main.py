@@ -18,7 +18,6 @@ from kbroker.local.inputs import UserError
 from kbroker.releases.release import UnknownRelease, find_release
 
 from .areas import AREAS
-from .assumptions import Doubts
 from .baseline import BaselineError, read_baseline
 from .plan import Plan
 from .progress import progress
@@ -161,7 +160,6 @@ def _check(plan: Plan, root: Path, run: Run, signals: list[str], deadline: float
     assert target is not None
     # Even on a disposable broker, the cleanup has no business with anything foreign.
     target.impose_terms(plan.seed, plan.request_timeout_s, is_disposable=False)
-    run.notes += Doubts(plan).notes
     session = session_of(plan.seed)
     watch = Watch(target.broker)
     try:

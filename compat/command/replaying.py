@@ -11,6 +11,7 @@ from compat.differential.playing import askable, play_all
 from compat.differential.recording import read, recorded
 from compat.differential.run import numbered
 from compat.differential.scenarios import all_scenarios
+from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 
 from .assumptions import DISPOSABLE, Doubts
 from .plan import DONE, STARTED
@@ -33,7 +34,7 @@ class Replays:
     def __init__(self, plan: Plan, release: Release) -> None:
         self._plan = plan
         self._recording = read(recorded(release))
-        self._doubts = Doubts(plan)
+        self.doubts = Doubts(plan, self._recording)
         self._chosen: list[tuple[Scenario, list[Check]]] = []
         for scenario in all_scenarios():
             if (found := self._recording.scenarios.get(scenario.name)) and (
@@ -45,8 +46,8 @@ class Replays:
     def planned(self) -> list[Check]:
         return [check for _, checks in self._chosen for check in checks]
 
-    def jobs(self) -> tuple[list[Job], list[Job]]:
-        """Return the jobs that may run side by side, longest first, and those that run last."""
+    def jobs(self) -> tuple[list[Job], list[Job], list[Job]]:
+        """Return the jobs that delete no topic, those that do, and those that run alone."""
 
         def length(chosen: tuple[Scenario, list[Check]]) -> tuple[int, int]:
             steps = self._recording.scenarios[chosen[0].name].transcript
@@ -54,7 +55,12 @@ class Replays:
 
         together = sorted((c for c in self._chosen if not c[0].alone), key=length, reverse=True)
         alone = [chosen for chosen in self._chosen if chosen[0].alone]
-        return [partial(self._run, *c) for c in together], [partial(self._run, *c) for c in alone]
+        keeping = [chosen for chosen in together if DeleteTopicsRequest not in chosen[0].requests]
+        deleting = [chosen for chosen in together if DeleteTopicsRequest in chosen[0].requests]
+        return self._jobs(keeping), self._jobs(deleting), self._jobs(alone)
+
+    def _jobs(self, chosen: list[tuple[Scenario, list[Check]]]) -> list[Job]:
+        return [partial(self._run, *one) for one in chosen]
 
     def _run(self, scenario: Scenario, planned: list[Check]) -> None:
         self._plan.emit(STARTED, planned[:1])
@@ -64,12 +70,10 @@ class Replays:
         plan, target = self._plan, self._plan.target
         assert target is not None
         versions = askable(self._recording.served, target.served)
-        reason = self._doubts.about(scenario.name)
+        reason = self.doubts.against(scenario.name)
         if scenario.alone and not plan.is_disposable:
             reason = f"{DISPOSABLE}: it changes the cluster"
-        if not scenario.is_playable(versions):
-            reason = "the scenario needs an API or version that is not advertised"
-        if reason:
+        if reason or not scenario.is_playable(versions):
             return scenario_checks(scenario, self._recording, target.served, None, reason=reason)
         (played,) = play_all([scenario], {"r": target.side}, versions, plan.seed, at_once=1)
         return self._compare(scenario, played["r"])
@@ -86,13 +90,17 @@ class Replays:
             ours = steps.get(key)
             if is_cut_short if ours is None else ours.answer == WITHHELD:
                 reason = DISPOSABLE
-            elif ours is None or not (reason := self._doubts.about_step(scenario.name, ours)):
+            elif ours is None or not (
+                reason := self.doubts.against(f"{scenario.name}/{ours.api} {ours.step}")
+            ):
                 continue
             reasons[entry.api, entry.version] = reason
             left_out.add(key[:3])
         # Steps that share a name are matched by their order, so they stay or go together.
         kept = [entry for key, entry in steps.items() if key[:3] not in left_out]
-        theirs, played = self._doubts.without_settings(theirs, replace(played, transcript=kept))
+        theirs, played = map(
+            self.doubts.without_settings, (theirs, replace(played, transcript=kept))
+        )
         checks = scenario_checks(
             scenario,
             replace(self._recording, scenarios={scenario.name: theirs}),
@@ -105,4 +113,4 @@ class Replays:
                 _, api, *version = check.id.split("/")
                 found = reasons.get((api, int(version[0][1:]) if version else 0))
                 check.reason = found or check.reason
-        return checks
+        return [self.doubts.reconsidered(check) for check in checks]

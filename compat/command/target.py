@@ -45,8 +45,8 @@ class Target:
     nodes: dict[int, tuple[str, int]]
     served: Served
     features: dict[str, int] = field(default_factory=dict)  # finalized levels
-    settings: dict[str, str | None] = field(default_factory=dict)  # empty if it does not tell
-    changed_keys: frozenset[str] = frozenset()  # the settings that someone has set
+    # The value and source of each config, if the broker tells them.
+    settings: dict[str, tuple[str | None, int]] = field(default_factory=dict)
     foreign_names: frozenset[str] = frozenset()  # of topics and groups
     foreign_topic_ids: frozenset[bytes] = frozenset()
 
@@ -58,7 +58,8 @@ class Target:
     def impose_terms(self, seed: str, timeout_s: float, *, is_disposable: bool) -> None:
         """Make all raw connections of this process log in, and pass the guard."""
         guard = Guard(made_by(session_of(seed)), self.foreign_topic_ids, is_disposable)
-        RawClient.terms = Terms(guard, login.chosen(), timeout_s, self.routes)
+        home = self.node_id if len(self.nodes) > 1 else None
+        RawClient.terms = Terms(guard, login.chosen(), timeout_s, self.routes, home)
 
 
 def session_of(seed: str) -> str:
@@ -107,7 +108,4 @@ def _ask_for_details(asker: Asker, target: Target) -> None:
         )
         results = asker.newest(DescribeConfigsRequest(resources=[resource])).results
         configs = [config for one in results for config in one.configs]
-        target.settings = {one.name: one.value for one in configs}
-        target.changed_keys = frozenset(
-            one.name for one in configs if one.config_source != DEFAULT_SOURCE
-        )
+        target.settings = {one.name: (one.value, one.config_source) for one in configs}

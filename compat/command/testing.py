@@ -12,14 +12,14 @@ import pytest
 from compat import login
 from compat.raw import RawClient
 
-from .assumptions import Doubts
 from .plan import DONE, PLANNED, STARTED
 from .pytest_checks import Observer, planned_check
-from .results import Check, Outcome
+from .results import Check
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from .assumptions import Doubts
     from .plan import Plan
     from .worker import Job
 
@@ -30,12 +30,12 @@ SLOW = ("clients.groups/", "clients.codecs/", "behaviour.timeouts_and_fencing/te
 
 
 def with_tests(
-    plan: Plan, folders: Sequence[str], run: Callable[[list[Job], list[Job]], None]
+    plan: Plan, doubts: Doubts, folders: Sequence[str], run: Callable[[list[Job], list[Job]], None]
 ) -> None:
     """Call `run` inside a pytest session, with the jobs of the tests and of the slow tests."""
     settings = plan.folder / "pytest.ini"
     settings.write_text("[pytest]\nmarkers = full\n")
-    tests = _Tests(plan, run)
+    tests = _Tests(plan, doubts, run)
     status = pytest.main(
         [
             *(str(SUITE / folder) for folder in folders),
@@ -54,10 +54,12 @@ def with_tests(
 class _Tests:
     """A pytest plugin that replaces the loop over the tests."""
 
-    def __init__(self, plan: Plan, run: Callable[[list[Job], list[Job]], None]) -> None:
+    def __init__(
+        self, plan: Plan, doubts: Doubts, run: Callable[[list[Job], list[Job]], None]
+    ) -> None:
         self._plan = plan
         self._run = run
-        self._doubts = Doubts(plan)
+        self._doubts = doubts
 
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
         if session.testsfailed:
@@ -90,7 +92,7 @@ class _Tests:
         assert RawClient.terms is not None
         if refusal := RawClient.terms.guard.refusal:
             check = Check(check.id, check.area, reason=f"needs --disposable: {refusal}")
-        elif check.outcome is Outcome.DIFFERENT:
+        else:
             check = self._doubts.reconsidered(check)
         self._plan.emit(DONE, [check])
 
@@ -104,7 +106,7 @@ class _Tests:
         chosen = login.chosen()
         if check.area == "clients" and chosen and chosen.unusable_by_clients:
             return chosen.unusable_by_clients
-        return self._doubts.about(check.id)
+        return self._doubts.against(check.id)
 
     def _run_batch(self, items: list[pytest.Item]) -> None:
         assert RawClient.terms is not None

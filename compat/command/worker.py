@@ -50,19 +50,23 @@ def main(folder: Path) -> None:
         plan.emit(PLANNED, replays.planned)
         if plan.target is None:
             return
-        together, alone = replays.jobs()
+        keeping, deleting, alone = replays.jobs()
         if plan.is_disposable:  # some tests change the cluster, which scenarios would see
-            _side_by_side([*slow_tests, *tests], plan)
-            _side_by_side(together, plan)
+            phases = [[*slow_tests, *tests], keeping, deleting]
+        elif release.behaviour.has_old_group_coordinator:
+            # When a topic is deleted, that coordinator drops all empty groups without offsets.
+            phases = [[*slow_tests, *keeping], [*deleting, *tests]]
         else:
-            _side_by_side([*slow_tests, *together, *tests], plan)
+            phases = [[*slow_tests, *keeping, *deleting, *tests]]
+        for jobs in phases:
+            _side_by_side(jobs, plan)
         for job in alone:
             job()
 
     if plan.areas or not plan.words or any(word.startswith(TEST_FOLDERS) for word in plan.words):
         from .testing import with_tests
 
-        with_tests(plan, TEST_FOLDERS, run)
+        with_tests(plan, replays.doubts, TEST_FOLDERS, run)
     else:
         run([], [])
 

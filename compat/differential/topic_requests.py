@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from compat.placing import placed
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_topics import (
@@ -70,7 +71,7 @@ def create_topic(peer: Peer, topic: CreatableTopic, config: Mapping[str, str]) -
         CreatableTopicConfig(name=key.replace("_", "."), value=value)
         for key, value in config.items()
     ]
-    request = CreateTopicsRequest(topics=[topic], timeout_ms=30_000)
+    request = CreateTopicsRequest(topics=[placed(topic)], timeout_ms=30_000)
     made = peer.quietly(request, peer.last(CreateTopicsRequest), CreateTopicsResponse).topics[0]
     assert made.error_code == 0, made
 

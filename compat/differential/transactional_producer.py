@@ -51,7 +51,7 @@ def await_transactions(peer: Peer) -> None:
     )
     there = (ErrorCode.NONE, ErrorCode.TRANSACTIONAL_ID_NOT_FOUND)
     peer.until(
-        DescribeTransactionsRequest(transactional_ids=[f"{i}" for i in range(PLACES)]),
+        DescribeTransactionsRequest(transactional_ids=[peer.name(f"{i}") for i in range(PLACES)]),
         0,
         DescribeTransactionsResponse,
         lambda answer: all(one.error_code in there for one in answer.transaction_states),

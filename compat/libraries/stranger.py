@@ -17,7 +17,7 @@ from tests.kit.processes import processes_with
 from tests.kit.waiting import comes_to
 
 ROOT = Path(__file__).resolve().parents[2]
-SOURCES = ("kbroker", "controller", "storage", "wire", "packaging/archive")
+SOURCES = ("kbroker", "controller", "storage", "wire", "packaging/archive", "packaging/wheel")
 # What shell scripts, such as Maven's and npm's, expect on the PATH.
 BASICS = ("sh", "bash", "env", "cat", "dirname", "basename", "expr", "ls", "readlink", "sed")
 BASICS += ("tr", "uname", "which", "sleep")

@@ -32,6 +32,7 @@ COPY storage /source/storage
 COPY wire /source/wire
 COPY kbroker /source/kbroker
 COPY packaging/image /source/image
+COPY packaging/wheel /source/packaging/wheel
 RUN pip="/build/bin/pip --quiet --no-cache-dir --disable-pip-version-check" \
     && $pip wheel --no-index --no-deps --no-build-isolation --wheel-dir /wheel /source \
     && $pip --python /opt/kbroker/bin/python install --no-index --no-deps --no-compile \

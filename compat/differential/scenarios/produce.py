@@ -124,7 +124,7 @@ def versions(peer: Peer) -> None:
         twice = produce_request(topic, one, version=version)
         twice.topic_data[0].partition_data.append(PartitionProduceData(index=0, records=one))
         peer.probe(v + "a partition twice", twice, version, connection="odd")
-        request = produce_request(topic, one, version=version, transactional_id="t")
+        request = produce_request(topic, one, version=version, transactional_id=peer.name("t"))
         peer.probe(v + "a transactional id", request, version)
         ends(peer, v, topic)
     read_back(peer, "all", topic)

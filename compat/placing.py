@@ -1,0 +1,45 @@
+"""Brings topics and coordinators to the one broker that raw requests go to, in a larger cluster."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from compat.raw import RawClient
+from kbroker.wire.messages.create_topics import CreatableReplicaAssignment
+from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
+from tests.kit.waiting import read_until
+
+if TYPE_CHECKING:
+    from compat.brokers import Broker
+    from kbroker.wire.messages.create_topics import CreatableTopic
+
+GROUP, TRANSACTION = 0, 1  # types of coordinator keys
+
+
+def placed(topic: CreatableTopic) -> CreatableTopic:
+    """Return a topic of one replica, assigned to that broker if the cluster has several."""
+    home = RawClient.terms and RawClient.terms.home_node
+    if home is not None and topic.replication_factor == 1:
+        topic.assignments = [
+            CreatableReplicaAssignment(partition_index=index, broker_ids=[home])
+            for index in range(topic.num_partitions)
+        ]
+        topic.num_partitions = topic.replication_factor = -1
+    return topic
+
+
+def is_coordinated_by(broker: Broker, name: str) -> bool:
+    """Return whether that broker would coordinate both a group and a transaction of this name."""
+    home = RawClient.terms and RawClient.terms.home_node
+    if home is None:
+        return True
+    with RawClient(broker.host, broker.port) as raw:
+
+        def coordinator(kind: int) -> int:
+            request = FindCoordinatorRequest(key=name, key_type=kind)
+            return read_until(
+                lambda: raw.ask(request, 1, FindCoordinatorResponse),
+                lambda found: not found.error_code,
+            ).node_id
+
+        return all(coordinator(kind) == home for kind in (GROUP, TRANSACTION))
