@@ -148,7 +148,9 @@ class Guard:
             api, version = API_TABLE.get(header.api_key), header.api_version
             if header.api_key == ApiKey.API_VERSIONS and version >= 0:
                 return  # a version that is too new is how clients negotiate
-            if api is None or not 0 <= version <= api.max_version:
+            if api is None or not (
+                api.min_version <= version <= api.max_version or version in api.removed_versions
+            ):
                 raise Unsafe("it sends an unknown API or version")
             if api.key not in READS and api.key not in WRITES:
                 raise Unsafe(f"it sends {api.name}")

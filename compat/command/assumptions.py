@@ -163,7 +163,7 @@ def _touched_settings(target: Target, recording: Recording) -> dict[str, bool]:
         their_value, their_source, *_ = theirs.get(name, (None, DEFAULT_SOURCE))
         if isinstance(their_value, bool):  # the recording has no value, since it is the node's own
             continue
-        is_set = DEFAULT_SOURCE != source or their_source != DEFAULT_SOURCE
+        is_set = source != DEFAULT_SOURCE or their_source != DEFAULT_SOURCE
         if is_set and (value, source) != (their_value, their_source):
             touched[name] = value != their_value
     return touched

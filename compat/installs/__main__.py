@@ -6,6 +6,7 @@ The tests run from a copy of tests/ that has no source beside it, so they use th
 from __future__ import annotations
 
 import hashlib
+import json
 import os
 import shutil
 import subprocess
@@ -21,7 +22,7 @@ ROOT = Path(__file__).resolve().parents[2]
 LINKED = ("wire", "storage", "controller")
 # What a build or the tests read.
 SOURCES = (
-    *("kbroker", *LINKED, "tests"),
+    *("kbroker", *LINKED, "tests", "compat", "packaging/wheel"),
     *("pyproject.toml", "MANIFEST.in", "README.md", "LICENSE"),
 )
 # The first test fails if the command line has a command that these do not run.
@@ -31,6 +32,14 @@ EVERY_COMMAND = (
 )
 SYSTEM_TESTS = ("tests/kbroker/server", "tests/storage/test_disk.py")
 FIRST_RECORD = "echo hello | kbroker produce t && kbroker consume t --from-beginning --max 1"
+SUITE = Path("compat.tar.xz")
+# With the command's own module, the suite must add less than 1 MB to an install.
+SUITE_BYTES_MAX = 800_000
+CHECKS = (
+    *("metadata.by_id", "behaviour.headers"),
+    "clients.groups/test_partitions_are_reassigned_as_members_join_leave_and_crash"
+    "[aiokafka-roundrobin]",
+)
 TIMEOUT_S = 900
 
 
@@ -44,8 +53,8 @@ class Install:
         (self._packages,) = folder.glob("lib/*/site-packages")
         self.package = self._packages / "kbroker"
 
-    def run(self, *command: str | Path, **variables: str) -> str:
-        """Run a command and return its output. Exits with that output if the command fails."""
+    def run(self, *command: str | Path, status: int = 0, **variables: str) -> str:
+        """Run a command and return its output. Exits with that output on another status."""
         environment = {
             name: value
             for name, value in os.environ.items()
@@ -60,9 +69,9 @@ class Install:
             text=True,
             timeout=TIMEOUT_S,
         )
-        if done.returncode:
+        if done.returncode != status:
             raise SystemExit(f"{done.stdout}{done.stderr}failed: {' '.join(map(str, command))}")
-        return done.stdout
+        return done.stderr if status else done.stdout
 
     def pip_install(self, *words: str | Path) -> None:
         # The checkout's pip does it, which saves installing and compiling pip twice.
@@ -73,12 +82,13 @@ class Install:
         """Make the libraries of kbroker[test] importable. They are cached, with their bytecode."""
         project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
         key = (self.run("python", "-VV"), project["dependencies"], project["optional-dependencies"])
+        key += ("jinja2",)  # all that `kbroker compat` needs of its large extra, beyond these
         cached = CACHE / f"test-libraries-{hashlib.sha256(repr(key).encode()).hexdigest()[:12]}"
         if not cached.exists():
             CACHE.mkdir(parents=True, exist_ok=True)
             with tempfile.TemporaryDirectory(dir=CACHE) as temporary:
                 target = Path(temporary, "libraries")
-                self.pip_install("--target", target, f"{wheel}[test]")
+                self.pip_install("--target", target, f"{wheel}[test]", "jinja2")
                 for own in list(target.glob("kbroker*")):
                     shutil.rmtree(own)
                 if not cached.exists():  # another run may have been faster
@@ -98,10 +108,35 @@ class Install:
         if said != "hello\n":
             raise SystemExit(f"The record that was read back is {said!r}.")
 
+    def check_suite_needs_its_extra(self) -> None:
+        if (size := (self.package / SUITE).stat().st_size) > SUITE_BYTES_MAX:
+            raise SystemExit(f"The suite takes {size:,} bytes, not at most {SUITE_BYTES_MAX:,}.")
+        said = self.run("kbroker", "compat", "--list", status=2)
+        if "needs the extra compat. Install it: " not in said:
+            raise SystemExit(f"Without its extra, kbroker compat said {said!r}.")
+
+    def check_suite(self, folder: Path) -> None:
+        """Run a few checks in a project whose files would break them, if they were read."""
+        for name in ("conftest.py", "compat/__init__.py", "tests/__init__.py"):
+            (folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (folder / name).write_text("raise SystemExit('this is the project of a user')\n")
+        (folder / "pytest.ini").write_text("[pytest]\naddopts = --nonsense\n")
+        before = _files(folder)
+        script = 'cd "$0" && exec python -m kbroker compat --report report.json "$@"'
+        command = ("sh", "-c", script, folder, *(f"--check={one}" for one in CHECKS))
+        self.run("kbroker", "run", "--", *command, PYTEST_ADDOPTS="--nonsense")
+        report = json.loads((folder / "report.json").read_text())
+        equal = [one["id"] for one in report["checks"] if one["outcome"] == "equal"]
+        if not all(any(name.startswith(word) for name in equal) for word in CHECKS):
+            raise SystemExit(f"kbroker compat found only these equal: {equal}")
+        if written := _files(folder) - before - {Path("report.json")}:
+            raise SystemExit(f"kbroker compat wrote {written} into a user's project.")
+
     def check_files(self, source: Path) -> None:
         """Exit unless exactly the files of the source packages are installed."""
         wanted = _files(source / "kbroker")
         wanted |= {name / each for name in LINKED for each in _files(source / name)}
+        wanted.add(SUITE)
         if different := (wanted - set(map(Path, LINKED))) ^ _files(self.package):
             raise SystemExit(f"Missing from the install, or extra: {sorted(map(str, different))}")
 
@@ -121,7 +156,9 @@ def main(work: Path) -> None:
     newest.pip_install(wheel)
     newest.check_files(clone)
     newest.check_first_record()  # before the extras can hide a missing dependency
+    newest.check_suite_needs_its_extra()
     newest.add_test_libraries(wheel)
+    newest.check_suite(work / "stranger")
     newest.pytest("user_tests.py", *EVERY_COMMAND)
 
     _begin("simulated macOS")

@@ -18,6 +18,7 @@ from kbroker.releases.release import DEFAULT, NAMES
 
 from .shared.arguments import at_least, seconds
 from .shared.remote import add_bootstrap
+from .shared.standard_streams import OutputError
 
 if TYPE_CHECKING:
     import argparse
@@ -100,6 +101,13 @@ def run(arguments: argparse.Namespace) -> int:
         sys.path.insert(0, str(root))
         try:
             status: int = import_module("compat.command.main").main(arguments, root)
+        except (UserError, OutputError):
+            raise
+        except Exception as error:  # Python's own status, 1, would say that something differs
+            import traceback
+
+            traceback.print_exc()
+            raise UserError("The compatibility suite failed.") from error
         finally:
             sys.path.remove(str(root))
         return status

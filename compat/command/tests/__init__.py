@@ -1,0 +1,1 @@
+"""Tests of `kbroker compat` itself. An installed package does not have them."""

@@ -1,0 +1,147 @@
+"""Selections, releases, logins and the settings of the broker under test."""
+
+import json
+import os
+import pty
+import subprocess
+import sys
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from compat import apache
+from compat.command.redacting import redact
+from compat.command.results import Check, Difference, Field, Run
+from kbroker.cli import main
+from kbroker.testing import broker as own_broker
+from tests.kbroker.security.authentication.secured_broker import CA, PASSWORD, jaas
+from tests.kit.ports import free_ports
+
+from .running import checks, compat, names_on
+
+CLIENTS = [
+    f"clients.admin_{client}/test_{client}_describes_the_cluster"
+    for client in ("aiokafka", "kafka_python", "librdkafka")
+]
+EQUAL = ("equal", "")
+
+
+def listed(capfd, *words):
+    assert main(["compat", "--list", *words]) == 0
+    return [tuple(line.split(maxsplit=1)) for line in capfd.readouterr().out.splitlines()]
+
+
+def test_an_area_and_a_check_add_up(capfd):
+    found = listed(capfd, "--area", "clients", "--check", "fetch.offsets/Fetch/v12")
+    assert {area for area, _ in found} == {"clients", "fetch"}
+    assert [name for area, name in found if area == "fetch"] == ["fetch.offsets/Fetch/v12"]
+    assert {("clients", name) for name in CLIENTS} <= set(found)
+    assert not [name for _, name in found if "java" in name]
+
+
+def test_the_release_chooses_the_recording(capfd):
+    ids = ("--check", "api_versions.versions/ApiVersions")
+    newest = ("protocol", "api_versions.versions/ApiVersions/v5")
+    assert set(listed(capfd, *ids, "--as", "4.4")) - set(listed(capfd, *ids, "--as=4.3")) == {
+        newest
+    }
+
+
+def test_a_terminal_gets_a_bar_and_a_pipe_gets_lines(broker, tmp_path):
+    words = ["--as", apache.chosen().name, *checks("fetch.waiting")]
+    assert "checks done, 0 different\n" in compat(tmp_path, broker.bootstrap, *words).err
+    ours, theirs = pty.openpty()
+    command = [sys.executable, "-m", "kbroker", "compat", "--bootstrap", broker.bootstrap, *words]
+    environment = os.environ | {"TERM": "xterm"}
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=theirs, env=environment):
+        os.close(theirs)
+        shown = b""
+        with suppress(OSError), open(ours, "rb", buffering=0) as terminal:  # EIO is its end
+            while more := terminal.read(4096):
+                shown += more
+    assert b"checking" in shown
+    assert b"checks done" not in shown
+
+
+def test_raw_connections_the_cleanup_and_all_clients_log_in(tmp_path):
+    with own_broker(secure=True) as kafka:
+        password = kafka.client_settings()["sasl.password"]
+        text = Path(kafka.secure_dir, "admin.properties").read_text()
+        # A relative path starts where the command was given.
+        (tmp_path / "ca.pem").write_text(Path(kafka.secure_dir, "ca.pem").read_text())
+        (tmp_path / "right").write_text(text.replace(f"{kafka.secure_dir}/", ""))
+        (tmp_path / "wrong").write_text(text.replace(password, "not-the-password"))
+        words = checks("metadata.by_id", "authentication.without_sasl", *CLIENTS)
+        ended = compat(tmp_path, kafka.bootstrap, "--command-config=right", *words)
+        refused = compat(tmp_path, kafka.bootstrap, "--command-config=wrong", *words)
+    assert (ended.status, ended.report["left_behind"]) == (0, [])
+    assert {ended.outcomes()[name] for name in (*CLIENTS, "metadata.by_id/Metadata/v12")} == {EQUAL}
+    assert password not in json.dumps(ended.report) + ended.out + ended.err
+    assert refused.status == 2
+    assert "refuses the login" in refused.report["ended"]
+    assert "not-the-password" not in json.dumps(refused.report) + refused.out + refused.err
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("mechanism", ["PLAIN", "OAUTHBEARER", None], ids=str)
+def test_the_other_mechanisms_and_client_certificates_work(new_broker, tmp_path, mechanism):
+    (tmp_path / "ca.pem").write_text(CA.certificate)
+    (tmp_path / "key.pem").write_text(CA.issue("CN=both", ["127.0.0.1"]))
+    if mechanism is None:
+        client = {"ssl.keystore.type": "PEM", "ssl.keystore.location": f"{tmp_path}/key.pem"}
+        client |= {"ssl.truststore.type": "PEM", "ssl.truststore.location": f"{tmp_path}/ca.pem"}
+        protocol, settings = "SSL", client | {"ssl.client.auth": "required"}
+    else:
+        options = {"username": "alice", "password": PASSWORD, "user_alice": PASSWORD}
+        text = jaas(mechanism, **options, unsecuredLoginStringClaim_sub="alice")
+        protocol, client = "SASL_PLAINTEXT", {"sasl.mechanism": mechanism, "sasl.jaas.config": text}
+        settings = {
+            "sasl.enabled.mechanisms": mechanism,
+            f"listener.name.sasl_plaintext.{mechanism.lower()}.sasl.jaas.config": text,
+        }
+    plain, port = free_ports(2)
+    settings["listeners"] = f"PLAINTEXT://127.0.0.1:{plain},{protocol}://127.0.0.1:{port}"
+    client["security.protocol"] = protocol
+    (tmp_path / "client").write_text("".join(f"{key}={one}\n" for key, one in client.items()))
+    with own_broker(settings=settings):
+        words = checks("metadata.by_id", "clients.commits", *CLIENTS)
+        ended = compat(tmp_path, f"127.0.0.1:{port}", "--command-config=client", *words)
+    assert (ended.status, ended.report["left_behind"]) == (0, [])
+    assert {ended.outcomes()[name] for name in CLIENTS} == {EQUAL}
+
+
+def test_secrets_and_foreign_names_are_taken_out_of_failures():
+    failure = "assert 'mine' in {'orders', 'mine2'} with sesame"
+    difference = Difference(step="", failure=failure, fields=(Field("", "'mine'", "['orders']"),))
+    check = Check("a", "clients", reason="sesame", differences=[difference])
+    run = Run(target="", reference="", command=[], checks=[check], ended="no sesame")
+    redact(run, ["sesame"], {"orders"})
+    assert check.differences[0].failure == "assert 'mine' in {'[foreign]', 'mine2'} with [hidden]"
+    assert check.differences[0].fields[0].actual == "['[foreign]']"
+    assert "sesame" not in repr(run)
+
+
+def test_a_broker_is_not_blamed_for_its_settings(new_broker, tmp_path):
+    settings = {
+        "node.id": "7",
+        "auto.create.topics.enable": "false",
+        "group.initial.rebalance.delay.ms": "300",
+        "log.retention.hours": "24",
+        "group.consumer.heartbeat.interval.ms": "6000",
+    }
+    broker = new_broker(settings)
+    address = f"localhost:{broker.port}"  # not the address that it advertises
+    words = checks("metadata", "topics.configs", "consumer_groups.settings", "groups.protocols")
+    ended = compat(tmp_path, address, "--as", apache.chosen().name, *words)
+    outcomes = ended.outcomes()
+    assert outcomes["metadata.by_name/Metadata/v12"] == EQUAL
+    assert outcomes["metadata.auto_created/Metadata/v12"] == (
+        "not judged",
+        "needs auto.create.topics.enable=true",
+    )
+    assert outcomes["consumer_groups.settings/ConsumerGroupHeartbeat/v1"] == (
+        "not judged",
+        "assumes the default of group.consumer.heartbeat.interval.ms",
+    )
+    assert (ended.different, names_on(broker)) == ([], set())

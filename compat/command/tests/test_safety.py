@@ -1,0 +1,156 @@
+"""A default run changes nothing that is not its own, and removes what is."""
+
+import json
+import signal
+
+import pytest
+
+from compat.brokers import Kbroker
+from compat.differential.tree import tree_of
+from compat.leftovers import Asker
+from kbroker.cli import main
+from kbroker.wire.api_keys import API_TABLE, ApiKey
+from kbroker.wire.messages.describe_configs import DescribeConfigsResource
+from kbroker.wire.messages.init_producer_id import InitProducerIdRequest
+from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup
+from tests.kit import request_for
+from tests.kit.batches import batch
+from tests.kit.waiting import until
+
+from .running import checks, compat, names_on, started
+
+# The secret names must be in no report. The others are fixed names that checks use.
+TOPICS = ("secret-orders", "x" * 249, "other", "t")
+GROUPS = ("secret-readers", "", " ", "g", "group", "unused")
+SETTINGS = {
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:ANONYMOUS",
+    "group.initial.rebalance.delay.ms": "0",
+}
+COMMANDS = (
+    "configs set --broker 1 log.cleaner.backoff.ms=14000",
+    "configs set --group secret-readers consumer.session.timeout.ms=50000",
+    "quotas set --user secret-user producer_byte_rate=1000000",
+    "acls add --principal User:secret-user --producer --topic secret-orders",
+)
+# These go furthest beyond their own names, if nothing stops them.
+REACHING = (
+    *("admin", "alter_configs", "authentication", "configs.resources", "features", "quotas"),
+    *("group_offsets.unnamed", "metadata", "topics.created", "topics.deleted_by_name"),
+    *("transactions.offsets", "consumer_groups.settings", "share_groups.members"),
+    *("streams_groups.other_types", "static_members.removed", "behaviour.configs"),
+)
+
+
+@pytest.fixture
+def inhabited(tmp_path):
+    broker = Kbroker(tmp_path / "broker", SETTINGS)
+    broker.start()
+    try:
+        with Asker(broker.host, broker.port) as asker:
+            for topic in TOPICS:
+                asker.newest(request_for.create_topic(topic, configs={"retention.ms": "-1"}))
+                until(lambda name=topic: _produced(asker, name))
+            for group in GROUPS:
+                until(lambda name=group: _committed(asker, name))
+            request = InitProducerIdRequest(transactional_id="t", transaction_timeout_ms=60_000)
+            until(lambda: not asker.newest(request, 4).error_code)
+        for words in COMMANDS:
+            assert main([*words.split(), "--bootstrap", broker.bootstrap]) == 0
+        yield broker
+    finally:
+        broker.wipe()
+
+
+def _produced(asker, topic):
+    response = asker.newest(request_for.produce(topic, batch(b"kept")), 12)
+    return not response.responses[0].partition_responses[0].error_code
+
+
+def _committed(asker, group):
+    asker.newest(API_TABLE[ApiKey.FIND_COORDINATOR].request(coordinator_keys=[group]))
+    response = asker.newest(request_for.commit(group, TOPICS[0], {0: 1}), 9)
+    return not response.topics[0].partitions[0].error_code
+
+
+def state_of(broker):
+    """Return all that a run must leave as it was."""
+    resources = [(4, "1"), (4, ""), (8, "1"), (32, GROUPS[0]), *((2, name) for name in TOPICS)]
+    described = [
+        DescribeConfigsResource(resource_type=kind, resource_name=name, configuration_keys=None)
+        for kind, name in resources
+    ]
+    anything = dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
+    anything |= dict.fromkeys(("resource_type_filter", "operation", "permission_type"), 1)
+    fields = {
+        ApiKey.API_VERSIONS: {"client_software_name": "a", "client_software_version": "1"},
+        ApiKey.DESCRIBE_CONFIGS: {"resources": described},
+        ApiKey.LIST_CONFIG_RESOURCES: {"resource_types": [16, 32]},
+        ApiKey.DESCRIBE_CLIENT_QUOTAS: {},
+        ApiKey.DESCRIBE_ACLS: {**anything, "pattern_type_filter": 1},
+        ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS: {"users": None},
+        ApiKey.DESCRIBE_CLUSTER: {},
+        ApiKey.DESCRIBE_TRANSACTIONS: {"transactional_ids": ["t"]},
+        ApiKey.LIST_TRANSACTIONS: {"state_filters": ["Ongoing"]},
+        ApiKey.OFFSET_FETCH: {
+            "groups": [OffsetFetchRequestGroup(group_id=name, topics=None) for name in GROUPS]
+        },
+    }
+    requests = [API_TABLE[key].request(**one) for key, one in fields.items()]
+    requests += [request_for.metadata(*TOPICS, allow_auto_topic_creation=False)]
+    requests += [request_for.list_offset(name, at) for name in TOPICS for at in (-2, -1)]
+    with Asker(broker.host, broker.port) as asker:
+        found = [tree_of(asker.newest(one), asker.version(type(one))) for one in requests]
+    del found[0]["finalized_features_epoch"]  # an offset of the metadata log
+    return [names_on(broker), *found]
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        pytest.param(checks(*REACHING), id="some"),
+        pytest.param([], id="all", marks=pytest.mark.full),
+    ],
+)
+def test_a_default_run_leaves_an_inhabited_broker_as_it_was(inhabited, tmp_path, words):
+    before = state_of(inhabited)
+    assert before[0] == {*TOPICS, *GROUPS}
+    ended = compat(tmp_path, inhabited.bootstrap, *words)
+    assert state_of(inhabited) == before
+    assert (ended.report["ended"], ended.report["left_behind"]) == (None, [])
+    assert "secret-" not in json.dumps(ended.report) + ended.out + ended.err
+    outcomes = ended.outcomes()
+    assert outcomes["metadata.by_name/Metadata/v12"] == ("equal", "")
+    assert outcomes["admin.unregistered/UnregisterBroker/v0"] == (
+        "not judged",
+        "needs --disposable",
+    )
+    outcome, reason = next(
+        o for name, o in outcomes.items() if "behaviour.configs" in name and o[1]
+    )
+    assert (outcome, reason.partition(":")[0]) == ("not judged", "needs --disposable")
+
+
+def test_a_disposable_run_sends_what_the_default_run_withholds(broker, tmp_path):
+    ended = compat(tmp_path, broker.bootstrap, "--disposable", *checks("admin.unregistered"))
+    assert ended.outcomes() == {"admin.unregistered/UnregisterBroker/v0": ("equal", "")}
+    assert ended.status == 0
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=lambda one: one.name)
+def test_an_interrupted_run_removes_its_topics_and_groups(new_broker, tmp_path, number):
+    broker = new_broker()
+    words = checks("groups.sessions", "consumer_groups.rebalance_timeout")
+    with started(tmp_path, broker.bootstrap, *words) as running:
+        until(lambda: len(names_on(broker)) >= 3)
+        running.process.send_signal(number)
+        ended = running.ended()
+    assert (ended.status, ended.report["ended"]) == (2, f"it was interrupted by {number.name}")
+    assert ("not judged", "the run ended early") in ended.outcomes().values()
+    assert (names_on(broker), ended.report["left_behind"]) == (set(), [])
+
+
+def test_a_topic_that_cannot_be_deleted_is_named(new_broker, tmp_path):
+    broker = new_broker({"delete.topic.enable": "false"})
+    ended = compat(tmp_path, broker.bootstrap, "--request-timeout=5", *checks("metadata.by_id"))
+    assert ended.report["left_behind"] == [*names_on(broker)] != []
