@@ -210,8 +210,9 @@ class Guard:
                     return "has the id of a topic that is not the run's own"
             elif value is not None and not self.owns(value.replace("\\", "")):
                 may_exist = LEGAL_TOPIC.fullmatch(value) if kind == "topic" else value
-                # An empty pattern cancels a subscription.
-                if may_exist or (writes and (value or kind != "pattern")):
+                # An empty pattern cancels a subscription, and Produce creates no transaction.
+                is_nothing = not value and (kind == "pattern" or key == ApiKey.PRODUCE)
+                if may_exist or (writes and (kind == "topic" or not is_nothing)):
                     return f"names a {kind} that is not the run's own"
         return None
 

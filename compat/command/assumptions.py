@@ -60,8 +60,8 @@ SEE_SETTINGS = {
     r"transaction\.(max|partition|two|abort)": r"transaction|Txn|InitProducerId|fencing",
     r"(log\.message\.timestamp|message\.max\.bytes)": r"produce|Produce|timestamp|codecs|offsets",
     r"(compression\.type|log\.cleanup\.policy)": r"produce|Produce|Fetch|ListOffsets|^[bc]\w+\.",
-    r"(num\.partitions|default\.replication\.factor)": r"CreateTopics|topics|auto_created|^streams_",
-    r"log\.|message\.max\.bytes|min\.insync|unclean\.": r"^(behaviour|clients)\..*config",
+    r"num\.partitions|default\.replication": r"CreateTopics|topics|auto_created|^streams_",
+    r"log\.(?!retention\.check)|message\.max|min\.insync|unclean": r"^(behaviour|clients)\..*config",
 }
 SEE_FEATURES = {
     "metadata.version": r"^features\.|ApiVersions",

@@ -42,7 +42,8 @@ PLACES = 500  # names enough for every partition of __transaction_state
 
 def await_transactions(peer: Peer) -> None:
     """Wait until there are producer ids, and every transactional id has its coordinator."""
-    new_producer(peer)
+    for _ in range(2):  # on a fresh broker, use up 0 and 1, which steps send as wrong ids
+        new_producer(peer)
     peer.until(
         FindCoordinatorRequest(key_type=TRANSACTION, coordinator_keys=["any"]),
         peer.last(FindCoordinatorRequest),
