@@ -61,7 +61,7 @@ SEE_SETTINGS = {
     r"(log\.message\.timestamp|message\.max\.bytes)": r"produce|Produce|timestamp|codecs|offsets",
     r"(compression\.type|log\.cleanup\.policy)": r"produce|Produce|Fetch|ListOffsets|^[bc]\w+\.",
     r"num\.partitions|default\.replication": r"CreateTopics|topics|auto_created|^streams_",
-    r"log\.(?!retention\.check)|message\.max|min\.insync|unclean": r"^(behaviour|clients)\..*config",
+    r"log\.(?!retention\.check)|message\.max|min\.in|unclean": r"^(behaviour|clients)\..*config",
 }
 SEE_FEATURES = {
     "metadata.version": r"^features\.|ApiVersions",
