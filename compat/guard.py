@@ -87,6 +87,7 @@ class Guard:
     mark: str
     foreign_topic_ids: frozenset[bytes] = frozenset()
     is_disposable: bool = False
+    foreign_names: frozenset[str] = frozenset()  # of the topics and groups that were there before
     refusal: str = ""  # the last one, for a caller that cannot catch it
     _own_topic_ids: set[bytes] = field(default_factory=set)
     _own_sessions: set[int] = field(default_factory=set)
@@ -122,25 +123,29 @@ class Guard:
             shown = [
                 one
                 for one in getattr(response, items)
-                if self.owns(getattr(one, name)) or _is_echo(one) or _is_internal(one)
+                if self._shows(getattr(one, name)) or _is_echo(one) or _is_internal(one)
             ]
             setattr(response, items, shown)
         if key == ApiKey.FETCH:
             self._own_sessions.add(response.session_id)
         elif key == ApiKey.DESCRIBE_LOG_DIRS:
             for one in response.results:
-                one.topics = [topic for topic in one.topics if self.owns(topic.name)]
+                one.topics = [topic for topic in one.topics if self._shows(topic.name)]
         elif key == ApiKey.LIST_CONFIG_RESOURCES:
             response.config_resources = [
                 one
                 for one in response.config_resources
-                if one.resource_type in (BROKER, BROKER_LOGGER) or self.owns(one.resource_name)
+                if one.resource_type in (BROKER, BROKER_LOGGER) or self._shows(one.resource_name)
             ]
         elif key == ApiKey.DESCRIBE_CLIENT_QUOTAS and response.entries and not self.is_disposable:
             response.entries = []  # the run can set none
 
     def owns(self, name: str | None) -> bool:
         return name is not None and self.mark in name
+
+    def _shows(self, name: str | None) -> bool:
+        """Return whether a listing may have a name. On a disposable broker, some lack the mark."""
+        return self.owns(name) or (self.is_disposable and name not in self.foreign_names)
 
     def _check_frame(self, frame: memoryview) -> None:
         try:
@@ -210,6 +215,7 @@ class Guard:
                     return "has the id of a topic that is not the run's own"
             elif value is not None and not self.owns(value.replace("\\", "")):
                 may_exist = LEGAL_TOPIC.fullmatch(value) if kind == "topic" else value
+                may_exist = may_exist or (kind == "group" and value in self.foreign_names)
                 # An empty pattern cancels a subscription, and Produce creates no transaction.
                 is_nothing = not value and (kind == "pattern" or key == ApiKey.PRODUCE)
                 if may_exist or (writes and (kind == "topic" or not is_nothing)):
@@ -248,6 +254,7 @@ def _name_fields(struct: type[Struct], version: int, path: str) -> list[tuple[st
         elif one.element == "string" and TOPIC_FIELDS.search(path + one.name):
             found.append((one.name, "topic"))
         elif one.element == "string" and OTHER_NAME_FIELDS.search(path + one.name):
-            kind = "pattern" if one.name.endswith("regex") else "group or transactional id"
+            kind = "group" if "group" in one.name else "transactional id"
+            kind = "pattern" if one.name.endswith("regex") else kind
             found.append((one.name, kind))
     return found

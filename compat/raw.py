@@ -8,6 +8,7 @@ from __future__ import annotations
 import socket
 import ssl
 import struct
+import time
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, ClassVar, Self, TypeVar
 
@@ -175,6 +176,8 @@ class RawClient:
     def _read_exactly(self, size: int) -> bytes:
         data = bytearray(size)
         view = memoryview(data)
+        timeout_s = self._socket.gettimeout()
+        deadline = time.monotonic() + (timeout_s or 0)
         while view:
             try:
                 count = self._socket.recv_into(view)
@@ -183,4 +186,6 @@ class RawClient:
             if not count:
                 raise ConnectionClosed(f"closed with {len(view)} of {size} bytes to come")
             view = view[count:]
+            if view and self.terms is not None and time.monotonic() > deadline:
+                raise TimeoutError("the response trickles in")
         return bytes(data)

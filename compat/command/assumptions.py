@@ -113,6 +113,10 @@ class Doubts:
             found = next((d.reason for d in self._doubts if re.search(d.pattern, name)), "")
             if refusal := UNAUTHORIZED.search(f"{one.failure} {[f.actual for f in one.fields]}"):
                 found = found or (f"the login lacks rights: {refusal[0]}" if self.has_acls else "")
+            if one.fields and all(
+                f.path == "throttle_time_ms" and not f.expected for f in one.fields
+            ):
+                found = found or "a quota throttles the run"
             if found:
                 reason = found
                 check.not_compared.append(one.step)

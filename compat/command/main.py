@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 import tempfile
 import time
 from pathlib import Path
@@ -12,7 +11,7 @@ from typing import TYPE_CHECKING
 from compat import login
 from compat.differential.recording import recorded
 from compat.differential.run import new_seed
-from compat.leftovers import FAILURES, made_by, remove
+from compat.leftovers import FAILURES, remove
 from kbroker.commands.shared.remote import bootstrap_of, command_config_of, parse_bootstrap
 from kbroker.local.inputs import UserError
 from kbroker.releases.release import UnknownRelease, find_release
@@ -37,6 +36,7 @@ if TYPE_CHECKING:
     from .target import Target
 
 UNFINISHED = "the run ended early"
+LAST_TRY_S = 3.0  # the wait for a broker that has failed, to clean up after all
 
 
 def main(arguments: argparse.Namespace, root: Path) -> int:
@@ -69,8 +69,8 @@ def main(arguments: argparse.Namespace, root: Path) -> int:
             disposable=arguments.disposable,
         )
         began = time.monotonic()
+        plan.target = _reach(addresses, plan, run)
         with noting_signals() as signals:
-            plan.target = _reach(addresses, plan, run)
             if plan.target is not None:
                 _check(plan, root, run, signals, began + arguments.timeout)
             run.seconds = time.monotonic() - began
@@ -180,11 +180,9 @@ def _check(plan: Plan, root: Path, run: Run, signals: list[str], deadline: float
                 watch.settle()
     finally:
         if watch.failure:
-            run.left_behind = [f"whatever has {made_by(session)} in its name"]
-        else:
-            if signals:
-                print("Removing this run's topics and groups.", file=sys.stderr)
-            run.left_behind = remove(target.broker, session)
+            timeout_s = min(plan.request_timeout_s, LAST_TRY_S)
+            target.impose_terms(plan.seed, timeout_s, is_disposable=False)
+        run.left_behind = remove(target.broker, session)
     if watch.failure:
         during = worker.running_at(watch.well_at)
         run.ended = f"the broker at {run.target} {watch.failure}; this began during {during}"

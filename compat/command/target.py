@@ -57,7 +57,8 @@ class Target:
 
     def impose_terms(self, seed: str, timeout_s: float, *, is_disposable: bool) -> None:
         """Make all raw connections of this process log in, and pass the guard."""
-        guard = Guard(made_by(session_of(seed)), self.foreign_topic_ids, is_disposable)
+        mark = made_by(session_of(seed))
+        guard = Guard(mark, self.foreign_topic_ids, is_disposable, self.foreign_names)
         home = self.node_id if len(self.nodes) > 1 else None
         RawClient.terms = Terms(guard, login.chosen(), timeout_s, self.routes, home)
 

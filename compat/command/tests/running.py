@@ -7,6 +7,7 @@ import sys
 from contextlib import contextmanager
 from dataclasses import dataclass
 
+from compat import apache
 from compat.leftovers import Asker
 from kbroker.wire.messages.list_groups import ListGroupsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
@@ -45,6 +46,7 @@ def started(folder, bootstrap, *words, **variables):
     """Start the command in `folder`, where it writes report.json."""
     (folder / "report.json").unlink(missing_ok=True)
     command = [sys.executable, "-m", "kbroker", "compat", "--bootstrap", bootstrap]
+    command += ["--as", apache.chosen().name]
     with subprocess.Popen(
         [*command, "--report", "report.json", *map(str, words)],
         cwd=folder,

@@ -203,6 +203,19 @@ def test_listings_show_only_the_runs_own(guard, api, items, name):
     assert [getattr(one, name) for one in getattr(response, items)] == [OWN]
 
 
+def test_the_empty_group_is_read_only_if_nobody_has_it(guard):
+    request = frame("DESCRIBE_GROUPS", groups=[""])
+    guard.check(request)
+    with pytest.raises(Unsafe):
+        Guard("-mark-", foreign_names=frozenset({""})).check(request)
+
+
+def test_on_a_disposable_broker_only_what_was_there_before_is_hidden():
+    guard = Guard("-mark-", is_disposable=True, foreign_names=frozenset({FOREIGN}))
+    response = screened(guard, "METADATA", topics=[{"name": FOREIGN}, {"name": "fixed"}])
+    assert [one.name for one in response.topics] == ["fixed"]
+
+
 def test_log_directories_and_quotas_show_nothing_foreign(guard):
     listed = [{"topics": [{"name": FOREIGN}, {"name": OWN}]}]
     (result,) = screened(guard, "DESCRIBE_LOG_DIRS", results=listed).results

@@ -133,7 +133,7 @@ def test_a_broker_is_not_blamed_for_its_settings(new_broker, tmp_path):
     broker = new_broker(settings)
     address = f"localhost:{broker.port}"  # not the address that it advertises
     words = checks("metadata", "topics.configs", "consumer_groups.settings", "groups.protocols")
-    ended = compat(tmp_path, address, "--as", apache.chosen().name, *words)
+    ended = compat(tmp_path, address, *words)
     outcomes = ended.outcomes()
     assert outcomes["metadata.by_name/Metadata/v12"] == EQUAL
     assert outcomes["metadata.auto_created/Metadata/v12"] == (
