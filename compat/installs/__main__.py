@@ -36,7 +36,7 @@ SUITE = Path("compat.tar.xz")
 # With the command's own module, the suite must add less than 1 MB to an install.
 SUITE_BYTES_MAX = 800_000
 CHECKS = (
-    *("metadata.by_id", "behaviour.headers"),
+    *("fetch.waiting", "behaviour.headers"),
     "clients.groups/test_partitions_are_reassigned_as_members_join_leave_and_crash"
     "[aiokafka-roundrobin]",
 )

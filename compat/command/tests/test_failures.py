@@ -57,7 +57,7 @@ def test_a_server_that_does_not_speak_the_protocol_gets_a_report(tmp_path, reply
 
 def test_the_next_bootstrap_address_is_tried(broker, tmp_path):
     (port,) = free_ports(1)
-    ended = compat(tmp_path, f"127.0.0.1:{port},{broker.bootstrap}", *checks("metadata.by_id"))
+    ended = compat(tmp_path, f"127.0.0.1:{port},{broker.bootstrap}", *checks("fetch.waiting"))
     assert (ended.status, ended.different) == (0, [])
 
 

@@ -72,11 +72,11 @@ def test_raw_connections_the_cleanup_and_all_clients_log_in(tmp_path):
         (tmp_path / "ca.pem").write_text(Path(kafka.secure_dir, "ca.pem").read_text())
         (tmp_path / "right").write_text(text.replace(f"{kafka.secure_dir}/", ""))
         (tmp_path / "wrong").write_text(text.replace(password, "not-the-password"))
-        words = checks("metadata.by_id", "authentication.without_sasl", *CLIENTS)
+        words = checks("fetch.waiting", "authentication.without_sasl", *CLIENTS)
         ended = compat(tmp_path, kafka.bootstrap, "--command-config=right", *words)
         refused = compat(tmp_path, kafka.bootstrap, "--command-config=wrong", *words)
     assert (ended.status, ended.report["left_behind"]) == (0, [])
-    assert {ended.outcomes()[name] for name in (*CLIENTS, "metadata.by_id/Metadata/v12")} == {EQUAL}
+    assert {ended.outcomes()[name] for name in (*CLIENTS, "fetch.waiting/Fetch/v18")} == {EQUAL}
     assert password not in json.dumps(ended.report) + ended.out + ended.err
     assert refused.status == 2
     assert "refuses the login" in refused.report["ended"]
@@ -105,7 +105,7 @@ def test_the_other_mechanisms_and_client_certificates_work(new_broker, tmp_path,
     client["security.protocol"] = protocol
     (tmp_path / "client").write_text("".join(f"{key}={one}\n" for key, one in client.items()))
     with own_broker(settings=settings):
-        words = checks("metadata.by_id", "clients.commits", *CLIENTS)
+        words = checks("fetch.waiting", "clients.commits", *CLIENTS)
         ended = compat(tmp_path, f"127.0.0.1:{port}", "--command-config=client", *words)
     assert (ended.status, ended.report["left_behind"]) == (0, [])
     assert {ended.outcomes()[name] for name in CLIENTS} == {EQUAL}

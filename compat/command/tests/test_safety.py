@@ -152,5 +152,5 @@ def test_an_interrupted_run_removes_its_topics_and_groups(new_broker, tmp_path, 
 
 def test_a_topic_that_cannot_be_deleted_is_named(new_broker, tmp_path):
     broker = new_broker({"delete.topic.enable": "false"})
-    ended = compat(tmp_path, broker.bootstrap, "--request-timeout=5", *checks("metadata.by_id"))
+    ended = compat(tmp_path, broker.bootstrap, "--request-timeout=5", *checks("fetch.waiting"))
     assert ended.report["left_behind"] == [*names_on(broker)] != []
