@@ -142,7 +142,7 @@ def test_a_controller_responds_to_its_removed_versions_as_3_9():
                 asked.append((api.name, version))
         assert {("AlterPartition", 0), ("Fetch", 0), ("CreateTopics", 1)} <= set(asked)
 
-    simulate(story, nodes=1, settings=lambda node_id: AS_3_9)
+    simulate(story, nodes=3, settings=lambda node_id: AS_3_9)
 
 
 @pytest.mark.parametrize(("count", "offsets"), [(5, [2]), (0, [])])
