@@ -17,6 +17,7 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestTopic
 from tests.kbroker.broker_parts import NOW_MS, WallClock
 from tests.kbroker.handlers.data_path import DataPath, batch
+from tests.kbroker.node.several import brokers_of
 from tests.kbroker.security.authorization.authorizing_broker import set_quota
 from tests.kit import request_for
 from tests.kit.messages import error_codes, filled
@@ -112,20 +113,24 @@ async def test_a_version_without_a_throttle_time_delays_the_next_request(autojum
         assert trio.current_time() - answered_s > 10
 
 
+def controller_and_broker(node_id):
+    return {**brokers_of(1)(node_id), **AS_3_9}
+
+
 @pytest.mark.slow
 def test_a_broker_forwards_removed_versions_to_a_controller_on_another_node():
     async def story(cluster):
         await cluster.ready()
         request = request_for.create_topic("t", timeout_ms=10_000)
         deletion = API_TABLE[ApiKey.DELETE_TOPICS].request(topic_names=["t"], timeout_ms=10_000)
-        for node_id in (1, 2):  # at least one of them is not the active controller
-            client = Client(await cluster.here.open_stream(f"node{node_id}", 9092))
-            assert error_codes(await call(client, request, 0)) == {0}
-            assert error_codes(await call(client, request, 0)) == {ErrorCode.TOPIC_ALREADY_EXISTS}
-            assert error_codes(await call(client, deletion, 0)) == {0}
-            assert "t" not in cluster.node(node_id).image.topics
+        client = Client(await cluster.here.open_stream("node2", 9092))
+        assert error_codes(await call(client, request, 0)) == {0}
+        assert "t" in cluster.node(1).image.topics
+        assert error_codes(await call(client, request, 0)) == {ErrorCode.TOPIC_ALREADY_EXISTS}
+        assert error_codes(await call(client, deletion, 0)) == {0}
+        assert "t" not in cluster.node(1).image.topics
 
-    simulate(story, nodes=3, settings=lambda node_id: AS_3_9)
+    simulate(story, nodes=2, settings=controller_and_broker)
 
 
 @pytest.mark.slow
@@ -142,7 +147,7 @@ def test_a_controller_responds_to_its_removed_versions_as_3_9():
                 asked.append((api.name, version))
         assert {("AlterPartition", 0), ("Fetch", 0), ("CreateTopics", 1)} <= set(asked)
 
-    simulate(story, nodes=3, settings=lambda node_id: AS_3_9)
+    simulate(story, nodes=2, settings=controller_and_broker)
 
 
 @pytest.mark.parametrize(("count", "offsets"), [(5, [2]), (0, [])])
