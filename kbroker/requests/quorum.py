@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar, cast
 
 from kbroker.requests.forward import forward
+from kbroker.wire.errors import ErrorCode, RequestError
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine
@@ -20,6 +21,8 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
 
     ResponseT = TypeVar("ResponseT", bound=Message)
+
+RAFT_FETCH_SINCE = 12  # KIP-595
 
 
 async def ask_quorum(request: Request[ResponseT], ctx: ControllerContext) -> ResponseT:
@@ -37,6 +40,9 @@ def fetch_metadata(
     request: FetchRequest, ctx: ControllerContext
 ) -> Coroutine[Any, Any, FetchResponse]:
     """Handle a Fetch of the metadata log, and record its sender as connected."""
+    if ctx.api_version < RAFT_FETCH_SINCE:
+        # These are advertised, but their responses cannot name the leader or a diverging epoch.
+        raise RequestError(ErrorCode.UNSUPPORTED_VERSION)
     # From v15 on, the id is in replica_state.
     _note_sender(max(request.replica_id, request.replica_state.replica_id), ctx, beats=False)
     return ask_quorum(request, ctx)
