@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 from confluent_kafka import Consumer
 
-from compat import login
+from compat import apache, login
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from kbroker.wire.messages.consumer_group_heartbeat import (
@@ -60,6 +60,10 @@ if TYPE_CHECKING:
 pytestmark = [
     pytest.mark.item(24),
     pytest.mark.needs(ConsumerGroupHeartbeatRequest, ConsumerGroupDescribeRequest),
+    pytest.mark.skipif(
+        "group.version" not in apache.chosen().features,
+        reason="the release has the consumer protocol turned off",
+    ),
 ]
 
 

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 SESSION_TIMEOUT_MS = 6_000  # the least that a broker allows by default
 # With group.protocol=consumer, the broker sets these times.
 CONSUMER_PROTOCOL_SETTINGS = {
+    "group.coordinator.rebalance.protocols": "classic,consumer",
     "group.consumer.min.session.timeout.ms": "1",
     "group.consumer.session.timeout.ms": str(SESSION_TIMEOUT_MS),
     "group.consumer.min.heartbeat.interval.ms": "1",

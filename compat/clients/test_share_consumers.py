@@ -34,7 +34,7 @@ pytestmark = [
 
 VALUES = (b"reject", b"poison", b"retry", b"slow", *[b"plain"] * 96)
 DELIVERIES = len(VALUES) + 4 + 1
-HAS_QUEUE = apache.chosen().features["share.version"] >= 2
+HAS_QUEUE = apache.chosen().features.get("share.version", 0) >= 2
 
 
 def work(bootstrap, classes, group, topic, *config):

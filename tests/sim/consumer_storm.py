@@ -49,8 +49,11 @@ ASSIGNED_S = 60.0  # within which the group must be stable after the last fault
 
 @dataclass(frozen=True)
 class ConsumerStorm(GroupStorm):
+    PROTOCOL = "consumer"
+
     def settings_of(self, node_id: int) -> dict[str, str]:
         return super().settings_of(node_id) | {
+            "group.coordinator.rebalance.protocols": ",".join(("classic", self.PROTOCOL)),
             "group.consumer.min.heartbeat.interval.ms": "1",
             "group.consumer.heartbeat.interval.ms": str(round(HEARTBEAT_S * 1000)),
             "group.consumer.min.session.timeout.ms": "1",

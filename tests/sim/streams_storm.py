@@ -33,6 +33,8 @@ COUNTING = Subtopology(
 
 @dataclass(frozen=True)
 class StreamsStorm(ConsumerStorm):
+    PROTOCOL = "streams"
+
     def settings_of(self, node_id: int) -> dict[str, str]:
         shared = super().settings_of(node_id)
         return {

@@ -128,6 +128,11 @@ def test_consumer_group_fault_simulations_violate_no_invariant(seed):
 
 
 @pytest.mark.slow
+def test_a_consumer_group_fault_simulation_as_3_9_violates_no_invariant():
+    assert failure(ConsumerStorm(1, release="3.9")) is None
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
 def test_share_group_fault_simulations_violate_no_invariant(seed):
     assert failure(ShareStorm(seed)) is None

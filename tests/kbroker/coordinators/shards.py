@@ -14,7 +14,7 @@ from kbroker.controller.image import MetadataImage, TopicImage
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.coordinators.group.classic.group import GroupState
 from kbroker.coordinators.group.classic.join_rules import Client
-from kbroker.coordinators.group.coordinator import GroupCoordinator
+from kbroker.coordinators.group.coordinator import GroupCoordinator, coordinator_class
 from kbroker.coordinators.group.deadlines import (
     CleanupDue,
     GroupEvent,
@@ -23,7 +23,6 @@ from kbroker.coordinators.group.deadlines import (
     SyncDue,
 )
 from kbroker.coordinators.group.records import GroupStored, Record, decode, encode
-from kbroker.coordinators.group.shard import GroupShard
 from kbroker.coordinators.runtime.deadlines import Deadlines
 from kbroker.coordinators.runtime.internal_topics import internal_topic
 from kbroker.coordinators.runtime.result import Now, Parked, Result
@@ -44,6 +43,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.coordinators.group.classic.result import GroupResult, OnCommit
+    from kbroker.coordinators.group.shard import GroupShard
     from kbroker.storage.errors import StorageError
     from kbroker.storage.verification import Verification
     from kbroker.wire.messages.join_group import (
@@ -177,7 +177,9 @@ class ShardRig:
         self.config = config(**{"group_initial_rebalance_delay_ms": 0, **settings})
         self.deadlines: Deadlines[GroupEvent] = Deadlines()
         self.image = MetadataImage()
-        self.shard = GroupShard(0, self.config, self.deadlines, self.image)
+        self.shard = coordinator_class(self.config).shard_class(
+            0, self.config, self.deadlines, self.image
+        )
         self.time_ms = 0
         self.log: list[Stored] = []
         self.hold = False
@@ -266,7 +268,7 @@ class ShardRig:
         """Replay the log into a new shard, with the config and deadlines of `other`."""
         source = self if other is None else other
         deadlines: Deadlines[GroupEvent] = Deadlines() if other is None else other.deadlines
-        shard = GroupShard(0, source.config, deadlines, self.image)
+        shard = type(source.shard)(0, source.config, deadlines, self.image)
         for offset, stored in enumerate(self.log):
             shard.replay(decode(stored.key, stored.value), offset, stored.producer_id)
         return shard
@@ -444,7 +446,7 @@ class CoordinatorRig:
     coordinator: GroupCoordinator = field(init=False)
 
     def __post_init__(self) -> None:
-        self.coordinator = GroupCoordinator(
+        self.coordinator = coordinator_class(self.config)(
             node_id=1,
             config=self.config,
             clock=TrioClock(),

@@ -27,6 +27,7 @@ from kbroker.coordinators.transaction.shard import (
     TransactionShard,
 )
 from kbroker.coordinators.transaction.state import EPOCH_EXHAUSTED, State, Transaction
+from kbroker.releases.release import DEFAULT
 from kbroker.wire.errors import ErrorCode, RequestError
 
 if TYPE_CHECKING:
@@ -50,7 +51,8 @@ class Producer:
 class Coordinator:
     """One shard, whose records are committed as soon as they are written."""
 
-    def __init__(self, version: int) -> None:
+    def __init__(self, version: int, release: str = DEFAULT.name) -> None:
+        self.config = BrokerConfig({"kbroker.release": release})
         self.version = version
         self.log: list[tuple[bytes, bytes | None]] = []
         self.next_id = 1000
@@ -61,7 +63,7 @@ class Coordinator:
         self.tasks: list[Task] = []
         tasks = Parked[Task]()
         deadlines = Deadlines[TransactionEvent]()
-        self.shard = TransactionShard(0, BrokerConfig({}), deadlines, tasks, lambda: self.version)
+        self.shard = TransactionShard(0, self.config, deadlines, tasks, lambda: self.version)
         for key, value in self.log:
             self.shard.replay(decode(key, value))
         self._take(self.shard.on_loaded(self.now))
@@ -258,3 +260,26 @@ class Producers(RuleBasedStateMachine):
 
 TestProducers = Producers.TestCase
 TestProducers.settings = settings(max_examples=60, stateful_step_count=30, deadline=None)
+
+
+@pytest.mark.parametrize("release", ["3.9", DEFAULT.name])
+@pytest.mark.parametrize(
+    ("act", "in_3_9"),
+    [
+        (lambda at, own: at.join(own._replace(epoch=9)), ErrorCode.PRODUCER_FENCED),
+        (lambda at, own: at.init(own._replace(producer_id=9)), ErrorCode.PRODUCER_FENCED),
+        (lambda at, own: at.end(own, is_commit=False), ErrorCode.INVALID_TXN_STATE),
+        (lambda at, own: at.end(own, is_commit=True), ErrorCode.CONCURRENT_TRANSACTIONS),
+        (lambda at, own: at.join(own), ErrorCode.CONCURRENT_TRANSACTIONS),
+        (lambda at, own: at.init(own), ErrorCode.CONCURRENT_TRANSACTIONS),
+    ],
+    ids=["old epoch", "other id", "opposite end", "same end", "next partition", "init"],
+)
+def test_only_3_9_reports_a_final_error_while_markers_are_written(release, act, in_3_9):
+    coordinator = Coordinator(0, release)
+    producer = coordinator.init(None)
+    coordinator.join(producer)
+    coordinator.end(producer, is_commit=True)
+    with pytest.raises(RequestError) as raised:
+        act(coordinator, producer)
+    assert raised.value.code is (in_3_9 if release == "3.9" else ErrorCode.CONCURRENT_TRANSACTIONS)
