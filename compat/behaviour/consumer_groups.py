@@ -17,6 +17,7 @@ from kbroker.wire.messages.consumer_group_heartbeat import (
 )
 from tests.kit.waiting import attempts
 
+from .release import versions
 from .topic_requests import assert_error, assert_none
 
 if TYPE_CHECKING:
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatResponse
 
 PAUSE_S = 0.1
+VERSION = max(versions(ConsumerGroupHeartbeatRequest, last=1))
 JOINING, LEAVING, LEAVING_FOR_NOW = 0, -1, -2
 
 Partitions = frozenset[tuple[bytes, int]]  # topic id and partition
@@ -51,7 +53,7 @@ class Member:
         is_full: bool = False,
         owned: Partitions | None = None,
         assignor: str | None = None,
-        version: int = 1,
+        version: int = VERSION,
     ) -> ConsumerGroupHeartbeatResponse:
         """Send one heartbeat without updating this member. A full one has all the fields of
         a join.
@@ -139,6 +141,6 @@ def settle(condition: Callable[[], bool], *members: Member) -> None:
             one.beat()
 
 
-def describe(raw: RawClient, group: str, version: int = 1) -> DescribedGroup:
+def describe(raw: RawClient, group: str, version: int = VERSION) -> DescribedGroup:
     request = ConsumerGroupDescribeRequest(group_ids=[group])
     return raw.ask(request, version, ConsumerGroupDescribeResponse).groups[0]

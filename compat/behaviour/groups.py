@@ -36,6 +36,7 @@ from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocol
 from tests.kit import request_for
 from tests.kit.waiting import read_until
 
+from .release import versions
 from .topic_requests import assert_none
 
 if TYPE_CHECKING:
@@ -188,7 +189,8 @@ def fetch_offsets(
 
 
 def describe_group(raw: RawClient, group: str) -> DescribedGroup:
-    return raw.ask(DescribeGroupsRequest(groups=[group]), 6, DescribeGroupsResponse).groups[0]
+    version = max(versions(DescribeGroupsRequest, last=6))
+    return raw.ask(DescribeGroupsRequest(groups=[group]), version, DescribeGroupsResponse).groups[0]
 
 
 def stable_member(raw: RawClient, group: str, **options: str) -> JoinGroupResponse:

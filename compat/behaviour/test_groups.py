@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat import apache
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
@@ -37,6 +38,7 @@ from .groups import (
     subscription,
     sync,
 )
+from .release import versions
 from .topic_requests import assert_error, assert_none
 
 if TYPE_CHECKING:
@@ -308,7 +310,10 @@ def test_a_group_is_described_listed_and_deleted_only_when_empty(
     raw: RawClient, group: str
 ) -> None:
     absent = describe_group(raw, group)
-    assert_error(absent.error_code, ErrorCode.GROUP_ID_NOT_FOUND)
+    version = max(versions(DescribeGroupsRequest, last=6))
+    assert_error(
+        absent.error_code, ErrorCode.GROUP_ID_NOT_FOUND if version == 6 else ErrorCode.NONE
+    )
     assert absent.group_state == "Dead"
     joined = stable_member(raw, group)
     described = describe_group(raw, group)
@@ -319,10 +324,11 @@ def test_a_group_is_described_listed_and_deleted_only_when_empty(
     assert described.authorized_operations == -(2**31)
     allowed = raw.ask(
         DescribeGroupsRequest(groups=[group], include_authorized_operations=True),
-        6,
+        version,
         DescribeGroupsResponse,
     ).groups[0]
-    assert allowed.authorized_operations == (1 << 3) | (1 << 6) | (1 << 8) | (1 << 10) | (1 << 11)
+    of_configs = (1 << 10) | (1 << 11) if apache.chosen().keys("GROUP") else 0
+    assert allowed.authorized_operations == (1 << 3) | (1 << 6) | (1 << 8) | of_configs
 
     def listed(**filters: list[str]) -> list[tuple[str, str, str]]:
         response = raw.ask(ListGroupsRequest(**filters), 5, ListGroupsResponse)

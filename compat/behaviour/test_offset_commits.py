@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat import apache
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from kbroker.wire.messages.delete_topics import (
@@ -14,6 +15,7 @@ from kbroker.wire.messages.delete_topics import (
     DeleteTopicState,
 )
 from kbroker.wire.messages.offset_commit import (
+    OffsetCommitRequest,
     OffsetCommitResponse,
 )
 from kbroker.wire.messages.offset_delete import (
@@ -30,6 +32,7 @@ from tests.kit import request_for
 from tests.kit.waiting import comes_to
 
 from .groups import commit, coordinate, fetch_offsets, join, join_request, sync
+from .release import versions
 from .topic_requests import assert_error, assert_none, make_topic
 
 if TYPE_CHECKING:
@@ -125,6 +128,7 @@ def test_one_offset_fetch_returns_the_offsets_of_several_groups(
     assert found == [0, 1, 2]
 
 
+@pytest.mark.skipif(10 not in versions(OffsetCommitRequest), reason="the release has no version 10")
 def test_offsets_are_committed_and_fetched_by_topic_id_in_version_10(
     raw: RawClient, group: str, unique: Callable[[str], str]
 ) -> None:
@@ -166,7 +170,8 @@ def test_a_commit_by_a_member_of_an_unknown_group_is_refused(
     raw: RawClient, group: str, topic: str
 ) -> None:
     code = commit(raw, group, topic, 1, generation=3, member_id="nobody")
-    assert_error(code, ErrorCode.GROUP_ID_NOT_FOUND)
+    is_old = apache.chosen().behaviour.has_old_group_coordinator
+    assert_error(code, ErrorCode.ILLEGAL_GENERATION if is_old else ErrorCode.GROUP_ID_NOT_FOUND)
     code = commit(raw, group, topic, 1, generation=3, member_id="nobody", version=8)
     assert_error(code, ErrorCode.ILLEGAL_GENERATION)
 

@@ -9,11 +9,12 @@ import pytest
 
 from kbroker.storage.batch import BatchHeader, records
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.fetch import FetchResponse
+from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
 from tests.kit import request_for
 from tests.kit.batches import batch
 from tests.kit.waiting import comes_to
 
+from .release import versions
 from .topic_requests import (
     LATEST,
     READ_COMMITTED,
@@ -154,7 +155,7 @@ def test_a_read_committed_fetch_lists_the_aborted_transactions(
     assert [r.value for r in records_of(data)][:4] == [b"a", b"1", b"2", b"3"]
 
 
-@pytest.mark.parametrize("version", range(4, 19))
+@pytest.mark.parametrize("version", versions(FetchRequest, first=4))
 def test_every_fetch_version_lists_the_aborted_transactions(
     raw: RawClient, new_producer: NewProducer, topic: tuple[str, bytes], version: int
 ) -> None:

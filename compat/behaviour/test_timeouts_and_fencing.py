@@ -12,14 +12,17 @@ from kbroker.wire.messages.describe_configs import (
     DescribeConfigsResource,
     DescribeConfigsResponse,
 )
+from kbroker.wire.messages.end_txn import EndTxnRequest
 from kbroker.wire.messages.list_transactions import (
     ListTransactionsRequest,
     ListTransactionsResponse,
 )
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
+from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 from tests.kit.waiting import comes_to
 
 from .groups import fetch_offsets
+from .release import versions
 from .topic_requests import (
     READ_COMMITTED,
     assert_error,
@@ -88,7 +91,7 @@ def assert_fenced(producer: TransactionalProducer, topic: str, group: str) -> No
         assert_error(producer.add(topic, 0, version=version), old if version < 2 else new)
     for version in range(5):
         assert_error(producer.add_group(group, version=version), old if version < 2 else new)
-    for version in range(6):
+    for version in versions(TxnOffsetCommitRequest, last=5):
         assert_error(producer.txn_offset_commit(group, topic, 1, version=version), old)
     for version in range(BUMPING_END_VERSION):
         for committed in (True, False):
@@ -186,8 +189,8 @@ def test_every_end_txn_version_commits_and_aborts(
 ) -> None:
     """From version 5 on, the response carries the producer's next epoch."""
     producer = new_producer()
-    versions = range(BUMPING_END_VERSION + producer.is_implicit)
-    for number, version in enumerate(versions):
+    used = range(BUMPING_END_VERSION + producer.is_implicit)
+    for number, version in enumerate(used):
         before = (producer.producer_id, producer.epoch)
         assert producer.send(topic, b"1").base_offset == 2 * number
         answer = producer.end(committed=committed, version=version)
@@ -196,7 +199,7 @@ def test_every_end_txn_version_commits_and_aborts(
         assert (answer.producer_id, answer.producer_epoch) == bumped
         # A batch of the same epoch could still come before the marker.
         comes_to(lambda: ends(raw, topic)[0], 2 * (number + 1))
-    assert ends(raw, topic) == (2 * len(versions),) * 2
+    assert ends(raw, topic) == (2 * len(used),) * 2
 
 
 def test_end_txn_can_be_retried_but_cannot_change_the_outcome(
@@ -240,7 +243,7 @@ def test_a_producer_id_that_does_not_match_the_transactional_id_is_refused(
 ) -> None:
     producer = new_producer()
     producer.producer_id += 1_000_000
-    for version in range(6):
+    for version in versions(EndTxnRequest, last=5):
         code = producer.end(committed=False, version=version).error_code
         assert_error(code, ErrorCode.INVALID_PRODUCER_ID_MAPPING)
     assert_error(producer.add(topic, 0), ErrorCode.INVALID_PRODUCER_ID_MAPPING)

@@ -14,9 +14,11 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
+from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 from tests.kit.waiting import comes_to
 
 from .groups import commit
+from .release import versions
 from .topic_requests import assert_error, assert_none, make_topic
 
 if TYPE_CHECKING:
@@ -64,7 +66,7 @@ def positions(
 
 
 @pytest.mark.parametrize("committed", [True, False], ids=["commit", "abort"])
-@pytest.mark.parametrize("version", range(7, 11))
+@pytest.mark.parametrize("version", versions(OffsetFetchRequest, 7, 10))
 def test_a_transactional_offset_is_unstable_until_its_transaction_ends(
     raw: RawClient,
     new_producer: NewProducer,
@@ -145,7 +147,7 @@ def test_an_offset_stays_unstable_until_all_pending_transactions_end(
     comes_to(lambda: positions(raw, group, topic), [(0, 8), (0, 4)])
 
 
-@pytest.mark.parametrize("version", range(6))
+@pytest.mark.parametrize("version", versions(TxnOffsetCommitRequest, last=5))
 def test_every_txn_offset_commit_version_commits_the_offset(
     raw: RawClient, new_producer: NewProducer, group: str, topic: tuple[str, bytes], version: int
 ) -> None:

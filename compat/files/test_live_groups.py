@@ -9,7 +9,14 @@ from compat.behaviour.classic_members import (
     classic_request,
     group_type,
 )
-from compat.behaviour.consumer_groups import LEAVING_FOR_NOW, Member, assigned_by, describe, settle
+from compat.behaviour.consumer_groups import (
+    LEAVING_FOR_NOW,
+    VERSION,
+    Member,
+    assigned_by,
+    describe,
+    settle,
+)
 from compat.behaviour.groups import commit, coordinate, fetch_offsets, sync
 from compat.behaviour.topic_requests import assert_none, make_topic
 from compat.brokers import ApacheKafka, Kbroker
@@ -23,9 +30,12 @@ from tests.kit.waiting import comes_to
 
 pytestmark = pytest.mark.full
 
+HAS_REGEXES = VERSION >= 1
 SETTINGS = {
     "group.initial.rebalance.delay.ms": "0",
     "group.consumer.assignment.interval.ms": "0",
+    "group.consumer.migration.policy": "bidirectional",
+    "group.coordinator.rebalance.protocols": "classic,consumer",
     "offsets.topic.num.partitions": "1",
 }
 
@@ -56,8 +66,9 @@ class Groups:
             subscribed_topic_regex=topic + ".*",
             topic_partitions=[],
         )
-        raw.ask(by_regex, 1, ConsumerGroupHeartbeatResponse)
-        comes_to(lambda: describe(raw, topic + "regex").group_epoch, 2)
+        if HAS_REGEXES:
+            raw.ask(by_regex, 1, ConsumerGroupHeartbeatResponse)
+            comes_to(lambda: describe(raw, topic + "regex").group_epoch, 2)
         self.described = self._describe(raw)
 
     def go_on(self, raw):
@@ -71,8 +82,9 @@ class Groups:
         settle(lambda: len(one.owned | two.owned) == PARTITIONS, one, two)
         assert one.owned == self.kept
         assert len(self._join(raw, "static", "back", "i").owned) == PARTITIONS
-        by_regex = Member(raw, topic + "regex", [], "m", epoch=1)
-        settle(lambda: len(by_regex.owned) == PARTITIONS, by_regex)
+        if HAS_REGEXES:
+            by_regex = Member(raw, topic + "regex", [], "m", epoch=1)
+            settle(lambda: len(by_regex.owned) == PARTITIONS, by_regex)
         self.mixed.leave()
         assert {group_type(raw, topic + name) for name in ("mixed", "downgraded")} == {"classic"}
 
