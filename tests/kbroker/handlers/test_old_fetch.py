@@ -11,9 +11,16 @@ from kbroker.config import BrokerConfig
 from kbroker.handlers import fetch, old_fetch
 from kbroker.storage import formats, legacy
 from kbroker.storage.batch import TimestampType
-from kbroker.storage.builder import NewRecord, build_batch, build_marker
+from kbroker.storage.builder import (
+    NewRecord,
+    append_record,
+    build_batch,
+    build_marker,
+    encode_batch,
+)
 from kbroker.storage.compression import Codec, decompress
 from kbroker.storage.down_conversion import to_old_format
+from kbroker.storage.errors import InvalidRecord
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.origin import Origin
 from kbroker.storage.stepwise import at_once
@@ -246,3 +253,33 @@ async def test_other_tasks_run_while_one_large_batch_is_converted(path):
         await send(path, request(wanted()))
         nursery.cancel_scope.cancel()
     assert turns >= 5
+
+
+def compacted(base_offset, deltas, codec=Codec.NONE):
+    """Build a batch of ten offsets, of which compaction has left those at `deltas`."""
+    payload = bytearray()
+    for delta in deltas:
+        append_record(payload, delta, 0, b"k", b"v")
+    numbers = ("leader_epoch", "attributes", "base_timestamp", "max_timestamp")
+    return encode_batch(
+        payload,
+        base_offset=base_offset,
+        codec=codec,
+        level=None,
+        last_offset_delta=9,
+        record_count=len(deltas),
+        **dict.fromkeys(numbers, 0),
+        **dict.fromkeys(("producer_id", "producer_epoch", "base_sequence"), -1),
+    )
+
+
+@pytest.mark.parametrize("codec", [Codec.NONE, Codec.GZIP])
+@pytest.mark.parametrize("magic", [0, 1])
+def test_gaps_of_compaction_are_kept_and_empty_batches_are_dropped(magic, codec):
+    stored = compacted(10, []) + compacted(20, [2, 7], codec) + compacted(30, [])
+    assert [each.offset for each in records(convert(stored, magic))] == [22, 27]
+
+
+def test_a_batch_whose_offsets_do_not_rise_is_not_converted():
+    with pytest.raises(InvalidRecord, match="offset 2 follows offset 2"):
+        convert(compacted(0, [2, 2]), 1)

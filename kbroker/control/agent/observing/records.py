@@ -61,12 +61,26 @@ class ProduceWatch(Watch[ProduceRequest]):
                         partition_count=1 if topic is None else len(topic.partitions),
                     )
 
-    def serving(self, request: ProduceRequest) -> None:
+    def serving(self, request: ProduceRequest) -> Ended | None:
         self._ends = [
             (write, partition, partition.log.log_end_offset)
             for key, write in self._writes.items()
             if (partition := self.ctx.services.partitions.get(*key)) is not None
         ]
+        return self._note_converted if self.ctx.api_version < FORMAT_2_VERSION else None
+
+    def _note_converted(self, response: Any, failure: str | None) -> None:
+        """Take the offsets of old records that were appended after the handler had returned."""
+        offsets = {
+            (entry.name, each.index): each.base_offset
+            for entry in (response.responses if response else ())
+            for each in entry.partition_responses
+        }
+        for write, partition, _ in self._ends:
+            offset = offsets.get((partition.topic, partition.index), NO_OFFSET)
+            if offset != NO_OFFSET:
+                write.offset, write.leader_epoch = offset, partition.leader_epoch
+                write.has_followers = len(partition.replicas) > 1
 
     def handled(self) -> None:
         """Tell by the logs what was appended: a response with an error has no offset."""
@@ -86,11 +100,8 @@ class ProduceWatch(Watch[ProduceRequest]):
                 write = self._writes.get((entry.name if topic is None else topic.name, each.index))
                 if write is not None and each.error_code:
                     write.failure = ErrorCode(each.error_code).name
-                elif write is not None and (
-                    write.transactional_id is not None or self.ctx.api_version < FORMAT_2_VERSION
-                ):
-                    # It may have waited for its coordinator, or for its conversion, first.
-                    write.offset = each.base_offset
+                elif write is not None and write.transactional_id is not None:
+                    write.offset = each.base_offset  # it may have waited for its coordinator first
         by = self.origin()
         for write in self._writes.values():
             write.by = by
