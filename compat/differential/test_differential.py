@@ -116,15 +116,18 @@ def test_scenarios_send_valid_invalid_and_boundary_requests_to_every_api_version
         if api.is_advertised
         for v in range(api.min_version, api.max_version + 1)
     ]
-    assert not lacks(replayed.right, rows)
+    # test_consumer_preview.py turns the consumer protocol on, where it is off by default.
+    protocols = chosen().key("BROKER", "group.coordinator.rebalance.protocols").default or ""
+    refused = [] if "consumer" in protocols else [("ConsumerGroupHeartbeat", 0, "valid")]
+    assert lacks(replayed.right, rows) == refused
     # The check notices a version without a scenario.
     assert ("ConsumerGroupHeartbeat", 99, "valid") in lacks(replayed.right, [(68, 99)])
 
 
 def test_scenarios_send_a_duplicate_entry_in_every_list_of_every_request(replayed: Run) -> None:
-    played = [each for name, each in replayed.right.items() if name.startswith("twice.")]
+    names = ("twice.", "share_groups.odd_fields")
+    played = [each for name, each in replayed.right.items() if name.startswith(names)]
     asked = {entry.step for each in played for entry in each.transcript}
-    asked |= {entry.step for entry in replayed.right["share_groups.odd_fields"].transcript}
     steps = [
         f"{api.name} v{version} {path} twice"
         for api in apis_of(chosen())
@@ -137,12 +140,12 @@ def test_scenarios_send_a_duplicate_entry_in_every_list_of_every_request(replaye
         for step in steps
         if any(fnmatchcase(VERSION.sub(" ", step), pattern) for pattern in LEFT_OUT)
     }
-    assert left_out == {
+    assert left_out == set(steps) & {
         *(f"AlterConfigs v{version} resources twice" for version in range(3)),
         *(f"AddPartitionsToTxn v{version} transactions twice" for version in (4, 5)),
         *(
             f"WriteTxnMarkers v{version} markers.topics{below} twice"
-            for version in (1, 2)
+            for version in range(3)
             for below in ("", ".partition_indexes")
         ),
     }

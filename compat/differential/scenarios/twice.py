@@ -9,9 +9,10 @@ from __future__ import annotations
 
 from copy import deepcopy
 from fnmatch import fnmatchcase
+from functools import partial
 from typing import TYPE_CHECKING
 
-from compat.differential.group_requests import await_coordinator
+from compat.differential.group_requests import await_coordinator, probe_commit
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.boundaries import BY_FIELD, OF_STREAMS, fields, whole
 from compat.differential.topic_requests import NO_SUCH_ID, Topic, make_topic
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     from kbroker.wire.schema import Field
 
 NO_CREATION_SINCE = 4  # before, Metadata creates what is not there
+COMMITS = (ApiKey.OFFSET_COMMIT, ApiKey.TXN_OFFSET_COMMIT)
 OTHER_ID = b"\x02" * 16
 # Patterns of steps that are left out, and why.
 LEFT_OUT = {
@@ -72,6 +74,7 @@ def everything_twice(peer: Peer, topic: Named, keys: tuple[ApiKey, ...] = BY_FIE
     await_transactions(peer)
     for key in keys:
         api = API_TABLE[key].name
+        probe = partial(probe_commit, peer) if key in COMMITS else peer.probe
         creates = key == ApiKey.METADATA and not topic.partitions
         for version in peer.shared(API_TABLE[key].request, NO_CREATION_SINCE if creates else 0):
             request = whole(peer, key, version)
@@ -81,7 +84,7 @@ def everything_twice(peer: Peer, topic: Named, keys: tuple[ApiKey, ...] = BY_FIE
                     continue
                 before = getattr(struct, name)
                 setattr(struct, name, value)
-                peer.probe(f"{api} v{version} {step}", request, version)
+                probe(f"{api} v{version} {step}", request, version)
                 setattr(struct, name, before)
 
 
