@@ -50,7 +50,10 @@ def handle(request: ListOffsetsRequest, ctx: RequestContext) -> ListOffsetsRespo
         from kbroker.requests.segment_offsets import list_segment_offsets
 
         return list_segment_offsets(request, ctx)
-    if request.isolation_level not in ISOLATION_LEVELS:
+    behaviour = ctx.services.config.release.behaviour
+    if request.isolation_level not in ISOLATION_LEVELS and (
+        request.replica_id == CONSUMER_REPLICA_ID or behaviour.checks_isolation_of_replicas
+    ):
         raise RequestError(
             ErrorCode.INVALID_REQUEST, f"unknown isolation level {request.isolation_level}"
         )
@@ -61,7 +64,7 @@ def handle(request: ListOffsetsRequest, ctx: RequestContext) -> ListOffsetsRespo
             key = (topic.name, wanted.partition_index)
             (twice if key in seen else seen).add(key)
     topics = request.topics
-    merges = ctx.services.config.release.behaviour.merges_listed_offsets
+    merges = behaviour.merges_listed_offsets
     if merges and len(topics) > 1:
         topics = each_once((topic for topic in topics if topic.partitions), NAME)
     response = ListOffsetsResponse()

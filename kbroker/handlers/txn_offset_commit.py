@@ -59,7 +59,7 @@ async def handle(request: TxnOffsetCommitRequest, ctx: RequestContext) -> TxnOff
             answer = await _commit(request, commit, ctx)
         except Exception as error:
             what = f"TxnOffsetCommit of group {request.group_id!r}"
-            answer = commit_error(commit, refusal(error, what).code)
+            answer = ctx.services.groups.refuse_commit(commit, refusal(error, what).code)
     return _answer(merge(unknown, answer), ctx.api_version)
 
 

@@ -61,6 +61,9 @@ class Behaviour(NamedTuple):
     explains_denied_broker_configs: bool = False
     """A denied change of a broker's configs, other than its loggers, gets an error message."""
 
+    checks_isolation_of_replicas: bool = True
+    """ListOffsets refuses an unknown isolation level even from a replica, which ignores it."""
+
     merges_listed_offsets: bool = True
     """A ListOffsets response has each topic and partition once, and no topic without partitions.
     Otherwise it has one result for each entry of the request."""
@@ -158,6 +161,7 @@ _V3_9: Final = _V4_3._replace(
     explains_refused_unregistration=False,
     names_missing_cluster_right=False,
     explains_denied_broker_configs=True,
+    checks_isolation_of_replicas=False,
     merges_listed_offsets=False,
     # Records
     adapts_old_fetches=True,

@@ -261,6 +261,10 @@ class GroupCoordinator(GroupAdministration):
     def expect_transactional_commit(self, group_id: str) -> None:
         """Note a TxnOffsetCommit before it is verified. Only the old coordinator acts on it."""
 
+    def refuse_commit(self, request: OffsetCommitRequest, error: ErrorCode) -> OffsetCommitResponse:
+        """Build the response to a commit that failed before it reached its group."""
+        return commit_error(request, error)
+
     def fetch_offsets(
         self, request: OffsetFetchRequestGroup, api_version: int, *, require_stable: bool
     ) -> OffsetFetchResponseGroup | Coroutine[Any, Any, OffsetFetchResponseGroup]:

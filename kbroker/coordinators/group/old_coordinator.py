@@ -5,6 +5,7 @@ and when a write times out. `old_shard.py` has the differences of the groups the
 from __future__ import annotations
 
 from inspect import iscoroutine
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -14,6 +15,7 @@ from kbroker.wire.messages.sync_group import SyncGroupResponse
 from .coordinator import GroupCoordinator
 from .errors import commit_error
 from .old_shard import OldGroupShard
+from .partition_maps import each_partition_once
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine
@@ -79,6 +81,13 @@ class OldGroupCoordinator(GroupCoordinator):
         if not isinstance(partition, ErrorCode):
             assert isinstance(partition.shard, OldGroupShard)
             partition.shard.ensure_group(group_id, self._runtime.now())
+
+    def refuse_commit(self, request: OffsetCommitRequest, error: ErrorCode) -> OffsetCommitResponse:
+        """Refuse each partition once, however often the request lists it."""
+        request.topics = each_partition_once(
+            request.topics, attrgetter("partitions"), attrgetter("partition_index")
+        )
+        return commit_error(request, error)
 
     async def describe_groups(self, group_ids: list[str], api_version: int) -> list[DescribedGroup]:
         """Describe groups in the order of the request."""

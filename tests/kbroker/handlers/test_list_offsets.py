@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from kbroker.config import BrokerConfig
 from kbroker.handlers import list_offsets, offset_for_leader_epoch
 from kbroker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.storage.builder import NewRecord, build_batch
@@ -250,11 +251,23 @@ def test_a_topic_without_partitions_is_omitted_from_the_response(path: DataPath)
 
 
 @pytest.mark.parametrize("isolation_level", [-1, 2])
-def test_an_invalid_isolation_level_is_rejected(path: DataPath, isolation_level: int) -> None:
-    request = ListOffsetsRequest(replica_id=-1, isolation_level=isolation_level)
+@pytest.mark.parametrize(("release", "replica_id"), [("4.4", -1), ("4.4", 2), ("3.9", -1)])
+def test_an_invalid_isolation_level_is_rejected(
+    path: DataPath, isolation_level: int, release: str, replica_id: int
+) -> None:
+    path.services.config = BrokerConfig({"node.id": "1", "kbroker.release": release})
+    request = ListOffsetsRequest(replica_id=replica_id, isolation_level=isolation_level)
     with pytest.raises(RequestError) as refused:
-        list_offsets.handle(request, path.context(2, LATEST))
+        list_offsets.handle(request, path.context(2, 9))
     assert refused.value.code == ErrorCode.INVALID_REQUEST
+
+
+def test_release_3_9_ignores_the_isolation_level_of_a_replica(path: DataPath) -> None:
+    path.services.config = BrokerConfig({"node.id": "1", "kbroker.release": "3.9"})
+    request = request_for.list_offset("t", -1, isolation_level=2)
+    request.replica_id = 2
+    (topic,) = list_offsets.handle(request, path.context(2, 9)).topics
+    assert [(each.error_code, each.offset) for each in topic.partitions] == [(0, 6)]
 
 
 @pytest.mark.parametrize(
