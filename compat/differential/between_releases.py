@@ -8,13 +8,20 @@ from __future__ import annotations
 
 import re
 from fnmatch import fnmatchcase
+from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 
+from .before_4_0 import SHOWN_BEFORE_4_0
+from .choices import plain
 from .compare import ABSENT, UNHEARD
+from .coverage import BY_NAME
 from .peer import ANSWERED, CLOSED
 from .run import compare_played
+from .scenarios.all_keys import OWN_KEYS
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from kbroker.releases.behaviour import Behaviour
     from kbroker.releases.release import ConfiguredResource, Release
     from kbroker.wire.limits import Limits
@@ -23,7 +30,7 @@ if TYPE_CHECKING:
     from .recording import Recording
     from .tree import Tree
 
-API_VERSIONS = 18
+FETCH, API_VERSIONS = 1, 18
 METADATA_VERSION = "metadata.version"
 FAILS_WITHIN = "a clear error"  # the name of the choice
 RESOURCES: tuple[ConfiguredResource, ...] = ("BROKER", "TOPIC", "GROUP", "CLIENT_METRICS")
@@ -60,8 +67,16 @@ SHOWN = {
     "features.telemetry: expands too far": "limits_decompressed_telemetry",
     "cordoned.everywhere: * on demand": "refuses_cordoned_brokers",
 }
-# Behaviours that need other settings than those of a recording (test_consumer_limits.py).
-NOT_RECORDED = {"replaces_members_of_full_groups"}
+# Behaviours that no step of both recordings shows, and why.
+NOT_RECORDED = {
+    "replaces_members_of_full_groups": "needs other settings: test_consumer_limits.py",
+    "has_consumer_protocol_preview": "needs other settings: test_consumer_preview.py",
+    "names_missing_cluster_right": "needs an authorizer: test_secured.py",
+    "explains_denied_broker_configs": "needs an authorizer: test_secured.py",
+    "adapts_old_fetches": "only the older release has the versions",
+    "defers_errors_while_marking": "shows only in the moment while markers are written",
+    "stores_topic_ids_of_offsets": "shows only in the stored records",
+}
 # Behaviours that clients do not see.
 AT_START = {"formats_with_snapshot", "says_that_broker_id_is_deprecated"}
 
@@ -81,6 +96,7 @@ def differences(old: Recording, new: Recording) -> list[Difference]:
     ]
 
 
+@cache
 def causes(old: Release, new: Release) -> set[Cause]:
     """Return every difference in the two releases' data that clients can see."""
     apis = [key for key in range(200) if old.api_versions(key) != new.api_versions(key)]
@@ -88,12 +104,12 @@ def causes(old: Release, new: Release) -> set[Cause]:
     return {
         *(Cause("api", str(key)) for key in apis),
         *(Cause("feature", name) for name in features),
-        *(Cause("key", name) for name in _new_keys(old, new)),
+        *(Cause("key", name) for name in _changed_keys(old, new)),
         *(Cause("limit", name) for name in _unlike(old.limits, new.limits)),
         *(
             Cause("behaviour", name)
             for name in _unlike(old.behaviour, new.behaviour)
-            if name not in AT_START | NOT_RECORDED
+            if name not in AT_START and name not in NOT_RECORDED
         ),
     }
 
@@ -102,39 +118,52 @@ def cause_of(difference: Difference, old: Release, new: Release) -> Cause | None
     """Return the cause of a difference in the releases' data, or None if there is none."""
     step, path = f"{difference.scenario}: {difference.step}", difference.path
     left, right = difference.left, difference.right
-    behaviours = (name for pattern, name in SHOWN.items() if fnmatchcase(step, pattern))
-    if behaviour := next(behaviours, None):
-        return Cause("behaviour", behaviour)
+    shown = (Cause("behaviour", name) for one, name in SHOWN.items() if fnmatchcase(step, one))
+    if cause := next((each for each in shown if each in causes(old, new)), None):
+        return cause
     if path == "task_offset_interval_ms" or re.match(r"(Task\w+|WarmupTasks) are not", str(left)):
         return Cause("behaviour", "tracks_task_offsets")
-    if found := re.fullmatch(r"api_keys\.(\d+)(?:\.max_version)?", path):
-        key = int(found[1])
-        versions = old.api_versions(key), new.api_versions(key)
-        is_so = (_latest(left), _latest(right)) == tuple(each and each[1] for each in versions)
-        return Cause("api", found[1]) if is_so else None
-    if found := re.fullmatch(r"\w+_features\.(.+)\.\w+_version(?:_level)?", path):
-        is_so = (left, right) == (_levels(old)[found[1]], _levels(new)[found[1]])
-        return Cause("feature", found[1]) if is_so else None
+    if found := re.fullmatch(r"api_keys\.(\d+)(?:\.(\w+))?", path):
+        stated = [_stated(_api(release, int(found[1])), found[2]) for release in (old, new)]
+        return Cause("api", found[1]) if [left, right] == stated else None
+    if found := re.fullmatch(r"(\w+)_features\.(.+?\.version)(?:\.(\w+))?", path):
+        stated = [_stated(_feature(one, found[1], found[2]), found[3]) for one in (old, new)]
+        return Cause("feature", found[2]) if [left, right] == stated else None
     if step.startswith("frames.headers: ApiVersions v"):
         return Cause("api", str(API_VERSIONS))  # it lists its own versions
     if (left, right) == (ANSWERED, CLOSED):
         return Cause("limit", "elements_max" if "elements" in step else "tagged_fields_max")
+    api = BY_NAME.get(difference.api)
+    if api and left == CLOSED and not old.has_api(api.key, difference.version):
+        return Cause("api", str(api.key))
+    if old.has_api(FETCH, 0) and (cause := _before_4_0(difference)):
+        return cause
     if difference.scenario.startswith("features."):
         said = f"{step} {left} {right}"
         return next((one for one in causes(old, new) if one.name in said), None)
-    return _key(difference, _new_keys(old, new))
+    return _key(difference, _changed_keys(old, new))
 
 
-def _key(difference: Difference, new: set[str]) -> Cause | None:
-    """Return the new config key that a difference is about as its cause, or None."""
-    left, right = difference.left, difference.right
-    if known := [name for name in new if name in difference.step]:
+def _before_4_0(difference: Difference) -> Cause | None:
+    d = difference
+    text = plain(f"{d.api} {d.scenario}: {d.step} | {d.path} | {d.left} | {d.right}")
+    for cause, patterns in SHOWN_BEFORE_4_0.items():
+        if any(fnmatchcase(text, pattern) for pattern in patterns):
+            return Cause(*cause)
+    return None
+
+
+def _key(difference: Difference, changed: set[str]) -> Cause | None:
+    """Return the changed config key that a difference is about as its cause, or None."""
+    left, right, path = difference.left, difference.right, difference.path
+    if known := [name for name in changed if name in difference.step]:
         pass
-    elif left == ABSENT:
-        known = [name for name in new if f".{difference.path}".endswith(f".{name}")]
-    elif isinstance(left, list) and isinstance(right, list) and difference.path.endswith("configs"):
+    elif isinstance(left, list) and isinstance(right, list) and path.endswith("configs"):
         names = [config["name"] for config in right if config not in left]
-        known = names if new.issuperset(names) else []
+        known = names if changed.issuperset(names) else []
+    else:
+        key = re.sub(r"^.*\bconfigs\.|(\[\d+\]|\.value|\.synonyms.*)$", "", path)
+        known = [key] if key in changed else []
     return Cause("key", max(known, key=len)) if known else None
 
 
@@ -143,22 +172,48 @@ def _levels(release: Release) -> dict[str, int]:
     return {METADATA_VERSION: max(release.metadata_level_names), **release.features}
 
 
-def _new_keys(old: Release, new: Release) -> set[str]:
-    """Return the non-internal config keys that only the newer release has."""
+@cache
+def _changed_keys(old: Release, new: Release) -> set[str]:
+    """Return the config keys that only one release describes, or that differ in what is shown."""
     return {
         name
         for resource in RESOURCES
-        for name in set(new.keys(resource)) - set(old.keys(resource))
-        if not new.key(resource, name).internal
+        for name in {*old.keys(resource), *new.keys(resource)}
+        if _described(old, resource, name) != _described(new, resource, name)
     }
+
+
+def _described(release: Release, resource: ConfiguredResource, name: str) -> tuple[object, ...]:
+    """Return what clients learn of a key. The scenarios try the limits only of topics' keys."""
+    if not release.has_key(resource, name) or (key := release.key(resource, name)).internal:
+        return ()
+    limits = key.validator if resource == "TOPIC" else None
+    return key.type, name in OWN_KEYS or key.default, key.mode == "read-only", limits
 
 
 def _unlike(one: Limits | Behaviour, other: Limits | Behaviour) -> list[str]:
     return [name for name in one._fields if getattr(one, name) != getattr(other, name)]
 
 
-def _latest(value: Tree) -> Tree:
-    """Return the maximum version, from an ApiVersions entry or from its field."""
-    if isinstance(value, dict):
-        return value["max_version"]
-    return None if value == ABSENT else value
+def _api(release: Release, key: int) -> Mapping[str, Tree] | None:
+    """Return the entry of ApiVersions for an API, or None if the release lacks it."""
+    if (versions := release.api_versions(key)) is None:
+        return None
+    return {"api_key": key, "min_version": versions[0], "max_version": versions[1]}
+
+
+def _feature(release: Release, listed: str, name: str) -> Mapping[str, Tree] | None:
+    """Return a feature's entry among the "supported" or "finalized" ones of a new cluster."""
+    if name not in _levels(release):
+        return None
+    levels = release.metadata_level_names
+    if listed == "supported":
+        lowest = min(levels) if name == METADATA_VERSION else 0
+        return {"name": name, "min_version": lowest, "max_version": _levels(release)[name]}
+    level = release.default_levels(max(levels)).get(name, max(levels))
+    return {"name": name, "max_version_level": level, "min_version_level": level}
+
+
+def _stated(entry: Mapping[str, Tree] | None, field: str | None) -> Tree:
+    """Return an entry, or one of its fields, as it appears in a difference."""
+    return ABSENT if entry is None else entry[field] if field else entry

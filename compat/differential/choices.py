@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
+from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from .compare import ABSENT, UNHEARD
@@ -34,13 +35,13 @@ class Choice:
     def covers(self, difference: Difference) -> bool:
         return (
             self.speaks_of(difference)
-            and fnmatchcase(_plain(difference.path), self.path)
-            and fnmatchcase(_plain(str(difference.left)), self.left)
-            and fnmatchcase(_plain(str(difference.right)), self.right)
+            and fnmatchcase(plain(difference.path), self.path)
+            and fnmatchcase(plain(str(difference.left)), self.left)
+            and fnmatchcase(plain(str(difference.right)), self.right)
         )
 
 
-def _plain(text: str) -> str:
+def plain(text: str) -> str:
     """Replace square brackets with < >, since brackets are special in patterns."""
     return text.replace("[", "<").replace("]", ">")
 
@@ -155,6 +156,7 @@ CHOICES: tuple[Choice, ...] = (
             "fetch.offsets: * isolation *",
             "offsets.listed: * isolation *",
             "boundaries.*: ListOffsets * isolation_level=*",
+            "boundaries.*: ListOffsets v0 *.max_num_offsets=-*",
         )
         for path in ("*error_code", "*.partitions")
     ),
@@ -298,4 +300,10 @@ def is_known_silence(difference: Difference) -> bool:
 
 
 def choice_for(difference: Difference) -> Choice | None:
-    return next((choice for choice in CHOICES if choice.covers(difference)), None)
+    candidates = _choices_of(f"{difference.scenario}: {difference.step}")
+    return next((choice for choice in candidates if choice.covers(difference)), None)
+
+
+@lru_cache(maxsize=1)  # a step's fields come one after another
+def _choices_of(step: str) -> list[Choice]:
+    return [choice for choice in CHOICES if fnmatchcase(step, choice.step)]
