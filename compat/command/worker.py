@@ -19,6 +19,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from compat import apache
+from compat.guard import Guard
+from compat.raw import RawClient, Terms
 from kbroker.releases.release import find_release
 
 from .plan import PLANNED
@@ -44,6 +46,8 @@ def main(folder: Path) -> None:
         plan.target.impose_terms(
             plan.seed, plan.request_timeout_s, is_disposable=plan.is_disposable
         )
+    else:
+        RawClient.terms = Terms(Guard(""), None, 0)  # so that the same tests are collected
     replays = Replays(plan, release)
 
     def run(tests: Sequence[Job], slow_tests: Sequence[Job]) -> None:

@@ -48,6 +48,7 @@ def test_the_release_chooses_the_recording(capfd):
     }
 
 
+@pytest.mark.full
 def test_a_terminal_gets_a_bar_and_a_pipe_gets_lines(broker, tmp_path):
     words = ["--as", apache.chosen().name, *checks("fetch.waiting")]
     assert "checks done, 0 different\n" in compat(tmp_path, broker.bootstrap, *words).err
@@ -132,7 +133,8 @@ def test_a_broker_is_not_blamed_for_its_settings(new_broker, tmp_path):
     }
     broker = new_broker(settings)
     address = f"localhost:{broker.port}"  # not the address that it advertises
-    words = checks("metadata", "topics.configs", "consumer_groups.settings", "groups.protocols")
+    words = checks("metadata.by_name", "metadata.auto_created", "topics.collisions")
+    words += checks("consumer_groups.settings", "groups.protocols")
     ended = compat(tmp_path, address, *words)
     outcomes = ended.outcomes()
     assert outcomes["metadata.by_name/Metadata/v12"] == EQUAL

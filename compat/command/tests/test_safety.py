@@ -54,6 +54,8 @@ def inhabited(tmp_path):
             for group in GROUPS:
                 until(lambda name=group: _committed(asker, name))
             request = InitProducerIdRequest(transactional_id="t", transaction_timeout_ms=60_000)
+            find = API_TABLE[ApiKey.FIND_COORDINATOR].request(key_type=1, coordinator_keys=["t"])
+            asker.newest(find)
             until(lambda: not asker.newest(request, 4).error_code)
         for words in COMMANDS:
             assert main([*words.split(), "--bootstrap", broker.bootstrap]) == 0
