@@ -107,7 +107,6 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", "client(name): which of the stock clients judges")
     config.addinivalue_line("markers", "java: needs Java and Maven")
     config.addinivalue_line("markers", "own_broker: starts one itself, whichever is judged")
-    config.addinivalue_line("markers", "disposable(why): a stock client changes the cluster")
     config.addinivalue_line("markers", "needs(*requests): not judged where these are not served")
     # Only our own warnings are errors. These come from importing the clients' modules.
     config.addinivalue_line("filterwarnings", r"ignore::DeprecationWarning:(aio)?kafka\.")
@@ -167,7 +166,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 def not_judged(item: pytest.Item) -> str | None:
     """Return why a test cannot run against an external broker, or None if it can."""
     fixtures = getattr(item, "fixturenames", ())
-    if "new_broker" in fixtures or item.get_closest_marker("own_broker"):
+    if "start_broker" in fixtures or item.get_closest_marker("own_broker"):
         return "needs a broker of its own"
     call = getattr(item, "callspec", None)
     parameters = call.params.values() if call else ()

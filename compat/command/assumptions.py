@@ -15,7 +15,7 @@ from compat import login
 from kbroker.config.topic import group_keys, topic_keys
 from kbroker.releases.release import find_release
 
-from .results import Check, Outcome
+from .results import Check, Field, Outcome
 from .target import DEFAULT_SOURCE
 
 if TYPE_CHECKING:
@@ -47,8 +47,8 @@ NEED_ONE_BROKER = (
 # These run, and only a difference is not judged.
 SEE_THE_DELAY = r"^$"
 SEE_OTHER_BROKERS = r"^$"
-SEE_THE_NODE_ID = r"^$"
-SEE_A_LOGIN = r"Sasl|Token"
+SEE_THE_NODE_ID = r"/DescribeConfigs .*resource (4|8) "
+SEE_A_LOGIN = r"Sasl|Token|gone_members/.*(queued|\[end)"  # TLS cannot close half a connection
 SEE_SETTINGS = {
     r"authorizer\.class\.name": r"Acls|operations",
     r"broker\.rack": r"^behaviour\.cluster/",
@@ -87,6 +87,7 @@ class Doubts:
     def __init__(self, plan: Plan, recording: Recording) -> None:
         self._doubts: list[Doubt] = []
         self._touched: set[str] = set()  # the names of configs whose descriptions may differ
+        self._node_ids = list(plan.target.nodes) if plan.target else []
         if plan.target is None:
             return
         touched = _touched_settings(plan.target, recording)
@@ -117,6 +118,8 @@ class Doubts:
                 f.path == "throttle_time_ms" and not f.expected for f in one.fields
             ):
                 found = found or "a quota throttles the run"
+            if one.fields and all(map(self._is_the_node_id_by_chance, one.fields)):
+                found = found or "needs a broker with node id 1"
             if found:
                 reason = found
                 check.not_compared.append(one.step)
@@ -125,6 +128,10 @@ class Doubts:
         if reason and not kept:
             return replace(check, outcome=Outcome.NOT_JUDGED, reason=reason, differences=[])
         return replace(check, differences=kept)
+
+    def _is_the_node_id_by_chance(self, field: Field) -> bool:
+        """Return whether an equal number, such as a default of 0, was taken for the node's id."""
+        return field.actual in ("NODE", "A NODE") and field.expected in self._node_ids
 
     @property
     def has_acls(self) -> bool:

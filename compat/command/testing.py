@@ -99,8 +99,6 @@ class _Tests:
     def _why_not(self, item: pytest.Item, check: Check) -> str:
         if mark := item.get_closest_marker("skip"):
             return str(mark.kwargs.get("reason", "skipped"))
-        if (mark := item.get_closest_marker("disposable")) and not self._plan.is_disposable:
-            return f"needs --disposable: {mark.args[0]}"
         if item.get_closest_marker("full") and not self._plan.is_long:
             return "needs --long"
         chosen = login.chosen()
