@@ -49,9 +49,9 @@ def main(folder: Path) -> None:
     else:
         RawClient.terms = Terms(Guard(""), None, 0)  # so that the same tests are collected
     replays = Replays(plan, release)
+    plan.emit(PLANNED, replays.planned)
 
     def run(tests: Sequence[Job], slow_tests: Sequence[Job]) -> None:
-        plan.emit(PLANNED, replays.planned)
         if plan.target is None:
             return
         keeping, deleting, alone = replays.jobs()
