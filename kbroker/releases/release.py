@@ -126,10 +126,6 @@ class Release:
         """Return True if the release knows the error code."""
         return code in self._facts.ERRORS
 
-    def error_text(self, code: int) -> str:
-        """Return the general message of an error code. Raises KeyError if it is unknown."""
-        return str(self._facts.ERRORS[code][2])
-
     def keys(self, resource: ConfiguredResource) -> Collection[str]:
         """Return the names of a resource type's configuration keys."""
         found: Collection[str] = getattr(self._facts, f"{resource}_KEYS").keys()

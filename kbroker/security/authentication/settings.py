@@ -7,6 +7,7 @@ import stat
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.config import ConfigError
+from kbroker.config.broker import is_broker_key
 from kbroker.extras import why_missing
 
 if TYPE_CHECKING:
@@ -29,7 +30,9 @@ class SecuritySettings:
     @classmethod
     def of_listener(cls, config: BrokerConfig, listener: str) -> SecuritySettings:
         """Return the current settings of a listener. Later dynamic changes do not affect them."""
-        texts = {name: config.text(name) or "" for name in config.set_names}
+        texts = {
+            name: config.text(name) or "" for name in config.set_names if _counts(config, name)
+        }
         return cls(texts, (f"listener.name.{listener.lower()}.", ""))
 
     def of_mechanism(self, mechanism: str) -> SecuritySettings:
@@ -91,3 +94,9 @@ def require_extra(feature: str, *modules: str) -> None:
     """Raise ConfigError with the install command unless the modules are installed."""
     if (sentence := why_missing(feature, "security", *modules)) is not None:
         raise ConfigError(sentence)
+
+
+def _counts(config: BrokerConfig, name: str) -> bool:
+    """Return False for a key of a later release, unless it waives a check that is always made."""
+    is_later = config.find_key(name) is None and is_broker_key(name)
+    return not is_later or "sasl.oauthbearer.allow.unverified." in name

@@ -11,6 +11,7 @@ from kbroker.config.names import check_names, notice
 from kbroker.config.topic import TopicConfig, log_config
 from kbroker.config.values import LONG_MAX
 from kbroker.local.settings import broker_settings, with_test_defaults
+from kbroker.security.authentication.settings import SecuritySettings
 
 TOPIC, BROKER, METRICS = 2, 4, 16
 BEFORE, AFTER, DIFFERENCE = (
@@ -167,6 +168,15 @@ def test_a_later_key_is_ignored_with_a_warning_and_described_like_any_unknown_ke
     assert notice(config).endswith("keys of Kafka releases after 3.9: cordoned.log.dirs")
     (described,) = describe_broker(config, ["cordoned.log.dirs"])
     assert (described.value, described.is_sensitive) == (None, True)
+
+
+def test_a_listener_ignores_the_security_keys_of_later_releases_except_the_waivers():
+    scope = BrokerConfig.sasl_oauthbearer_scope
+    waiver = BrokerConfig.sasl_oauthbearer_allow_unverified_issuer
+    keys = {f"listener.name.a.{scope.name}": "s", waiver.name: "true"}
+    settings = SecuritySettings.of_listener(old(keys), "a")
+    assert (settings[scope], settings[waiver]) == (None, True)
+    assert SecuritySettings.of_listener(BrokerConfig(keys), "a")[scope] == "s"
 
 
 def test_a_key_that_no_release_has_still_fails_the_start():

@@ -50,7 +50,12 @@ def test_release_3_9_has_its_own_features_errors_and_records() -> None:
     assert list(release.metadata_level_names) == list(range(1, 22))
     assert release.features == {"kraft.version": 1}
     assert [release.has_error(code) for code in (127, 128)] == [True, False]
-    assert release.error_text(ErrorCode.INVALID_GROUP_ID) == "The configured groupId is invalid."
+    later = {code: text for code, _, _, text in OLD.errors}
+    # No response of that release carries the general text of these two.
+    assert {code for code, _, _, text in release.errors if text != later[code]} == {
+        ErrorCode.INVALID_GROUP_ID,
+        ErrorCode.GROUP_MAX_SIZE_REACHED,
+    }
     assert release.record_versions("RegisterBrokerRecord") == (0, 3)
     assert release.record_versions("ClearElrRecord") is None
 
