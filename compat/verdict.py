@@ -175,7 +175,7 @@ class Verdict:
         makers = {".json": _as_json, ".html": _as_html, ".md": _as_markdown}
         if path.suffix not in makers:
             raise ValueError(f"{path} must end in {', '.join(makers)}")
-        path.write_text(makers[path.suffix](self))
+        path.write_text(makers[path.suffix](self), encoding="utf-8")
 
 
 def _mark(row: Row) -> str:

@@ -91,7 +91,8 @@ def read_baseline(path: Path) -> Baseline:
         data = path.read_bytes()
         is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
         text = data.decode("utf-16" if is_wide else "utf-8-sig")
-        return _parsed(tomllib.loads(re.sub(r"\r\n?", "\n", text)))
+        # Web pages and chats turn spaces into no-break spaces. No step or field has one.
+        return _parsed(tomllib.loads(re.sub(r"\r\n?", "\n", text).replace("\xa0", " ")))
     except OSError as error:
         raise BaselineError(f"cannot read the baseline {path}: {error.strerror}") from error
     except UnicodeError as error:
@@ -160,7 +161,7 @@ def _quoted(text: str) -> str:
 def _parsed(document: dict[str, Any]) -> Baseline:
     """Check a file's structure. Raises ValueError."""
     if document.get("format") != FORMAT:
-        raise ValueError(f"it must start with `format = {FORMAT}`; --write-baseline makes one")
+        raise ValueError(f"it must start with `format = {FORMAT}`, without quotes; --write-baseline makes one")
     _refuse_unknown(document, ("format", "accepted"), "the file")
     entries = document.get("accepted", [])
     if not (isinstance(entries, list) and all(isinstance(entry, dict) for entry in entries)):

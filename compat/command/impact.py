@@ -128,6 +128,9 @@ def _of_outcome(check_id: str, api: str, field: Field) -> Cause:
         return Cause(
             Severity.DETAIL, f"{subject}: other bytes", "The response is encoded otherwise."
         )
+    if actual == GARBLED and " bytes follow " in str(field.actual):
+        why = "Most clients ignore them, but a strict decoder, such as this suite's, fails."
+        return Cause(Severity.DETAIL, f"{subject}: bytes after the end of the response", why)
     if expected != ANSWERED:
         return Cause(Severity.DETAIL, title, _sentences()["expected"][expected])
     return Cause(Severity.CLIENTS, title, f"{_sentences()['actual'][actual]} {_purpose(api)}")
@@ -141,7 +144,7 @@ def _of_error(api: str, expected: str, actual: str) -> Cause:
     if expected == "NONE":
         why = f"A request that Kafka accepts is refused. {_reaction(actual)} {_purpose(api)}"
         return Cause(Severity.CLIENTS, title, why)
-    if actual == "NONE":
+    if actual in ("NONE", "DUPLICATE_SEQUENCE_NUMBER"):  # a producer takes both as a success
         guard = _lookup("guards", expected)
         if guard and WRITES.search(api):
             return Cause(Severity.DATA, title, f"A write that Kafka refuses succeeds. {guard}")

@@ -63,7 +63,7 @@ def main() -> int:
     if arguments.json:
         arguments.json.write_text(as_json(run.report))
     if arguments.html:
-        arguments.html.write_text(as_html(run.report))
+        arguments.html.write_text(as_html(run.report), encoding="utf-8")
     return 1 if run.report.differences or run.report.lacking else 0
 
 

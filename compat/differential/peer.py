@@ -89,6 +89,7 @@ class Pending:
     correlation_id: int
     silence_expected: bool = False
     refusal: Unsafe | None = None
+    is_brief: bool = False  # the wait is short, since one broker is known to stay silent
 
     def answer(self, response: type[R]) -> R:
         """Wait for the response. Raises NoAnswer if there is none."""
@@ -177,6 +178,7 @@ class Peer:
         self._client(connection).set_timeout(timeout_s)
         pending = self.send(step, request, version, connection=connection)
         pending.silence_expected = silence_expected
+        pending.is_brief = timeout_s <= SILENCE_S
         return self.receive(pending)
 
     def quietly(self, request: Message, version: int, response: type[R]) -> R:
@@ -272,6 +274,7 @@ class Peer:
             pending.request,
             answer,
             silence_expected=pending.silence_expected,
+            is_brief=pending.is_brief,
         )
         return message
 
@@ -348,11 +351,12 @@ class Peer:
         answer: Tree,
         *,
         silence_expected: bool = False,
+        is_brief: bool = False,
     ) -> None:
         step = step.replace(self.prefix, "@")
         self.latest = Entry(step, api, version, request, answer, silence_expected)
         self.transcript.append(self.latest)
-        self._silences += answer == SILENT and not silence_expected
+        self._silences += answer == SILENT and not (silence_expected or is_brief)
         if RawClient.terms is not None and self._silences > SILENCES_MAX:
             raise NoAnswer(f"the broker left {self._silences} requests unanswered")
 

@@ -5,19 +5,24 @@ from __future__ import annotations
 import itertools
 import re
 from contextlib import contextmanager
+from dataclasses import astuple
 from fnmatch import fnmatchcase
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 
 from compat.apache import chosen
 from compat.brokers import ApacheKafka, Kbroker
+from compat.command.baseline import Baseline, keyed_fields, read_baseline
+from compat.command.scenario_checks import scenario_checks
 from kbroker.apis import apis_of
-from kbroker.releases.release import NAMES, RELEASES
+from kbroker.releases.release import DEFAULT, NAMES, RELEASES
 from kbroker.wire.schema import tagged, untagged
 
 from .between_releases import cause_of, causes, differences
-from .choices import is_known_silence
+from .choices import REASONS, choice_for, is_known_silence
+from .compare import Difference
 from .coverage import lacks
 from .recording import SETTINGS, read, recorded
 from .report import as_text
@@ -33,6 +38,7 @@ if TYPE_CHECKING:
 
 AT_ONCE = 12  # most of a run is waiting for sessions and silence
 VERSION = re.compile(r" v\d+ ")
+BASELINE = Path(__file__).parents[1] / "kbroker-baseline.toml"
 AGAIN = f"python -m compat.differential record --kafka {chosen().name}"
 
 
@@ -76,6 +82,30 @@ def test_kbrokers_responses_match_the_recording_of_apache_kafka(replayed: Run) -
     assert not report.differences, as_text(report)
     assert not report.lacking, f"steps that are not in the recording; {AGAIN}\n{as_text(report)}"
     assert report.steps > 10_000
+
+
+def test_kbrokers_baseline_lists_exactly_its_intended_differences_with_their_reasons(
+    replayed: Run, tmp_path: Path
+) -> None:
+    if chosen() is not DEFAULT:
+        pytest.skip("the baseline is that of the default release")
+    recording = read(recorded(DEFAULT))
+    differing = {parting.scenario for parting in replayed.report.partings}
+    intended = Baseline()
+    for scenario in (one for one in all_scenarios() if one.name in differing):
+        played = replayed.right[scenario.name]
+        for check in scenario_checks(scenario, recording, recording.served, played):
+            for found in check.differences:
+                where = scenario.name, found.step, found.api, found.version
+                for key, field in keyed_fields(check.id, found):
+                    assert field is not None, found.failure
+                    choice = choice_for(Difference(*where, *astuple(field)))
+                    assert choice is not None, f"not intended: {key}"
+                    intended.reasons[key] = f"{choice.name}: {REASONS[choice.name]}"
+    renewed = tmp_path / BASELINE.name
+    renewed.write_text(intended.text())
+    if read_baseline(BASELINE) != intended:
+        pytest.fail(f"the baseline is out of date; review and run: cp {renewed} {BASELINE}")
 
 
 @pytest.mark.parametrize(("old", "new"), list(itertools.pairwise(NAMES)))

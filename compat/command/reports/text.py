@@ -25,11 +25,13 @@ def headline(document: Document) -> str:
     """Return the result in one sentence."""
     if document["ended"]:
         return f"The run is incomplete: {document['ended']}"
-    accepted = sum(finding["accepted"] for finding in document["findings"])
-    new = len(document["findings"]) - accepted
-    if not accepted:
-        return f"{_differences(new)} from {document['reference']}."
-    return f"{_differences(new, 'new ')} from {document['reference']}; {accepted} in the baseline."
+    ranks = Counter(one["severity"] for one in document["findings"] if not one["accepted"])
+    accepted = len(document["findings"]) - ranks.total()
+    count = f"{ranks.total() or 'No'} {'new ' if accepted else ''}difference"
+    text = f"{count}{'' if ranks.total() == 1 else 's'} from {document['reference']}"
+    if ranks:
+        text += f" ({', '.join(f'{rank}: {number}' for rank, number in ranks.items())})"
+    return f"{text}; {accepted} in the baseline." if accepted else f"{text}."
 
 
 def remarks(document: Document) -> list[str]:
@@ -112,10 +114,6 @@ def _finding(finding: Document) -> list[str]:
             expected, actual = (cut(show(one[key]), 120) for key in ("expected", "actual"))
             lines.append(f"  {one['path'] or 'result'}: expected {expected}, got {actual}")
     return [*lines, f"  repeat: {finding['repeat']}"]
-
-
-def _differences(count: int, kind: str = "") -> str:
-    return f"{count or 'No'} {kind}difference{'' if count == 1 else 's'}"
 
 
 def _element(parent: ElementTree.Element | None, tag: str, **values: str) -> ElementTree.Element:

@@ -1,0 +1,222 @@
+"""How transcripts and pytest's results become checks, and that nobody is blamed wrongly."""
+
+from __future__ import annotations
+
+import pickle
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from compat.differential.normal import Names
+from compat.differential.peer import Entry
+from compat.differential.playing import Played
+from compat.differential.recording import Recording
+from compat.differential.scenarios import Scenario
+from kbroker.wire.messages.produce import ProduceRequest
+
+from compat.command.areas import area_of_api, area_of_test
+from compat.command.results import ORDER, Field, Outcome, selects
+from compat.command.scenario_checks import scenario_checks
+
+EQUAL, DIFFERENT, NOT_SUPPORTED, NOT_JUDGED = Outcome
+PRODUCE, FETCH, CREATE_TOPICS = 0, 1, 19
+KAFKA = {PRODUCE: range(3, 14), FETCH: range(4, 19), CREATE_TOPICS: range(2, 8)}
+WRITE = Entry("write", "Produce", 13, {}, {"error_code": "NONE", "base_offset": 0})
+READ = Entry("read", "Fetch", 12, {}, {"high_watermark": 1})
+
+
+def answered(entry, **fields):
+    return Entry(entry.step, entry.api, entry.version, entry.request, entry.answer | fields)
+
+
+def judged(theirs, ours, *, served=KAFKA, end="", latest=None, node_id=1, name="a.b", **options):
+    def played(entries, node_id, *rest):
+        return Played(Names("host", 1, "prefix", 0, node_id, {}), entries, *rest)
+
+    recording = Recording("Kafka", "", "", {}, KAFKA, {name: played(theirs, 1)})
+    scenario = Scenario(name, (ProduceRequest,), print)
+    replayed = None if ours is None else played(ours, node_id, end, latest)
+    return scenario_checks(scenario, recording, served, replayed, **options)
+
+
+def outcomes(checks):
+    return [check.outcome for check in checks]
+
+
+def test_each_api_version_of_a_scenario_is_a_check_with_its_own_outcome():
+    write, read = judged([WRITE, READ], [WRITE, answered(READ, high_watermark=2)])
+    assert (write.id, write.area, write.outcome) == ("a.b/Produce/v13", "produce", EQUAL)
+    assert (read.id, read.area, read.outcome) == ("a.b/Fetch/v12", "fetch", DIFFERENT)
+    assert read.differences[0].fields == (Field("high_watermark", 1, 2),)
+    assert read.differences[0].after == ""
+
+
+def test_a_version_that_is_not_advertised_is_not_supported_even_if_it_is_answered():
+    checks = judged([WRITE, READ], [WRITE, READ], served=KAFKA | {FETCH: range(4, 12)})
+    assert outcomes(checks) == [EQUAL, NOT_SUPPORTED]
+    assert checks[1].reason == "Fetch v12 is not advertised"
+
+
+def test_a_version_that_kafka_does_not_advertise_either_is_compared():
+    probe = Entry("too new", "Fetch", 99, "00", "closed")
+    assert outcomes(judged([probe], [Entry("too new", "Fetch", 99, "00", "answered")])) == [
+        DIFFERENT
+    ]
+
+
+def test_a_scenario_that_did_not_run_is_not_supported_only_if_it_lacks_an_api():
+    lacking = judged([READ], None, served={FETCH: KAFKA[FETCH]}, reason="why")
+    assert [(c.outcome, c.reason) for c in lacking] == [
+        (NOT_SUPPORTED, "Produce is not advertised")
+    ]
+    assert [(c.outcome, c.reason) for c in judged([READ], None, reason="why")] == [
+        (NOT_JUDGED, "why")
+    ]
+
+
+def test_the_steps_after_an_early_end_are_not_judged_and_not_equal():
+    again = Entry("read again", "Fetch", 12, {}, {})
+    closed = Entry("write", "Produce", 13, {}, "closed")
+    write, read = judged([READ, WRITE, again], [READ, closed], end="NoAnswer: x", latest=closed)[
+        ::-1
+    ]
+    assert (write.outcome, read.outcome) == (DIFFERENT, NOT_JUDGED)
+    assert (read.not_compared, read.differences) == (["read again"], [])
+
+
+def test_a_failed_preparation_is_blamed_on_its_own_api():
+    refused = Entry("preparation", "CreateTopics", 7, {}, {"error_code": "POLICY_VIOLATION"})
+    (check,) = judged([READ], [], end="AssertionError: 44 (create_topic)", latest=refused)
+    (difference,) = check.differences
+    assert (check.outcome, check.reason) == (NOT_JUDGED, "a preparation failed at CreateTopics")
+    assert (difference.api, difference.is_preparation) == ("CreateTopics", True)
+    assert difference.place == "AssertionError in create_topic"
+
+
+@pytest.mark.parametrize(
+    ("end", "version", "reason"),
+    [
+        ("NotServed: CreateTopics (last)", 4, "CreateTopics is not advertised"),
+        ("NoAnswer: preparation (answer)", 7, "CreateTopics v7 is not advertised"),
+        ("IndexError: no topics (create_topic)", 4, "CreateTopics v7 is not advertised"),
+        ("UnsupportedFieldError: FetchRequest.x is set (f)", 4, "needs a newer version of Fetch"),
+    ],
+)
+def test_a_preparation_that_needs_another_version_is_no_difference(end, version, reason):
+    latest = Entry("preparation", "CreateTopics", version, {}, "closed")
+    served = KAFKA | {CREATE_TOPICS: range(2, 5)}
+    (check,) = judged([READ], [], served=served, end=end, latest=latest)
+    assert (check.outcome, check.reason, check.differences) == (NOT_SUPPORTED, reason, [])
+
+
+def test_a_difference_after_a_write_that_could_not_be_sent_is_not_judged():
+    served, other = KAFKA | {PRODUCE: range(3, 13)}, answered(READ, high_watermark=0)
+    assert outcomes(judged([WRITE, READ], [other], served=served)) == [NOT_SUPPORTED, NOT_JUDGED]
+    assert outcomes(judged([READ, WRITE], [other], served=served)) == [DIFFERENT, NOT_SUPPORTED]
+    independent = judged([WRITE, READ], [other], served=served, name="boundaries.there")
+    assert outcomes(independent) == [NOT_SUPPORTED, DIFFERENT]
+
+
+def test_a_read_that_could_not_be_sent_excuses_nothing():
+    served, other = KAFKA | {FETCH: range(4, 5)}, answered(WRITE, base_offset=9)
+    assert outcomes(judged([READ, WRITE], [other], served=served)) == [NOT_SUPPORTED, DIFFERENT]
+
+
+def test_withheld_steps_leave_a_check_equal_unless_they_are_all_of_it():
+    unsafe = Entry("unsafe", "Fetch", 12, {}, {})
+    checks = judged([READ, unsafe, WRITE], [READ], withheld=lambda entry: entry is not READ)
+    assert [(c.outcome, c.reason) for c in checks] == [
+        (EQUAL, ""),
+        (NOT_JUDGED, "needs --disposable"),
+    ]
+
+
+def test_a_request_that_names_broker_1_is_not_judged_on_a_broker_with_another_id():
+    step = Entry("s", "CreateTopics", 7, {"a": [{"broker_ids": [1]}]}, {"error_code": "NONE"})
+    refused = answered(step, error_code="INVALID_REPLICA_ASSIGNMENT")
+    assert outcomes(judged([step], [refused], node_id=0)) == [NOT_JUDGED]
+    assert outcomes(judged([step], [refused])) == [DIFFERENT]
+    consumer = Entry("s", "Fetch", 12, {"replica_id": -1}, {"x": 1})
+    assert outcomes(judged([consumer], [answered(consumer, x=2)], node_id=0)) == [DIFFERENT]
+
+
+def test_another_order_is_one_difference_and_a_rack_is_none():
+    first, second = {"partition_index": 0, "x": 1}, {"partition_index": 1, "x": 2}
+    step = answered(READ, partitions=[first, second], brokers=[{"rack": None}])
+    ours = answered(READ, partitions=[second, first], brokers=[{"rack": "a"}])
+    (check,) = judged([step], [ours])
+    assert check.differences[0].fields == (Field(f"partitions{ORDER}", ["0", "1"], ["1", "0"]),)
+
+
+def test_one_producer_id_too_many_does_not_make_all_later_ones_differ():
+    def steps(*ids):
+        return [Entry(f"{i}", "Produce", 13, {}, {"producer_id": n}) for i, n in enumerate(ids)]
+
+    (check,) = judged(steps(5, 5, 6, 7, 6), steps(1, 2, 3, 4, 4))
+    assert [difference.step for difference in check.differences] == ["1", "4"]
+
+
+def test_a_difference_names_the_write_at_which_the_states_parted():
+    ours = [answered(WRITE, error_code="INVALID_RECORD"), answered(READ, high_watermark=0)]
+    write, read = judged([WRITE, READ], ours)
+    assert (write.differences[0].after, read.differences[0].after) == ("", "Produce at “write”")
+
+
+def test_apis_and_tests_have_their_areas():
+    apis = ["ShareFetch", "TxnOffsetCommit", "OffsetFetch", "Heartbeat", "Fetch", "Metadata"]
+    expected = ["share-groups", "transactions", "offsets", "groups", "fetch", "cluster"]
+    assert [area_of_api(api) for api in apis] == expected
+    assert area_of_test("behaviour.consumer_groups/test_a") == "consumer-groups"
+    assert area_of_test("clients.groups/test_a") == "clients"
+
+
+def test_a_word_selects_whole_parts_of_an_id():
+    words = ["fetch", "fetch.offsets", "fetch.offsets/Fetch/v12", "fetch.offsets/Fetch/v1", "fet"]
+    assert [selects(word, "fetch.offsets/Fetch/v12") for word in words] == [1, 1, 1, 0, 0]
+
+
+TESTS = """
+import pytest
+from compat.raw import RawClient
+from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+def make_topic(): raise OSError("no")
+def test_passes(): pass
+def test_fails():
+    RawClient.latest = ApiVersionsRequest(), 0, ApiVersionsResponse(error_code=35)
+    came = 4
+    assert came == 3
+def test_unprepared(): make_topic()
+def test_unserved(): pytest.skip("Fetch v4 is not served")
+def test_skipped(): pytest.skip("needs a broker of its own")
+def test_client(): raise OSError("KafkaError{code=_UNSUPPORTED_FEATURE}")
+"""
+SESSION = """
+import pickle, sys, pytest
+from pathlib import Path
+from compat.command import pytest_checks
+checks, folder = [], Path(sys.argv[1])
+pytest_checks.SUITE = folder
+pytest.main([str(folder), f"--rootdir={folder}"], plugins=[pytest_checks.Observer(checks.append)])
+(folder / "checks").write_bytes(pickle.dumps(checks))
+"""
+
+
+def test_a_pytest_session_gives_checks_with_what_was_expected_and_the_last_exchange(
+    tmp_path, monkeypatch
+):
+    (tmp_path / "behaviour").mkdir()
+    (tmp_path / "behaviour" / "test_fetch.py").write_text(TESTS)
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    command = [sys.executable, "-c", SESSION, str(tmp_path)]
+    subprocess.run(command, cwd=Path(__file__).parents[3], check=True, timeout=120)
+    checks = pickle.loads((tmp_path / "checks").read_bytes())
+    expected = [EQUAL, DIFFERENT, NOT_JUDGED, NOT_SUPPORTED, NOT_JUDGED, NOT_SUPPORTED]
+    assert outcomes(checks) == expected
+    (failed,), (unprepared,) = checks[1].differences, checks[2].differences
+    assert (checks[1].id, checks[1].area) == ("behaviour.fetch/test_fails", "fetch")
+    assert failed.fields == (Field("", "3", "4"),)
+    assert failed.place == "AssertionError at assert came == 3"
+    assert (failed.api, failed.actual["error_code"]) == ("ApiVersions", "UNSUPPORTED_VERSION")
+    assert (unprepared.is_preparation, unprepared.api, unprepared.fields) == (True, "", ())
