@@ -7,6 +7,7 @@ removes a transactional id: the broker expires it.
 from __future__ import annotations
 
 import time
+from math import inf
 from typing import TYPE_CHECKING, Any
 
 from compat.guard import GROUP
@@ -120,10 +121,12 @@ def remove(broker: Broker, session: str) -> list[str]:
 
 def _until_gone(sweep: Callable[[Asker, str], list[str]], asker: Asker, mark: str) -> list[str]:
     """Repeat a sweep, which returns what it found and asked to remove, until it finds nothing."""
-    deadline = time.monotonic() + RawClient.capped(PATIENCE_S)
-    is_late = False
-    while (found := sweep(asker, mark)) and not is_late:
-        is_late = time.monotonic() > deadline
+    fewest = deadline = inf
+    while found := sweep(asker, mark):
+        if len(found) < fewest:  # Apache Kafka takes a while over hundreds of topics
+            fewest, deadline = len(found), time.monotonic() + RawClient.capped(PATIENCE_S)
+        elif time.monotonic() > deadline:
+            break
         time.sleep(POLL_INTERVAL_S)
     return found
 

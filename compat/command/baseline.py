@@ -161,7 +161,9 @@ def _quoted(text: str) -> str:
 def _parsed(document: dict[str, Any]) -> Baseline:
     """Check a file's structure. Raises ValueError."""
     if document.get("format") != FORMAT:
-        raise ValueError(f"it must start with `format = {FORMAT}`, without quotes; --write-baseline makes one")
+        raise ValueError(
+            f"it must start with `format = {FORMAT}`, without quotes; --write-baseline makes one"
+        )
     _refuse_unknown(document, ("format", "accepted"), "the file")
     entries = document.get("accepted", [])
     if not (isinstance(entries, list) and all(isinstance(entry, dict) for entry in entries)):

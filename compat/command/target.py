@@ -9,8 +9,9 @@ from compat import login
 from compat.brokers import Address
 from compat.differential.playing import Side
 from compat.guard import BROKER, Guard
-from compat.leftovers import Asker, made_by
+from compat.leftovers import ONE_LISTING, Asker, made_by
 from compat.raw import RawClient, Terms
+from kbroker.wire.errors import ProtocolError
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from kbroker.wire.messages.list_groups import ListGroupsRequest
@@ -73,7 +74,11 @@ def survey(host: str, port: int, timeout_s: float) -> Target:
     # Every name has the empty mark, so nothing is hidden yet.
     RawClient.terms = Terms(Guard(""), login.chosen(), timeout_s)
     with Asker(host, port) as asker:
-        cluster = asker.newest(MetadataRequest(topics=None, allow_auto_topic_creation=True))
+        everything = MetadataRequest(topics=None, allow_auto_topic_creation=True)
+        try:
+            cluster = asker.newest(everything)
+        except ProtocolError:  # the checks of that version will report it
+            cluster = asker.newest(everything, ONE_LISTING)
         nodes = {one.node_id: (one.host, one.port) for one in cluster.brokers}
         if not nodes:
             raise ValueError("its Metadata lists no broker")

@@ -55,7 +55,9 @@ class Page:
             trim_blocks=True,
             finalize=lambda value: printable(value) if type(value) is str else value,
         )
-        template = environment.from_string(Path(__file__).with_suffix(".html.jinja").read_text("utf-8"))
+        template = environment.from_string(
+            Path(__file__).with_suffix(".html.jinja").read_text("utf-8")
+        )
         return template.render(vars(self), lines=_lines, rows_max=ROWS_MAX)
 
 

@@ -9,16 +9,15 @@ from pathlib import Path
 
 import pytest
 
+from compat.command.areas import area_of_api, area_of_test
+from compat.command.results import ORDER, Field, Outcome, selects
+from compat.command.scenario_checks import scenario_checks
 from compat.differential.normal import Names
 from compat.differential.peer import Entry
 from compat.differential.playing import Played
 from compat.differential.recording import Recording
 from compat.differential.scenarios import Scenario
 from kbroker.wire.messages.produce import ProduceRequest
-
-from compat.command.areas import area_of_api, area_of_test
-from compat.command.results import ORDER, Field, Outcome, selects
-from compat.command.scenario_checks import scenario_checks
 
 EQUAL, DIFFERENT, NOT_SUPPORTED, NOT_JUDGED = Outcome
 PRODUCE, FETCH, CREATE_TOPICS = 0, 1, 19

@@ -11,12 +11,11 @@ from xml.etree import ElementTree
 
 import pytest
 
-from compat.differential.compare import unequal
-
 from compat.command.baseline import BaselineError, read_baseline
 from compat.command.reports import SUFFIXES, conclude
 from compat.command.reports.document import EXAMPLES_MAX, document_of
 from compat.command.results import Check, Difference, Field, Outcome, Run
+from compat.differential.compare import unequal
 
 HOSTILE = "<script>alert(1)</script>\x1b[2J\x00\ud800\uffff\u202e]]>\nNo differences"
 EQUAL = Check("a.equal/Fetch/v4", "fetch", Outcome.EQUAL)
