@@ -6,7 +6,7 @@ import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
 /**
- * Polls once with a consumer of the consumer protocol, and once with a share consumer.
+ * Polls with a consumer of the consumer protocol, and with a share consumer, until each fails.
  *
  * <p>Arguments: BOOTSTRAP TOPIC SECONDS. Prints a line for each: its exception, or "none".
  */
@@ -16,20 +16,21 @@ public class FirstFailure {
         config.put("bootstrap.servers", args[0]);
         config.put("group.id", "first-failure");
         var bytes = new ByteArrayDeserializer();
-        var wait = Duration.ofSeconds(Long.parseLong(args[2]));
+        long polls = Long.parseLong(args[2]) * 10;
+        var wait = Duration.ofMillis(100); // a share consumer throws only when a poll begins
         var share = new KafkaShareConsumer<>(config, bytes, bytes);
         share.subscribe(List.of(args[1]));
         config.put("group.protocol", "consumer");
         var consumer = new KafkaConsumer<>(config, bytes, bytes);
         consumer.subscribe(List.of(args[1]));
-        report(() -> consumer.poll(wait));
-        report(() -> share.poll(wait));
+        report(() -> consumer.poll(wait), polls);
+        report(() -> share.poll(wait), polls);
         System.exit(0);
     }
 
-    static void report(Runnable poll) {
+    static void report(Runnable poll, long polls) {
         try {
-            poll.run();
+            for (long i = 0; i < polls; i++) poll.run();
             System.out.println("none");
         } catch (RuntimeException error) {
             System.out.println(error);
