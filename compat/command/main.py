@@ -36,6 +36,7 @@ if TYPE_CHECKING:
     from .target import Target
 
 UNFINISHED = "the run ended early"
+CRASHED = "its process crashed in a client library"
 LAST_TRY_S = 3.0  # the wait for a broker that has failed, to clean up after all
 
 
@@ -186,6 +187,7 @@ def _check(plan: Plan, root: Path, run: Run, signals: list[str], deadline: float
     if watch.failure:
         during = worker.running_at(watch.well_at)
         run.ended = f"the broker at {run.target} {watch.failure}; this began during {during}"
-    run.checks = worker.results(UNFINISHED, trusted_until=watch.well_at if watch.failure else None)
+    reason = UNFINISHED if run.ended else CRASHED
+    run.checks = worker.results(reason, trusted_until=watch.well_at if watch.failure else None)
     if not run.ended:
         _refuse_unknown(plan.words, worker.checks)

@@ -11,10 +11,11 @@ import pytest
 
 from compat import login
 from compat.raw import RawClient
+from kbroker.wire.api_keys import ApiKey
 
 from .plan import DONE, PLANNED, STARTED
 from .pytest_checks import Observer, planned_check
-from .results import Check
+from .results import Check, Outcome
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -73,6 +74,11 @@ class _Tests:
             check.reason = self._why_not(item, check)
             if check.reason.startswith("needs Java") or not self._plan.wants(check):
                 continue
+            target = self._plan.target
+            if target and check.area == "clients" and ApiKey.CREATE_TOPICS not in target.served:
+                # They create their topics, and librdkafka would only time out.
+                check.outcome = Outcome.NOT_SUPPORTED
+                check.reason = "CreateTopics is not advertised"
             planned.append(check)
             if check.reason:
                 omitted.append(check)

@@ -109,8 +109,12 @@ def _side_by_side(jobs: Sequence[Job], plan: Plan) -> None:
                     os._exit(status)
             children.append(pid)
         statuses = [os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) for pid in children]
-    if any(statuses):
-        raise SystemExit(f"a process ended with status {next(filter(None, statuses))}")
+        untaken = jobs[int.from_bytes(counter[:]) :]
+    # A client library that crashes costs its own job, and not the run.
+    if failures := [status for status in statuses if status not in (0, -signal.SIGSEGV)]:
+        raise SystemExit(f"a process ended with status {failures[0]}")
+    if 0 < len(untaken) < len(jobs):
+        _side_by_side(untaken, plan)
 
 
 if __name__ == "__main__":
