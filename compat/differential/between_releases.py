@@ -45,6 +45,8 @@ class Cause(NamedTuple):
 
 # Behaviours by the steps that show them.
 SHOWN = {
+    "old_formats.refused: v? zstd from *": "adapts_old_fetches",
+    "fetch.wrong_topics: v1[67] a follower": "sends_leader_endpoints_to_followers",
     "share_groups.members: * emptied": "assigns_to_empty_groups",
     "share_groups.offsets: * an added partition": "shares_added_partitions_from_start",
     "share_groups.coordinator: negative epochs": "refuses_negative_share_epochs",
@@ -73,7 +75,6 @@ NOT_RECORDED = {
     "has_consumer_protocol_preview": "needs other settings: test_consumer_preview.py",
     "names_missing_cluster_right": "needs an authorizer: test_secured.py",
     "explains_denied_broker_configs": "needs an authorizer: test_secured.py",
-    "adapts_old_fetches": "only the older release has the versions",
     "defers_errors_while_marking": "shows only in the moment while markers are written",
     "stores_topic_ids_of_offsets": "shows only in the stored records",
 }

@@ -16,6 +16,8 @@ from pathlib import Path
 CACHE = Path("~/.cache/kbroker/foreign").expanduser()
 GO_MODULE = Path(__file__).parent / "go"
 OLD_GO_MODULE = Path(__file__).parent / "go_old"
+CODEC_LIBRARIES = ("lz4", "python-snappy", "zstandard")
+KAFKA_PYTHON_2_0 = ("kafka-python==2.0.2", *CODEC_LIBRARIES)
 
 
 class EnvironmentMissing(Exception):

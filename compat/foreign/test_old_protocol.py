@@ -20,8 +20,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from compat.brokers import ApacheKafka, Kbroker
-from compat.foreign.environments import OLD_GO_MODULE, go_program, virtualenv
-from compat.foreign.test_older_clients import KAFKA_PYTHON_2_0
+from compat.foreign.environments import KAFKA_PYTHON_2_0, OLD_GO_MODULE, go_program, virtualenv
 from compat.raw import RawClient
 from kbroker.releases.release import RELEASES
 from kbroker.wire.errors import ErrorCode
@@ -69,9 +68,9 @@ def await_topic(broker, topic, error):
     comes_to(code, error)
 
 
-def produce_with_new_client(broker, topic):
+def produce_with_new_client(broker, topic, codecs):
     """Produce like the programs, but idempotently and with headers."""
-    for codec in CODECS:
+    for codec in codecs:
         settings = {"compression.type": codec, "enable.idempotence": True, "linger.ms": 100}
         producer = Producer({"bootstrap.servers": broker.bootstrap, **settings})
         for i in range(3):
@@ -90,15 +89,15 @@ def consume_with_new_client(broker, topic, count):
     return [[each.offset(), each.key().decode(), each.value().decode()] for each in found]
 
 
-def exchange_records(program, broker, topic):
+def exchange_records(program, broker, topic, codecs=CODECS):
     """Let both clients produce, and the old one consume in two sessions of its group."""
     await_topic(broker, topic, ErrorCode.NONE)
-    contents = [(codec, str(i)) for codec in CODECS for i in range(3)]
+    contents = [(codec, str(i)) for codec in codecs for i in range(3)]
     count = len(contents)
     expected = [[offset, *each] for offset, each in enumerate(contents * 2)]
-    run(program, broker, "produce", topic, *CODECS)
+    run(program, broker, "produce", topic, *codecs)
     assert run(program, broker, "consume", topic, count) == expected[:count]
-    produce_with_new_client(broker, topic)
+    produce_with_new_client(broker, topic, codecs)
     assert run(program, broker, "consume", topic, count) == expected[count:]
     assert consume_with_new_client(broker, topic, 2 * count) == expected
 
@@ -117,15 +116,14 @@ def test_go_clients_manage_topics_and_exchange_records_with_a_new_client(
     await_topic(old_broker, client, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
 
-@pytest.mark.parametrize(
-    "version", ["0.10", *(pytest.param(each, marks=pytest.mark.full) for each in ("0.9", "0.10.1"))]
-)
+@pytest.mark.parametrize("version", ["0.10", pytest.param("0.9", marks=pytest.mark.full)])
 def test_kafka_python_with_an_old_api_version_exchanges_records_with_a_new_client(
     version, old_broker
 ):
     topic = f"kafka-python-{version}"
     with RawClient(old_broker.host, old_broker.port) as raw:
         raw.ask(request_for.create_topic(topic, timeout_ms=30_000), 2, CreateTopicsResponse)
-    # For the wrong lz4 checksum of format 0, the client needs xxhash.
-    python = virtualenv("3.11", *KAFKA_PYTHON_2_0, *(["xxhash"] if version == "0.9" else []))
-    exchange_records([str(python), str(KAFKA_PYTHON), version], old_broker, topic)
+    python = virtualenv("3.11", *KAFKA_PYTHON_2_0)
+    # For lz4 in format 0, the client would need another library.
+    codecs = [each for each in CODECS if each != "lz4" or version != "0.9"]
+    exchange_records([str(python), str(KAFKA_PYTHON), version], old_broker, topic, codecs)

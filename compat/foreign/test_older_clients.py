@@ -14,14 +14,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from compat.clients.records import CODECS
-from compat.foreign.environments import virtualenv
+from compat.foreign.environments import CODEC_LIBRARIES, KAFKA_PYTHON_2_0, virtualenv
 from compat.foreign.older import story
 
 if TYPE_CHECKING:
     from compat.brokers import Broker
 
 PROGRAMS = Path(__file__).parent / "older"
-CODEC_LIBRARIES = ("lz4", "python-snappy", "zstandard")
 TIMEOUT_S = 300
 EACH = 10  # records of a partition
 SHOWN = {"partitions": 2, "groups": 1, "offsets": [[0, 2 * EACH], [1, 2 * EACH]], "deleted": [0]}
@@ -40,7 +39,6 @@ class Release:
     quick: bool = True  # and on a Python that kbroker runs on too
 
 
-KAFKA_PYTHON_2_0 = ("kafka-python==2.0.2", *CODEC_LIBRARIES)
 RELEASES = (
     # It does not know the newest brokers: it has to guess, or to be told.
     Release("3.11", KAFKA_PYTHON_2_0, "kafka_python", ("",), [0], SHOWN),
