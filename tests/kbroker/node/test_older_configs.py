@@ -35,8 +35,9 @@ async def create(client, configs):
     assert (await client.call(request, CreateTopicsResponse, 7)).topics[0].error_code == 0
 
 
-async def produce(client, value):
-    response = await client.call(request_for.produce("t", batch(value)), ProduceResponse, 11)
+async def produce(client, value, **options):
+    request = request_for.produce("t", batch(value, **options))
+    response = await client.call(request, ProduceResponse, 11)
     return response.responses[0].partition_responses[0].error_code
 
 
@@ -89,9 +90,9 @@ async def test_the_default_release_hides_and_ignores_the_old_topic_keys():
     machine, key = Machine(), "message.timestamp.difference.max.ms"
     async with machine.broker(settings=OLD) as client:
         await create(client, {key: "1", "message.format.version": "2.8"})
-        assert await produce(client, b"a") == ErrorCode.INVALID_TIMESTAMP
+        assert await produce(client, b"a", timestamps=[1000]) == ErrorCode.INVALID_TIMESTAMP
     async with machine.broker() as client:
-        assert await produce(client, b"a") == 0
+        assert await produce(client, b"a", timestamps=[1000]) == 0
         assert (await describe(client, TOPIC, "t", [key])).configs == []
         assert await alter(client, TOPIC, "t", {"retention.ms": "-1"}) is None
         assert await alter(client, TOPIC, "t", {key: "1"}) == f"Unknown topic config name: {key}"
