@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from .target import Target
 
 DISPOSABLE = "needs --disposable"
-DELAY = "group.initial.rebalance.delay.ms"
+ONE_BROKER = "assumes a cluster of one broker"
 AUTO_CREATION = "auto.create.topics.enable"
 UNAUTHORIZED = re.compile(r"\w+_AUTHORIZATION_FAILED|\w+AuthorizationFailed")
 
@@ -43,11 +43,16 @@ NEED_AUTO_CREATION = r"^metadata\.auto_created|^behaviour\.topics/.*auto"
 NEED_DELETION = r"^deleted_topics|delete|made_again|come_and_go|that_change"
 NEED_ONE_BROKER = (
     r"^(boundaries|consumer_|group|share_|static_|streams_|transactions|twice\.|twice_groups"
-    r"|deleted_topics\.used|frames\.of_|metadata\.auto_created|topics\.made_again)"
+    r"|deleted_topics\.used|frames\.of_|metadata\.auto_created|topics\.made_again"
+    r"|twice_admin\.(created|more_partitions)|behaviour\.topics/test_create_partitions_grows)"
 )
 # These run, and only a difference is not judged.
-SEE_THE_DELAY = r"^$"
-SEE_OTHER_BROKERS = r"^$"
+SEE_OTHER_BROKERS = (
+    r"Quorum|CreateTopics|CreatePartitions|Reassignments|ElectLeaders|^(behaviour\.)?topics"
+    r"|^behaviour\.cluster|describes_the_cluster|every_find_coordinator|outside_its_bounds"
+    r"|invalid_admin_requests"
+)
+MISROUTED = re.compile(r"NOT_COORDINATOR|NOT_LEADER_OR_FOLLOWER")
 SEE_THE_NODE_ID = r"/DescribeConfigs .*resource (4|8) "
 SEE_A_LOGIN = r"Sasl|Token|gone_members/.*(queued|\[end)"  # TLS cannot close half a connection
 SEE_SETTINGS = {
@@ -121,6 +126,8 @@ class Doubts:
                 found = found or "a quota throttles the run"
             if one.fields and all(map(self._is_the_node_id_by_chance, one.fields)):
                 found = found or "needs a broker with node id 1"
+            if len(self._node_ids) > 1 and MISROUTED.search(one.failure):
+                found = found or ONE_BROKER
             if found:
                 reason = found
                 check.not_compared.append(one.step)
@@ -139,7 +146,9 @@ class Doubts:
         return login.chosen() is not None or "authorizer.class.name" in self._touched
 
     def without_settings(self, played: Played) -> Played:
-        """Return a transcript whose responses do not describe the configs that were set."""
+        """Return a transcript without the other brokers, and the configs that someone has set."""
+        if len(self._node_ids) > 1:
+            played = _without_other_brokers(played)
         if not self._touched:
             return played
         transcript = [
@@ -161,6 +170,18 @@ class Doubts:
 
     def _is_inherited(self, tree: Any) -> bool:
         return isinstance(tree, dict) and "config_source" in tree and tree["name"] in self._touched
+
+
+def _without_other_brokers(played: Played) -> Played:
+    transcript = []
+    for entry in played.transcript:
+        answer: Any = entry.answer
+        if isinstance(answer, dict) and answer.get("brokers"):
+            node_id = played.names.node_id
+            own = [b for b in answer["brokers"] if b.get("node_id", b.get("broker_id")) == node_id]
+            entry = replace(entry, answer=answer | {"brokers": own})
+        transcript.append(entry)
+    return replace(played, transcript=transcript)
 
 
 def _step_name(check_id: str, step: str) -> str:
@@ -200,16 +221,13 @@ def _of_the_cluster(plan: Plan, target: Target, recording: Recording) -> Iterato
     if not plan.is_disposable:
         yield Doubt(DISPOSABLE, CHANGING, prevents=True)
     if len(target.nodes) > 1:
-        reason = "assumes a cluster of one broker"
-        yield Doubt(reason, NEED_ONE_BROKER, prevents=True)
-        yield Doubt(reason, SEE_OTHER_BROKERS)
+        yield Doubt(ONE_BROKER, NEED_ONE_BROKER, prevents=True)
+        yield Doubt(ONE_BROKER, SEE_OTHER_BROKERS)
     if value(AUTO_CREATION) != "true":
         reason = f"needs {AUTO_CREATION}=true"
         yield Doubt(reason, NEED_AUTO_CREATION, prevents=value(AUTO_CREATION) is not None)
     if value("delete.topic.enable") == "false":
         yield Doubt("needs delete.topic.enable=true", NEED_DELETION, prevents=True)
-    if value(DELAY) != "0":
-        yield Doubt(f"needs {DELAY}=0", SEE_THE_DELAY)
     if str(target.node_id) != recording.settings.get("node.id", "1"):
         yield Doubt("needs a broker with node id 1", SEE_THE_NODE_ID)
     if login.chosen() is not None:

@@ -15,6 +15,7 @@ from compat.command.redacting import redact
 from compat.command.results import Check, Difference, Field, Run
 from kbroker.cli import main
 from kbroker.testing import broker as own_broker
+from kbroker.testing import cluster
 from tests.kbroker.security.authentication.secured_broker import CA, PASSWORD, jaas
 from tests.kit.ports import free_ports
 
@@ -147,3 +148,14 @@ def test_a_broker_is_not_blamed_for_its_settings(new_broker, tmp_path):
         "assumes the default of group.consumer.heartbeat.interval.ms",
     )
     assert (ended.different, names_on(broker)) == ([], set())
+
+
+def test_a_cluster_is_not_blamed_for_its_other_brokers(tmp_path):
+    words = checks("fetch.waiting", "api_versions.destinations", "groups.protocols")
+    with cluster(nodes=2) as kafka:
+        outcomes = compat(tmp_path, kafka.bootstrap, *words).outcomes()
+    assert outcomes["fetch.waiting/Fetch/v18"] == EQUAL
+    assert {one for name, one in outcomes.items() if "/DescribeCluster" in name} == {EQUAL}
+    assert {one for name, one in outcomes.items() if name.startswith("groups.")} == {
+        ("not judged", "assumes a cluster of one broker")
+    }

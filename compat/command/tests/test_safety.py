@@ -6,6 +6,7 @@ import signal
 import pytest
 
 from compat.brokers import Kbroker
+from compat.differential.compare import unequal
 from compat.differential.tree import tree_of
 from compat.leftovers import Asker
 from kbroker.cli import main
@@ -104,6 +105,8 @@ def state_of(broker):
     with Asker(broker.host, broker.port) as asker:
         found = [tree_of(asker.newest(one), asker.version(type(one))) for one in requests]
     del found[0]["finalized_features_epoch"]  # an offset of the metadata log
+    loggers = found[1]["results"][2]
+    loggers["configs"] = sorted({one["value"] for one in loggers["configs"]})  # more may appear
     return [names_on(broker), *found]
 
 
@@ -118,7 +121,7 @@ def test_a_default_run_leaves_an_inhabited_broker_as_it_was(inhabited, tmp_path,
     before = state_of(inhabited)
     assert before[0] == {*TOPICS, *GROUPS}
     ended = compat(tmp_path, inhabited.bootstrap, *words)
-    assert state_of(inhabited) == before
+    assert list(unequal(before, state_of(inhabited))) == []
     assert (ended.report["ended"], ended.report["left_behind"]) == (None, [])
     assert "secret-" not in json.dumps(ended.report) + ended.out + ended.err
     outcomes = ended.outcomes()
