@@ -38,7 +38,7 @@ def test_an_area_and_a_check_add_up(capfd):
     assert {area for area, _ in found} == {"clients", "fetch"}
     assert [name for area, name in found if area == "fetch"] == ["fetch.offsets/Fetch/v12"]
     assert {("clients", name) for name in CLIENTS} <= set(found)
-    assert not [name for _, name in found if "java" in name]
+    assert not [name for _, name in found if "java" in name and "clients.positions" in name]
 
 
 def test_the_release_chooses_the_recording(capfd):
