@@ -64,7 +64,6 @@ SHOWN_BEFORE_4_0: dict[tuple[str, str], tuple[str, ...]] = {
     ),
     ("behaviour", "names_refused_keys_as_lists"): ("* | *: Set(*) | *: <*>",),
     ("behaviour", "forgives_telemetry_errors"): ("* features.telemetry: *forgiven*",),
-    ("behaviour", "forgets_disconnected_telemetry"): ("* features.telemetry: *",),
     ("behaviour", "upgrades_kraft_version"): ("UpdateFeatures *: v1 kraft.version to 1, *",),
     ("behaviour", "updates_features_together"): ("UpdateFeatures *",),
     ("behaviour", "explains_refused_unregistration"): ("UnregisterBroker * | error_message | *",),
@@ -80,6 +79,8 @@ SHOWN_BEFORE_4_0: dict[tuple[str, str], tuple[str, ...]] = {
         "OffsetDelete *",
         "TxnOffsetCommit *",
         "DescribeGroups group_*",
+        "Heartbeat group_lifetimes.leaving_together: *",
+        "JoinGroup group_lifetimes.*",
         "note group_offsets.listed: *",
     ),
 }

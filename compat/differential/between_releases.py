@@ -76,6 +76,7 @@ NOT_RECORDED = {
     "names_missing_cluster_right": "needs an authorizer: test_secured.py",
     "explains_denied_broker_configs": "needs an authorizer: test_secured.py",
     "defers_errors_while_marking": "shows only in the moment while markers are written",
+    "forgets_disconnected_telemetry": "only the newer release has the preparation that shows it",
     "stores_topic_ids_of_offsets": "shows only in the stored records",
 }
 # Behaviours that clients do not see.
