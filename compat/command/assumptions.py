@@ -35,6 +35,7 @@ UNAUTHORIZED = re.compile(r"\w+_AUTHORIZATION_FAILED|\w+AuthorizationFailed")
 # The guard stops the heart of these, and what remains would mean nothing.
 CHANGING = (
     r"^(frames\.(?!pipelined)|features\.|quotas\.|log_dirs\.|group_offsets\.unnamed)"
+    r"|^twice_groups\.protocols"  # Apache Kafka cannot delete its groups afterwards
     r"|^(boundaries|twice)\."  # extreme values in every field, of which some brokers die
     r"|^admin\.config_resources/\S+ v\d( \[(16)?\]|$)"
 )

@@ -73,7 +73,8 @@ class Worker:
         if not self._process.returncode:
             return None
         said = self._log.read_text(errors="replace").strip()[-LOG_CHARACTERS_SHOWN:]
-        return f"the suite failed with status {self._process.returncode}: {said}"
+        last = said.rpartition("\n")[2]
+        return f"the suite failed with status {self._process.returncode}: {last}\n{said}"
 
     @property
     def counts(self) -> tuple[int, int, int]:
