@@ -336,6 +336,8 @@ def _served(broker: Broker) -> dict[int, range]:
 def transactions(request: pytest.FixtureRequest, broker: Broker) -> int:
     """Provide the finalized transaction.version. Skips if the broker has no transactions."""
     _skip_unless_served(request.config, OF_TRANSACTIONS)
+    if 3 not in request.config.stash[SERVED].get(ApiKey.API_VERSIONS, ()):
+        return 0  # older versions have no features
     with RawClient(broker.host, broker.port) as raw:
         asked = ApiVersionsRequest(client_software_name="compat", client_software_version="1")
         answer = raw.ask(asked, 3, ApiVersionsResponse)

@@ -94,5 +94,6 @@ def test_an_invalid_client_software_name_or_version_is_refused(
 
 
 def test_a_null_client_id_is_accepted(raw: RawClient) -> None:
+    raw.ask(NAMED, 3, ApiVersionsResponse)  # skips the test if this version is not served
     frame = raw.exchange(request_header(API_VERSIONS, 3, 5, None) + encode(NAMED, 3))
     assert_none(decode(ApiVersionsResponse, 3, frame, 4).error_code)

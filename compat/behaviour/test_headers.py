@@ -26,6 +26,7 @@ UNKNOWN_TAG = b"\x01\x09\x03abc"
 def test_an_api_versions_response_header_has_no_tagged_fields(raw: RawClient) -> None:
     request = ApiVersionsRequest(client_software_name="c", client_software_version="1")
     for version in range(5):
+        raw.ask(request, version, ApiVersionsResponse)  # skips the test if it is not served
         header = struct.pack(">hhih", 18, version, 9, -1) + (b"\0" if version >= 3 else b"")
         frame = raw.exchange(header + encode(request, version))
         assert_none(decode(ApiVersionsResponse, version, frame, 4).error_code)

@@ -113,6 +113,8 @@ def _of_test(check_id: str, difference: Difference) -> Cause:
     module, _, name = check_id.partition("/")
     severity, why = _lookup("tests", module) or ("clients", "Clients rely on this behaviour.")
     claim = name.partition("[")[0].removeprefix("test_").replace("_", " ")
+    if harmless := _lookup("harmless", f"{check_id}: {difference.failure.splitlines()[0]}"):
+        severity, why = "detail", harmless
     is_placeholder = any(one.expected == "-1" for one in difference.fields)
     if is_placeholder and list(_failed_parts(difference.actual, "")):
         severity, why = "detail", "Beside an error, Kafka returns -1. Few clients read that value."
