@@ -37,6 +37,7 @@ CHANGING = (
     r"^(frames\.(?!pipelined)|features\.|quotas\.|log_dirs\.|group_offsets\.unnamed)"
     r"|^twice_groups\.protocols"  # Apache Kafka cannot delete its groups afterwards
     r"|^(boundaries|twice)\."  # extreme values in every field, of which some brokers die
+    r"|^twice_groups\.protocols"  # kills kfake, and leaves a group that Kafka cannot delete
     r"|^admin\.config_resources/\S+ v\d( \[(16)?\]|$)"
 )
 # These would wait in vain, so they do not start.

@@ -18,6 +18,8 @@ if TYPE_CHECKING:
 
 # The names that normalisation gives to generated values, numbered in order of appearance.
 GENERATED = re.compile(r"\b(producer-|member-|uuid-|session-|topic-id-|id (?=\d+ of ))\d+")
+# The random end of a member id, which is a UUID on Kafka. Clients do not look into it.
+MEMBER_ID = re.compile(r'"member_id": "[^"]*-([0-9a-f]{16,})"')
 # The fields that tell the entries of a list apart.
 IDENTITY = ("topic", "topic_name", "topic_id", "name", "group_id", "partition_index", "partition")
 BROKER_FIELDS = ("broker_ids", "replicas", "broker_id", "replica_id")
@@ -31,13 +33,18 @@ def renumbered(pairs: Iterable[tuple[Tree, Tree]]) -> Iterator[tuple[Tree, Tree]
     """
     seen: set[str] = set()
     names: dict[str, str] = {}
+    opaque: dict[str, str] = {}
     for expected, actual in pairs:
         fresh = defaultdict(list)
         for found in GENERATED.finditer(json.dumps(expected)):
             if found[0] not in seen:
                 seen.add(found[0])
                 fresh[found[1]].append(found[0])
-        text = json.dumps(actual)
+        original = text = json.dumps(actual)
+        for random in MEMBER_ID.findall(text):
+            opaque.setdefault(random, f"uuid-{10**6 + len(opaque)}")
+        for random, name in opaque.items():
+            text = text.replace(random, name)
         for found in GENERATED.finditer(text):
             name, unused = found[0], fresh[found[1]]
             if name in names:
@@ -47,7 +54,7 @@ def renumbered(pairs: Iterable[tuple[Tree, Tree]]) -> Iterator[tuple[Tree, Tree]
             else:
                 names[name] = f"other {name}" if name in names.values() else name
         renamed = GENERATED.sub(lambda found: names[found[0]], text)
-        yield expected, actual if renamed == text else json.loads(renamed)
+        yield expected, actual if renamed == original else json.loads(renamed)
 
 
 def differing_fields(expected: Tree, actual: Tree) -> tuple[Tree, tuple[Field, ...]]:

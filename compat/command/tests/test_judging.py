@@ -157,6 +157,15 @@ def test_one_producer_id_too_many_does_not_make_all_later_ones_differ():
     assert [difference.step for difference in check.differences] == ["1", "4"]
 
 
+def test_a_member_id_need_not_end_in_a_uuid():
+    def steps(*ends):
+        return [Entry("join", "JoinGroup", 9, {}, {"member_id": f"c-{end}"}) for end in ends]
+
+    uuid, one, other = "-".join("a" * n for n in (8, 4, 4, 4, 12)), "b" * 32, "c" * 32
+    assert outcomes(judged(steps(uuid, uuid), steps(one, one))) == [EQUAL]
+    assert outcomes(judged(steps(uuid, uuid), steps(one, other))) == [DIFFERENT]
+
+
 def test_a_difference_names_the_write_at_which_the_states_parted():
     ours = [answered(WRITE, error_code="INVALID_RECORD"), answered(READ, high_watermark=0)]
     write, read = judged([WRITE, READ], ours)
