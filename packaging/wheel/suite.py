@@ -13,7 +13,7 @@ from setuptools.command.build_py import build_py
 ARCHIVE = "kbroker/compat.tar.xz"
 # MANIFEST.in must cover these.
 SOURCES = (
-    *("compat/*.py", "compat/*.jinja", "compat/behaviour/*.py", "compat/clients/*.py"),
+    *("compat/*.py", "compat/behaviour/*.py", "compat/clients/*.py"),
     *("compat/command/**/*", "compat/differential/*.py", "compat/differential/scenarios/*.py"),
     *("tests/__init__.py", "tests/kit/*.py"),
     *("tests/storage/__init__.py", "tests/storage/old_batches.py"),
