@@ -24,7 +24,7 @@ SKIPPABLE_FRAME = b"\x50\x2a\x4d\x18\x04\0\0\0"  # see compat/differential/recor
 
 
 class BuildWithSuite(build_py):
-    def run(self):
+    def run(self) -> None:
         super().run()
         target = Path(self.build_lib, ARCHIVE)
         target.unlink(missing_ok=True)  # of an earlier build
@@ -32,7 +32,7 @@ class BuildWithSuite(build_py):
             pack(Path(), target)
 
 
-def pack(root, target):
+def pack(root: Path, target: Path) -> None:
     """Write the archive. The same sources give the same bytes."""
     files = {
         path: path.read_bytes()
@@ -48,13 +48,13 @@ def pack(root, target):
             archive.addfile(member, io.BytesIO(content))
 
 
-def _is_needed(path):
+def _is_needed(path: Path) -> bool:
     if "__pycache__" in path.parts or "tests" in path.parts[1:]:
         return False
     return not path.name.startswith("test_") or path.parent.name in TESTS_THAT_RUN
 
 
-def _without_requests(recording):
+def _without_requests(recording: bytes) -> bytes:
     if not recording.startswith(SKIPPABLE_FRAME):
         return recording
     start = len(SKIPPABLE_FRAME) + 4
