@@ -11,9 +11,6 @@ from compat import apache
 from compat.brokers import ApacheKafka, Kbroker
 from compat.configs.candidates import candidates
 from compat.raw import RawClient
-from kbroker.config.broker import broker_keys
-from kbroker.config.fixed import is_fixed_key
-from kbroker.config.key import READ_ONLY
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
@@ -44,16 +41,18 @@ NO_LIMIT = {
     "remote.log.manager.expiration.thread.pool.size",
     "remote.log.manager.follower.thread.pool.size",
 }
-# Listeners and their security are fixed at the start; invalid providers and hosts are refused.
+# Listeners are fixed at the start; invalid providers and hosts are refused.
 REFUSED = {
     *("listeners", "advertised.listeners", "listener.security.protocol.map", "config.providers"),
     "max.connections.per.ip.overrides",
-    *(
-        name
-        for name, key in broker_keys(RELEASE).items()
-        if key.scope is not READ_ONLY and is_fixed_key(key)
-    ),
 }
+# Kafka can change these while it runs. kbroker reads them only at the start, and must say so.
+FIXED = {
+    *("principal.builder.class", "ssl.engine.factory.class", "sasl.enabled.mechanisms"),
+    *("sasl.jaas.config", "sasl.mechanism.inter.broker.protocol", "ssl.cipher.suites"),
+    *("ssl.client.auth", "ssl.enabled.protocols", "ssl.endpoint.identification.algorithm"),
+}
+NOT_DYNAMIC = "Cannot update these configs dynamically"
 # Apache Kafka reports an internal exception here, so the message differs.
 OWN_WORDS = {"log.cleaner.threads"}
 # Apache Kafka wraps some ConfigExceptions in another.
@@ -106,6 +105,10 @@ def answers(
 
 
 def differs(key: str, is_class: bool, ours: Answer, theirs: Answer) -> bool:
+    if key in FIXED and ours[0] == 0:
+        return True
+    if key in FIXED and ours[0] == INVALID_REQUEST and NOT_DYNAMIC in (ours[1] or ""):
+        return False
     if is_class or key in NO_LIMIT:
         return ours[0] not in (0, theirs[0])
     if key == "interval.ms" and theirs[0] == UNKNOWN_SERVER_ERROR:
