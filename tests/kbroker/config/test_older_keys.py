@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.config import BrokerConfig, ConfigError, ConfigSchema, DynamicConfigs
+from kbroker.config.client_metrics import ClientMetricsConfig
 from kbroker.config.describe import describe_broker, describe_topic
 from kbroker.config.listeners import client_listeners
 from kbroker.config.names import check_names, notice
@@ -106,6 +107,10 @@ def test_a_subscription_may_have_an_empty_metric_name_only_in_the_old_release():
     assert "must not be empty" in problem(BrokerConfig(), {"metrics": "a,,b"}, METRICS)
 
 
+def test_a_stored_subscription_with_an_empty_metric_name_stays_readable():
+    assert ClientMetricsConfig({"metrics": "a,,b"}).metrics == ("a", "", "b")
+
+
 def test_a_subscription_may_have_an_empty_match_only_in_a_later_release():
     assert "Illegal client matching pattern" in problem(old(), {"match": ""}, METRICS)
     assert problem(BrokerConfig(), {"match": ""}, METRICS) is None
@@ -141,6 +146,19 @@ def test_a_listener_list_may_end_in_a_comma_and_is_described_as_written():
 def test_a_start_is_refused_for_a_value_that_the_old_release_cannot_use(key, text, reason):
     with pytest.raises(ConfigError, match=reason):
         old({key: text})
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"metadata.log.segment.bytes": "8388608"},
+        {"metadata.log.segment.bytes": "1000", "metadata.log.segment.min.bytes": "1000"},
+        {"offsets.commit.required.acks": "2", "offsets.topic.replication.factor": "2"},
+    ],
+)
+def test_a_value_at_a_bound_of_the_old_release_is_accepted(settings):
+    config = old(settings)
+    assert {name: str(config.value(name)) for name in settings} == settings
 
 
 def test_the_settings_of_a_broker_with_zookeeper_keep_working():

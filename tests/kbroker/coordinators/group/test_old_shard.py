@@ -208,6 +208,14 @@ def test_deleting_a_topic_removes_the_empty_groups_without_other_offsets(prepare
     assert rig.state != "Dead" or not rig.reload().groups
 
 
+def test_a_group_with_an_open_transaction_keeps_its_generation_when_a_topic_is_deleted():
+    rig = ShardRig(**OLD)
+    leave(rig, *rig.stable())
+    commit_in_transaction(rig, "other")
+    rig.apply(rig.shard.decide_topics_deleted({"t": TOPIC_ID}, rig.now))
+    assert rig.shard.groups[GROUP].generation_id == 2
+
+
 @pytest.mark.parametrize(
     ("names", "winner"),
     [

@@ -161,3 +161,16 @@ def test_the_rebalance_after_a_downgrade_survives_a_restart():
     rig.restart()
     rig.settle(old)
     assert old.indexes == [0, 1, 2, 3]
+
+
+def test_the_preview_refuses_a_classic_members_older_generation_with_the_classic_error():
+    rig = ConsumerRig(
+        kbroker_release="3.9",
+        group_coordinator_rebalance_protocols="classic,consumer",
+        group_consumer_migration_policy="upgrade",
+    )
+    old = Classic(rig).rejoin()
+    rig.settle(old, rig.consumer("new"))
+    kept = old.indexes[0]
+    assert rig.commit_as(old.member_id, old.generation, kept) is ErrorCode.NONE
+    assert rig.commit_as(old.member_id, 1, kept) is ErrorCode.ILLEGAL_GENERATION
