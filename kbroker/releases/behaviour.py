@@ -61,6 +61,19 @@ class Behaviour(NamedTuple):
     explains_denied_broker_configs: bool = False
     """A denied change of a broker's configs, other than its loggers, gets an error message."""
 
+    requires_token_issuer_and_audience: bool = True
+    """A listener with signed tokens starts only with an expected issuer and audience, or a waiver.
+    Otherwise it starts without them, and then refuses every token that names an audience."""
+
+    requires_allowed_oauth_urls: bool = True
+    """An empty list of allowed JWKS and token URLs allows none. Otherwise it allows all."""
+
+    has_secured_oauth_package: bool = False
+    """The OAUTHBEARER callback handlers also have their old names, in the package `secured`."""
+
+    accepts_repeated_scram_nonce: bool = False
+    """A SCRAM client may put its nonce in front of the server's, as old librdkafka does."""
+
     checks_isolation_of_replicas: bool = True
     """ListOffsets refuses an unknown isolation level even from a replica, which ignores it."""
 
@@ -163,6 +176,11 @@ _V3_9: Final = _V4_3._replace(
     explains_denied_broker_configs=True,
     checks_isolation_of_replicas=False,
     merges_listed_offsets=False,
+    # Authentication
+    requires_token_issuer_and_audience=False,
+    requires_allowed_oauth_urls=False,
+    has_secured_oauth_package=True,
+    accepts_repeated_scram_nonce=True,
     # Records
     adapts_old_fetches=True,
     sends_leader_endpoints_to_followers=True,

@@ -143,7 +143,7 @@ class OwnKeys(Keyed):
         "kbroker.oauthbearer.allowed.urls",
         LIST,
         (),
-        doc="The JWKS and token URLs that may be read. "
+        doc="The JWKS and token URLs that may be read; with 3.9, all if it is empty. "
         "-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls in KAFKA_OPTS sets it too.",
     )
     kbroker_scram_users = Key[str | None](

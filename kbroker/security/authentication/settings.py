@@ -9,12 +9,14 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.config import ConfigError
 from kbroker.config.broker import is_broker_key
 from kbroker.extras import why_missing
+from kbroker.releases.release import DEFAULT
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.config import BrokerConfig
     from kbroker.config.key import Key, T
+    from kbroker.releases.behaviour import Behaviour
 
 FILE_BYTES_MAX: Final = 4 << 20
 
@@ -22,8 +24,14 @@ FILE_BYTES_MAX: Final = 4 << 20
 class SecuritySettings:
     """A view of configuration texts in which a key with a prefix overrides the plain key."""
 
-    def __init__(self, texts: Mapping[str, str], prefixes: tuple[str, ...] = ("",)) -> None:
-        """`prefixes` are tried in their order."""
+    def __init__(
+        self,
+        texts: Mapping[str, str],
+        prefixes: tuple[str, ...] = ("",),
+        behaviour: Behaviour = DEFAULT.behaviour,
+    ) -> None:
+        """`prefixes` are tried in their order. `behaviour` is that of the broker's release."""
+        self.behaviour = behaviour
         self._texts = texts
         self._prefixes = prefixes
 
@@ -33,16 +41,16 @@ class SecuritySettings:
         texts = {
             name: config.text(name) or "" for name in config.set_names if _counts(config, name)
         }
-        return cls(texts, (f"listener.name.{listener.lower()}.", ""))
+        return cls(texts, (f"listener.name.{listener.lower()}.", ""), config.release.behaviour)
 
     def of_mechanism(self, mechanism: str) -> SecuritySettings:
         """Return the settings of one SASL mechanism of this listener."""
         prefix = f"{self._prefixes[0]}{mechanism.lower()}."
-        return SecuritySettings(self._texts, (prefix, *self._prefixes))
+        return SecuritySettings(self._texts, (prefix, *self._prefixes), self.behaviour)
 
     def only_prefixed(self) -> SecuritySettings:
         """Return a view that sees only the keys with the longest prefix."""
-        return SecuritySettings(self._texts, self._prefixes[:1])
+        return SecuritySettings(self._texts, self._prefixes[:1], self.behaviour)
 
     def __getitem__(self, key: Key[T]) -> T:
         """Return the key's value. Raises ConfigError if its text is invalid."""
@@ -73,6 +81,9 @@ class SecuritySettings:
         Raises ConfigError unless it is the key's default or one of `known`.
         """
         name: str | None = self[key] or key.default
+        if name and self.behaviour.has_secured_oauth_package:
+            moved = name.replace(".oauthbearer.secured.", ".oauthbearer.")
+            name = moved if moved in known else name
         if name != key.default and name not in known:
             hint = f". It knows {', '.join(known)}" if known else ""
             raise self.error(key, f"kbroker cannot run the Java class {name}{hint}")

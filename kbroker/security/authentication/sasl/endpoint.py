@@ -50,7 +50,8 @@ class Endpoint:
             raise settings.error(key, "it is not a URL") from None
         if self._url.scheme not in ("http", "https", "file") or "@" in self._url.netloc:
             raise settings.error(key, "it must be an http:, https: or file: URL without a user")
-        if url not in settings[allowed]:
+        is_limited = settings[allowed] or settings.behaviour.requires_allowed_oauth_urls
+        if is_limited and url not in settings[allowed]:
             raise settings.error(
                 key,
                 f"the URL is not allowed. Add it to {allowed.name}, or to "

@@ -72,7 +72,10 @@ class ScramServer:
         image: Callable[[], MetadataImage],
         token_secret_key: str | None,
         clock: Clock,
+        *,
+        accepts_repeated_nonce: bool = False,
     ) -> None:
+        self._accepts_repeated_nonce = accepts_repeated_nonce
         self._mechanism = mechanism
         self._image = image
         self._token_secret_key = token_secret_key
@@ -93,11 +96,12 @@ class ScramServer:
 
     def _finish(self, first: re.Match[str], challenge: str, nonce: str, token: bytes) -> Success:
         final = _parse(_CLIENT_FINAL, token, "the client's final message")
-        if final["nonce"] == first["nonce"] + nonce:
+        is_repeated = final["nonce"] == first["nonce"] + nonce
+        if is_repeated and not self._accepts_repeated_nonce:
             raise AuthenticationError(
                 "the client repeated its nonce, as librdkafka before 2.6.1 does; upgrade the client"
             )
-        if final["nonce"] != nonce:
+        if not is_repeated and final["nonce"] != nonce:
             raise AuthenticationError("the client's final message has a different nonce")
         # Looked up again, because the password may have been revoked since the first message.
         account, mechanism = self._account(first), self._mechanism

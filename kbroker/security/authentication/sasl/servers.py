@@ -80,8 +80,13 @@ class SaslServer:
             return PlainServer(jaas.options(PLAIN)).start
         if name == OAUTHBEARER:
             return partial(serve_oauthbearer, self._validator(settings, jaas, handler))
-        secret_key = settings[Keys.delegation_token_secret_key]
-        return ScramServer(SCRAM_BY_NAME[name], self._image, secret_key, self.clock).start
+        return ScramServer(
+            SCRAM_BY_NAME[name],
+            self._image,
+            settings[Keys.delegation_token_secret_key],
+            self.clock,
+            accepts_repeated_nonce=settings.behaviour.accepts_repeated_scram_nonce,
+        ).start
 
     def _validator(
         self, settings: SecuritySettings, jaas: Jaas, handler: str | None

@@ -50,7 +50,7 @@ class SignedValidator:
     ) -> None:
         """Read the configuration.
 
-        Raises ConfigError if the JWKS URL, the issuer or the audience is missing.
+        Raises ConfigError if the JWKS URL is missing, or an issuer or audience that is required.
         """
         self._endpoint = Endpoint(settings, Keys.sasl_oauthbearer_jwks_endpoint_url, jaas_options)
         issuer, audience = (
@@ -58,12 +58,15 @@ class SignedValidator:
             Keys.sasl_oauthbearer_expected_audience,
         )
         self._issuer, self._audience = settings[issuer], settings[audience]
+        is_required = settings.behaviour.requires_token_issuer_and_audience
         for value, key, waiver in (
             (self._issuer, issuer, Keys.sasl_oauthbearer_allow_unverified_issuer),
             (self._audience, audience, Keys.sasl_oauthbearer_allow_unverified_audience),
         ):
-            if not value and not settings[waiver]:
+            if is_required and not value and not settings[waiver]:
                 raise settings.error(key, f"it must be set, unless {waiver.name} is true")
+        is_waived = settings[Keys.sasl_oauthbearer_allow_unverified_audience]
+        self._refuses_audiences = not self._audience and not is_waived
         self._principal_claim = settings[Keys.sasl_oauthbearer_sub_claim_name]
         self._skew_ms = settings[Keys.sasl_oauthbearer_clock_skew_seconds] * 1000
         self._settings = settings
@@ -81,6 +84,8 @@ class SignedValidator:
             except EndpointError as error:
                 self._complain(error)
         claims = self._verify(token)
+        if self._refuses_audiences and claims.get("aud") is not None:
+            raise InvalidToken("the token names an audience, but none is expected")
         claim_ms(claims, "iat")  # Kafka requires it
         return accept_claims(claims, self._principal_claim, self._clock.wall_ms(), self._skew_ms)
 

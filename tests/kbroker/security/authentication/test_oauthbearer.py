@@ -75,6 +75,23 @@ async def test_only_a_valid_signed_token_is_accepted(tmp_path):
             assert not await is_accepted(rig, tmp_path, token)
 
 
+async def test_release_3_9_needs_only_a_jwks_url_and_then_refuses_tokens_with_an_audience(tmp_path):
+    (tmp_path / "jwks").write_text(jwks())
+    settings = {
+        "kbroker.release": "3.9",
+        "sasl.oauthbearer.jwks.endpoint.url": (tmp_path / "jwks").as_uri(),
+        "listener.name.in.oauthbearer.sasl.server.callback.handler.class": "org.apache.kafka."
+        "common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
+        "connection.failed.authentication.delay.ms": "0",
+    }
+    async with running("SASL_PLAINTEXT", settings) as rig:
+        content = claims(rig.clock.wall_ms() // 1000, iss="any", aud=None)
+        assert await is_accepted(rig, tmp_path, signed(content))
+        assert not await is_accepted(rig, tmp_path, unsecured_token(content))
+        for audience in ("web", []):
+            assert not await is_accepted(rig, tmp_path, signed(content | {"aud": audience}))
+
+
 async def test_keys_are_refreshed_and_kept_while_the_provider_fails(
     tmp_path, autojump_clock, monkeypatch, caplog
 ):

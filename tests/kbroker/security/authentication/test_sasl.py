@@ -166,11 +166,14 @@ async def test_an_authorization_id_must_be_the_users_own(autojump_clock):
                 assert (await send(await begun(rig, mechanism), token)).error_code == code
 
 
-async def test_scram_needs_the_exact_nonce_even_with_a_right_proof(autojump_clock, caplog):
-    """CVE-2024-56128."""
+@pytest.mark.parametrize(("release", "if_repeated"), [("4.4", FAILED), ("3.9", 0)])
+async def test_scram_needs_the_right_nonce_even_with_a_right_proof(
+    autojump_clock, caplog, release, if_repeated
+):
+    """CVE-2024-56128. Only 3.9 lets the client repeat its own nonce."""
     scram = SCRAM_BY_NAME[SCRAM]
-    async with running("SASL_PLAINTEXT") as rig:
-        for prefix, code in ((b"", 0), (b"other", FAILED), (b"abc", FAILED)):
+    async with running("SASL_PLAINTEXT", {"kbroker.release": release}) as rig:
+        for prefix, code in ((b"", 0), (b"other", FAILED), (b"abc", if_repeated)):
             caller = await begun(rig, SCRAM)
             challenge = bytes((await send(caller, b"n,,n=alice,r=abc")).auth_bytes)
             nonce, salt, _ = (part[2:] for part in challenge.split(b","))
@@ -179,7 +182,7 @@ async def test_scram_needs_the_exact_nonce_even_with_a_right_proof(autojump_cloc
             mask = scram.sign(scram.stored_key(key), b"n=alice,r=abc,%b,%b" % (challenge, final))
             proof = b64encode(bytes(a ^ b for a, b in zip(key, mask, strict=True)))
             assert (await send(caller, final + b",p=" + proof)).error_code == code
-    assert caplog.text.count("librdkafka before 2.6.1") == 1
+    assert caplog.text.count("librdkafka before 2.6.1") == bool(if_repeated)
 
 
 async def test_secrets_are_compared_in_constant_time(autojump_clock, monkeypatch):

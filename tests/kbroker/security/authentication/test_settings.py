@@ -32,6 +32,7 @@ ENCRYPTED = KEY.private_bytes(
 JWKS = {"sasl.oauthbearer.jwks.endpoint.url": "file:/missing"}
 ALLOWED = JWKS | {"kbroker.oauthbearer.allowed.urls": "file:/missing"}
 SIGNED = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler"
+OLD_SIGNED = SIGNED.replace(".OAuthBearer", ".secured.OAuthBearer")
 
 
 async def start_error(settings):
@@ -79,6 +80,8 @@ async def test_an_invalid_security_setting_fails_the_start_and_names_its_key(key
         ({"ssl.keystore.key": ENCRYPTED, "ssl.key.password": "bad sesame"}, "ssl.key.password"),
         ({"sasl.server.callback.handler.class": SIGNED}, "jwks.endpoint.url"),  # CVE-2026-110985
         (JWKS, "not allowed"),  # CVE-2025-27817
+        (JWKS | {"kbroker.release": "3.9", "kbroker.oauthbearer.allowed.urls": "a"}, "not allowed"),
+        ({"sasl.server.callback.handler.class": OLD_SIGNED}, "cannot run the Java class"),
         (ALLOWED, "expected.issuer"),  # CVE-2026-110952
         (ALLOWED | {"sasl.oauthbearer.allow.unverified.issuer": "true"}, "expected.audience"),
     ],
