@@ -9,6 +9,7 @@ An API's handler and messages are imported at its first request, which keeps the
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import cache, partial
 from importlib import import_module
 from typing import TYPE_CHECKING
@@ -150,10 +151,18 @@ APIS: tuple[Api, ...] = (
 def apis_of(release: Release) -> tuple[Api, ...]:
     """Return the APIs that `release` has, each with that release's versions."""
     return tuple(
-        api.within(*versions)
+        _within(api, *versions)
         for api in sorted(APIS, key=lambda row: row.key)  # the order of Kafka's ApiVersions
         if (versions := release.api_versions(api.key)) is not None
     )
+
+
+def _within(api: Api, oldest: int, latest: int) -> Api:
+    row = api.within(oldest, latest)
+    if api.key is ApiKey.PRODUCE and oldest < api.min_version:
+        # Other releases then pay nothing for the old record formats.
+        return replace(row, load=partial(_import_handler, "old_produce"))
+    return row
 
 
 def load_handlers() -> None:

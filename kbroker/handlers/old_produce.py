@@ -14,7 +14,8 @@ from kbroker.storage.up_conversion import to_format_2
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 
-from .produce import NoBatch, NothingToAppend, append
+from . import produce
+from .produce import FORMAT_2_VERSION, NoBatch, NothingToAppend, append
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine
@@ -24,8 +25,12 @@ if TYPE_CHECKING:
 
     from .produce import Answer
 
+refuse = produce.refuse
+
 
 def handle(request: ProduceRequest, ctx: RequestContext) -> Answer | Coroutine[Any, Any, Answer]:
+    if ctx.api_version >= FORMAT_2_VERSION:
+        return produce.handle(request, ctx)
     # The connection reuses its buffer once this function returns, so the records are copied.
     copy = ProduceRequest(acks=request.acks, timeout_ms=request.timeout_ms)
     copy.topic_data = [

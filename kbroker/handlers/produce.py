@@ -1,4 +1,4 @@
-"""Produce (key 0), v0-13: appends one batch to each partition.
+"""Produce (key 0), v3-13: appends one batch to each partition.
 
 The answer is sent when as many replicas as `acks` says have the batch. With acks=0 there is no
 answer, and the connection is closed if the append fails, so that the producer learns of it. Batches
@@ -101,10 +101,6 @@ class NoBatch:
 
 
 def handle(request: ProduceRequest, ctx: RequestContext) -> Answer | Coroutine[Any, Any, Answer]:
-    if ctx.api_version < FORMAT_2_VERSION:
-        from . import old_produce
-
-        return old_produce.handle(request, ctx)
     if request.transactional_id is None:
         return append(request, ctx, None)
     admitted = admit(request, ctx)

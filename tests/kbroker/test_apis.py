@@ -62,6 +62,7 @@ def test_every_handler_module_is_in_the_api_table() -> None:
     # Controllers share the other handlers with brokers, or pass the requests on.
     rows = [*APIS, *(api for api in CONTROLLER_APIS if api.name == "Envelope")]
     names = [API_TABLE[api.key].module for api in rows]
+    names += ["old_fetch", "old_produce"]  # for the old record formats
     state = "share_group_state"  # five APIs of the same shape
     assert {state if state in name else name for name in names} == set(modules)
 

@@ -8,7 +8,7 @@ import random
 import pytest
 import trio.testing
 
-from kbroker.handlers import produce
+from kbroker.handlers import old_produce
 from kbroker.requests.services import CloseConnection
 from kbroker.storage import formats
 from kbroker.storage.compression import Codec, compress
@@ -39,7 +39,7 @@ def path(tmp_path):
 def handle(path, records, acks=1, version=2):
     buffer = bytearray(records)
     request = request_for.produce("t", memoryview(buffer), acks=acks)
-    result = produce.handle(request, path.context(0, version))
+    result = old_produce.handle(request, path.context(0, version))
     buffer[:] = bytes(len(buffer))  # the connection reuses it
     return result
 
