@@ -79,6 +79,7 @@ NOT_RECORDED = {
     "requires_allowed_oauth_urls": "needs a SASL listener: test_oauthbearer.py",
     "requires_token_issuer_and_audience": "needs a SASL listener: test_oauthbearer.py",
     "accepts_repeated_scram_nonce": "needs a SASL listener: test_sasl.py",
+    "denies_to_ranges": "kbroker's own rule for 4.3: test_older_releases.py",
     "defers_errors_while_marking": "shows only in the moment while markers are written",
     "forgets_disconnected_telemetry": "only the newer release has the preparation that shows it",
     "stores_topic_ids_of_offsets": "shows only in the stored records",

@@ -21,7 +21,8 @@ class AuthorizerSettings(NamedTuple):
     super_users: frozenset[str]
     allows_without_acl: bool
     waits_for_acls: bool = True
-    matches_ranges: bool = True  # otherwise a host in CIDR notation is a text that matches nobody
+    has_ranges: bool = True  # otherwise an ALLOW whose host is a CIDR range matches nobody
+    denies_to_ranges: bool = True  # otherwise such a DENY matches nobody
 
 
 def authorizer_settings(config: BrokerConfig) -> AuthorizerSettings | None:

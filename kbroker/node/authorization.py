@@ -24,8 +24,10 @@ def with_authorizer(
     from kbroker.security.authorization.authorizer import Authorizer
     from kbroker.security.authorization.rules.call import guarded
 
-    has_ranges = CIDR_HOSTS_SINCE in config.release.metadata_level_names
-    settings = settings._replace(matches_ranges=has_ranges)
+    settings = settings._replace(
+        has_ranges=CIDR_HOSTS_SINCE in config.release.metadata_level_names,
+        denies_to_ranges=config.release.behaviour.denies_to_ranges,
+    )
     authorizer = Authorizer(
         controller.image, settings, lambda: controller.has_loaded or not settings.waits_for_acls
     )

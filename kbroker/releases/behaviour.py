@@ -58,6 +58,12 @@ class Behaviour(NamedTuple):
     names_missing_cluster_right: bool = True
     """The message that refuses a request for lack of a right on the cluster names that right."""
 
+    denies_to_ranges: bool = True
+    """A DENY whose host is a CIDR range applies, even if the release has no ranges.
+
+    Apache Kafka 4.3 ignores it, but kbroker 0.5.0 applied it, and an upgrade must not open access.
+    """
+
     explains_denied_broker_configs: bool = False
     """A denied change of a broker's configs, other than its loggers, gets an error message."""
 
@@ -173,6 +179,7 @@ _V3_9: Final = _V4_3._replace(
     # APIs and the server
     explains_refused_unregistration=False,
     names_missing_cluster_right=False,
+    denies_to_ranges=False,
     explains_denied_broker_configs=True,
     checks_isolation_of_replicas=False,
     merges_listed_offsets=False,

@@ -65,6 +65,7 @@ class Authorizer:
         self._revision: object = None
         self._clients: dict[tuple[str, str, str], Access] = {}
         self._cached = 0
+        self._warned: set[Acl] = set()  # since the cache was started
 
     def access(self, connection: ConnectionInfo) -> Access:
         """Return the rights of a connection's client. Any change of the ACLs gives a new object."""
@@ -87,7 +88,24 @@ class Authorizer:
         for access in self._clients.values():
             access.forget()  # a fetch session may keep the object for long
         self._clients.clear()
+        self._warned.clear()
         self._cached = 0
+
+    def applies_range(self, record: AccessControlEntryRecord) -> bool:
+        """Return whether an ACL for a CIDR range applies. Warn if the release has no ranges."""
+        if self.settings.has_ranges:
+            return True
+        acl = Acl.of(record)
+        applies = acl.permission_type == Permission.DENY and self.settings.denies_to_ranges
+        if acl not in self._warned:
+            self._warned.add(acl)
+            log.warning(
+                "the %s on %r for %r from %s %s: Apache Kafka before 4.4 ignores an ACL whose host "
+                "is a CIDR range",
+                *(Permission(acl.permission_type).name, acl.resource_name, acl.principal, acl.host),
+                "applies only in kbroker" if applies else "has no effect",
+            )
+        return applies
 
     def reserve_cache_entry(self) -> bool:
         """Return whether one more entry fits. If not, the next request starts a new cache."""
@@ -210,14 +228,13 @@ class Access:
         denying = (AclOperation.ALL, operation)
         allowing = (*denying, *_IMPLIED_BY.get(operation, ()))
         principals = (self._principal, ALL_USERS)
-        matches_ranges = self._authorizer.settings.matches_ranges
         return [
             acl
             for acl in acls
             if acl.principal in principals
             and acl.operation in (allowing if acl.permission_type == Permission.ALLOW else denying)
-            and (matches_ranges or "/" not in acl.host)
             and matches_host(acl.host, self._host)
+            and ("/" not in acl.host or self._authorizer.applies_range(acl))
         ]
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from kbroker.client.acls import creation_request
-from kbroker.security.model.acl import AclOperation, AclResource, PatternType
+from kbroker.security.model.acl import AclOperation, AclResource, PatternType, Permission
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
@@ -70,17 +70,32 @@ async def test_an_acl_for_two_phase_commits_needs_a_release_that_knows_them(
         assert error_codes(response) == {code}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
-    ("release", "code"), [("3.9", ErrorCode.TOPIC_AUTHORIZATION_FAILED), ("4.4", 0)]
+    ("release", "permission", "is_allowed", "warning"),
+    [
+        ("3.9", Permission.ALLOW, False, "has no effect"),
+        ("3.9", Permission.DENY, True, "has no effect"),
+        ("4.3", Permission.ALLOW, False, "has no effect"),
+        ("4.3", Permission.DENY, False, "applies only in kbroker"),
+        ("4.4", Permission.ALLOW, True, None),
+        ("4.4", Permission.DENY, False, None),
+    ],
 )
-async def test_a_range_of_hosts_matches_only_in_a_release_that_has_ranges(
-    release, code, autojump_clock
+async def test_a_range_of_hosts_causes_one_warning_in_a_release_without_ranges(
+    release, permission, is_allowed, warning, autojump_clock, caplog
 ):
     machine = Machine()
     async with running(machine, {"kbroker.release": release}) as (admin, _):
-        await add(admin, acl("DESCRIBE", host="10.0.0.0/8"))
-        alice = await log_in(await machine.network.connect("broker", LOGIN_PORT, "10.1.2.3"))
-        assert error_codes(await ask(alice, ApiKey.LIST_OFFSETS, 1, name="t")) == {code}
+        await add(admin, acl("DESCRIBE", host="10.0.0.0/8")._replace(permission_type=permission))
+        if permission is Permission.DENY:
+            await add(admin, acl("DESCRIBE"))
+        for host in ("10.1.2.3", "10.1.2.4"):
+            alice = await log_in(await machine.network.connect("broker", LOGIN_PORT, host))
+            codes = error_codes(await ask(alice, ApiKey.LIST_OFFSETS, 1, name="t"))
+            assert codes == {0 if is_allowed else ErrorCode.TOPIC_AUTHORIZATION_FAILED}
+    warned = [each for each in caplog.messages if "CIDR range" in each]
+    assert [f"from 10.0.0.0/8 {warning}" in each for each in warned] == [True] * bool(warning)
 
 
 async def test_version_0_of_the_acl_apis_neither_shows_nor_deletes_a_prefixed_acl(autojump_clock):
