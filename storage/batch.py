@@ -386,7 +386,7 @@ def records(
     yield from records_in(payload(batch, header, max_bytes), header)
 
 
-def records_in(data: bytes, header: BatchHeader) -> Iterator[Record]:
+def records_in(data: bytes, header: BatchHeader, *, with_headers: bool = True) -> Iterator[Record]:
     """Yield the records in a decompressed payload. Raises InvalidRecord at a corrupt one."""
     base_offset = header.base_offset
     base_timestamp, append_time = time_base(header)
@@ -399,7 +399,7 @@ def records_in(data: bytes, header: BatchHeader) -> Iterator[Record]:
         value_size,
         headers_at,
         header_count,
-    ) in spans(data, header.record_count):
+    ) in spans(data, header.record_count, with_headers=with_headers):
         timestamp = base_timestamp + timestamp_delta if append_time is None else append_time
         if not INT64_MIN <= timestamp <= INT64_MAX:
             raise InvalidRecord(f"timestamp {timestamp} of a record is out of range")

@@ -20,7 +20,7 @@ from .lz4_frame import xxh32
 from .stepwise import RECORD_COST, Compressor, decompressed
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
     from .batch import BatchHeader
     from .compression import Buffer
@@ -43,13 +43,18 @@ class Converted(NamedTuple):
 
 
 def to_old_format(
-    stored: memoryview, magic: int, first_offset: int, max_bytes: int
+    stored: memoryview,
+    magic: int,
+    first_offset: int,
+    max_bytes: int,
+    is_enough: Callable[[], bool] = lambda: False,
 ) -> Steps[Converted]:
     """Convert the whole batches in `stored`. None may decompress to more than `max_bytes`.
 
-    Uncompressed records below `first_offset` are dropped. The result ends before a batch that
-    cannot be converted. If that leaves nothing, this raises UnsupportedCompression for zstd, and
-    CorruptBatch or InvalidRecord for damage.
+    Records below `first_offset` are dropped, unless they share a compressed batch with later ones.
+    Once `is_enough` returns True, the result ends with the current batch, and is not filled up. It
+    also ends before a batch that cannot be converted. If that leaves nothing, this raises
+    UnsupportedCompression for zstd, and CorruptBatch or InvalidRecord for damage.
     """
     messages = bytearray()
     size = len(stored)
@@ -62,6 +67,8 @@ def to_old_format(
             end_offset = header.next_offset
             if is_first:
                 size = max(size, len(messages))
+            if messages and is_enough():
+                size = min(size, len(messages))
             if len(messages) >= size:
                 break
     except (CorruptBatch, InvalidRecord, UnsupportedCompression):
@@ -114,7 +121,8 @@ def _convert(
         )
         if messages.is_due:
             yield from messages.drain()
-    if last is None:
+    if last is None or last.offset < first_offset:
+        # If compaction took the end of a batch, a consumer would fetch its start again forever.
         return b""
     content = yield from messages.finish()
     if not codec:
@@ -129,10 +137,11 @@ def _convert(
 def _records(header: BatchHeader, batch: memoryview, max_bytes: int) -> Steps[Iterator[Record]]:
     if header.magic < MAGIC:
         return formats.records(batch, header, max_bytes, check_crc=True)
-    if not header.is_compressed:
-        return records_in(bytes(batch[HEADER:]), header)
-    content = yield from decompressed(header.codec, batch[HEADER:], max_bytes)
-    return records_in(content, header)
+    if header.is_compressed:
+        content = yield from decompressed(header.codec, batch[HEADER:], max_bytes)
+    else:
+        content = bytes(batch[HEADER:])
+    return records_in(content, header, with_headers=False)  # one record can have millions
 
 
 def _head(magic: int, attributes: int, timestamp: int) -> bytes:

@@ -60,11 +60,12 @@ class Record:
 Span = tuple[int, int, int, int, int, int, int, int]
 
 
-def spans(data: bytes, record_count: int) -> Iterator[Span]:
+def spans(data: bytes, record_count: int, *, with_headers: bool = True) -> Iterator[Span]:
     """Yield the spans of `record_count` uncompressed records. A size of -1 means null.
 
     Raises InvalidRecord if a size, varint or header count is wrong, records overlap, or bytes
     remain after the last. It never reads past the payload, whatever `record_count` claims.
+    Unless `with_headers`, headers are passed over unchecked, and their count is given as 0.
     """
     if record_count < 0:
         raise InvalidRecord(f"invalid record count {record_count} in a record batch")
@@ -115,7 +116,10 @@ def spans(data: bytes, record_count: int) -> Iterator[Span]:
             header_count = data[position]
             if header_count:
                 header_count, headers_at = read_varint(data, position)
-                position = _skip_headers(data, headers_at, header_count, end)
+                if with_headers:
+                    position = _skip_headers(data, headers_at, header_count, end)
+                else:
+                    position, header_count = max(headers_at, end), 0
             else:
                 position = headers_at = position + 1
             if position != end:

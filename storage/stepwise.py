@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Generator
+from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from .compression import ZSTD_LEVEL_DEFAULT, Codec, compress, pieces
@@ -45,7 +46,7 @@ def decompressed(
     try:
         for piece in pieces(codec, data, max_bytes, checks_lz4_header=checks_lz4_header):
             found.append(piece)
-            yield len(piece)
+            yield RECORD_COST + len(piece)  # a stream can have any number of empty pieces
     except StreamTooLarge as error:
         raise DecompressedBatchTooLarge(max_bytes) from error
     except CompressionError as error:
@@ -58,8 +59,6 @@ class Compressor:
 
     def __init__(self, codec: Codec, level: int | None = None) -> None:
         self.pending = bytearray()
-        self._codec = codec
-        self._level = level
         self._stream = bytearray()
         self._compress: Callable[[bytearray], bytes]
         self._end: Callable[[], bytes]
@@ -76,7 +75,8 @@ class Compressor:
             empty = compress(codec, b"", level)
             head, _ = _FRAMING[codec]
             self._stream += empty[:head]
-            self._compress, self._end = self._blocks, lambda: empty[head:]
+            # Not a method: the reference cycle would keep the stream until a garbage collection.
+            self._compress, self._end = partial(_blocks, codec, level), lambda: empty[head:]
 
     @property
     def size_bytes(self) -> int:
@@ -102,8 +102,9 @@ class Compressor:
         self._stream += self._end()
         return self._stream
 
-    def _blocks(self, piece: Buffer, /) -> bytes:
-        """Compress independent blocks, which can follow those of another piece."""
-        head, tail = _FRAMING[self._codec]
-        stream = compress(self._codec, piece, self._level)
-        return stream[head : len(stream) - tail]
+
+def _blocks(codec: Codec, level: int | None, piece: Buffer) -> bytes:
+    """Compress independent blocks, which can follow those of another piece."""
+    head, tail = _FRAMING[codec]
+    stream = compress(codec, piece, level)
+    return stream[head : len(stream) - tail]

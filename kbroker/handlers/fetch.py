@@ -48,11 +48,13 @@ if TYPE_CHECKING:
     from kbroker.storage.log import Log
 
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
+FORMAT_2_VERSION = 4
 STORAGE_ERROR_VERSION = 6
 ZSTD_VERSION = 10
 CONSUMERS_READ_REPLICAS_VERSION = 11
 TOPIC_IDS_VERSION = 13
 EMPTY = b""
+CONVERTED_BYTES_MAX = 8 << 20  # of a response before FORMAT_2_VERSION
 # The longest that a response to a follower waits for more appends. Another request costs the
 # follower more than the extra batches do.
 GATHER_S = 0.002
@@ -482,7 +484,9 @@ class _Reader:
                     error_code=ErrorCode.INVALID_FETCH_SESSION_EPOCH, session_id=session.session_id
                 )
             response.session_id = session.session_id
-        if self.ctx.usage is not None and not self.ctx.usage.admit_fetched(response):
+        if self.ctx.usage is not None and not self.ctx.usage.admit_fetched(
+            response, CONVERTED_BYTES_MAX if self.ctx.api_version < FORMAT_2_VERSION else None
+        ):
             return FetchResponse(session_id=response.session_id)  # its partitions stay due
         if self.replica_id >= 0:
             throttle = self.ctx.services.leader_throttle

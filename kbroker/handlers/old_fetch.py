@@ -3,8 +3,8 @@
 Before v10, a topic with compression.type=zstd is refused. Records are converted to format 0 for
 v0-1, and to format 1 for v2-3. Before v3, a batch that exceeds the partition's limit is not sent.
 
-A converted response is built in memory, so it ends after the partition that reaches
-CONVERTED_BYTES_MAX. Only `Services.conversions` of them are built at a time.
+A converted response is built in memory, so it ends with the batch that reaches
+CONVERTED_BYTES_MAX or CONVERSION_COST_MAX. Only `Services.conversions` of them are built at a time.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.errors import code_of
-from kbroker.requests.conversions import Conversion
+from kbroker.requests.conversions import TURN_COST, Conversion
 from kbroker.storage.batch import HEADER, LOG_OVERHEAD
 from kbroker.storage.disk import FileRange
 from kbroker.storage.down_conversion import filler, to_old_format
@@ -29,19 +29,23 @@ from kbroker.storage.formats import read_header
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.fetch import FetchResponse
 
+from .fetch import CONVERTED_BYTES_MAX, FORMAT_2_VERSION
+
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
     from kbroker.partitions.partition import Partition
     from kbroker.requests.services import RequestContext
+    from kbroker.storage.down_conversion import Converted
+    from kbroker.storage.stepwise import Steps
     from kbroker.wire.messages.fetch import FetchRequest, PartitionData
 
     Waiting = Coroutine[object, object, FetchResponse]
 
 FORMAT_1_VERSION: Final = 2
 WHOLE_FIRST_BATCH_VERSION: Final = 3  # KIP-74
-FORMAT_2_VERSION: Final = 4
-CONVERTED_BYTES_MAX: Final = 8 << 20
+# Well compressed records take long to convert, although the response stays small.
+CONVERSION_COST_MAX: Final = 256 * TURN_COST
 _WITH_NULL_RECORDS: Final = (ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, ErrorCode.UNSUPPORTED_VERSION)
 
 
@@ -54,6 +58,28 @@ class _Part:
     leadership: object
     fetch_offset: int
     stored: FileRange
+
+
+@dataclass(slots=True)
+class _Budget:
+    """The bytes and the work that are left for one response."""
+
+    size_bytes: int
+    cost: int
+
+    def is_spent(self) -> bool:
+        return self.size_bytes <= 0 or self.cost <= 0
+
+    def paying(self, steps: Steps[Converted]) -> Steps[Converted]:
+        """Pass on the steps, and deduct their cost."""
+        try:
+            while True:
+                cost = next(steps)
+                self.cost -= cost
+                yield cost
+        except StopIteration as end:
+            converted: Converted = end.value
+            return converted
 
 
 def adapt(
@@ -107,28 +133,29 @@ async def _convert(
     response: FetchResponse, parts: list[_Part], ctx: RequestContext
 ) -> FetchResponse:
     magic = 0 if ctx.api_version < FORMAT_1_VERSION else 1
-    if sum(len(part.stored) for part in parts) > CONVERTED_BYTES_MAX:
-        # Old consumers always list their partitions in the same order, and none may starve.
-        ctx.services.rng.shuffle(parts)
-    left = CONVERTED_BYTES_MAX
+    # Old consumers always list their partitions in the same order, and none may starve.
+    ctx.services.rng.shuffle(parts)
+    budget = _Budget(CONVERTED_BYTES_MAX, CONVERSION_COST_MAX)
     async with ctx.services.conversions:
         for part in parts:
-            if left <= 0:
+            if budget.is_spent():
                 break
             try:
-                part.answer.records = messages = await _messages(part, magic, left)
-                left -= len(messages)
+                part.answer.records = messages = await _messages(part, magic, budget)
+                budget.size_bytes -= len(messages)
             except RequestError as error:
                 _fail(part.answer, _for_old_consumers(error.code))
             except StorageError as error:
                 if not isinstance(error, UnsupportedCompression | OffsetOutOfRange):
                     part.partition.note_unreadable(error)
                 _fail(part.answer, _for_old_consumers(code_of(error)))
+    if ctx.usage is not None:
+        ctx.usage.correct_fetched(response)
     return response
 
 
-async def _messages(part: _Part, magic: int, bytes_max: int) -> bytes:
-    """Convert about `bytes_max` of a partition. Raises RequestError or StorageError.
+async def _messages(part: _Part, magic: int, budget: _Budget) -> bytes:
+    """Convert a partition's records within the budget. Raises RequestError or StorageError.
 
     If the fetched batches are only transaction markers or empty, this goes on to the next that has
     records. An old consumer cannot skip them itself.
@@ -138,9 +165,10 @@ async def _messages(part: _Part, magic: int, bytes_max: int) -> bytes:
     offset = part.fetch_offset
     while stored is not None:
         try:
-            content = memoryview(await _read(stored, bytes_max))
+            content = memoryview(await _read(stored, budget.size_bytes))
             limit = log.config.max_decompressed_batch_bytes
-            converted = await Conversion(to_old_format(content, magic, offset, limit)).finish()
+            steps = to_old_format(content, magic, offset, limit, budget.is_spent)
+            converted = await Conversion(budget.paying(steps)).finish()
         except StorageError:
             _check_leadership(part)  # a truncation explains any damage
             raise

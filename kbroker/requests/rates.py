@@ -34,8 +34,11 @@ class SampledRate:
         samples[-1].last_s = now_s
 
     def take_back(self, amount: float) -> None:
-        """Undo the last `record`, because the event was refused."""
-        self._samples[-1].count -= amount
+        """Undo the recording of the latest `amount`, because it was refused or not used."""
+        for window in reversed(self._samples):
+            taken = min(amount, window.count)
+            window.count -= taken
+            amount -= taken
 
     def delay_s(self, bound: float, now_s: float, longest_s: float) -> float:
         """Return the idle time needed for the rate to fall to `bound` (QuotaUtils)."""

@@ -66,6 +66,7 @@ class Usage:
 
     __slots__ = (
         "_accounts",
+        "_admitted_bytes",
         "_client_id",
         "_connection",
         "_image",
@@ -85,7 +86,7 @@ class Usage:
         self._client_id = ctx.client_id or ""
         self._version = ctx.api_version
         self._started_s: float | None = started_s  # None once the handler has returned
-        self._throttle_ms = 0
+        self._throttle_ms = self._admitted_bytes = 0
         self._time = self._find(REQUEST_PERCENTAGE)
         if ctx.api_key == ApiKey.PRODUCE and (quota := self._find(PRODUCER_BYTE_RATE)):
             self._charge(quota, size)
@@ -108,16 +109,31 @@ class Usage:
             return wanted
         return int(min(wanted, quota.limit * (accounts.windows - 1) * accounts.window_s))
 
-    def admit_fetched(self, response: Message) -> bool:
-        """Charge a response with records. Return False, without a charge, if it is throttled."""
+    def admit_fetched(self, response: Message, bytes_max: int | None = None) -> bool:
+        """Charge a response with records. Return False, without a charge, if it is throttled.
+
+        `bytes_max` is the size to which the response will be cut.
+        """
         quota = self._find(CONSUMER_BYTE_RATE)
         if quota is None:
             return True
         size = self._size_of(response)
+        if bytes_max is not None:
+            size = min(size, bytes_max)
         if not self._charge(quota, size):
+            self._admitted_bytes = size
             return True
         self._accounts.rate(quota).take_back(size)
         return False
+
+    def correct_fetched(self, response: Message) -> None:
+        """Charge or refund the bytes by which a response has changed since it was admitted."""
+        if quota := self._find(CONSUMER_BYTE_RATE):
+            excess = self._size_of(response) - self._admitted_bytes
+            if excess > 0:
+                self._charge(quota, excess)
+            else:
+                self._accounts.rate(quota).take_back(-excess)
 
     def charge_fetched(self, response: Message) -> None:
         """Charge a response with records that is sent even if its client is throttled."""

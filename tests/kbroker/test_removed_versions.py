@@ -7,7 +7,7 @@ from kbroker.apis import apis_of
 from kbroker.check.events import Listed
 from kbroker.control.agent.observing.records import ListOffsetsWatch
 from kbroker.controller_apis import controller_apis_of
-from kbroker.handlers import list_offsets
+from kbroker.handlers import fetch, list_offsets, old_fetch
 from kbroker.node.settings import TopicSpec
 from kbroker.releases.release import RELEASES
 from kbroker.storage.origin import Origin
@@ -111,6 +111,33 @@ async def test_a_version_without_a_throttle_time_delays_the_next_request(autojum
         answered_s = trio.current_time()
         await call(client, request_for.list_offset("t", -1), 0)
         assert trio.current_time() - answered_s > 10
+
+
+async def test_the_quota_counts_records_that_grow_by_conversion(autojump_clock):
+    async with Machine().broker(TopicSpec("t"), settings=AS_3_9) as client:
+        await call(client, request_for.produce("t", batch(*[b""] * 100)), 3)  # under 1000 bytes
+        await set_quota(client, {"client-id": "sim"}, consumer_byte_rate=200)
+        response = await call(client, request_for.fetch("t", 0, replica_id=-1), 3)
+        assert len(response.responses[0].partitions[0].records) == 3400
+        assert response.throttle_time_ms >= 7000  # 17 s for these bytes, less 10 s of windows
+
+
+@pytest.mark.parametrize(
+    ("limit", "value"), [("CONVERTED_BYTES_MAX", 1000), ("CONVERSION_COST_MAX", 1)]
+)
+async def test_the_quota_does_not_count_records_that_are_left_unconverted(
+    limit, value, autojump_clock, monkeypatch
+):
+    monkeypatch.setattr(old_fetch, limit, value)
+    monkeypatch.setattr(fetch, "CONVERTED_BYTES_MAX", old_fetch.CONVERTED_BYTES_MAX)
+    async with Machine().broker(TopicSpec("t"), settings=AS_3_9) as client:
+        for _ in range(8):
+            await call(client, request_for.produce("t", batch(bytes(900))), 3)
+        await set_quota(client, {"client-id": "sim"}, consumer_byte_rate=1000)
+        for _ in range(3 if limit == "CONVERSION_COST_MAX" else 8):
+            response = await call(client, request_for.fetch("t", 0, replica_id=-1), 3)
+            assert response.throttle_time_ms == 0
+            assert 900 < len(response.responses[0].partitions[0].records) <= 1000
 
 
 def controller_and_broker(node_id):

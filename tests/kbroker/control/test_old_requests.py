@@ -1,4 +1,6 @@
-"""Produce 0-2 and Fetch 0-3 with the checker, fault rules, chaos, quotas and ACLs."""
+"""Produce 0-2 and Fetch 0-3 with the checker, faults, quotas, ACLs, metrics and a failover."""
+
+from typing import NamedTuple
 
 import pytest
 
@@ -6,15 +8,22 @@ from kbroker.check.batches import Batch
 from kbroker.control.chaos import scout
 from kbroker.storage import formats
 from kbroker.storage.compression import Codec
-from kbroker.testing import broker
+from kbroker.testing import broker, cluster
 from kbroker.wire.errors import ErrorCode
+from tests.kbroker.web.serving import SMALL, Served, started
 from tests.kit import request_for
+from tests.kit.waiting import until
 from tests.storage.old_batches import OldRecord, old_set, wrapped
 
 from .clients import ask, values
 
 AS_3_9 = {"kbroker.release": "3.9", "log.retention.ms": -1}
 TWO = [OldRecord(0, 5, b"a", b"x" * 50), OldRecord(1, 6, b"b", b"y")]
+
+
+class Address(NamedTuple):
+    host: str
+    port: int
 
 
 def write(kafka, messages, topic="t"):
@@ -84,3 +93,38 @@ def test_fault_rules_quotas_and_acls_apply_to_old_requests():
             assert write(kafka, old_set(0, TWO), topic) == "TOPIC_AUTHORIZATION_FAILED"
             assert read(kafka, topic) == ("TOPIC_AUTHORIZATION_FAILED", [])
         assert len(values(kafka, "t")) == 4
+
+
+@pytest.mark.slow
+def test_metrics_and_fault_rules_see_old_versions():
+    options = ["--as=3.9", "--listen=127.0.0.1:0", "--metrics=0", "--control=0", "--topic=t", SMALL]
+    with started("serve", *options, "--set=log.retention.ms=-1") as variables:
+        served = Served(variables)
+        host, port = variables["KAFKA_BOOTSTRAP_SERVERS"].split(":")
+        kafka = Address(host, int(port))
+        assert (write(kafka, old_set(0, TWO)), read(kafka)) == ("NONE", ("NONE", [0, 1]))
+        served.control("faults/add", api="ListOffsets", topic="t", error="LEADER_NOT_AVAILABLE")
+        (listed,) = ask(kafka, request_for.list_offset("t", -1), 0).topics
+        assert listed.partitions[0].error_code == ErrorCode.LEADER_NOT_AVAILABLE
+
+        for name, version in (("Produce", "2"), ("Fetch", "2"), ("ListOffsets", "0")):
+            assert served.total("requests_total", request=name, version=version) == 1
+        assert served.total("errors_total", error="LEADER_NOT_AVAILABLE") == 1
+        assert served.total("messagesin_total", topic="t") == 2
+        assert served.total("bytesout_total", topic="t") == served.total("log_size", topic="t")
+
+
+@pytest.mark.full
+def test_acknowledged_old_messages_survive_the_loss_of_their_leader():
+    many = old_set(1, [OldRecord(i, 5, None, b"%d" % i) for i in range(1000)])
+    with cluster(nodes=3, topics=["t"], settings=AS_3_9) as kafka:
+        kafka.wait.isr("t")
+        first = kafka.wait.leader("t", 0)
+        for node_id, node in enumerate(kafka.nodes, 1):
+            assert write(node, many) == ("NONE" if node_id == first else "NOT_LEADER_OR_FOLLOWER")
+        kafka.kill(first)
+        until(lambda: kafka.wait.leader("t", 0) != first)
+        leader = kafka.nodes[kafka.wait.leader("t", 0) - 1]
+        until(lambda: read(leader) == ("NONE", list(range(1000))))
+        assert write(leader, old_set(0, TWO)) == "NONE"
+        assert values(kafka, "t") == [b"%d" % i for i in range(1000)] + [e.value for e in TWO]

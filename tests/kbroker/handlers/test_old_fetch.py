@@ -2,72 +2,36 @@
 
 from __future__ import annotations
 
-import inspect
-
 import pytest
 import trio
 
-from kbroker.config import BrokerConfig
 from kbroker.handlers import fetch, old_fetch
-from kbroker.storage import formats, legacy
+from kbroker.storage import legacy
 from kbroker.storage.batch import TimestampType
 from kbroker.storage.builder import (
     NewRecord,
     append_record,
     build_batch,
-    build_marker,
     encode_batch,
 )
 from kbroker.storage.compression import Codec, decompress
-from kbroker.storage.down_conversion import to_old_format
-from kbroker.storage.errors import InvalidRecord
+from kbroker.storage.disk import FileRange
+from kbroker.storage.errors import DiskError, InvalidRecord
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.origin import Origin
-from kbroker.storage.stepwise import at_once
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker_parts import NOW_MS
 from tests.kit import batches
 from tests.storage.old_batches import GOLDEN, RECORDS, STAMP
 
-from .data_path import DataPath, partition_state
+from .data_path import partition_state
 from .fetching import fill, only, request, wanted
+from .old_fetching import append, convert, mark, messages, offsets, path_as_3_9, records, send
 
 
 @pytest.fixture
 def path(tmp_path):
-    path = DataPath(tmp_path)
-    path.services.config = BrokerConfig({"node.id": "1", "kbroker.release": "3.9"})
-    return path
-
-
-async def send(path, asked, version=3):
-    result = fetch.handle(asked, path.context(1, version))
-    return await result if inspect.iscoroutine(result) else result
-
-
-def append(partition, content, origin=Origin.CLIENT):
-    partition.append(memoryview(bytearray(content)), NOW_MS, origin)
-
-
-def mark(partition):
-    marker = build_marker(7, 0, is_commit=True, coordinator_epoch=0, timestamp=NOW_MS)
-    append(partition, marker, Origin.COORDINATOR)
-
-
-def messages(content):
-    return list(formats.batches(memoryview(content), check_crc=True, partial_tail=True))
-
-
-def records(content):
-    return [e for _, one in messages(content) for e in formats.records(one, check_crc=True)]
-
-
-def offsets(answer):
-    return [each.offset for each in records(answer.records)]
-
-
-def convert(stored, magic, first_offset=0):
-    return at_once(to_old_format(memoryview(stored), magic, first_offset, 1 << 20)).messages
+    return path_as_3_9(tmp_path)
 
 
 @pytest.mark.parametrize(("magic", "codec", "kind"), GOLDEN)
@@ -111,6 +75,7 @@ async def test_each_version_gets_its_format_from_the_fetch_offset_on(path, versi
     assert {header.magic for header, _ in messages(answer.records)} == {magic}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("codec", [Codec.GZIP, Codec.SNAPPY, Codec.LZ4])
 async def test_a_large_compressed_batch_is_sent_whole_even_from_its_middle(path, codec):
     values = [b"%0500d" % i for i in range(300)]
@@ -224,6 +189,7 @@ async def test_records_are_withheld_if_the_leader_epoch_changes_during_conversio
     assert (answer.error_code, answer.records) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, b"")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", [10, 1000])
 async def test_a_response_is_bounded_and_no_partition_starves(path, monkeypatch, limit):
     monkeypatch.setattr(old_fetch, "CONVERTED_BYTES_MAX", limit)
@@ -238,6 +204,7 @@ async def test_a_response_is_bounded_and_no_partition_starves(path, monkeypatch,
     assert served == {0, 1, 2}
 
 
+@pytest.mark.slow
 async def test_other_tasks_run_while_one_large_batch_is_converted(path):
     fill(path.add("t"), 3000, value=b"")
     turns = 0
@@ -283,3 +250,33 @@ def test_gaps_of_compaction_are_kept_and_empty_batches_are_dropped(magic, codec)
 def test_a_batch_whose_offsets_do_not_rise_is_not_converted():
     with pytest.raises(InvalidRecord, match="offset 2 follows offset 2"):
         convert(compacted(0, [2, 2]), 1)
+
+
+@pytest.mark.parametrize("codec", [Codec.NONE, Codec.GZIP])
+async def test_a_consumer_gets_past_a_batch_whose_last_records_were_compacted_away(path, codec):
+    partition = path.add("t")
+    append(partition, compacted(0, [2, 7], codec), Origin.GAP)
+    partition.log.roll(NOW_MS)
+    fill(partition, 1)
+    assert offsets(only(await send(path, request(wanted(7)))))[-1] == 7
+    assert offsets(only(await send(path, request(wanted(8))))) == [10]
+
+
+async def test_skipping_markers_does_not_reach_records_above_the_high_watermark(path):
+    partition = path.add("t", replicas=(1, 2))
+    mark(partition)
+    fill(partition, 1)
+    partition.high_watermark = 1
+    answer = only(await send(path, request(wanted())))
+    assert (answer.error_code, offsets(answer)) == (0, [])
+
+
+async def test_a_disk_error_during_conversion_sends_the_consumer_to_another_leader(
+    path, monkeypatch
+):
+    def fail(_):
+        raise DiskError(str(path.directory), "Input/output error")
+
+    fill(path.add("t"), 1)
+    monkeypatch.setattr(FileRange, "read_resident", fail)
+    assert only(await send(path, request(wanted()))).error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER

@@ -9,6 +9,7 @@ import pytest
 import trio.testing
 
 from kbroker.handlers import old_produce
+from kbroker.requests.later import Later
 from kbroker.requests.services import CloseConnection
 from kbroker.storage import formats
 from kbroker.storage.compression import Codec, compress
@@ -77,6 +78,7 @@ def test_messages_are_stored_as_one_batch_of_format_2_in_their_codec(path, magic
     assert records == [each if magic else each._replace(timestamp=-1) for each in THREE]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["uncompressed", "gzip", "snappy", "lz4", "zstd"])
 async def test_a_large_request_is_converted_in_turns_to_the_codec_of_the_topic(path, name):
     partition = path.add("t", config=LogConfig(compression_type=name))
@@ -209,3 +211,11 @@ def test_refused_records_with_acks_0_close_the_connection(path):
 def test_version_3_refuses_the_old_formats(path):
     path.add("t")
     assert send(path, PLAIN, version=3).error_code == ErrorCode.INVALID_RECORD
+
+
+def test_with_acks_all_the_response_waits_for_the_follower(path):
+    path.add("t", replicas=(1, 2))
+    result = handle(path, PLAIN, acks=-1)
+    assert isinstance(result, Later)
+    answer = result.response().responses[0].partition_responses[0]
+    assert answer.error_code == ErrorCode.REQUEST_TIMED_OUT
