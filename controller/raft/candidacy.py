@@ -16,6 +16,10 @@ if TYPE_CHECKING:
 
 # At least this many split votes can be retried within one election timeout.
 SPLITS_A_TIMEOUT = 4
+# Without pre-votes: how many epochs may fail before nodes back off, and for how many election
+# timeouts at most.
+QUICK_EPOCHS = 2
+BACKOFF_TIMEOUTS_MAX = 4
 
 
 def stand_for_pre_vote(node: RaftNode, now_ms: int) -> None:
@@ -67,7 +71,21 @@ def count_votes(node: RaftNode, now_ms: int) -> None:
 def stand_soon(node: RaftNode, role: Candidate | Unattached, now_ms: int) -> None:
     """Start the next election after a short random pause, unless one is due sooner."""
     pause_ms = node.rng.randrange(1 + node.config.election_timeout_ms // SPLITS_A_TIMEOUT)
+    pause_ms += backoff_ms(node)
     node.become(role._replace(deadline_ms=min(role.deadline_ms, now_ms + pause_ms)))
+
+
+def backoff_ms(node: RaftNode) -> int:
+    """Return a random extra delay, whose range doubles with each epoch that has failed.
+
+    Without pre-votes, every timeout ends the epoch for all voters. If disks or links are slow,
+    candidates would otherwise split the vote, or depose each other, forever.
+    """
+    failed = node.fruitless_epochs - QUICK_EPOCHS
+    if node.config.has_pre_vote or failed <= 0:
+        return 0
+    splits = min(1 << min(failed, 16), SPLITS_A_TIMEOUT * BACKOFF_TIMEOUTS_MAX)
+    return node.rng.randrange(1 + splits * node.config.election_timeout_ms // SPLITS_A_TIMEOUT)
 
 
 def _has_heard_of_all(node: RaftNode, role: Candidate) -> bool:
@@ -88,7 +106,21 @@ def _lose_pre_vote(node: RaftNode, role: Prospective, now_ms: int) -> None:
     )
 
 
+def excuse_leader(node: RaftNode, now_ms: int) -> bool:
+    """Restart the fetch timeout of a follower whose own flush has kept it from fetching.
+
+    Without pre-votes, one slow disk would depose every leader. Returns whether it was restarted.
+    """
+    role = node.role
+    if node.config.has_pre_vote or not isinstance(role, Follower) or not role.has_fetched:
+        return False
+    node.become(role._replace(deadline_ms=node.fetch_deadline(now_ms)))
+    return True
+
+
 def time_out(node: RaftNode, role: Role, now_ms: int) -> None:
+    if node.log.flushed_offset < node.log.end_offset and excuse_leader(node, now_ms):
+        return
     match role:
         case Resigned():
             node.become_unattached(role.epoch + 1, now_ms)

@@ -34,6 +34,7 @@ class Following:
         self._node = node
         self._snapshot: _Snapshot | None = None
         self._is_described = False
+        self._has_lost_request = False  # since the leader's last response
         self.is_left = False
         """Whether the leader has said that it leads no more."""
 
@@ -143,6 +144,14 @@ class Following:
             self.is_left = True
             self.doubt(now_ms, turns=1)
 
+    def forgives_silence(self) -> bool:
+        """Note a failed request, and return True if it is to be retried before any election.
+
+        Without pre-votes, one broken connection would otherwise depose a healthy leader.
+        """
+        is_first, self._has_lost_request = not self._has_lost_request, True
+        return is_first and not self._node.config.has_pre_vote
+
     def doubt(self, now_ms: int, turns: int = 0) -> None:
         """Suspect that the leader is gone: allow elections, and start one soon.
 
@@ -160,6 +169,7 @@ class Following:
     def _hear(self, now_ms: int) -> None:
         if self.is_left:
             return  # the leader responded before it resigned
+        self._has_lost_request = False
         role = self._node.role
         assert isinstance(role, Follower)
         deadline_ms = self._node.fetch_deadline(now_ms)

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple, assert_never
 
-from .candidacy import stand_for_pre_vote, time_out
+from .candidacy import backoff_ms, excuse_leader, stand_for_pre_vote, time_out
 from .control import leader_change_batch, quorum_batch
 from .effects import (
     Answered,
@@ -123,6 +123,7 @@ class RaftNode:
         self.role: Role = Unattached(epoch=0, deadline_ms=0)
         self.effects = Effects()
         self.leading: Leading | None = None
+        self.fruitless_epochs = 0  # entered since this node last saw a record committed
         self._stored = stored or ElectionState(epoch=0)
         self._peers: Peers | None = None
         self._abstains_until_ms = 0
@@ -314,6 +315,7 @@ class RaftNode:
                 self._on_unwritten(event, now_ms)
             case Flushed():
                 self._on_flushed(event)
+                excuse_leader(self, now_ms)
             case Asked():
                 self._meet_peers().on_request(event.sender, event.message, now_ms)
             case Answered():
@@ -343,6 +345,7 @@ class RaftNode:
         """Change the role. Every transition goes through this method."""
         assert type(role) in MOVES[type(self.role)], f"{self.role} cannot become {role}"
         assert role.epoch >= self.role.epoch, f"epoch would fall: {self.role} to {role}"
+        self.fruitless_epochs += role.epoch > self.role.epoch
         entered = type(role) is not type(self.role) or role.epoch != self.role.epoch
         self.role = role
         self._persist()
@@ -379,7 +382,7 @@ class RaftNode:
 
     def election_deadline(self, now_ms: int) -> int:
         timeout = self.config.election_timeout_ms
-        return now_ms + timeout + self.rng.randrange(timeout + 1)
+        return now_ms + timeout + self.rng.randrange(timeout + 1) + backoff_ms(self)
 
     def fetch_deadline(self, now_ms: int) -> int:
         return now_ms + self.config.fetch_timeout_ms
@@ -405,7 +408,7 @@ class RaftNode:
                 leader_id=leader_id,
                 endpoints=endpoints,
                 voted=voted,
-                deadline_ms=self.fetch_deadline(now_ms),
+                deadline_ms=self.fetch_deadline(now_ms) + backoff_ms(self),
             )
         )
 
@@ -528,6 +531,7 @@ class RaftNode:
             return
         assert offset <= self.log.end_offset, f"high watermark {offset}, log end {self.log.end}"
         self.high_watermark = offset
+        self.fruitless_epochs = 0
         self.effects.commit = offset
 
     def truncate(self, offset: int) -> None:

@@ -232,8 +232,11 @@ class Peers:
         self._back_off(node_id, asked, now_ms, is_gone=True)
         role = self._node.role
         if isinstance(role, Follower) and role.has_fetched and not isinstance(asked, UpdateVoter):
-            # Voters that still hear from the leader will not vote against it.
-            self.following.doubt(now_ms)
+            if self.following.forgives_silence():
+                self._back_off(node_id, asked, now_ms)
+            else:
+                # Voters that still hear from the leader will reject the pre-vote.
+                self.following.doubt(now_ms)
         if isinstance(role, Candidate) and isinstance(asked, Vote) and asked.epoch == role.epoch:
             self._node.become(role._replace(silent=role.silent | {node_id}))
             count_votes(self._node, now_ms)

@@ -1,8 +1,9 @@
 """Connections between the nodes of the quorum, and the requests that arrive on them.
 
 Each request type has its own connection to a node, so that a vote does not queue behind a waiting
-fetch. Only one request of a type is in flight: a newer one cancels the older one. Source:
-KafkaNetworkChannel, RaftManager.
+fetch. Nor does a request wait for the one that it supersedes. One superseded request of a type runs
+on, so that its connection can be used again: on a slow link, opening one can take longer than an
+election. Source: KafkaNetworkChannel, RaftManager.
 """
 
 from __future__ import annotations
@@ -83,6 +84,7 @@ class Peers:
         self._is_running = False
         self._idle: dict[Lane, Connection] = {}
         self._asking: dict[Lane, trio.CancelScope] = {}
+        self._superseded: dict[Lane, trio.CancelScope] = {}
         self._complaints = Complaints(trio.current_time)
 
     async def run(
@@ -115,7 +117,7 @@ class Peers:
             return  # the node is stopping while the driver finishes a step
         lane = (ask.to, type(ask.message))
         given_up = self._asking.pop(lane, None)
-        if given_up is not None:
+        if given_up is not None and self._superseded.setdefault(lane, given_up) is not given_up:
             given_up.cancel()
         self._asking[lane] = scope = trio.CancelScope()
         self._nursery.start_soon(self._exchange, lane, ask, scope)
@@ -157,14 +159,20 @@ class Peers:
         event: Event = Unanswered(ask.token)
         with scope:
             try:
-                event = Answered(ask.token, await self._asked(lane, ask))
+                connection = await self._connection(lane)
+                try:
+                    if self._asking.get(lane) is scope:
+                        event = Answered(ask.token, await self._asked(connection, ask))
+                finally:
+                    await self._keep(lane, connection)
             except (ClientError, RequestError) as error:
                 if isinstance(error, Refused):
                     self._refused(ask.to)
                 if self._complaints.is_news((ask.to, str(error))):
                     self._complain(ask, error)
-        if self._asking.get(lane) is scope:
-            del self._asking[lane]
+        for exchanges in (self._asking, self._superseded):
+            if exchanges.get(lane) is scope:
+                del exchanges[lane]
         await self._receive(event)
 
     def _complain(self, ask: Ask, error: ClientError | RequestError) -> None:
@@ -185,22 +193,27 @@ class Peers:
         else:
             log.info("%s of %s:%d: %s", type(ask.message).__name__, *ask.to, error)
 
-    async def _asked(self, lane: Lane, ask: Ask) -> Reply:
+    async def _connection(self, lane: Lane) -> Connection:
+        """Take the lane's idle connection, or open one. Raises ClientError if that fails."""
+        return self._idle.pop(lane, None) or await Connection.open(
+            *lane[0],
+            self.connect,
+            spoken=node_versions(self._release),
+            timeout_s=self._timeout_s,
+            client_id=NODE_CLIENT_ID,
+        )
+
+    async def _keep(self, lane: Lane, connection: Connection) -> None:
+        """Keep an open connection for the next request, or close it if the lane has one."""
+        if connection.is_open and self._idle.setdefault(lane, connection) is not connection:
+            await connection.close()
+
+    async def _asked(self, connection: Connection, ask: Ask) -> Reply:
         """Send a request and return the reply.
 
         Raises ClientError if the connection fails, and RequestError if the response has no quorum
         state.
         """
-        connection = self._idle.pop(lane, None)
-        if connection is None or not connection.is_open:
-            connection = await Connection.open(
-                ask.to.host,
-                ask.to.port,
-                self.connect,
-                spoken=node_versions(self._release),
-                timeout_s=self._timeout_s,
-                client_id=NODE_CLIENT_ID,
-            )
         message, rpc = ask.message, BY_QUESTION[type(ask.message)]
         request = rpc.request_of(message, self._cluster_id)
         assert request.API_KEY is not None
@@ -212,11 +225,9 @@ class Peers:
                 and connection.version(ApiKey.VOTE) < PRE_VOTE_SINCE
             ):
                 # An older voter cannot be asked, and must not keep this one from ever standing.
-                self._idle[lane] = connection
                 return VoteReply(Known(message.epoch), Refusal.NONE, granted=True)
             answer = await connection.ask(request, response)
         except ClientError:
             await connection.close()  # still open if the peer lacks the API
             raise
-        self._idle[lane] = connection
         return rpc.reply_of(answer, self._listener)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.config import BrokerConfig
+from kbroker.controller.raft.effects import Flushed
 from kbroker.controller.raft.election import ElectionState
 from kbroker.controller.raft.log import LogPosition
 from kbroker.controller.raft.messages import Fetch, FetchReply, Known, Refusal, UpdateVoter, Vote
@@ -53,6 +54,56 @@ def test_a_rejected_candidate_lets_the_other_voters_stand_first():
     lone.hear_nothing(Vote, 3)
     assert isinstance(lone.node.role, Candidate)
     assert 250 <= lone.node.role.deadline_ms - lone.now_ms <= 500
+
+
+def pauses_after_split_votes(lone, count):
+    """Let both other voters reject each candidacy, and return the pauses that follow."""
+    pauses = []
+    for _ in range(count):
+        lone.time_out()
+        for voter in (2, 3):
+            lone.vote(voter, granted=False)
+        pauses.append(lone.node.role.deadline_ms - lone.now_ms)
+    return pauses
+
+
+def test_repeated_split_votes_lengthen_the_pause_until_a_record_is_committed():
+    lone = LoneNode(config=OLD)
+    pauses = pauses_after_split_votes(lone, 40)
+    assert max(pauses[:2]) <= 500
+    assert 3000 < max(pauses) <= 4500
+    lone.time_out()
+    lone.vote(2)
+    lone.node.set_high_watermark(1)
+    assert max(lone.node.election_deadline(0) for _ in range(20)) <= 2000
+
+
+def test_a_follower_stands_only_after_two_fetches_in_a_row_have_failed():
+    lone = LoneNode(stored=ElectionState(epoch=1, leader_id=2), config=OLD)
+    for _ in range(2):
+        lone.hear(Fetch, 2, FetchReply(lone.known(2)))
+        lone.hear_nothing(Fetch, 2)
+        lone.wait_for(Fetch)
+        assert isinstance(lone.node.role, Follower)
+    lone.hear_nothing(Fetch, 2)
+    lone.time_out()
+    assert isinstance(lone.node.role, Candidate)
+    assert lone.now_ms == 2 * OLD.retry_backoff_ms
+
+
+def test_a_follower_that_waits_for_its_own_flush_does_not_stand():
+    log = log_of((1, 5))
+    lone = LoneNode(stored=ElectionState(epoch=1, leader_id=2), log=log, config=OLD)
+    lone.hear(Fetch, 2, FetchReply(lone.known(2)))
+    log.flushed_offset = 4
+    while lone.now_ms < 5000:
+        lone.wait()
+        assert isinstance(lone.node.role, Follower)
+    flushed_ms = lone.now_ms = lone.now_ms + 500
+    lone.step(Flushed(5))
+    lone.time_out()
+    assert isinstance(lone.node.role, Candidate)
+    assert lone.now_ms == flushed_ms + OLD.fetch_timeout_ms
 
 
 @pytest.mark.parametrize(("config", "is_told"), [(OLD, False), (NEW, True)])

@@ -14,6 +14,7 @@ from kbroker.releases.release import NEWEST
 from kbroker.wire import frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codes import UpgradeType
+from tests.kit.waiting import until_async
 from tests.sim.cluster import simulate
 from tests.sim.process import current
 
@@ -70,6 +71,44 @@ def test_an_upgraded_voter_with_the_longest_log_is_elected_by_a_voter_as_3_9():
         assert "t" in cluster.node(2).image.topics
 
     simulate(story, nodes=3, settings=as_3_9, limit_s=120)
+
+
+def controllers_as_3_9(node_id):
+    listeners = f"CONTROLLER://node{node_id}:9093"
+    return {**as_3_9(node_id), "process.roles": "controller", "listeners": listeners}
+
+
+async def lasting_epoch(cluster):
+    """Wait until all nodes have known the same leader for five seconds, and return its epoch."""
+    views = []
+    while True:
+        await trio.sleep(1)
+        views.append({(each.raft.epoch, each.raft.leader_id) for each in cluster.nodes})
+        (epoch, leader_id), *others = views[-1]
+        if leader_id is not None and not others and views[-5:] == [views[-1]] * 5:
+            return epoch
+
+
+@pytest.mark.parametrize(("delay_s", "sync_s"), [(0.6, 0.001), (0, 0.3)])
+def test_voters_with_slow_links_or_disks_elect_a_lasting_leader(delay_s, sync_s):
+    async def story(cluster):
+        cluster.network.slow({1, 2, 3}, {1, 2, 3}, delay_s)
+        await until_async(lambda: all(each.raft for each in cluster.nodes))
+        for each in cluster.nodes:
+            each.disk.sync_s = (sync_s / 2, sync_s * 1.5)
+        assert await lasting_epoch(cluster) < 15
+
+    simulate(story, nodes=3, settings=controllers_as_3_9, limit_s=60)
+
+
+def test_broken_connections_to_the_leader_cause_no_election():
+    async def story(cluster):
+        await cluster.ready()
+        epoch = await lasting_epoch(cluster)
+        cluster.network.reset(cluster.node(1).raft.leader_id)
+        assert await lasting_epoch(cluster) == epoch
+
+    simulate(story, nodes=3, settings=controllers_as_3_9, limit_s=60)
 
 
 def test_a_cluster_restarted_node_by_node_as_4_4_takes_the_levels_of_4_4():

@@ -123,3 +123,38 @@ async def test_a_peer_that_returns_an_unusable_response_leaks_no_connection(
         nursery.cancel_scope.cancel()
     assert heard == [Unanswered(7), Unanswered(7)]
     assert [peer.is_closed for peer in connected] == connections * [True]
+
+
+async def test_a_connection_that_opens_after_its_request_was_superseded_is_used_again(
+    autojump_clock,
+):
+    """Opening takes two seconds, and a new request supersedes the last one every 0.9 seconds."""
+    asked, connected, answered = [], [], []
+
+    def answer(key, version, correlation_id):
+        if key == ApiKey.API_VERSIONS:
+            return api_versions(correlation_id, version, {ApiKey.END_QUORUM_EPOCH: (0, 1)})
+        asked.append(trio.current_time())
+        header = frame.response_header(key, version, correlation_id)
+        return framed(header + codec.encode(EndQuorumEpochResponse(), version))
+
+    async def connect(_host, _port):
+        await trio.sleep(2)
+        connected.append(Peer(answer))
+        return connected[-1]
+
+    async def receive(event):
+        answered.append(event.token)
+
+    peers = peers_on(connect)
+    async with trio.open_nursery() as nursery:
+        await nursery.start(peers.run, receive, lambda _where: None)
+        for token in range(4):
+            peers.ask(ASK._replace(token=token))
+            await trio.sleep(0.9)
+        await trio.sleep(5)
+        assert asked == [pytest.approx(2.7)]
+        assert sorted(answered) == [0, 1, 2, 3]
+        assert [peer.is_closed for peer in connected] == [False, True]
+        nursery.cancel_scope.cancel()
+    assert all(peer.is_closed for peer in connected)
