@@ -128,6 +128,9 @@ CHOICES: tuple[Choice, ...] = (
         ABSENT,
         "*GROUP_AUTHORIZATION_FAILED*",
     ),
+    Choice(
+        "a clear error", "coordinators.groups: v1 offsets", "topics.*", ABSENT, "*NOT_COORDINATOR*"
+    ),
     Choice("a clear error", "produce.bad_batches: null", "", SILENT),
     Choice(
         "a clear error",
