@@ -14,13 +14,14 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.controller.bootstrap import BOOTSTRAP_FILE
 from kbroker.controller.features import UnsupportedLevel
-from kbroker.controller.records import check_readable
+from kbroker.controller.records import FRAME_VERSION, check_readable, decode_record
 from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.storage import names
 from kbroker.storage.batch import batches, records
 from kbroker.storage.directory_contents import ForeignLogDir
 from kbroker.storage.errors import StorageError
 from kbroker.wire.errors import ProtocolError
+from kbroker.wire.records.zk_migration_state_record import ZkMigrationStateRecord
 
 from .log import PARTITION
 from .snapshots import read_checkpoint, snapshot_in, snapshot_name
@@ -33,6 +34,8 @@ if TYPE_CHECKING:
 
 WINDOW_BYTES = 16 << 20  # read at once; twice the largest batch
 _INDEX_ENTRY: Final = Struct(">ii")  # relative offset, position
+_MIGRATION_RECORD: Final = bytes([FRAME_VERSION, ZkMigrationStateRecord.API_KEY])  # its first bytes
+_UNFINISHED_MIGRATION: Final = {1: "MIGRATION", 2: "PRE_MIGRATION"}  # of Kafka's ZkMigrationState
 
 
 def check_directory(disk: Disk, path: str, release: Release) -> None:
@@ -48,6 +51,28 @@ def check_directory(disk: Disk, path: str, release: Release) -> None:
             path,
             f"{error}. Nothing was changed. Use the release that wrote it, or another directory",
         ) from error
+
+
+def check_migration(disk: Disk, path: str) -> None:
+    """Raise ForeignLogDir if the directory's cluster is still migrating from ZooKeeper.
+
+    Its metadata may lack topics, and its other brokers may need a controller that writes to
+    ZooKeeper.
+    """
+    state = 0
+    for values in _replayed(disk, path):
+        with suppress(FileNotFoundError, StorageError, ProtocolError):
+            for value in values:
+                if value.startswith(_MIGRATION_RECORD):
+                    record = decode_record(value)
+                    assert isinstance(record, ZkMigrationStateRecord)
+                    state = record.zk_migration_state
+    if state in _UNFINISHED_MIGRATION:
+        raise ForeignLogDir(
+            path,
+            f"its cluster is migrating from ZooKeeper (state {_UNFINISHED_MIGRATION[state]}). "
+            "Finish the migration with Apache Kafka 3.9 first",
+        )
 
 
 def _replayed(disk: Disk, path: str) -> Iterator[Iterator[bytes]]:
@@ -81,6 +106,8 @@ def _in_segment(disk: Disk, directory: str, base: int, offset: int) -> Iterator[
     position = _position(disk, index, offset - base)
     file = disk.open(f"{directory}/{names.file_name(base, names.LOG)}")
     try:
+        if position and not base < int.from_bytes(file.read_at(position, 8), "big") < offset:
+            position = 0  # the index is damaged, and recovery will rebuild it
         while position < file.size:
             window, before = memoryview(file.read_at(position, WINDOW_BYTES)), position
             for header, batch in batches(window, check_crc=True, partial_tail=True):

@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING
 
 from kbroker.config.authorizer import why_nodes_are_denied
 from kbroker.config.environment import IMAGE_CLUSTER_ID
-from kbroker.config.roles import meets_others
+from kbroker.config.roles import CONTROLLER, meets_others
 from kbroker.config.schema import ConfigSchema
+from kbroker.controller.bootstrap import BOOTSTRAP_FILE
 from kbroker.controller.controller import Controller
 from kbroker.controller.features import levels_of
 from kbroker.controller.raft.voters import ReplicaKey
@@ -23,9 +24,9 @@ from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.log_dirs.store import LogStore
 from kbroker.metadata_log.format import format_log_dir, read_bootstrap
 from kbroker.metadata_log.log import PARTITION, MetadataLogConfig, open_metadata_log
-from kbroker.storage.checkpoints import META_PROPERTIES
+from kbroker.storage.checkpoints import META_PROPERTIES, read_meta_properties
 from kbroker.storage.directory_contents import ForeignLogDir
-from kbroker.storage.errors import CorruptFile, DiskError
+from kbroker.storage.errors import CorruptFile, DiskError, StorageError
 from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.uuids import random_uuid, uuid_text
@@ -100,6 +101,8 @@ def open_node(
     paths, metadata_path = log_paths
     if not is_temporary:
         check_release(disk, [metadata_path, *paths], config.release)
+        if CONTROLLER in config.process_roles:
+            _check_migration(disk, metadata_path)
     opened: dict[str, LogDir] = {}
     try:
         quorum = _open(disk, metadata_path, config, rng, now_ms, cluster_id=None)
@@ -144,6 +147,23 @@ def open_node(
         is_temporary=is_temporary,
         peers=peers,
     )
+
+
+def _check_migration(disk: Disk, path: str) -> None:
+    """Raise ForeignLogDir if the directory's cluster is still migrating from ZooKeeper.
+
+    Only the log of a directory from before Kafka 4.4 is read: it has a bootstrap file, or is a
+    ZooKeeper broker's.
+    """
+    try:
+        meta = read_meta_properties(disk, path)
+        is_old = meta is not None and (meta.version == 0 or disk.exists(f"{path}/{BOOTSTRAP_FILE}"))
+    except (OSError, StorageError):
+        return  # opening the directory reports it
+    if is_old:
+        from kbroker.metadata_log.readable import check_migration
+
+        check_migration(disk, path)
 
 
 def _open(

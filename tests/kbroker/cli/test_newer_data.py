@@ -20,6 +20,7 @@ from kbroker.wire.records.broker_registration_change_record import BrokerRegistr
 from kbroker.wire.records.clear_elr_record import ClearElrRecord
 from kbroker.wire.records.feature_level_record import FeatureLevelRecord
 from kbroker.wire.records.no_op_record import NoOpRecord
+from kbroker.wire.records.zk_migration_state_record import ZkMigrationStateRecord
 
 METADATA = "__cluster_metadata-0"
 NO_OP = NoOpRecord()
@@ -118,6 +119,43 @@ def test_a_damaged_end_of_the_log_is_left_to_recovery(tmp_path):
     segment = write_segment(tmp_path, 0, OLD, NEW)
     segment.write_bytes(segment.read_bytes()[:-1] + b"\xff")
     assert refusal(tmp_path) is None
+
+
+@pytest.mark.parametrize("position", [1, 30, 1 << 20])
+def test_a_damaged_index_hides_no_newer_record(tmp_path, position):
+    write_snapshot(tmp_path, 2, OLD)
+    segment = write_segment(tmp_path, 0, OLD, NO_OP, NEW)
+    segment.with_suffix(".index").write_bytes((1).to_bytes(4) + position.to_bytes(4))
+    assert "level 22" in refusal(tmp_path)
+
+
+def migration(*states):
+    return [ZkMigrationStateRecord(zk_migration_state=each) for each in states]
+
+
+def test_a_finished_migration_from_zookeeper_is_accepted(tmp_path):
+    write_snapshot(tmp_path, 1, OLD, *migration(2))
+    write_segment(tmp_path, 1, *migration(1), NO_OP)
+    with pytest.raises(ForeignLogDir, match="state MIGRATION"):
+        readable.check_migration(OsDisk(), str(tmp_path))
+    write_segment(tmp_path, 3, *migration(3), NO_OP)
+    readable.check_migration(OsDisk(), str(tmp_path))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", ["3.9", "4.4"])
+@pytest.mark.parametrize("meta", ["version=0\nbroker.id=1", "version=1\nnode.id=1"])
+def test_a_directory_that_is_migrating_from_zookeeper_is_refused(shell, tmp_path, release, meta):
+    """A broker with ZooKeeper has no bootstrap file, and its metadata log has no topics yet."""
+    if "node.id" in meta:
+        shell.run("format", "--as", "3.9", "--data", str(tmp_path))
+    (tmp_path / "meta.properties").write_text(f"{meta}\ncluster.id=migrating\n")
+    (tmp_path / "orders-0").mkdir()
+    write_segment(tmp_path, 0, OLD, *migration(2), NO_OP)
+    before = files(tmp_path)
+    said = shell.run("serve", "--port", "0", "--as", release, "--data", str(tmp_path), status=1)
+    assert "migrating from ZooKeeper (state PRE_MIGRATION). Finish the migration" in said
+    assert files(tmp_path) == before
 
 
 @pytest.fixture(scope="module")
