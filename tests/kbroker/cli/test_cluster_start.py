@@ -130,6 +130,7 @@ def test_cluster_start_reports_a_killed_node_and_its_return_and_keeps_serving(
         f"Node {gone} was ended by SIGKILL.",
         "The controller is now node",
         f"Partitions without a leader: {lost}.",
+        f"Broker {gone} was fenced",
     )
     assert "became the active controller" in said
     status = cluster.ask("cluster", "status")
@@ -138,7 +139,11 @@ def test_cluster_start_reports_a_killed_node_and_its_return_and_keeps_serving(
     with subprocess.Popen(
         [*KBROKER, "serve", "--config", str(config)], stderr=-3, stdout=-3
     ) as own:
-        cluster.wait_told(f"Node {gone} is back.", "Every partition has a leader again.")
+        cluster.wait_told(
+            f"Node {gone} is back.",
+            "Every partition has a leader again.",
+            f"Broker {gone} is not fenced any more.",
+        )
         assert cluster.pid(gone) == own.pid
         assert cluster.end() == (0, "")
         assert own.wait(TIMEOUT_S) == 0

@@ -197,6 +197,18 @@ def test_serve_format_and_fixtures_refuse_newer_data_and_change_nothing(shell, u
     assert files(root) == before
 
 
+@pytest.mark.slow
+def test_a_fixture_refuses_newer_data_in_a_separate_metadata_directory(used, tmp_path):
+    before = files(used)
+    directories = {"log.dirs": str(tmp_path), "metadata.log.dir": f"{used}/killed/a"}
+    with (
+        pytest.raises(BrokerFailed, match="Nothing was changed"),
+        broker(settings={"kbroker.release": "3.9", **directories}),
+    ):
+        pass
+    assert files(used) == before
+
+
 def test_a_cluster_does_not_start_if_one_node_has_newer_data(shell, tmp_path):
     for node, release in ((1, "3.9"), (2, "3.9"), (3, "4.3")):
         shell.run("format", "--as", release, "--data", f"{tmp_path}/node{node}/data")
