@@ -24,7 +24,8 @@ from .authorizer import authorizer_settings
 from .checks import check_broker
 from .errors import ConfigError
 from .fixed import LISTENER_PREFIX, is_fixed_name
-from .key import READ_ONLY, Key, T, keys_of, known_keys
+from .key import READ_ONLY, Key, T, keys_of
+from .keys import known_keys
 from .values import Value, text_of
 
 if TYPE_CHECKING:
@@ -186,7 +187,7 @@ class BrokerConfig(
         if "zookeeper.connect" in self.keys:
             from .older_checks import check_old_keys
 
-            check_old_keys(self)
+            check_old_keys(self, BROKER_KEYS)
         check_broker(self)
         _check_built(self)
 

@@ -13,7 +13,8 @@ from kbroker.config.keys.client_metrics import ClientMetricsKeys
 from kbroker.patterns import Pattern, PatternError
 
 from .errors import ConfigError
-from .key import Key, T, keys_of, known_keys
+from .key import Key, T, keys_of
+from .keys import known_keys
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

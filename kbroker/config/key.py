@@ -11,17 +11,11 @@ from __future__ import annotations
 from enum import Enum
 from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar, cast, overload
 
-from kbroker.releases.release import NEWEST
-
 from .errors import ConfigError
 from .validators import ListOf
 from .values import ConfigType, Value, parse
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
-    from kbroker.releases.release import ConfiguredResource, Release
-
     from .validators import Validator
 
 T = TypeVar("T", bound=Value)
@@ -131,17 +125,6 @@ class Keyed:
     def resolve(self, key: Key[T]) -> T:
         """Return the key's value in this configuration."""
         raise NotImplementedError
-
-
-def known_keys(
-    keys: Mapping[str, Key[Value]], release: Release, resource: ConfiguredResource
-) -> Mapping[str, Key[Value]]:
-    """Return the keys of `release`, given `keys`, those of the newest release."""
-    if release is NEWEST:
-        return keys
-    from .older_keys import keys_of_release
-
-    return keys_of_release(keys, release, resource)
 
 
 def keys_of(holder: type[Keyed]) -> dict[str, Key[Value]]:

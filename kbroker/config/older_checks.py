@@ -7,22 +7,25 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from .broker import BROKER_KEYS
 from .errors import ConfigError
 from .key import INT
 from .keys.old import short_version
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from .broker import BrokerConfig
+    from .key import Key
+    from .values import Value
 
 PROTOCOL_VERSION: Final = "inter.broker.protocol.version"
 _ACKS: Final = "offsets.commit.required.acks"
 
 
-def check_old_keys(config: BrokerConfig) -> None:
+def check_old_keys(config: BrokerConfig, newest_keys: Mapping[str, Key[Value]]) -> None:
     """Raise ConfigError for the first rule that the values break."""
     _check_present(config)
-    _check_bounds(config)
+    _check_bounds(config, newest_keys)
     if config.value("zookeeper.metadata.migration.enable"):
         raise ConfigError(
             "zookeeper.metadata.migration.enable=true is not supported, because kbroker does not "
@@ -47,10 +50,10 @@ def _check_present(config: BrokerConfig) -> None:
         )
 
 
-def _check_bounds(config: BrokerConfig) -> None:
+def _check_bounds(config: BrokerConfig, newest_keys: Mapping[str, Key[Value]]) -> None:
     # Kafka 3.9 takes any number for some keys, and fails later if it is out of range.
     for name in config.set_names:
-        key, newer = config.keys.get(name), BROKER_KEYS.get(name)
+        key, newer = config.keys.get(name), newest_keys.get(name)
         if key and newer and key.type is INT and key.validator is None and newer.validator:
             newer.validator(name, config.value(name))
     acks, least = config.value(_ACKS), config.value("metadata.log.segment.min.bytes")

@@ -10,7 +10,8 @@ from kbroker.config.keys.topic import TopicKeys
 from kbroker.storage.log_config import LogConfig
 
 from .errors import ConfigError
-from .key import STRING, Key, Keyed, T, keys_of, known_keys
+from .key import STRING, Key, Keyed, T, keys_of
+from .keys import known_keys
 from .values import LONG_MAX
 
 if TYPE_CHECKING:

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     T = TypeVar("T")
 
 LATE_MODULES = (
-    "kbroker.coordinators.group.coordinator",
+    "kbroker.coordinators.group.choice",
     "kbroker.coordinators.transaction.coordinator",
     "kbroker.storage.cleaning",
 )

@@ -58,7 +58,7 @@ def create_coordination(
         await create_topic(channel, internal_topic(name, config))
 
     def create_groups() -> GroupCoordinator:
-        from kbroker.coordinators.group.coordinator import coordinator_class
+        from kbroker.coordinators.group.choice import coordinator_class
 
         return coordinator_class(config)(
             node_id=config.node_id,

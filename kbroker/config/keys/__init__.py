@@ -1,0 +1,23 @@
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.releases.release import NEWEST
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from kbroker.config.key import Key
+    from kbroker.config.values import Value
+    from kbroker.releases.release import ConfiguredResource, Release
+
+
+def known_keys(
+    keys: Mapping[str, Key[Value]], release: Release, resource: ConfiguredResource
+) -> Mapping[str, Key[Value]]:
+    """Return the keys of `release`, given `keys`, those of the newest release."""
+    if release is NEWEST:
+        return keys
+    from .older import keys_of_release
+
+    return keys_of_release(keys, release, resource)

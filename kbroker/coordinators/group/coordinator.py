@@ -35,7 +35,6 @@ from .errors import (
 from .modern.change import Change
 from .replay import GroupReplay
 from .shard import GroupShard
-from .types import CONSUMER
 
 if TYPE_CHECKING:
     import random
@@ -324,19 +323,6 @@ class GroupCoordinator(GroupAdministration):
         That group may only hold offsets, for the sake of old clients.
         """
         return self._partition(group_id) if group_id else ErrorCode.INVALID_GROUP_ID
-
-
-def coordinator_class(config: BrokerConfig) -> type[GroupCoordinator]:
-    """Return the class that behaves as the group coordinator that Kafka would start."""
-    if (
-        not config.release.behaviour.has_old_group_coordinator
-        or config.value("group.coordinator.new.enable")
-        or CONSUMER.is_configured(config)
-    ):
-        return GroupCoordinator
-    from .old_coordinator import OldGroupCoordinator
-
-    return OldGroupCoordinator
 
 
 def _consumer_offsets(

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar, cast
 if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
+    from kbroker.releases.release import Release
 
     from .consumer.rules import ConsumerRules
     from .modern.rules import ModernRules
@@ -35,6 +36,13 @@ class GroupType(Generic[RulesT]):
     def rules_class(self) -> type[RulesT]:
         module = import_module(f"{__package__}.{self.name}.rules")
         return cast("type[RulesT]", getattr(module, self.rules_name))
+
+    def rules_class_of(self, release: Release) -> type[RulesT]:
+        """Return the rules of this type as the release has them."""
+        if self is CONSUMER and release.behaviour.has_consumer_protocol_preview:
+            module = import_module(f"{__package__}.{self.name}.preview")
+            return cast("type[RulesT]", module.PreviewRules)
+        return self.rules_class
 
     def is_configured(self, config: BrokerConfig) -> bool:
         return self.name in config.group_coordinator_rebalance_protocols

@@ -10,7 +10,7 @@ import pytest
 from kbroker.config.broker import BROKER_KEYS, BrokerConfig, broker_keys
 from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
 from kbroker.config.errors import ConfigError
-from kbroker.config.key import known_keys
+from kbroker.config.keys import known_keys
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS, TopicConfig, group_keys, topic_keys
 from kbroker.config.values import text_of
 from kbroker.releases.release import RELEASES

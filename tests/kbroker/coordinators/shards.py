@@ -12,9 +12,9 @@ import trio
 from kbroker.config import BrokerConfig
 from kbroker.controller.image import MetadataImage, TopicImage
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
+from kbroker.coordinators.group.choice import coordinator_class
 from kbroker.coordinators.group.classic.group import GroupState
 from kbroker.coordinators.group.classic.join_rules import Client
-from kbroker.coordinators.group.coordinator import GroupCoordinator, coordinator_class
 from kbroker.coordinators.group.deadlines import (
     CleanupDue,
     GroupEvent,
@@ -43,6 +43,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.coordinators.group.classic.result import GroupResult, OnCommit
+    from kbroker.coordinators.group.coordinator import GroupCoordinator
     from kbroker.coordinators.group.shard import GroupShard
     from kbroker.storage.errors import StorageError
     from kbroker.storage.verification import Verification

@@ -48,7 +48,6 @@ if TYPE_CHECKING:
 
     from kbroker.coordinators.group.classic.group import ClassicGroup
     from kbroker.coordinators.group.classic.join_rules import Client
-    from kbroker.coordinators.group.modern.groups import ModernGroups
     from kbroker.coordinators.runtime.result import Now
     from kbroker.wire.messages.consumer_group_describe import DescribedGroup
     from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
@@ -66,14 +65,6 @@ class ConsumerRules(ModernRules[ConsumerGroup]):
     group_class = ConsumerGroup
     check_heartbeat = staticmethod(check_heartbeat)
     assignors = ASSIGNORS
-
-    @classmethod
-    def create(cls, modern: ModernGroups) -> ConsumerRules:
-        if not modern.config.release.behaviour.has_consumer_protocol_preview:
-            return cls(modern)
-        from .preview import PreviewRules
-
-        return PreviewRules(modern)
 
     @property
     def classic_members(self) -> ClassicMembers:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 from kbroker.coordinators.group.records import WHOLE_GROUP
 from kbroker.coordinators.runtime.replaced import Replaced
@@ -46,7 +46,7 @@ class ModernGroups:
         """Return this shard's rules for a group type."""
         rules: RulesT | None = self._rules.get(group_type)
         if rules is None:
-            rules = self._rules[group_type] = cast("RulesT", group_type.rules_class.create(self))
+            rules = self._rules[group_type] = group_type.rules_class_of(self.config.release)(self)
         return rules
 
     def rules_of(self, group: AnyGroup) -> ModernRules[Any]:

@@ -55,11 +55,6 @@ class ModernRules(ABC, Generic[GroupT]):
         self.timers = modern.timers
         self.type_name = self.group_class.TYPE.name
 
-    @classmethod
-    def create(cls, modern: ModernGroups) -> ModernRules[GroupT]:
-        """Return the rules of this type, as the broker's release has them."""
-        return cls(modern)
-
     @abstractmethod
     def validate_commit(
         self,

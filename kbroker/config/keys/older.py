@@ -1,6 +1,6 @@
 """The keys of a release before the newest, built from the release's data.
 
-The files in `keys/` define the keys as the newest release has them. An older release shares each
+The other files here define the keys as the newest release has them. An older release shares each
 definition that it has unchanged. The default release never imports this module.
 """
 
@@ -9,20 +9,19 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Any
 
+from kbroker.config.key import LIST, READ_ONLY, STRING, Key, Scope, Strings, Synonym
+from kbroker.config.listener_texts import entries
+from kbroker.config.validators import ListOf, Rule, at_least, between, one_of
+from kbroker.config.values import ConfigType, Value, parse
 from kbroker.releases.release import NEWEST
 
-from .key import LIST, READ_ONLY, STRING, Key, Scope, Strings, Synonym
-from .keys import old
-from .listener_texts import entries
-from .validators import ListOf, Rule, at_least, between, one_of
-from .values import ConfigType, Value, parse
+from . import old
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from kbroker.config.validators import Validator
     from kbroker.releases.release import ConfiguredResource, KeyFacts, Release
-
-    from .validators import Validator
 
 
 class CommaSeparated(Key[Strings | None]):
