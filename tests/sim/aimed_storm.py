@@ -63,6 +63,7 @@ class AimedStorm(RecordStorm):
     ) -> None:
         rng = Random(f"{self.seed} replicas of {topic}")
         wanted = CreatableTopic(name=topic, num_partitions=-1, replication_factor=-1)
+        configs = self.in_release(configs)
         wanted.configs = [CreatableTopicConfig(name=k, value=v) for k, v in configs.items()]
         count = rng.choice((2, 2, 3))
         for index in range(partitions):

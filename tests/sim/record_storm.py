@@ -129,11 +129,15 @@ class RecordStorm(Storm):
         self, scene: Scene, topic: str, partitions: int, configs: dict[str, str]
     ) -> None:
         """Create a topic and tell the model."""
-        if "internal.segment.bytes" not in RELEASES[self.release].keys("TOPIC"):
-            configs = {key.removeprefix("internal."): value for key, value in configs.items()}
         async with scene.client() as client:
-            await create_topic(client, topic, partitions, None, configs)
+            await create_topic(client, topic, partitions, None, self.in_release(configs))
         scene.model.topic_is(topic, True)
+
+    def in_release(self, configs: dict[str, str]) -> dict[str, str]:
+        """Return topic configs with the names that the release has for them."""
+        if RELEASES[self.release].has_key("TOPIC", "internal.segment.bytes"):
+            return configs
+        return {key.removeprefix("internal."): value for key, value in configs.items()}
 
     async def disturb(self, scene: Scene, clients: trio.Nursery, losses: Losses) -> None:
         """Run all faults to their end. A subclass may add `clients` that its faults need."""

@@ -155,6 +155,7 @@ if "KBROKER_STORM_S" in os.environ:
     KINDS["of a share group"] = ShareStorm
     KINDS["with aimed faults"] = AimedStorm
     KINDS["over three nodes as 3.9"] = lambda seed: replace(RecordStorm.of(seed, 3), release="3.9")
+    KINDS["with aimed faults as 3.9"] = partial(AimedStorm, release="3.9")
     KINDS["of a quorum as 3.9"] = lambda seed: replace(QuorumStorm.of(seed), release="3.9")
 
 
