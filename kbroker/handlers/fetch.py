@@ -23,6 +23,7 @@ from kbroker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.partitions.partition import NO_LEADER_EPOCH
 from kbroker.requests.leaders import current_leader, leader_endpoints
 from kbroker.requests.nearest_replica import nearest_replica
+from kbroker.requests.services import CONVERTED_BYTES_MAX, UNCONVERTED_FETCH_VERSION
 from kbroker.storage.errors import OffsetOutOfRange, StorageError
 from kbroker.storage.log_reader import aborted_transactions
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -48,13 +49,11 @@ if TYPE_CHECKING:
     from kbroker.storage.log import Log
 
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
-FORMAT_2_VERSION = 4
 STORAGE_ERROR_VERSION = 6
 ZSTD_VERSION = 10
 CONSUMERS_READ_REPLICAS_VERSION = 11
 TOPIC_IDS_VERSION = 13
 EMPTY = b""
-CONVERTED_BYTES_MAX = 8 << 20  # of a response before FORMAT_2_VERSION
 # The longest that a response to a follower waits for more appends. Another request costs the
 # follower more than the extra batches do.
 GATHER_S = 0.002
@@ -485,7 +484,8 @@ class _Reader:
                 )
             response.session_id = session.session_id
         if self.ctx.usage is not None and not self.ctx.usage.admit_fetched(
-            response, CONVERTED_BYTES_MAX if self.ctx.api_version < FORMAT_2_VERSION else None
+            response,
+            CONVERTED_BYTES_MAX if self.ctx.api_version < UNCONVERTED_FETCH_VERSION else None,
         ):
             return FetchResponse(session_id=response.session_id)  # its partitions stay due
         if self.replica_id >= 0:

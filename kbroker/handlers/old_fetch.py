@@ -16,6 +16,7 @@ import trio
 
 from kbroker.errors import code_of
 from kbroker.requests.conversions import TURN_COST, Conversion
+from kbroker.requests.services import CONVERTED_BYTES_MAX, UNCONVERTED_FETCH_VERSION
 from kbroker.storage.batch import HEADER, LOG_OVERHEAD
 from kbroker.storage.disk import FileRange
 from kbroker.storage.down_conversion import filler, to_old_format
@@ -28,8 +29,6 @@ from kbroker.storage.errors import (
 from kbroker.storage.formats import read_header
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.fetch import FetchResponse
-
-from .fetch import CONVERTED_BYTES_MAX, FORMAT_2_VERSION
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine
@@ -115,7 +114,7 @@ def _parts_to_convert(
             config, stored = partition.log.config, answer.records
             if config.compression_type == "zstd":
                 _fail(answer, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
-            elif ctx.api_version >= FORMAT_2_VERSION:
+            elif ctx.api_version >= UNCONVERTED_FETCH_VERSION:
                 continue
             elif not config.message_downconversion_enable and request.replica_id < 0:
                 _fail(answer, ErrorCode.UNSUPPORTED_VERSION)
