@@ -124,6 +124,9 @@ class Peer:
     _clients: dict[str, RawClient] = field(default_factory=dict)
     _correlation_id: int = 0
     _silences: int = 0
+    _last_sent: dict[str, int] = field(default_factory=dict)  # correlation ids, by connection
+    # For a connection that failed: the last request sent on it, and the outcome of all unread ones.
+    _lost: dict[str, tuple[int, Tree]] = field(default_factory=dict)
 
     def name(self, text: str) -> str:
         """Return a topic or group name that only this scenario uses."""
@@ -227,6 +230,7 @@ class Peer:
         """Send a request without waiting. Responses on one connection come in order."""
         self._correlation_id += 1
         header = request_header(request.API_KEY or 0, version, self._correlation_id, client_id)
+        self._last_sent[connection] = self._correlation_id
         refusal = None
         try:
             # If the connection is closed already, the following read reports that.
@@ -252,11 +256,25 @@ class Peer:
         if pending.refusal is not None:
             self._keep(pending.step, api.name, pending.version, pending.request, WITHHELD)
             return None
+        last_lost, outcome = self._lost.get(pending.connection, (0, None))
+        if pending.correlation_id <= last_lost:
+            self._keep(
+                pending.step,
+                api.name,
+                pending.version,
+                pending.request,
+                outcome,
+                silence_expected=pending.silence_expected,
+                is_brief=True,
+            )
+            return None
+        last_sent, is_in_step = self._last_sent.get(pending.connection, 0), False
         try:
             frame = self._client(pending.connection).read_frame()
             correlation_id, position = parse_response_header(api.key, pending.version, frame)
             if correlation_id != pending.correlation_id:
                 raise ProtocolError(f"an answer to {correlation_id}")
+            is_in_step = True
             message = RawClient.screened(decode(api.response, pending.version, frame, position))
             answer = tree_of(message, pending.version)
         except ConnectionClosed:
@@ -265,7 +283,9 @@ class Peer:
             answer = SILENT
         except (ProtocolError, ValueError) as error:
             answer = f"{GARBLED}: {error}"
-        if message is None:
+        # The responses behind one that cannot be decoded can still be read.
+        if message is None and not (is_in_step and last_sent > pending.correlation_id):
+            self._lost[pending.connection] = last_sent, answer
             self.drop(pending.connection)
         self._keep(
             pending.step,
