@@ -115,7 +115,8 @@ def keyed_fields(
         where = f"{difference.api} {difference.place}"
         yield (f"{_scenario(check_id)}: {PREPARATION}", _line(where)), None
     elif difference.failure:
-        yield (_line(check_id), _line(difference.place)), None
+        how = f" ({', '.join(difference.mismatches)})" if difference.mismatches else ""
+        yield (_line(check_id), _line(difference.place + how)), None
     else:
         step = _line(f"{check_id}: {difference.step}")
         for one in difference.fields:
@@ -142,8 +143,9 @@ def _stable(name: str, value: Tree) -> str:
         return f"{len(value)} entries"
     if value is None or isinstance(value, bool):
         return json.dumps(value)
+    is_state = isinstance(value, str) and name.endswith("state")
     is_number = isinstance(value, int) and bool(name) and not UNSTABLE.search(name)
-    return str(value) if is_number or value == ABSENT else "*"
+    return str(value) if is_number or is_state or value == ABSENT else "*"
 
 
 def _scenario(check_id: str) -> str:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 import tomllib
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import IntEnum
 from functools import cache
 from pathlib import Path
@@ -19,7 +19,7 @@ from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.schema import tagged, untagged
 
-from .results import ORDER
+from .results import NULL_OR_EMPTY, ORDER, OTHER_VALUES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -35,6 +35,7 @@ WORDING = re.compile(r"error_message$|^documentation$|^status_detail$")
 BATCH_FIELDS = """size_bytes base_offset leader_epoch magic crc attributes last_offset_delta
     base_timestamp max_timestamp producer_id producer_epoch base_sequence record_count offset
     timestamp key value headers cut_off_bytes"""
+NULL_AND_EMPTY = "Only code that tells null from empty is affected."
 INSTEAD = {CLOSED: "a closed connection", SILENT: "silence", GARBLED: "an unreadable response"}
 
 
@@ -60,19 +61,22 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
     """Return a difference's causes, each with its field. Beside another error, no field counts."""
     api = difference.api
     if difference.is_preparation:
-        title = f"A preparation fails{' at ' if api else ''}{api}: {difference.place}"
-        why = f"An ordinary request goes wrong, so these checks were not judged. {_purpose(api)}"
-        return [(Cause(Severity.CLIENTS, title, why), None)]
+        return [(_of_preparation(difference), None)]
     if difference.failure:
         return [(_of_test(check_id, difference), None)]
     errors = [one for one in difference.fields if is_error(api, one)]
     failed = tuple(_failed_parts(difference.expected, ""))
     excuse = _lookup("harmless", f"{check_id}: {difference.step}")
+    follows = f"It may only follow from the difference in {difference.after}."
     found: list[tuple[Cause, Field | None]] = []
     for field in errors or difference.fields:
         lesser = excuse
         if errors:
             cause = _of_error(api, str(field.expected), str(field.actual))
+            if difference.after and "SEQUENCE" in cause.title:  # the earlier writes decide that
+                lesser = follows
+            elif difference.after and cause.severity < Severity.DETAIL:
+                cause = replace(cause, why=f"{cause.why} {follows}")
         elif api == NOTE:
             title = f"{check_id.partition('/')[0]}: a value derived from responses differs"
             cause = Cause(Severity.DETAIL, title, "A client sees another state than on Kafka.")
@@ -81,7 +85,10 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
         else:
             cause = _of_field(api, field, is_beside_error=field.path.startswith(failed))
             if difference.after and cause.severity < Severity.DETAIL:
-                lesser = f"It may only follow from the difference in {difference.after}."
+                lesser = follows
+            # Returning no records at all is not left open: a consumer would stall.
+            if check_id.startswith("fetch.limits/") and field.actual not in ([], None):
+                lesser = "The protocol leaves open how much a fetch returns within its limits."
         if lesser and not difference.step.endswith(" whole"):
             cause = Cause(
                 max(cause.severity, Severity.DETAIL), cause.title, f"{cause.why} {lesser}"
@@ -109,16 +116,49 @@ def outcome_of(response: Tree) -> str:
     return word if word in INSTEAD else ANSWERED
 
 
+def _of_preparation(difference: Difference) -> Cause:
+    api = difference.api
+    if difference.after:
+        why = f"Its other checks were not judged. The stop may only follow from {difference.after}."
+        return Cause(Severity.DETAIL, "A scenario stops after an earlier difference", why)
+    title = f"A preparation fails{' at ' if api else ''}{api}: {difference.place}"
+    if harmless := _lookup("harmless", f"preparation: {difference.failure.splitlines()[0]}"):
+        return Cause(Severity.DETAIL, title, f"These checks were not judged. {harmless}")
+    why = f"An ordinary request goes wrong, so these checks were not judged. {_purpose(api)}"
+    return Cause(Severity.CLIENTS, title, why)
+
+
 def _of_test(check_id: str, difference: Difference) -> Cause:
+    """Rank a failed test by the gravest mismatch of its comparison."""
     module, _, name = check_id.partition("/")
-    severity, why = _lookup("tests", module) or ("clients", "Clients rely on this behaviour.")
     claim = name.partition("[")[0].removeprefix("test_").replace("_", " ")
-    if harmless := _lookup("harmless", f"{check_id}: {difference.failure.splitlines()[0]}"):
-        severity, why = "detail", harmless
     is_placeholder = any(one.expected == "-1" for one in difference.fields)
-    if is_placeholder and list(_failed_parts(difference.actual, "")):
-        severity, why = "detail", "Beside an error, Kafka returns -1. Few clients read that value."
-    return Cause(Severity[severity.upper()], f"{module}: the test “{claim}” fails", why)
+    if harmless := _lookup("harmless", f"{check_id}: {difference.failure.splitlines()[0]}"):
+        severity, why = Severity.DETAIL, harmless
+    elif is_placeholder and list(_failed_parts(difference.actual, "")):
+        severity, why = (
+            Severity.DETAIL,
+            "Beside an error, Kafka returns -1, which few clients read.",
+        )
+    else:
+        kinds = difference.mismatches or ("",)
+        severity, why = min(_of_mismatch(module, difference, kind) for kind in kinds)
+    return Cause(severity, f"{module}: the test “{claim}” fails", why)
+
+
+def _of_mismatch(module: str, difference: Difference, kind: str) -> tuple[Severity, str]:
+    if kind == NULL_OR_EMPTY:
+        return Severity.DETAIL, NULL_AND_EMPTY
+    if kind not in (OTHER_VALUES, ""):
+        cause = _of_error(difference.api, *kind.split(" -> "))
+        return cause.severity, cause.why
+    rank, danger = _lookup("tests", module) or ("clients", "Clients can misbehave.")
+    worst = f"At worst: {danger[0].lower()}{danger[1:]}"
+    if not kind:
+        return Severity.CLIENTS, f"The test compared no values, so read its failure. {worst}"
+    if list(_failed_parts(difference.actual, "")):
+        return Severity.CLIENTS, "The client gets an error, with other values than on Kafka."
+    return Severity[rank.upper()], worst
 
 
 def _of_outcome(check_id: str, api: str, field: Field) -> Cause:
@@ -168,7 +208,7 @@ def _of_field(api: str, field: Field, *, is_beside_error: bool) -> Cause:
         return Cause(Severity.WORDING, f"{api}: other text in {name}", why)
     if field.expected in (None, [], "") and field.actual in (None, [], ""):
         title = f"{api}: {name} is {'null' if field.actual is None else 'empty'}"
-        return Cause(Severity.DETAIL, title, "Only code that tells null from empty is affected.")
+        return Cause(Severity.DETAIL, title, NULL_AND_EMPTY)
     if is_beside_error:
         why = f"Both brokers return the same error, after which few clients read {name}."
         return Cause(Severity.DETAIL, f"{api}: {name} differs beside an error", why)

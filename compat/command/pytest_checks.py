@@ -4,21 +4,23 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
 from compat.differential.tree import tree_of
 from compat.raw import RawClient
 from kbroker.wire.api_keys import API_TABLE
+from kbroker.wire.errors import ErrorCode
 
 from .areas import area_of_test
-from .results import Check, Difference, Field, Outcome
+from .results import NULL_OR_EMPTY, OTHER_VALUES, Check, Difference, Field, Outcome
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator
+    from collections.abc import Callable, Generator, Iterator
 
-SUITE = Path(__file__).parents[1]
+COMMAND = Path(__file__).parent
+SUITE = COMMAND.parent
 # A skip with such a reason means that the broker lacks something.
 UNSUPPORTED = re.compile(r"is not (served|advertised|finalized)|is refused")
 # Stock clients say so if the broker does not advertise an API that they need.
@@ -43,6 +45,7 @@ class Observer:
         self._on_check = on_check
         self._check: Check | None = None
         self._compared: Field | None = None
+        self._mismatches: tuple[str, ...] = ()
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_logstart(self, nodeid: str) -> None:
@@ -52,6 +55,7 @@ class Observer:
     def pytest_assertrepr_compare(self, op: str, left: object, right: object) -> None:
         expected = _text(right) if op in ("==", "is") else f"{op} {_text(right)}"
         self._compared = Field("", expected, _text(left))
+        self._mismatches = mismatches(right, left) if op == "==" else (OTHER_VALUES,)
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(
@@ -84,6 +88,7 @@ class Observer:
         self, failure: pytest.ExceptionInfo[BaseException], *, is_setup: bool
     ) -> Difference:
         own = [entry for entry in failure.traceback if Path(entry.path).is_relative_to(SUITE)]
+        own = [entry for entry in own if Path(entry.path).parent != COMMAND]  # its time limit
         own = own or [failure.traceback[-1]]
         helper = next((entry.name for entry in own if entry.name in PREPARATIONS), None)
         is_preparation = is_setup or helper is not None
@@ -99,14 +104,42 @@ class Observer:
                 "request": tree_of(request, version),
                 "actual": "no response" if response is None else tree_of(response, version),
             }
+        compared = self._compared if failure.type is AssertionError else None
         return Difference(
             step="",
-            fields=(self._compared,) if self._compared and failure.type is AssertionError else (),
+            fields=(compared,) if compared else (),
+            mismatches=self._mismatches if compared else (),
             failure="\n".join([failure.exconly()[:TEXT_CHARACTERS_MAX], "", *calls]),
             place=f"{failure.typename} {place}",
             is_preparation=is_preparation,
             **exchange,
         )
+
+
+def mismatches(expected: object, actual: object) -> tuple[str, ...]:
+    """Return the ways in which a test's values differ, to rank it and name it in a baseline."""
+    return tuple(sorted(set(_mismatches(expected, actual)))) or (OTHER_VALUES,)
+
+
+def _mismatches(expected: Any, actual: Any) -> Iterator[str]:
+    both = expected, actual
+    if expected == actual:
+        return
+    if all(isinstance(one, dict) for one in both) and expected.keys() == actual.keys():
+        for key in expected:
+            yield from _mismatches(expected[key], actual[key])
+    elif all(isinstance(one, list | tuple) for one in both) and len(expected) == len(actual):
+        for pair in zip(expected, actual, strict=True):
+            yield from _mismatches(*pair)
+    elif all(one in (None, "", b"", []) for one in both):
+        yield NULL_OR_EMPTY
+    elif all(isinstance(one, str) and one in ErrorCode.__members__ for one in both):
+        yield f"{expected} -> {actual}"
+    elif isinstance(expected, ErrorCode) and isinstance(actual, int):
+        name = next((code.name for code in ErrorCode if code == actual), actual)
+        yield f"{expected.name} -> {name}"
+    else:
+        yield OTHER_VALUES
 
 
 def _text(value: object) -> str:

@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from compat.differential.tree import Tree
 
 ORDER = " (order)"  # ends the path of a list that has Kafka's entries in another order
+# The mismatches of a test's comparison, besides "EXPECTED -> ACTUAL" for two error codes.
+NULL_OR_EMPTY, OTHER_VALUES = "null or empty", "other values"
 
 
 class Outcome(StrEnum):
@@ -45,7 +47,7 @@ class Difference:
     `expected` and `actual` are normalised responses. A test has a `failure`, and no recorded
     response: its `request` and `actual` are its last exchange, if it had one. The same goes for
     a failed preparation, which leaves its check not judged. `place` names a failure in words
-    that are the same in every run.
+    that are the same in every run, and `mismatches` does so for the values that it compared.
     """
 
     step: str
@@ -57,6 +59,7 @@ class Difference:
     fields: tuple[Field, ...] = ()
     failure: str = ""
     place: str = ""
+    mismatches: tuple[str, ...] = ()
     is_preparation: bool = False
     after: str = ""  # an earlier write of the scenario after which the brokers' states differ
 

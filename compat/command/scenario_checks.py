@@ -153,8 +153,11 @@ def _why_not_reached(
     misread = "" if kind == NoAnswer.__name__ else offer.lacks_newest(last.api)
     if lack := offer.lacks(last.api, last.version) or misread:
         return verdict(lack, "")
-    if differences:
-        return verdict("", f"{scenario.name} stopped after a difference in {differences[-1].api}")
+    earlier = differences[-1] if differences else None
+    stopped = f"{scenario.name} stopped after a difference in {earlier.api}" if earlier else ""
+    if earlier and (earlier.step, earlier.api) == (last.step, last.api) and _fails(earlier):
+        return verdict("", stopped)
+    # The stop is a difference of its own, or a baseline with the earlier one would accept it.
     failed = Difference(
         step="",
         api=last.api,
@@ -164,8 +167,18 @@ def _why_not_reached(
         failure=played.end,
         place=f"{kind} in {played.end.rpartition('(')[2].rstrip(')')}",
         is_preparation=True,
+        after=_named(earlier) if earlier else "",
     )
-    return verdict("", f"a preparation failed at {last.api or 'its start'}", failed)
+    return verdict("", stopped or f"a preparation failed at {last.api or 'its start'}", failed)
+
+
+def _fails(difference: Difference) -> bool:
+    """Return whether a step has another error code than on Kafka, or no response."""
+    return any(not one.path or one.path.endswith("error_code") for one in difference.fields)
+
+
+def _named(difference: Difference) -> str:
+    return f"{difference.api} at “{difference.step}”"
 
 
 def _differences(
@@ -189,7 +202,7 @@ def _differences(
         )
         yield key, difference
         if not READS.match(entry.api) and any(map(_parts_the_states, fields)):
-            after = f"{entry.api} at “{entry.step}”"
+            after = _named(difference)
 
 
 def _parts_the_states(field: Field) -> bool:

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     Document = Mapping[str, Any]
 
 FINDINGS_MAX = 10  # in the terminal, and for one check in JUnit
+REASONS_MAX = 4
 LINE_CHARACTERS_MAX = 600
 COLUMNS = [outcome.name.lower() for outcome in Outcome]
 
@@ -35,9 +36,15 @@ def headline(document: Document) -> str:
 
 
 def remarks(document: Document) -> list[str]:
-    """Return the run's notes, and what it left behind."""
-    left = document["left_behind"]
-    return document["notes"] + ([f"Could not be removed: {', '.join(left)}"] if left else [])
+    """Return the run's notes, why checks have no verdict, and what it left behind."""
+    found = list(document["notes"])
+    if rows := unjudged(document):
+        share = f"{sum(count for *_, count in rows)} of {len(document['checks'])}"
+        reasons = "; ".join(f"{cut(why, 100)} ({count})" for _, why, count in rows[:REASONS_MAX])
+        found.append(f"{share} checks have no verdict. The commonest reasons: {reasons}.")
+    if left := document["left_behind"]:
+        found.append(f"Could not be removed: {', '.join(left)}")
+    return found
 
 
 def unjudged(document: Document) -> list[tuple[str, str, int]]:

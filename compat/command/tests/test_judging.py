@@ -10,13 +10,15 @@ from pathlib import Path
 import pytest
 
 from compat.command.areas import area_of_api, area_of_test
-from compat.command.results import ORDER, Field, Outcome, selects
+from compat.command.pytest_checks import mismatches
+from compat.command.results import NULL_OR_EMPTY, ORDER, OTHER_VALUES, Field, Outcome, selects
 from compat.command.scenario_checks import scenario_checks
 from compat.differential.normal import Names
 from compat.differential.peer import Entry
 from compat.differential.playing import Played
 from compat.differential.recording import Recording
 from compat.differential.scenarios import Scenario
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceRequest
 
 EQUAL, DIFFERENT, NOT_SUPPORTED, NOT_JUDGED = Outcome
@@ -83,6 +85,15 @@ def test_the_steps_after_an_early_end_are_not_judged_and_not_equal():
     ]
     assert (write.outcome, read.outcome) == (DIFFERENT, NOT_JUDGED)
     assert (read.not_compared, read.differences) == (["read again"], [])
+
+
+def test_a_scenario_that_stops_after_an_unrelated_difference_reports_the_stop_too():
+    worded = answered(WRITE, error_message="other words")
+    stuck = Entry("preparation", "Fetch", 12, {}, "silent")
+    write, read = judged([WRITE, READ], [worded], end="NoAnswer: x (until)", latest=stuck)
+    assert (write.outcome, read.outcome) == (DIFFERENT, NOT_JUDGED)
+    (stop,) = read.differences
+    assert (stop.is_preparation, stop.after) == (True, "Produce at “write”")
 
 
 def test_a_failed_preparation_is_blamed_on_its_own_api():
@@ -185,6 +196,22 @@ def test_a_word_selects_whole_parts_of_an_id():
     assert [selects(word, "fetch.offsets/Fetch/v12") for word in words] == [1, 1, 1, 0, 0]
 
 
+@pytest.mark.parametrize(
+    ("expected", "actual", "found"),
+    [
+        ({0: (9, ""), 1: (-1, [])}, {0: (9, None), 1: (-1, None)}, (NULL_OR_EMPTY,)),
+        ({0: (9, "")}, {0: (8, None)}, (NULL_OR_EMPTY, OTHER_VALUES)),
+        ([(ErrorCode.NONE, 1)], [(3, 1)], ("NONE -> UNKNOWN_TOPIC_OR_PARTITION",)),
+        ("INVALID_RECORD", "NONE", ("INVALID_RECORD -> NONE",)),
+        ([1, 2], [1], (OTHER_VALUES,)),
+        ({1: 2}, {2: 2}, (OTHER_VALUES,)),
+        (0, None, (OTHER_VALUES,)),
+    ],
+)
+def test_a_failed_comparison_is_reduced_to_its_kinds_of_mismatch(expected, actual, found):
+    assert mismatches(expected, actual) == found
+
+
 TESTS = """
 import pytest
 from compat.raw import RawClient
@@ -225,6 +252,7 @@ def test_a_pytest_session_gives_checks_with_what_was_expected_and_the_last_excha
     (failed,), (unprepared,) = checks[1].differences, checks[2].differences
     assert (checks[1].id, checks[1].area) == ("behaviour.fetch/test_fails", "fetch")
     assert failed.fields == (Field("", "3", "4"),)
+    assert failed.mismatches == (OTHER_VALUES,)
     assert failed.place == "AssertionError at assert came == 3"
     assert (failed.api, failed.actual["error_code"]) == ("ApiVersions", "UNSUPPORTED_VERSION")
     assert (unprepared.is_preparation, unprepared.api, unprepared.fields) == (True, "", ())

@@ -14,7 +14,15 @@ import pytest
 from compat.command.baseline import BaselineError, read_baseline
 from compat.command.reports import SUFFIXES, conclude
 from compat.command.reports.document import EXAMPLES_MAX, document_of
-from compat.command.results import Check, Difference, Field, Outcome, Run
+from compat.command.results import (
+    NULL_OR_EMPTY,
+    OTHER_VALUES,
+    Check,
+    Difference,
+    Field,
+    Outcome,
+    Run,
+)
 from compat.differential.compare import unequal
 
 HOSTILE = "<script>alert(1)</script>\x1b[2J\x00\ud800\uffff\u202e]]>\nNo differences"
@@ -112,6 +120,15 @@ def test_every_report_has_the_counts_by_area(written):
     assert all("a-topic" in texts[form] for form in ("", ".html", ".json"))
 
 
+def test_the_summary_and_the_page_give_the_commonest_reasons_for_checks_without_a_verdict(written):
+    rare = [Check("x", "fetch", reason=f"rare {n}") for n in range(9)]
+    texts = written(run_of(EQUAL, *rare, UNSUPPORTED, UNSUPPORTED))
+    said = "11 of 12 checks have no verdict. The commonest reasons: Fetch v18 is not advertised (2)"
+    assert said in texts[""]
+    assert said in texts[".html"]
+    assert "no verdict" not in written(run_of(EQUAL))[""]
+
+
 def test_every_report_says_why_a_run_ended_early(written):
     texts = written(run_of(EQUAL, ended="the broker died"))
     assert all("the broker died" in text for text in texts.values())
@@ -144,7 +161,33 @@ def test_the_manual_names_every_key_of_the_json():
         (differing({}, "silent"), "breaks clients", "times out"),
         (differing({}, "garbled: 1 bytes follow ProduceResponse"), "detail", "Most clients"),
         (differing("closed", {}), "detail", "Kafka closes"),
-        (failed(), "risks data", "retries can duplicate"),
+        (failed(mismatches=(OTHER_VALUES,)), "risks data", "retries can duplicate"),
+        (failed(mismatches=(NULL_OR_EMPTY, OTHER_VALUES)), "risks data", "retries can"),
+        (failed(mismatches=(NULL_OR_EMPTY,)), "detail", "null from empty"),
+        (failed(mismatches=("NONE -> INVALID_RECORD",)), "breaks clients", "is refused"),
+        (failed(mismatches=("PRODUCER_FENCED -> NONE",), api="EndTxn"), "risks data", "replaced"),
+        (failed(mismatches=("INVALID_RECORD -> INVALID_REQUEST",)), "detail", "fails the call"),
+        (failed(), "breaks clients", "compared no values"),
+        (
+            failed(mismatches=(OTHER_VALUES,), actual={"error_code": "UNSTABLE_OFFSET_COMMIT"}),
+            "breaks clients",
+            "gets an error",
+        ),
+        (failed(is_preparation=True, after="Produce"), "detail", "may only follow"),
+        (error("PRODUCER_FENCED", "NONE", after="x"), "risks data", "only follow"),
+        (error("OUT_OF_ORDER_SEQUENCE_NUMBER", "NONE", after="x"), "detail", "only follow"),
+        (differing({}, "silent", name="frames.pipelined"), "breaks clients", "times out"),
+        (error("NONE", "CORRUPT_MESSAGE", api="Fetch", name="fetch.limits"), "breaks clients", ""),
+        (
+            differing({"records": [1]}, {"records": []}, api="Fetch", name="fetch.limits"),
+            "risks data",
+            "other records",
+        ),
+        (
+            differing({"records": [1, 2]}, {"records": [1]}, api="Fetch", name="fetch.limits"),
+            "detail",
+            "leaves open",
+        ),
         (
             differing(*({"error_code": "INVALID_RECORD", "base_offset": n} for n in (-1, 0))),
             "detail",
@@ -238,11 +281,15 @@ KNOWN = differing({"base_offset": 1, "index": 0}, {"base_offset": 2, "index": 0}
         differing({"base_offset": 1}, {"base_offset": 2}, step="two"),
         differing({"base_offset": 1}, {"base_offset": 2}, name="a.c"),
         error("NONE", "CORRUPT_MESSAGE"),
-        failed("AssertionError at assert c"),
+        failed("AssertionError at assert c", mismatches=(NULL_OR_EMPTY,)),
+        failed(mismatches=(NULL_OR_EMPTY, OTHER_VALUES)),
+        failed(mismatches=("NONE -> INVALID_RECORD",)),
+        differing({"group_state": "Stable"}, {"group_state": "Dead"}, api="ListGroups"),
     ],
 )
 def test_a_baseline_accepts_its_differences_but_no_new_one_in_the_same_check(accepting, new):
-    known = KNOWN, error("NONE", "INVALID_RECORD"), failed()
+    state = differing({"group_state": "Stable"}, {"group_state": "Empty"}, api="ListGroups")
+    known = KNOWN, error("NONE", "INVALID_RECORD"), failed(mismatches=(NULL_OR_EMPTY,)), state
     baseline = accepting(*known)
     assert conclude(run_of(*known), baseline=baseline) == 0
     assert conclude(run_of(*known, new), baseline=baseline) == 1
