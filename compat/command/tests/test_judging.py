@@ -160,6 +160,19 @@ def test_another_order_is_one_difference_and_a_rack_is_none():
     assert check.differences[0].fields == (Field(f"partitions{ORDER}", ["0", "1"], ["1", "0"]),)
 
 
+@pytest.mark.parametrize(("theirs", "ours"), [(None, ""), ("a", None), ("a", "b")])
+def test_an_empty_missing_or_wrong_rack_is_a_difference(theirs, ours):
+    steps = ([answered(READ, brokers=[{"rack": rack}])] for rack in (theirs, ours))
+    assert outcomes(judged(*steps)) == [DIFFERENT]
+
+
+def test_silence_in_an_advertised_version_is_a_difference_even_if_a_newer_one_is_missing():
+    latest = Entry("preparation", "CreateTopics", 4, {}, "silent")
+    served = KAFKA | {CREATE_TOPICS: range(2, 5)}
+    (check,) = judged([READ], [], served=served, end="NoAnswer: x (answer)", latest=latest)
+    assert (check.outcome, len(check.differences)) == (NOT_JUDGED, 1)
+
+
 def test_one_producer_id_too_many_does_not_make_all_later_ones_differ():
     def steps(*ids):
         return [Entry(f"{i}", "Produce", 13, {}, {"producer_id": n}) for i, n in enumerate(ids)]

@@ -147,6 +147,7 @@ def test_the_manual_names_every_key_of_the_json():
     ("check", "severity", "why"),
     [
         (error("OUT_OF_ORDER_SEQUENCE_NUMBER", "NONE"), "risks data", "reordered batches"),
+        (error("OUT_OF_ORDER_SEQUENCE_NUMBER", "DUPLICATE_SEQUENCE_NUMBER"), "risks data", "Lost"),
         (error("ILLEGAL_GENERATION", "NONE", api="OffsetCommit"), "risks data", "former owner"),
         (error("ILLEGAL_GENERATION", "NONE", api="Heartbeat"), "breaks clients", "joins again"),
         (error("NONE", "INVALID_RECORD"), "breaks clients", "Kafka accepts is refused"),
@@ -294,6 +295,27 @@ def test_a_baseline_accepts_its_differences_but_no_new_one_in_the_same_check(acc
     assert conclude(run_of(*known), baseline=baseline) == 0
     assert conclude(run_of(*known, new), baseline=baseline) == 1
     assert [one["accepted"] for one in findings(*known, new, baseline=baseline)].count(False) == 1
+
+
+@pytest.mark.parametrize(
+    ("expected", "known", "new"),
+    [({"responses": [1, 2]}, {"responses": [1]}, {"responses": []}), ({}, "closed", "silent")],
+)
+def test_a_baseline_accepts_no_other_length_or_outcome(accepting, expected, known, new):
+    baseline = accepting(differing(expected, known))
+    assert conclude(run_of(differing(expected, new)), baseline=baseline) == 1
+
+
+def test_new_differences_come_before_graver_accepted_ones(accepting):
+    new = differing({"error_message": "a"}, {"error_message": "b"})
+    found = findings(KNOWN, new, baseline=accepting(KNOWN))
+    assert [one["severity"] for one in found] == ["wording", "risks data"]
+
+
+def test_a_preparation_stays_in_the_baseline_while_it_fails_in_another_way(accepting):
+    baseline = accepting(failed(name="a.equal/Fetch/v5", is_preparation=True))
+    other = failed("OSError in x", name="a.equal/Fetch/v5", is_preparation=True)
+    assert (len(baseline.gone([EQUAL])), baseline.gone([EQUAL, other])) == (1, [])
 
 
 def test_accepted_differences_still_count_as_different_and_are_skipped_in_junit(accepting, written):
