@@ -186,7 +186,7 @@ def _group_configs(asker: Asker, mark: str) -> list[str]:
     if names:
         emptied = [AlterConfigsResource(resource_type=GROUP, resource_name=name) for name in names]
         asker.newest(AlterConfigsRequest(resources=emptied))
-    return names
+    return [f"the configs of {name}" for name in names]
 
 
 def _topics(asker: Asker, mark: str) -> list[str]:
