@@ -11,6 +11,7 @@ import re
 import time
 from contextlib import chdir
 from functools import cache
+from math import inf
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -55,14 +56,19 @@ class Login:
         tls = self._security.tls
         return plain if tls is None else tls.wrap_socket(plain, server_hostname=host)
 
-    def authenticate(self, raw: RawClient) -> None:
-        """Log in with SASL, if the file asks for it. Raises LoginFailed."""
+    def authenticate(self, raw: RawClient) -> float:
+        """Log in with SASL, if the file asks for it. Raises LoginFailed.
+
+        Return the seconds after which the session must be renewed.
+        """
+        import trio
+
         from kbroker.client.errors import AuthenticationFailed
         from kbroker.client.security import log_in
 
         sasl = self._security.sasl
         if sasl is None:
-            return
+            return inf
 
         async def ask(request: Any, response: Any) -> Any:
             return raw.ask(request, 1, response)  # Apache Kafka has both APIs' v1 since 2.2
@@ -70,8 +76,11 @@ class Login:
         def failure(reason: str) -> AuthenticationFailed:
             return AuthenticationFailed(reason)
 
+        async def lifetime_s() -> float:
+            return await log_in(sasl, ask, failure) - trio.current_time()
+
         try:
-            _run(log_in, sasl, ask, failure)
+            return trio.run(lifetime_s)
         except AuthenticationFailed as error:
             raise LoginFailed(str(error)) from error
 
@@ -123,8 +132,10 @@ class Login:
 
     def _bearer(self) -> tuple[str, dict[str, str]]:
         """Return a token and its extensions, from the first message of a login (RFC 7628)."""
+        import trio
+
         assert self._security.sasl is not None
-        exchange: ClientExchange = _run(self._security.sasl.begin)
+        exchange: ClientExchange = trio.run(self._security.sasl.begin)
         pairs = dict(one.split("=", 1) for one in next(exchange).decode().split("\x01")[1:] if one)
         return pairs.pop("auth").removeprefix("Bearer "), pairs
 
@@ -188,9 +199,3 @@ def for_aiokafka(bootstrap: str) -> dict[str, Any]:
     from aiokafka.abc import AbstractTokenProvider
 
     return options | login.for_python(AbstractTokenProvider, is_async=True)
-
-
-def _run(function: Any, *arguments: Any) -> Any:
-    import trio
-
-    return trio.run(function, *arguments)

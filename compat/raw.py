@@ -10,6 +10,7 @@ import ssl
 import struct
 import time
 from dataclasses import dataclass, field
+from math import inf
 from typing import TYPE_CHECKING, ClassVar, Self, TypeVar
 
 if TYPE_CHECKING:
@@ -60,19 +61,26 @@ class RawClient:
         self._correlation_id = 0
         self._sent: dict[int, Message] = {}  # by correlation id, until the response is read
         self._is_logging_in = False
+        self._renew_at = inf  # the SASL session
+        self._unanswered: float = 0  # frames; infinite once that is unknown
         if terms is not None and terms.login is not None:
-            self._log_in(terms.login, host)
+            try:
+                self._socket = terms.login.wrap(self._socket, host)
+                self._log_in(terms.login)
+            except BaseException:
+                self.close()
+                raise
 
-    def _log_in(self, login: Login, host: str) -> None:
-        """Log in, unseen by whoever notes a test's requests: these hold secrets."""
-        self._is_logging_in = True
+    def _log_in(self, login: Login) -> None:
+        """Log in or renew the session, unseen by tests and reports: the requests hold secrets."""
+        before = self._correlation_id, RawClient.latest
+        self._is_logging_in, self._renew_at = True, inf
         try:
-            self._socket = login.wrap(self._socket, host)
-            login.authenticate(self)
-        except BaseException:
-            self.close()
-            raise
-        self._is_logging_in, self._correlation_id = False, 0
+            lifetime_s = login.authenticate(self)
+        finally:
+            self._is_logging_in = False
+            self._correlation_id, RawClient.latest = before
+        self._renew_at = time.monotonic() + lifetime_s
 
     @classmethod
     def capped(cls, timeout_s: float) -> float:
@@ -148,7 +156,11 @@ class RawClient:
 
     def send_frame(self, frame: bytes) -> None:
         """Send a frame with its size in front. Several may be under way."""
-        self.send_bytes(struct.pack(">i", len(frame)) + frame)
+        login = self.terms and self.terms.login
+        if login and not self._unanswered and time.monotonic() > self._renew_at:
+            self._log_in(login)
+        self._send(struct.pack(">i", len(frame)) + frame)
+        self._unanswered += 1
 
     def send_bytes(self, data: bytes) -> None:
         """Send bytes as they are, sizes and all.
@@ -156,6 +168,10 @@ class RawClient:
         Raises ConnectionClosed if the broker has closed the connection, and this end knows of it.
         Raises Unsafe, and sends nothing, if the guard objects.
         """
+        self._send(data)
+        self._unanswered = inf
+
+    def _send(self, data: bytes) -> None:
         if self.terms is not None:
             self.terms.guard.check(data)
         try:
@@ -171,6 +187,7 @@ class RawClient:
         (size,) = struct.unpack(">i", self._read_exactly(4))
         if not 0 <= size <= FRAME_BYTES_MAX:
             raise ValueError(f"a frame of {size} bytes")
+        self._unanswered -= 1
         return self._read_exactly(size)
 
     def _read_exactly(self, size: int) -> bytes:
