@@ -345,6 +345,12 @@ def transactions(request: pytest.FixtureRequest, broker: Broker) -> int:
     return features.get("transaction.version", 0)
 
 
+@pytest.fixture(scope="session")
+def clock_skew_ms(request: pytest.FixtureRequest) -> int:
+    """Provide how far the broker's clock may be from ours, since it may be another machine's."""
+    return 60_000 if request.config.getoption("bootstrap") else 0
+
+
 @pytest.fixture
 def new_broker(
     start_broker: Callable[[Mapping[str, str]], BrokerProcess],

@@ -31,14 +31,14 @@ pytestmark = [pytest.mark.item(8)]
 
 @pytest.mark.parametrize("codec", list(Codec))
 def test_log_append_time_is_returned_to_the_producer_and_stored(
-    raw: RawClient, unique: Callable[[str], str], codec: Codec
+    raw: RawClient, unique: Callable[[str], str], codec: Codec, clock_skew_ms: int
 ) -> None:
     name = unique("append-time")
     topic_id = make_topic(raw, name, message_timestamp_type="LogAppendTime")
     sent = batch(b"a", b"b", timestamps=[1, 99_999_999_999_999], codec=codec)
-    before = now_ms()
+    before = now_ms() - clock_skew_ms
     answer = produce(raw, name, sent)
-    after = now_ms()
+    after = now_ms() + clock_skew_ms
     assert answer.error_code == 0
     assert before <= answer.log_append_time_ms <= after
     stored = fetch(raw, fetch_request(topic_id, 0))

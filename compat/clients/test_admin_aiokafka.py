@@ -99,7 +99,8 @@ def test_aiokafka_lists_and_describes_groups(
     clients["aiokafka"].commit(broker.bootstrap, group, topic, 0, Position(7, "m"), wait=True)
 
     async def work(admin: Any) -> None:
-        assert group in {one[0] for one in await admin.list_consumer_groups()}
+        is_listed = group in {one[0] for one in await admin.list_consumer_groups()}
+        assert is_listed  # a failure must not print other people's groups
         (response,) = await admin.describe_consumer_groups([group])
         ((error, name, state, *_),) = response.groups
         assert (error, name, state) == (0, group, "Empty")

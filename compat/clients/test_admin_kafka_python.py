@@ -142,7 +142,8 @@ def test_kafka_python_lists_describes_and_deletes_groups(
     offsets = admin.list_group_offsets({group: None})[group]
     assert {tp.partition for tp in offsets} == {1}
     admin.delete_groups([group])
-    assert group not in {one["group_id"] for one in admin.list_groups()}
+    is_listed = group in {one["group_id"] for one in admin.list_groups()}
+    assert not is_listed  # a failure must not print other people's groups
 
 
 def test_kafka_python_lists_earliest_latest_and_max_timestamp_offsets(

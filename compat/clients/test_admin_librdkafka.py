@@ -71,7 +71,8 @@ def test_validate_only_creates_no_topic(admin: AdminClient, unique: Callable[[st
     topic = unique("topic")
     (checked,) = admin.create_topics([NewTopic(topic, 3, 1)], validate_only=True).values()
     assert error_name(checked) == ""
-    assert topic not in admin.list_topics(timeout=TIMEOUT_S).topics
+    is_listed = topic in admin.list_topics(timeout=TIMEOUT_S).topics
+    assert not is_listed  # a failure must not print other people's topics
 
 
 def test_librdkafka_adds_partitions_to_a_topic(
@@ -127,7 +128,8 @@ def test_librdkafka_lists_describes_and_deletes_groups(
     topic, group = new_topic(), unique("group")
     clients["librdkafka"].commit(broker.bootstrap, group, topic, 0, Position(7, ""), wait=True)
     listed = admin.list_consumer_groups(request_timeout=TIMEOUT_S).result(TIMEOUT_S).valid
-    assert group in {one.group_id for one in listed}
+    is_listed = group in {one.group_id for one in listed}
+    assert is_listed  # a failure must not print other people's groups
     described = admin.describe_consumer_groups([group])[group].result(TIMEOUT_S)
     assert described.state.name == "EMPTY"
     asked = [ConsumerGroupTopicPartitions(group)]

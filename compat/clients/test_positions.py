@@ -71,15 +71,19 @@ def test_a_client_finds_the_earliest_and_latest_offsets(
 
 @pytest.mark.parametrize("codec", ["none", "zstd"])
 def test_log_append_time_replaces_the_producers_timestamps(
-    broker: Broker, client: StockClient, new_topic: Callable[..., str], codec: str
+    broker: Broker,
+    client: StockClient,
+    new_topic: Callable[..., str],
+    codec: str,
+    clock_skew_ms: int,
 ) -> None:
     topic = new_topic(2, message_timestamp_type="LogAppendTime")
     sent = [
         Record(partition=i % 2, value=b"v", timestamp_ms=now_ms() - 3_600_000) for i in range(10)
     ]
-    before_ms = now_ms()
+    before_ms = now_ms() - clock_skew_ms
     client.produce(broker.bootstrap, topic, sent, codec=codec)
-    after_ms = now_ms()
+    after_ms = now_ms() + clock_skew_ms
     found = client.read(broker.bootstrap, {topic: 10})[topic]
     assert len(found) == len(sent)
     assert all(before_ms <= one.record.timestamp_ms <= after_ms for one in found)
