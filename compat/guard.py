@@ -88,6 +88,7 @@ class Guard:
     foreign_topic_ids: frozenset[bytes] = frozenset()
     is_disposable: bool = False
     foreign_names: frozenset[str] = frozenset()  # of the topics and groups that were there before
+    verifies_transactions: bool = True  # whether the broker refuses writes outside an open one
     refusal: str = ""  # the last one, for a caller that cannot catch it
     _own_topic_ids: set[bytes] = field(default_factory=set)
     _own_sessions: set[int] = field(default_factory=set)
@@ -123,7 +124,7 @@ class Guard:
             shown = [
                 one
                 for one in getattr(response, items)
-                if self._shows(getattr(one, name)) or _is_echo(one) or _is_internal(one)
+                if self._shows(getattr(one, name)) or self._is_echo(one) or _is_internal(one)
             ]
             setattr(response, items, shown)
         if key == ApiKey.FETCH:
@@ -146,6 +147,13 @@ class Guard:
     def _shows(self, name: str | None) -> bool:
         """Return whether a listing may have a name. On a disposable broker, some lack the mark."""
         return self.owns(name) or (self.is_disposable and name not in self.foreign_names)
+
+    def _is_echo(self, element: Any) -> bool:
+        """Return whether an element only says that a name or id of the request is of no use."""
+        name = getattr(element, "name", None) or ""
+        if name in self.foreign_names and LEGAL_TOPIC.fullmatch(name):
+            return False
+        return bool(getattr(element, "error_code", 0)) and not getattr(element, "partitions", None)
 
     def _check_frame(self, frame: memoryview) -> None:
         try:
@@ -178,6 +186,9 @@ class Guard:
                     made = (*part.state_changelog_topics, *part.repartition_source_topics)
                     if any(one.partitions > PARTITIONS_MAX for one in made):
                         return f"asks for over {PARTITIONS_MAX} partitions"
+            case ApiKey.TXN_OFFSET_COMMIT if not self.verifies_transactions:
+                # No marker would ever end it, and __consumer_offsets would not be compacted again.
+                return "could leave a hanging transaction, since the broker does not verify it"
             case ApiKey.ELECT_LEADERS if not request.topic_partitions:
                 return "is for all partitions"
             case ApiKey.DESCRIBE_TOPIC_PARTITIONS if not request.topics:
@@ -221,11 +232,6 @@ class Guard:
                 if may_exist or (writes and (kind == "topic" or not is_nothing)):
                     return f"names a {kind} that is not the run's own"
         return None
-
-
-def _is_echo(element: Any) -> bool:
-    """Return whether an element only says that a name or id of the request is of no use."""
-    return bool(getattr(element, "error_code", 0)) and not getattr(element, "partitions", None)
 
 
 def _is_internal(element: Any) -> bool:

@@ -13,11 +13,12 @@ from typing import TYPE_CHECKING, Any
 from compat.guard import GROUP
 from compat.raw import RawClient
 from kbroker.wire.api_keys import API_TABLE
-from kbroker.wire.errors import ProtocolError
+from kbroker.wire.errors import ErrorCode, ProtocolError
 from kbroker.wire.messages.alter_configs import AlterConfigsRequest, AlterConfigsResource
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
+from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
@@ -52,6 +53,8 @@ HEARTBEATING: dict[str, tuple[Any, Any]] = {
     "streams": (StreamsGroupDescribeRequest, StreamsGroupHeartbeatRequest),
 }
 FAILURES = (OSError, ValueError, ProtocolError)
+NO_RIGHTS = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
+NO_DELETION = (*NO_RIGHTS, ErrorCode.TOPIC_DELETION_DISABLED, ErrorCode.POLICY_VIOLATION)
 
 
 class NotServed(ValueError):
@@ -88,6 +91,27 @@ class Asker(RawClient):
 def made_by(session: str) -> str:
     """Return the text that every name of a session contains."""
     return f"-{session}-"
+
+
+def why_unfit(broker: Broker, session: str) -> str | None:
+    """Create and delete one topic. Return why a session should not make many more, or None."""
+    topic = CreatableTopic(name=f"trial{made_by(session)}0", num_partitions=1, replication_factor=1)
+    try:
+        with Asker(broker.host, broker.port) as asker:
+            if asker.version(CreateTopicsRequest) < 0:
+                return None
+            if asker.version(DeleteTopicsRequest) < 0:
+                return "it could not remove its topics, since DeleteTopics is not advertised"
+            made = asker.newest(CreateTopicsRequest(topics=[topic], timeout_ms=30_000)).topics
+            for code in (one.error_code for one in made if one.error_code in NO_RIGHTS):
+                return f"it may not create topics ({ErrorCode(code).name})"
+            deletion = DeleteTopicsRequest(topic_names=[topic.name], timeout_ms=30_000)
+            deleted = asker.newest(deletion, NAMES_ONLY).responses
+    except FAILURES:
+        return None  # the checks will report it
+    for code in (one.error_code for one in deleted if one.error_code in NO_DELETION):
+        return f"it could not remove its topics ({ErrorCode(code).name})"
+    return None
 
 
 def remove(broker: Broker, session: str) -> list[str]:

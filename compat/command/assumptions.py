@@ -30,18 +30,19 @@ if TYPE_CHECKING:
 DISPOSABLE = "needs --disposable"
 ONE_BROKER = "assumes a cluster of one broker"
 AUTO_CREATION = "auto.create.topics.enable"
-UNAUTHORIZED = re.compile(r"\w+_AUTHORIZATION_FAILED|\w+AuthorizationFailed")
+UNAUTHORIZED = re.compile(
+    r"\w+_AUTHORIZATION_FAILED|\w+AuthorizationFailed|\berror_code=(29|30|31|53)\b"
+)
 
 # The guard stops the heart of these, and what remains would mean nothing.
 CHANGING = (
     r"^(frames\.(?!pipelined)|features\.|quotas\.|log_dirs\.|group_offsets\.unnamed)"
-    r"|^twice_groups\.protocols"  # Apache Kafka cannot delete its groups afterwards
     r"|^(boundaries|twice)\."  # extreme values in every field, of which some brokers die
     r"|^twice_groups\.protocols"  # kills kfake, and leaves a group that Kafka cannot delete
     r"|^admin\.config_resources/\S+ v\d( \[(16)?\]|$)"
 )
 # These would wait in vain, so they do not start.
-NEED_AUTO_CREATION = r"^metadata\.auto_created|^behaviour\.topics/.*auto"
+NEED_AUTO_CREATION = r"^metadata\.auto_created|^behaviour\.topics/.*auto|created_by_the_first"
 NEED_DELETION = r"^deleted_topics|delete|made_again|come_and_go|that_change"
 NEED_ONE_BROKER = (
     r"^(boundaries|consumer_|group|share_|static_|streams_|transactions|twice\.|twice_groups"
@@ -56,7 +57,8 @@ SEE_OTHER_BROKERS = (
 )
 MISROUTED = re.compile(r"NOT_COORDINATOR|NOT_LEADER_OR_FOLLOWER")
 SEE_THE_NODE_ID = r"/DescribeConfigs .*resource (4|8) "
-SEE_A_LOGIN = r"Sasl|Token|gone_members/.*(queued|\[end)"  # TLS cannot close half a connection
+# TLS cannot close half a connection, and a certificate need not name the host's IP addresses.
+SEE_A_LOGIN = r"Sasl|Token|gone_members/.*(queued|\[end)|^behaviour\.addresses"
 SEE_SETTINGS = {
     r"authorizer\.class\.name": r"Acls|operations",
     r"broker\.rack": r"^behaviour\.cluster/",
@@ -96,6 +98,7 @@ class Doubts:
         self._doubts: list[Doubt] = []
         self._touched: set[str] = set()  # the names of configs whose descriptions may differ
         self._node_ids = list(plan.target.nodes) if plan.target else []
+        self._is_refused = plan.target is not None and plan.target.refuses_us
         if plan.target is None:
             return
         touched = _touched_settings(plan.target, recording)
@@ -120,12 +123,17 @@ class Doubts:
         for one in check.differences:
             name = check.id if "/test_" in check.id else _step_name(check.id, one.step)
             found = next((d.reason for d in self._doubts if re.search(d.pattern, name)), "")
-            if refusal := UNAUTHORIZED.search(f"{one.failure} {[f.actual for f in one.fields]}"):
+            # A failure's `actual` is the last response before it.
+            said = [f.actual for f in one.fields], one.failure and one.actual, one.failure
+            if refusal := UNAUTHORIZED.search(str(said)):
                 found = found or (f"the login lacks rights: {refusal[0]}" if self.has_acls else "")
             if one.fields and all(
                 f.path == "throttle_time_ms" and not f.expected for f in one.fields
             ):
                 found = found or "a quota throttles the run"
+            paths = [f.path or name for f in one.fields] or [name]
+            if self.has_acls and all("authorized_operations" in path for path in paths):
+                found = found or "the login lacks rights: the broker lists fewer operations"
             if one.fields and all(map(self._is_the_node_id_by_chance, one.fields)):
                 found = found or "needs a broker with node id 1"
             if len(self._node_ids) > 1 and MISROUTED.search(one.failure):
@@ -145,7 +153,7 @@ class Doubts:
 
     @property
     def has_acls(self) -> bool:
-        return login.chosen() is not None or "authorizer.class.name" in self._touched
+        return self._is_refused or bool(login.chosen()) or "authorizer.class.name" in self._touched
 
     def without_settings(self, played: Played) -> Played:
         """Return a transcript without the other brokers, and the configs that someone has set."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 import tempfile
 import time
 from pathlib import Path
@@ -11,7 +12,7 @@ from typing import TYPE_CHECKING
 from compat import login
 from compat.differential.recording import recorded
 from compat.differential.run import new_seed
-from compat.leftovers import FAILURES, remove
+from compat.leftovers import FAILURES, made_by, remove, why_unfit
 from kbroker.commands.shared.remote import bootstrap_of, command_config_of, parse_bootstrap
 from kbroker.local.inputs import UserError
 from kbroker.releases.release import UnknownRelease, find_release
@@ -23,6 +24,7 @@ from .progress import progress
 from .redacting import redact
 from .reports import SUFFIXES, conclude
 from .results import Run, selects
+from .slowness import TOO_SLOW
 from .supervising import Worker, noting_signals
 from .target import session_of, survey
 from .watching import Watch, describe_failure
@@ -162,10 +164,20 @@ def _check(plan: Plan, root: Path, run: Run, signals: list[str], deadline: float
     # Even on a disposable broker, the cleanup has no business with anything foreign.
     target.impose_terms(plan.seed, plan.request_timeout_s, is_disposable=False)
     session = session_of(plan.seed)
+    print(f"The names of this run's topics and groups contain {made_by(session)}", file=sys.stderr)
+    is_large = not plan.is_disposable and (plan.areas or not plan.words)
+    if is_large and (why := why_unfit(target.broker, session)):
+        run.ended = f"{why}; --check still runs single checks"
+        run.left_behind = remove(target.broker, session)
+        return
+    unconfirmed = plan.words
     watch = Watch(target.broker)
     try:
         with watch, Worker(plan, root) as worker, progress() as show:
             while not run.ended and worker.runs():
+                if unconfirmed and worker.has_begun:
+                    _refuse_unknown(unconfirmed, worker.checks)
+                    unconfirmed = []
                 if worker.done_at:
                     show(*worker.counts)
                 if signals:
@@ -183,11 +195,15 @@ def _check(plan: Plan, root: Path, run: Run, signals: list[str], deadline: float
         if watch.failure:
             timeout_s = min(plan.request_timeout_s, LAST_TRY_S)
             target.impose_terms(plan.seed, timeout_s, is_disposable=False)
+        if signals:
+            print("Cleaning up. A third interruption would leave topics behind.", file=sys.stderr)
         run.left_behind = remove(target.broker, session)
     if watch.failure:
         during = worker.running_at(watch.well_at)
         run.ended = f"the broker at {run.target} {watch.failure}; this began during {during}"
     reason = UNFINISHED if run.ended else CRASHED
-    run.checks = worker.results(reason, trusted_until=watch.well_at if watch.failure else None)
+    run.checks = worker.results(reason, watch)
+    if slow := sum(check.reason.startswith(TOO_SLOW) for check in run.checks):
+        run.notes.append(f"Checks that were {TOO_SLOW}: {slow}. A lower --at-once may help.")
     if not run.ended:
-        _refuse_unknown(plan.words, worker.checks)
+        _refuse_unknown(unconfirmed, worker.checks)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -17,6 +18,7 @@ from .assumptions import DISPOSABLE, Doubts
 from .plan import DONE, STARTED
 from .results import Outcome
 from .scenario_checks import planned_checks, scenario_checks
+from .slowness import outlasting_sessions
 
 if TYPE_CHECKING:
     from compat.differential.playing import Played
@@ -75,8 +77,10 @@ class Replays:
             reason = f"{DISPOSABLE}: it changes the cluster"
         if reason or not scenario.is_playable(versions):
             return scenario_checks(scenario, self._recording, target.served, None, reason=reason)
+        began = time.monotonic()
         (played,) = play_all([scenario], {"r": target.side}, versions, plan.seed, at_once=1)
-        return self._compare(scenario, played["r"])
+        seconds = time.monotonic() - began
+        return outlasting_sessions(self._compare(scenario, played["r"]), seconds)
 
     def _compare(self, scenario: Scenario, played: Played) -> list[Check]:
         """Judge the steps that were sent, and that the broker's settings do not decide."""

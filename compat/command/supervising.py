@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from .plan import DONE, PLANNED, Events
 from .results import Check, Outcome
+from .slowness import after_a_pause
 from .watching import INTERVAL_S
 
 if TYPE_CHECKING:
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from .plan import Plan
+    from .watching import Watch
 
 POLL_INTERVAL_S = 0.1
 LOG_CHARACTERS_SHOWN = 1500
@@ -82,22 +84,28 @@ class Worker:
         different = sum(one.outcome is Outcome.DIFFERENT for one in self.checks.values())
         return len(self.done_at), len(self.checks), different
 
+    @property
+    def has_begun(self) -> bool:
+        """Return whether a check has started. By then all are planned."""
+        return bool(self._started_at)
+
     def running_at(self, moment: float) -> str:
         """Name the tests and scenarios that were under way at a moment, or just after it."""
-        names = [
-            check_id if "/test_" in check_id else check_id.partition("/")[0]
-            for check_id, started_at in self._started_at.items()
-            if started_at <= moment + INTERVAL_S and self.done_at.get(check_id, inf) >= moment
-        ]
-        return ", ".join(names) or "no check"
+        later = [one for one in self._started_at if self.done_at.get(one, inf) >= moment]
+        soon = [one for one in later if self._started_at[one] <= moment + INTERVAL_S]
+        return ", ".join(map(_job_of, soon or later[:1])) or "no check"
 
-    def results(self, reason: str, *, trusted_until: float | None) -> list[Check]:
-        """Return all checks. Those not done, or differing after `trusted_until`, get `reason`."""
+    def results(self, reason: str, watch: Watch) -> list[Check]:
+        """Return all checks. Those not done, or differing since the broker failed, get `reason`."""
+        trusted_until = watch.well_at if watch.failure else inf
+        started_at = {_job_of(check_id): at for check_id, at in self._started_at.items()}
         found = []
         for check in self.checks.values():
             done_at = self.done_at.get(check.id)
-            if done_at is None or (check.differences and done_at > (trusted_until or inf)):
+            if done_at is None or (check.differences and done_at > trusted_until):
                 check = Check(check.id, check.area, reason=reason, steps=check.steps)
+            elif pause_s := watch.longest_pause(started_at.get(_job_of(check.id), inf), done_at):
+                check = after_a_pause(check, pause_s)
             found.append(check)
         return found
 
@@ -108,6 +116,11 @@ class Worker:
             if kind != PLANNED:
                 times = self.done_at if kind == DONE else self._started_at
                 times.update((check.id, time.monotonic()) for check in checks)
+
+
+def _job_of(check_id: str) -> str:
+    """Return the name of a check's test or scenario."""
+    return check_id if "/test_" in check_id else check_id.partition("/")[0]
 
 
 @contextmanager

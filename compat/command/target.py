@@ -9,8 +9,9 @@ from compat import login
 from compat.brokers import Address
 from compat.differential.playing import Side
 from compat.guard import BROKER, Guard
-from compat.leftovers import ONE_LISTING, Asker, made_by
+from compat.leftovers import NO_RIGHTS, ONE_LISTING, Asker, made_by
 from compat.raw import RawClient, Terms
+from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
 
 DEFAULT_SOURCE = 5  # of a config that nobody has set
 FIRST_WITH_FEATURES = 3  # version of ApiVersions
+FIRST_VERIFIED = 4  # version of TxnOffsetCommit: a broker that has it implements KIP-890
 
 
 class Advertised(Address):
@@ -48,6 +50,7 @@ class Target:
     features: dict[str, int] = field(default_factory=dict)  # finalized levels
     # The value and source of each config, if the broker tells them.
     settings: dict[str, tuple[str | None, int]] = field(default_factory=dict)
+    refuses_us: bool = False  # whether an authorizer withholds the configs
     foreign_names: frozenset[str] = frozenset()  # of topics and groups
     foreign_topic_ids: frozenset[bytes] = frozenset()
 
@@ -60,8 +63,14 @@ class Target:
         """Make all raw connections of this process log in, and pass the guard."""
         mark = made_by(session_of(seed))
         guard = Guard(mark, self.foreign_topic_ids, is_disposable, self.foreign_names)
+        guard.verifies_transactions = self._verifies_transactions()
         home = self.node_id if len(self.nodes) > 1 else None
         RawClient.terms = Terms(guard, login.chosen(), timeout_s, self.routes, home)
+
+    def _verifies_transactions(self) -> bool:
+        value, _ = self.settings.get("transaction.partition.verification.enable", (None, 0))
+        versions = self.served.get(ApiKey.TXN_OFFSET_COMMIT, range(0))
+        return versions.stop > FIRST_VERIFIED and str(value).lower() != "false"
 
 
 def session_of(seed: str) -> str:
@@ -113,5 +122,6 @@ def _ask_for_details(asker: Asker, target: Target) -> None:
             resource_type=BROKER, resource_name=str(target.node_id), configuration_keys=None
         )
         results = asker.newest(DescribeConfigsRequest(resources=[resource])).results
+        target.refuses_us = any(one.error_code in NO_RIGHTS for one in results)
         configs = [config for one in results for config in one.configs]
         target.settings = {one.name: (one.value, one.config_source) for one in configs}

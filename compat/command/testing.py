@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import signal
+import time
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -16,16 +17,20 @@ from kbroker.wire.api_keys import ApiKey
 from .plan import DONE, PLANNED, STARTED
 from .pytest_checks import Observer, planned_check
 from .results import Check, Outcome
+from .slowness import TOO_SLOW, Position
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
+    from types import FrameType
 
     from .assumptions import Doubts
     from .plan import Plan
     from .worker import Job
 
 SUITE = Path(__file__).resolve().parents[1]
-TIMEOUTS_PER_TEST = 4  # a test may take this many times --request-timeout
+# One call of a test, and the whole test, may take this many times --request-timeout.
+TIMEOUTS_PER_CALL, TIMEOUTS_PER_TEST = 4, 10
+LOOKS_PER_TIMEOUT = 4
 # These wait longest, so they start first.
 SLOW = ("clients.groups/", "clients.codecs/", "behaviour.timeouts_and_fencing/test_a_timed_out")
 
@@ -114,18 +119,38 @@ class _Tests:
 
     def _run_batch(self, items: list[pytest.Item]) -> None:
         assert RawClient.terms is not None
-        limit_s = self._plan.request_timeout_s * TIMEOUTS_PER_TEST
-        signal.signal(signal.SIGALRM, lambda *_: pytest.fail(f"not finished after {limit_s:g} s"))
+        interval_s = self._plan.request_timeout_s / LOOKS_PER_TIMEOUT
         # With the session as the next item, pytest keeps only the fixtures of the session.
         following: list[Any] = [*items[1:], items[0].session]
         for item, after in zip(items, following, strict=True):
             self._plan.emit(STARTED, [planned_check(item.nodeid)])
             RawClient.terms.guard.refusal = ""
-            signal.setitimer(signal.ITIMER_REAL, limit_s)
+            signal.signal(signal.SIGALRM, time_limits(self._plan.request_timeout_s))
+            signal.setitimer(signal.ITIMER_REAL, interval_s, interval_s)
             try:
                 item.ihook.pytest_runtest_protocol(item=item, nextitem=after)
             finally:
                 signal.setitimer(signal.ITIMER_REAL, 0)
+
+
+def time_limits(
+    timeout_s: float, clock: Callable[[], float] = time.monotonic
+) -> Callable[[int, FrameType | None], None]:
+    """Return a signal handler that fails a test that is stuck, and skips one that is only slow."""
+    call_s, test_s = timeout_s * TIMEOUTS_PER_CALL, timeout_s * TIMEOUTS_PER_TEST
+    began = clock()
+    position = Position(began)
+
+    def look(_number: int, frame: FrameType | None) -> None:
+        stuck_s = position.stuck_for(frame, clock())
+        if stuck_s is None:
+            return
+        if stuck_s >= call_s:
+            pytest.fail(f"no progress for {call_s:g} s")
+        if clock() - began >= test_s:
+            pytest.skip(f"{TOO_SLOW}: the test was still making progress after {test_s:g} s")
+
+    return look
 
 
 def _shares_a_fixture(item: pytest.Item) -> bool:

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 INTERVAL_S = 0.5
 # A broker that refuses or closes connections this often in a row is gone.
 FAILURES_MAX = 4
+PAUSE_S = 2.0  # a probe that is this late shows that the broker or this machine has paused
 
 
 def describe_failure(error: BaseException) -> str:
@@ -46,6 +47,7 @@ class Watch:
         self._hurried = threading.Event()
         self.well_at = time.monotonic()  # when the last probe that succeeded began
         self.failure: str | None = None
+        self._pauses: list[tuple[float, float]] = []  # the start and end of each
 
     def __enter__(self) -> Watch:
         threading.Thread(target=self._run, daemon=True).start()
@@ -61,9 +63,14 @@ class Watch:
         while self.well_at < now and not self.failure:
             time.sleep(0.01)
 
+    def longest_pause(self, start: float, end: float) -> float:
+        """Return the seconds of the longest pause that overlaps a period, or 0."""
+        return max((b - a for a, b in self._pauses if a <= end and b >= start), default=0)
+
     def _run(self) -> None:
         failures = 0
         while not self._stopped.is_set():
+            due = time.monotonic() + INTERVAL_S
             self._hurried.wait(INTERVAL_S)
             self._hurried.clear()
             began = time.monotonic()
@@ -76,4 +83,6 @@ class Watch:
                     self.failure = describe_failure(error)
                     return
             else:
+                if (now := time.monotonic()) - due > PAUSE_S:
+                    self._pauses.append((due - INTERVAL_S, now))
                 failures, self.well_at = 0, began

@@ -10,6 +10,7 @@ import gc
 import mmap
 import os
 import pickle
+import shutil
 import signal
 import sys
 import threading
@@ -39,7 +40,7 @@ TEST_FOLDERS = ("behaviour", "clients")
 def main(folder: Path) -> None:
     plan: Plan = pickle.loads((folder / "plan").read_bytes())
     if os.fork() == 0:
-        _end_with_the_command()
+        _end_with_the_command(folder)
     release = find_release(plan.release)
     apache.choose(release)
     if plan.target is not None:
@@ -75,9 +76,10 @@ def main(folder: Path) -> None:
         run([], [])
 
 
-def _end_with_the_command() -> None:
-    """Kill this process group when the command closes our standard input, or dies."""
+def _end_with_the_command(folder: Path) -> None:
+    """Kill this process group if the command dies, which closes our standard input."""
     sys.stdin.buffer.read()
+    shutil.rmtree(folder, ignore_errors=True)  # the plan has the names of other people's topics
     os.killpg(0, signal.SIGKILL)
 
 

@@ -37,8 +37,7 @@ SUITE = Path("compat.tar.xz")
 SUITE_BYTES_MAX = 800_000
 CHECKS = (
     *("fetch.waiting", "behaviour.headers"),
-    "clients.groups/test_partitions_are_reassigned_as_members_join_leave_and_crash"
-    "[aiokafka-roundrobin]",
+    "clients.groups/test_a_second_holder_of_an_instance_id_fences_the_first[librdkafka]",
 )
 TIMEOUT_S = 900
 

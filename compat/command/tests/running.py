@@ -1,14 +1,19 @@
 """Runs `kbroker compat` as a user does, and looks at a broker from outside."""
 
+import io
 import json
 import os
 import subprocess
 import sys
-from contextlib import contextmanager
+from contextlib import chdir, contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass
 
-from compat import apache
+import pytest
+
+from compat import apache, login
 from compat.leftovers import Asker
+from compat.raw import RawClient
+from kbroker.cli import main
 from kbroker.wire.messages.list_groups import ListGroupsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
 
@@ -61,9 +66,26 @@ def started(folder, bootstrap, *words, **variables):
             process.kill()
 
 
-def compat(folder, bootstrap, *words, **variables):
-    with started(folder, bootstrap, *words, **variables) as running:
-        return running.ended()
+def in_this_process(*words):
+    """Return the command's status. This saves a start, and undoes what it sets for its process."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(RawClient, "terms", None)
+        patch.setenv(login.FILE_VARIABLE, "")
+        patch.setenv(login.FOLDER_VARIABLE, "")
+        try:
+            return main(["compat", "--as", apache.chosen().name, *map(str, words)])
+        finally:
+            login.chosen.cache_clear()
+
+
+def compat(folder, bootstrap, *words):
+    """Run the command in `folder`, where it writes report.json."""
+    report, out, err = folder / "report.json", io.StringIO(), io.StringIO()
+    report.unlink(missing_ok=True)
+    with chdir(folder), redirect_stdout(out), redirect_stderr(err):
+        status = in_this_process("--bootstrap", bootstrap, "--report", report.name, *words)
+    found = json.loads(report.read_text()) if report.exists() else None
+    return Ended(status, out.getvalue(), err.getvalue(), found)
 
 
 def checks(*ids):

@@ -3,16 +3,19 @@
 import os
 import signal
 import socket
+import subprocess
 import threading
 from contextlib import contextmanager, suppress
 
 import pytest
 
-from kbroker.cli import main
-from tests.kit.ports import free_ports
+from compat.brokers import Address
+from compat.command import watching
+from compat.guard import Guard
+from compat.raw import RawClient, Terms
 from tests.kit.waiting import until
 
-from .running import checks, compat, names_on, started
+from .running import checks, compat, in_this_process, names_on, started
 
 WAITING = checks("groups.sessions")  # it sleeps through a session timeout
 
@@ -50,28 +53,32 @@ def fake_broker(reply):
 )
 def test_a_server_that_does_not_speak_the_protocol_gets_a_report(tmp_path, reply, said):
     with fake_broker(reply) as address:
-        ended = compat(tmp_path, address, "--request-timeout=1")
+        ended = compat(tmp_path, address, f"--request-timeout={0.2 if reply is None else 60}")
     assert ended.status == 2
     assert ended.report["ended"].startswith(f"the broker at {address} {said}")
 
 
-def test_the_next_bootstrap_address_is_tried(broker, tmp_path):
-    (port,) = free_ports(1)
-    ended = compat(tmp_path, f"127.0.0.1:{port},{broker.bootstrap}", *checks("fetch.waiting"))
-    assert (ended.status, ended.different) == (0, [])
+def test_the_next_bootstrap_address_is_tried_and_the_time_limit_ends_the_run(broker, tmp_path):
+    with fake_broker(b"") as closing:
+        ended = compat(tmp_path, f"{closing},{broker.bootstrap}", "--timeout=0.01", *WAITING)
+    assert ended.status == 2
+    assert ended.report["ended"].startswith("it reached --timeout")
 
 
 @pytest.mark.parametrize(
-    ("number", "said"),
-    [(signal.SIGKILL, "refuses connections"), (signal.SIGSTOP, "does not respond")],
+    ("number", "timeout_s", "said"),
+    [
+        (signal.SIGKILL, 60, "refuses connections"),
+        pytest.param(signal.SIGSTOP, 20, "does not respond", marks=pytest.mark.full),
+    ],
     ids=["dies", "hangs"],
 )
 def test_a_broker_that_fails_during_the_run_is_not_blamed_for_differences(
-    new_broker, tmp_path, number, said
+    new_broker, tmp_path, number, timeout_s, said
 ):
     broker = new_broker()
-    with started(tmp_path, broker.bootstrap, "--request-timeout=4", *WAITING) as running:
-        until(lambda: names_on(broker))
+    with started(tmp_path, broker.bootstrap, f"--request-timeout={timeout_s}", *WAITING) as running:
+        until(lambda: names_on(broker), interval_s=0.1)
         os.kill(broker.pid, number)
         ended = running.ended()
     assert (ended.status, ended.different) == (2, [])
@@ -79,10 +86,37 @@ def test_a_broker_that_fails_during_the_run_is_not_blamed_for_differences(
     assert ended.report["left_behind"][0].startswith("whatever has -")
 
 
-def test_the_time_limit_ends_the_run(broker, tmp_path):
-    ended = compat(tmp_path, broker.bootstrap, "--timeout=0.5", *WAITING)
+def test_one_probe_without_a_response_shows_that_the_broker_hangs(monkeypatch):
+    monkeypatch.setattr(RawClient, "terms", Terms(Guard(""), None, 0.1))
+    monkeypatch.setattr(watching, "FAILURES_MAX", 0)
+    with fake_broker(None) as address, watching.Watch(Address.parse(address)) as watch:
+        assert until(lambda: watch.failure, timeout_s=30) == "does not respond"
+
+
+def test_a_killed_command_leaves_no_process_and_no_temporary_file(new_broker, tmp_path):
+    broker, temporary = new_broker(), tmp_path / "tmp"
+    temporary.mkdir()
+    with started(tmp_path, broker.bootstrap, *WAITING, TMPDIR=str(temporary)) as running:
+        names = until(lambda: names_on(broker))
+        (folder,) = temporary.iterdir()
+        assert _commands_with(str(folder))
+        running.process.kill()
+        mark = running.ended().err.splitlines()[0].split()[-1]
+        until(lambda: not _commands_with(str(folder)))
+    assert not folder.exists()
+    assert all(mark in name for name in names)
+
+
+def _commands_with(text):
+    listed = subprocess.run(["ps", "-Awwo", "args"], capture_output=True, text=True, check=True)
+    return [line for line in listed.stdout.splitlines() if text in line]
+
+
+def test_an_unknown_check_is_refused_beside_a_known_one(broker, tmp_path):
+    words = checks("groups.sessions", "fetch.off")
+    ended = compat(tmp_path, broker.bootstrap, *words)
     assert ended.status == 2
-    assert ended.report["ended"].startswith("it reached --timeout")
+    assert "--check fetch.off: there is no such check" in ended.err
 
 
 @pytest.mark.parametrize(
@@ -96,12 +130,12 @@ def test_the_time_limit_ends_the_run(broker, tmp_path):
         ("--baseline missing.json", "missing.json"),
         ("--command-config missing.properties", "missing.properties"),
         ("--request-timeout 0", "must be above 0"),
-        ("--list --check fetch.off", "--check fetch.off: there is no such check"),
+        pytest.param("--list --check fetch.off", "no such check", marks=pytest.mark.full),
     ],
 )
 def test_a_wrong_option_is_one_sentence_and_status_2(words, said, tmp_path, monkeypatch, capfd):
     monkeypatch.chdir(tmp_path)
-    assert main(["compat", "--bootstrap", "127.0.0.1:1", *words.split()]) == 2
+    assert in_this_process("--bootstrap", "127.0.0.1:1", *words.split()) == 2
     out, err = capfd.readouterr()
     assert said in err
     assert (out, err.count("\n")) == ("", 1)

@@ -1,9 +1,11 @@
 """The guard lets out only requests that touch the run's own topics, groups and transactions."""
 
 import socket
+from contextlib import nullcontext
 
 import pytest
 
+from compat.command.target import Target
 from compat.guard import (
     METADATA_TOPIC_ID,
     PARTITIONS_MAX,
@@ -169,6 +171,28 @@ def test_every_name_in_a_write_must_be_the_runs_own(guard, api):
             if not ".".join(path).endswith(HARMLESS) and path[0] != "topology_description":
                 with pytest.raises(Unsafe):
                     guard.check(frame(api, version, **filled(row.request, version, path)))
+
+
+@pytest.mark.parametrize(
+    ("newest", "setting", "passes"), [(4, None, True), (3, None, False), (5, "false", False)]
+)
+def test_offsets_are_committed_in_transactions_only_if_the_broker_verifies_them(
+    newest, setting, passes, monkeypatch
+):
+    monkeypatch.setattr(RawClient, "terms", None)
+    target = Target(None, {}, 1, {}, {ApiKey.TXN_OFFSET_COMMIT: range(newest + 1)})
+    target.settings["transaction.partition.verification.enable"] = setting, 4
+    target.impose_terms("a", 1, is_disposable=False)
+    with nullcontext() if passes else pytest.raises(Unsafe, match="hanging transaction"):
+        RawClient.terms.guard.check(
+            frame("TXN_OFFSET_COMMIT", 3, group_id="g-ar-", transactional_id="t-ar-")
+        )
+
+
+def test_a_foreign_topic_with_an_error_is_hidden_too():
+    guard = Guard("-mark-", foreign_names=frozenset({FOREIGN}))
+    topics = [{"name": name, "error_code": 5} for name in (FOREIGN, "a b")]
+    assert [one.name for one in screened(guard, "METADATA", topics=topics).topics] == ["a b"]
 
 
 def test_no_read_is_named_like_a_write():

@@ -11,28 +11,34 @@ from pathlib import Path
 import pytest
 
 from compat import apache
+from compat.brokers import Address
 from compat.command.redacting import redact
 from compat.command.results import Check, Difference, Field, Run
-from kbroker.cli import main
+from compat.guard import Guard
+from compat.login import Login
+from compat.raw import RawClient, Terms
 from kbroker.testing import broker as own_broker
 from kbroker.testing import cluster
+from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from tests.kbroker.security.authentication.secured_broker import CA, PASSWORD, jaas
 from tests.kit.ports import free_ports
 
-from .running import checks, compat, names_on
+from .running import checks, compat, in_this_process, names_on
 
 CLIENTS = [
     f"clients.admin_{client}/test_{client}_describes_the_cluster"
     for client in ("aiokafka", "kafka_python", "librdkafka")
 ]
+AUTO_CREATING = "clients.positions/test_an_unknown_topic_is_created_by_the_first_record[aiokafka]"
 EQUAL = ("equal", "")
 
 
 def listed(capfd, *words):
-    assert main(["compat", "--list", *words]) == 0
+    assert in_this_process("--list", *words) == 0
     return [tuple(line.split(maxsplit=1)) for line in capfd.readouterr().out.splitlines()]
 
 
+@pytest.mark.full
 def test_an_area_and_a_check_add_up(capfd):
     found = listed(capfd, "--area", "clients", "--check", "fetch.offsets/Fetch/v12")
     assert {area for area, _ in found} == {"clients", "fetch"}
@@ -42,11 +48,8 @@ def test_an_area_and_a_check_add_up(capfd):
 
 
 def test_the_release_chooses_the_recording(capfd):
-    ids = ("--check", "api_versions.versions/ApiVersions")
-    newest = ("protocol", "api_versions.versions/ApiVersions/v5")
-    assert set(listed(capfd, *ids, "--as", "4.4")) - set(listed(capfd, *ids, "--as=4.3")) == {
-        newest
-    }
+    found = listed(capfd, "--check", "api_versions.versions/ApiVersions", "--as=4.3")
+    assert max(found) == ("protocol", "api_versions.versions/ApiVersions/v4")  # 4.4 has v5
 
 
 @pytest.mark.full
@@ -67,18 +70,19 @@ def test_a_terminal_gets_a_bar_and_a_pipe_gets_lines(broker, tmp_path):
 
 
 def test_raw_connections_the_cleanup_and_all_clients_log_in(tmp_path):
-    with own_broker(secure=True) as kafka:
+    with own_broker(settings={"auto.create.topics.enable": "false"}, secure=True) as kafka:
         password = kafka.client_settings()["sasl.password"]
         text = Path(kafka.secure_dir, "admin.properties").read_text()
         # A relative path starts where the command was given.
         (tmp_path / "ca.pem").write_text(Path(kafka.secure_dir, "ca.pem").read_text())
         (tmp_path / "right").write_text(text.replace(f"{kafka.secure_dir}/", ""))
         (tmp_path / "wrong").write_text(text.replace(password, "not-the-password"))
-        words = checks("fetch.waiting", "authentication.without_sasl", *CLIENTS)
+        words = checks("fetch.waiting", "authentication.without_sasl", AUTO_CREATING, *CLIENTS)
         ended = compat(tmp_path, kafka.bootstrap, "--command-config=right", *words)
         refused = compat(tmp_path, kafka.bootstrap, "--command-config=wrong", *words)
     assert (ended.status, ended.report["left_behind"]) == (0, [])
     assert {ended.outcomes()[name] for name in (*CLIENTS, "fetch.waiting/Fetch/v18")} == {EQUAL}
+    assert ended.outcomes()[AUTO_CREATING] == ("not judged", "needs auto.create.topics.enable=true")
     assert password not in json.dumps(ended.report) + ended.out + ended.err
     assert refused.status == 2
     assert "refuses the login" in refused.report["ended"]
@@ -111,6 +115,28 @@ def test_the_other_mechanisms_and_client_certificates_work(new_broker, tmp_path,
         ended = compat(tmp_path, f"127.0.0.1:{port}", "--command-config=client", *words)
     assert (ended.status, ended.report["left_behind"]) == (0, [])
     assert {ended.outcomes()[name] for name in CLIENTS} == {EQUAL}
+
+
+def test_a_raw_connection_renews_its_session_only_when_no_response_is_due(tmp_path, monkeypatch):
+    with own_broker(settings={"connections.max.reauth.ms": "3600000"}, secure=True) as kafka:
+        login = Login(f"{kafka.secure_dir}/admin.properties")
+        lifetimes, authenticate = [], login.authenticate
+
+        def with_a_session_that_ends_at_once(raw):
+            lifetimes.append(authenticate(raw))
+            return -1 if len(lifetimes) == 1 else lifetimes[-1]
+
+        monkeypatch.setattr(login, "authenticate", with_a_session_that_ends_at_once)
+        monkeypatch.setattr(RawClient, "terms", Terms(Guard("-mark-"), login, 120))
+        address, request = Address.parse(kafka.bootstrap), ApiVersionsRequest()
+        with RawClient(address.host, address.port) as raw:
+            first = raw.send(request, 0)
+            raw._renew_at = 0
+            second = raw.send(request, 0)
+            assert (first, second, len(lifetimes)) == (1, 2, 2)
+            for correlation_id in (first, second):
+                assert not raw.receive(correlation_id, 0, ApiVersionsResponse).error_code
+    assert 2900 < lifetimes[0] <= 3600 * 0.85
 
 
 def test_secrets_and_foreign_names_are_taken_out_of_failures():

@@ -1,10 +1,12 @@
 """A default run changes nothing that is not its own, and removes what is."""
 
 import json
+import os
 import signal
 
 import pytest
 
+from compat import leftovers
 from compat.brokers import Kbroker
 from compat.differential.compare import unequal
 from compat.differential.tree import tree_of
@@ -142,20 +144,45 @@ def test_a_disposable_run_sends_what_the_default_run_withholds(broker, tmp_path)
     assert ended.status == 0
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=lambda one: one.name)
+@pytest.mark.parametrize(
+    "number",
+    [signal.SIGINT, pytest.param(signal.SIGTERM, marks=pytest.mark.full)],
+    ids=lambda one: one.name,
+)
 def test_an_interrupted_run_removes_its_topics_and_groups(new_broker, tmp_path, number):
     broker = new_broker()
     words = checks("groups.sessions", "consumer_groups.rebalance_timeout")
     with started(tmp_path, broker.bootstrap, *words) as running:
         until(lambda: len(names_on(broker)) >= 3)
+        os.kill(broker.pid, signal.SIGSTOP)  # so that the cleanup waits for the second signal
         running.process.send_signal(number)
+        next(line for line in running.process.stderr if line.startswith("Cleaning up"))
+        running.process.send_signal(number)  # a second one does not stop the cleanup
+        os.kill(broker.pid, signal.SIGCONT)
         ended = running.ended()
     assert (ended.status, ended.report["ended"]) == (2, f"it was interrupted by {number.name}")
     assert ("not judged", "the run ended early") in ended.outcomes().values()
     assert (names_on(broker), ended.report["left_behind"]) == (set(), [])
 
 
-def test_a_topic_that_cannot_be_deleted_is_named(new_broker, tmp_path):
+def test_a_run_that_could_not_delete_its_topics_stops_after_one_and_names_it(
+    new_broker, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(leftovers, "PATIENCE_S", 0)
     broker = new_broker({"delete.topic.enable": "false"})
-    ended = compat(tmp_path, broker.bootstrap, "--request-timeout=5", *checks("fetch.waiting"))
-    assert ended.report["left_behind"] == [*names_on(broker)] != []
+    ended = compat(tmp_path, broker.bootstrap, "--area=protocol")
+    assert ended.status == 2
+    assert "could not remove its topics (TOPIC_DELETION_DISABLED)" in ended.report["ended"]
+    (left,) = names_on(broker)
+    assert ended.report["left_behind"] == [left]
+
+
+def test_a_login_with_few_rights_is_told_so_and_the_broker_is_not_blamed(new_broker, tmp_path):
+    broker = new_broker(SETTINGS | {"super.users": "User:another"})
+    ended = compat(tmp_path, broker.bootstrap)
+    assert (ended.status, ended.report["left_behind"]) == (2, [])
+    assert "may not create topics (TOPIC_AUTHORIZATION_FAILED)" in ended.report["ended"]
+    ended = compat(tmp_path, broker.bootstrap, *checks("fetch.waiting", "api_versions.cluster"))
+    assert ended.report["findings"] == []
+    for name in ("fetch.waiting/Fetch/v18", "api_versions.cluster/DescribeCluster/v1"):
+        assert ended.outcomes()[name][1].startswith("the login lacks rights")
