@@ -5,6 +5,7 @@ import os
 import pty
 import subprocess
 import sys
+from argparse import Namespace
 from contextlib import suppress
 from pathlib import Path
 
@@ -12,11 +13,13 @@ import pytest
 
 from compat import apache
 from compat.brokers import Address
+from compat.command.main import _repeating
 from compat.command.redacting import redact
 from compat.command.results import Check, Difference, Field, Run
 from compat.guard import Guard
 from compat.login import Login
 from compat.raw import RawClient, Terms
+from kbroker.releases.release import find_release
 from kbroker.testing import broker as own_broker
 from kbroker.testing import cluster
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
@@ -30,6 +33,10 @@ CLIENTS = [
     for client in ("aiokafka", "kafka_python", "librdkafka")
 ]
 AUTO_CREATING = "clients.positions/test_an_unknown_topic_is_created_by_the_first_record[aiokafka]"
+LONG = (
+    "behaviour.gone_members/"
+    "test_a_pending_member_that_disconnects_delays_a_rebalance_until_its_session_ends"
+)
 EQUAL = ("equal", "")
 
 
@@ -69,24 +76,29 @@ def test_a_terminal_gets_a_bar_and_a_pipe_gets_lines(broker, tmp_path):
     assert b"checks done" not in shown
 
 
-def test_raw_connections_the_cleanup_and_all_clients_log_in(tmp_path):
+def test_raw_connections_the_cleanup_and_all_clients_log_in(tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTEST_ADDOPTS", "--nonsense")
     with own_broker(settings={"auto.create.topics.enable": "false"}, secure=True) as kafka:
         password = kafka.client_settings()["sasl.password"]
         text = Path(kafka.secure_dir, "admin.properties").read_text()
         # A relative path starts where the command was given.
         (tmp_path / "ca.pem").write_text(Path(kafka.secure_dir, "ca.pem").read_text())
         (tmp_path / "right").write_text(text.replace(f"{kafka.secure_dir}/", ""))
-        (tmp_path / "wrong").write_text(text.replace(password, "not-the-password"))
-        words = checks("fetch.waiting", "authentication.without_sasl", AUTO_CREATING, *CLIENTS)
+        # This password is a word of the message, as if the broker had repeated it.
+        (tmp_path / "wrong").write_text(text.replace(password, "refuses"))
+        words = checks(
+            "fetch.waiting", "authentication.without_sasl", AUTO_CREATING, LONG, *CLIENTS
+        )
         ended = compat(tmp_path, kafka.bootstrap, "--command-config=right", *words)
         refused = compat(tmp_path, kafka.bootstrap, "--command-config=wrong", *words)
     assert (ended.status, ended.report["left_behind"]) == (0, [])
     assert {ended.outcomes()[name] for name in (*CLIENTS, "fetch.waiting/Fetch/v18")} == {EQUAL}
     assert ended.outcomes()[AUTO_CREATING] == ("not judged", "needs auto.create.topics.enable=true")
+    assert ended.outcomes()[LONG] == ("not judged", "needs --long")
     assert password not in json.dumps(ended.report) + ended.out + ended.err
     assert refused.status == 2
-    assert "refuses the login" in refused.report["ended"]
-    assert "not-the-password" not in json.dumps(refused.report) + refused.out + refused.err
+    assert "[hidden] the login" in refused.report["ended"]
+    assert "refuses" not in json.dumps(refused.report) + refused.out + refused.err
 
 
 @pytest.mark.full
@@ -137,6 +149,13 @@ def test_a_raw_connection_renews_its_session_only_when_no_response_is_due(tmp_pa
             for correlation_id in (first, second):
                 assert not raw.receive(correlation_id, 0, ApiVersionsResponse).error_code
     assert 2900 < lifetimes[0] <= 3600 * 0.85
+
+
+def test_the_repeating_command_has_the_login_and_the_options_that_add_checks():
+    options = Namespace(bootstrap="a:1", command_config="file", disposable=True, long=False)
+    assert " ".join(_repeating(options, find_release("4.3"))) == (
+        "kbroker compat --bootstrap a:1 --as 4.3 --command-config file --disposable"
+    )
 
 
 def test_secrets_and_foreign_names_are_taken_out_of_failures():

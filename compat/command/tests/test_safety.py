@@ -7,10 +7,13 @@ import signal
 import pytest
 
 from compat import leftovers
+from compat.behaviour.topic_requests import make_topic
 from compat.brokers import Kbroker
+from compat.command.target import survey
 from compat.differential.compare import unequal
 from compat.differential.tree import tree_of
 from compat.leftovers import Asker
+from compat.raw import RawClient
 from kbroker.cli import main
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.messages.describe_configs import DescribeConfigsResource
@@ -138,10 +141,18 @@ def test_a_default_run_leaves_an_inhabited_broker_as_it_was(inhabited, tmp_path,
     assert (outcome, reason.partition(":")[0]) == ("not judged", "needs --disposable")
 
 
-def test_a_disposable_run_sends_what_the_default_run_withholds(broker, tmp_path):
-    ended = compat(tmp_path, broker.bootstrap, "--disposable", *checks("admin.unregistered"))
-    assert ended.outcomes() == {"admin.unregistered/UnregisterBroker/v0": ("equal", "")}
+def test_a_disposable_run_sends_what_the_default_run_withholds(new_broker, tmp_path):
+    words = checks("admin.unregistered", "authentication.scram_users")  # the second runs alone
+    ended = compat(tmp_path, new_broker().bootstrap, "--disposable", *words)
+    assert {outcome for outcome, _ in ended.outcomes().values()} == {"equal"}
     assert ended.status == 0
+
+
+def test_the_guard_learns_the_ids_of_other_peoples_topics(broker, unique, monkeypatch):
+    monkeypatch.setattr(RawClient, "terms", None)
+    with RawClient(broker.host, broker.port) as raw:
+        topic_id = make_topic(raw, unique("topic"))
+    assert topic_id in survey(broker.host, broker.port, 60).foreign_topic_ids
 
 
 @pytest.mark.parametrize(
