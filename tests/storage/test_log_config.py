@@ -7,7 +7,9 @@ from dataclasses import fields
 import pytest
 
 from kbroker.config.broker import BrokerConfig
+from kbroker.config.keys import known_keys
 from kbroker.config.topic import TOPIC_KEYS
+from kbroker.releases.release import RELEASES
 from kbroker.storage.log_config import LogConfig
 
 OF_THE_BROKER = {
@@ -22,6 +24,7 @@ def test_log_config_defaults_match_the_config_key_defaults(name: str) -> None:
     if name in OF_THE_BROKER:
         default = getattr(BrokerConfig({}), OF_THE_BROKER[name].replace(".", "_"))
     else:
-        default = TOPIC_KEYS[name.replace("_", ".")].default
+        keys = {**known_keys(TOPIC_KEYS, RELEASES["3.9"], "TOPIC"), **TOPIC_KEYS}
+        default = keys[name.replace("_", ".")].default
     value = getattr(LogConfig(), name)
     assert (tuple(value) if name == "cleanup_policy" else value) == default

@@ -127,8 +127,8 @@ def test_unknown_tags_are_skipped() -> None:
 
 
 def test_an_unsupported_version_raises_value_error() -> None:
-    for version in (-1, 2, 14):
-        with pytest.raises(ValueError, match="has versions 3 to 13"):
+    for version in (-1, 14):
+        with pytest.raises(ValueError, match="has versions 0 to 13"):
             codec.decode(ProduceRequest, version, b"")
-        with pytest.raises(ValueError, match="has versions 3 to 13"):
+        with pytest.raises(ValueError, match="has versions 0 to 13"):
             codec.encode(ProduceRequest(), version)

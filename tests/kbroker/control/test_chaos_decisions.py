@@ -11,6 +11,8 @@ from kbroker.control.chaos.facts import Facts
 from kbroker.control.chaos.repertoire import REPERTOIRES, Kind
 from kbroker.control.operations.faults import _check_effect
 from kbroker.control.rules import RULES_MAX, Rules
+from kbroker.releases.release import RELEASES
+from kbroker.wire.api_keys import API_TABLE
 
 T0, T1 = ("t", 0), ("t", 1)
 PRODUCE = Facts("Produce", "app", ["t"], [], has_other_nodes=True, acks=-1)
@@ -47,12 +49,16 @@ def hits(seed, requests):
     return {index: rule.command() for index, rule in enumerate(rules) if rule}
 
 
-def test_each_provocation_is_a_rule_that_users_can_add():
+@pytest.mark.parametrize("name", RELEASES)
+def test_each_provocation_is_a_rule_that_users_can_add(name):
     class ThreeNodes:
         nodes = (1, 2, 3)
+        release = RELEASES[name]
 
     for api, repertoire in REPERTOIRES.items():
         assert set(repertoire.opening) <= {each.kind for each in repertoire.provocations}
+        if not ThreeNodes.release.has_api(next(k for k, a in API_TABLE.items() if a.name == api)):
+            continue
         for each in repertoire.provocations:
             _check_effect(ThreeNodes, each.effect, api)
 
