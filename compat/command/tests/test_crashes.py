@@ -15,10 +15,13 @@ sys.addaudithook(crash)
 """
 
 
-def test_a_segmentation_fault_leaves_one_check_not_judged_and_the_others_run(broker, tmp_path):
+def test_a_segmentation_fault_leaves_one_check_not_judged_and_the_others_run(
+    broker, tmp_path, monkeypatch
+):
     (tmp_path / "sitecustomize.py").write_text(SITECUSTOMIZE)
     words = "--at-once=1", *checks(CRASHING.partition("[")[0])
-    ended = compat(tmp_path, broker.bootstrap, *words, PYTHONPATH=str(tmp_path))
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    ended = compat(tmp_path, broker.bootstrap, *words)
     outcomes = ended.outcomes()
     assert outcomes.pop(CRASHING) == ("not judged", "its process crashed in a client library")
     assert list(outcomes.values()).count(("equal", "")) >= 2
