@@ -77,6 +77,10 @@ class Node(BrokerProcess):
     def metadata_log(self) -> bytes:
         return (self.data / "__cluster_metadata-0" / f"{0:020}.log").read_bytes()
 
+    def format(self) -> None:
+        """Format the directory now, instead of at the first start."""
+        self._prepare()
+
     def begin(self) -> None:
         self._prepare()
         with self.log.open("ab") as log:

@@ -72,3 +72,22 @@ def test_a_controller_joins_and_leads_a_mixed_quorum_and_the_original_one_leaves
     finally:
         first.kill()
         second.kill()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("is_formatted_by_us", [True, False])
+def test_a_standalone_quorum_passes_between_kbroker_and_apache_kafka(tmp_path, is_formatted_by_us):
+    """One of them formats the directory, and the other one starts first."""
+    (node,) = joining_nodes(tmp_path, ours=frozenset({1} if is_formatted_by_us else ()), count=1)
+    node.format()
+    created = set()
+    try:
+        for turn in range(3):
+            node.is_ours = not node.is_ours
+            node.start()
+            created.add(f"turn-{turn}")
+            create(node, f"turn-{turn}")
+            comes_to(lambda: names(node) ^ created, set(), interval_s=0.1)
+            node.stop()
+    finally:
+        node.kill()
