@@ -14,7 +14,7 @@ from compat.command.pytest_checks import mismatches
 from compat.command.results import NULL_OR_EMPTY, ORDER, OTHER_VALUES, Field, Outcome, selects
 from compat.command.scenario_checks import scenario_checks
 from compat.differential.normal import Names
-from compat.differential.peer import Entry
+from compat.differential.peer import NOTE, Entry
 from compat.differential.playing import Played
 from compat.differential.recording import Recording
 from compat.differential.scenarios import Scenario
@@ -152,6 +152,25 @@ def test_a_request_that_names_broker_1_is_not_judged_on_a_broker_with_another_id
     assert outcomes(judged([consumer], [answered(consumer, x=2)], node_id=0)) == [DIFFERENT]
 
 
+@pytest.mark.parametrize(
+    ("sent", "outcome"),
+    [
+        ({"broker_id": 0}, NOT_JUDGED),
+        ({"replica_id": 1}, NOT_JUDGED),
+        ({"replicas": [1]}, NOT_JUDGED),
+        ({"replicas": None, "broker_ids": []}, DIFFERENT),
+        ({"resource_type": 4, "resource_name": "1"}, NOT_JUDGED),
+        ({"resource_type": 8, "resource_name": "1"}, NOT_JUDGED),
+        ({"resource_type": 4, "resource_name": ""}, DIFFERENT),
+        ({"resource_type": 4, "resource_name": "x"}, DIFFERENT),
+        ({"resource_type": 2, "resource_name": "1"}, DIFFERENT),
+    ],
+)
+def test_only_a_node_id_in_the_request_excuses_a_broker_with_another_id(sent, outcome):
+    step = Entry("s", "Fetch", 12, sent, {"x": 1})
+    assert outcomes(judged([step], [answered(step, x=2)], node_id=7)) == [outcome]
+
+
 def test_another_order_is_one_difference_and_a_rack_is_none():
     first, second = {"partition_index": 0, "x": 1}, {"partition_index": 1, "x": 2}
     step = answered(READ, partitions=[first, second], brokers=[{"rack": None}])
@@ -196,17 +215,87 @@ def test_a_difference_names_the_write_at_which_the_states_parted():
     assert (write.differences[0].after, read.differences[0].after) == ("", "Produce at “write”")
 
 
-def test_apis_and_tests_have_their_areas():
-    apis = ["ShareFetch", "TxnOffsetCommit", "OffsetFetch", "Heartbeat", "Fetch", "Metadata"]
-    expected = ["share-groups", "transactions", "offsets", "groups", "fetch", "cluster"]
-    assert [area_of_api(api) for api in apis] == expected
-    assert area_of_test("behaviour.consumer_groups/test_a") == "consumer-groups"
+@pytest.mark.parametrize(
+    ("step", "fields", "is_named"),
+    [
+        (WRITE, {"base_offset": 5}, True),
+        (answered(WRITE, base_offset=-1), {"base_offset": 5}, False),
+        (answered(WRITE, error_code="INVALID_RECORD"), {"error_code": "NONE"}, True),
+        (answered(WRITE, error_code="INVALID_RECORD"), {"error_code": "CORRUPT_MESSAGE"}, False),
+        (answered(READ, error_code="NONE"), {"error_code": "CORRUPT_MESSAGE"}, False),
+    ],
+)
+def test_only_a_write_with_another_effect_is_named_by_later_differences(step, fields, is_named):
+    later = Entry("later", "Fetch", 13, {}, {"x": 1})
+    _, check = judged([step, later], [answered(step, **fields), answered(later, x=2)])
+    assert bool(check.differences[0].after) is is_named
+
+
+def test_the_steps_that_a_run_cut_off_get_its_reason_and_no_difference():
+    write, read = judged([WRITE, READ], [WRITE], end="NoAnswer: x (y)", reason="out of time")
+    assert (write.outcome, read.outcome) == (EQUAL, NOT_JUDGED)
+    assert (read.reason, read.differences) == ("out of time", [])
+
+
+def test_derived_values_count_for_the_main_api_and_raw_frames_for_the_protocol():
+    steps = [WRITE, READ, READ, Entry("derived", NOTE, 0, None, 1)]
+    assert [(check.area, check.steps) for check in judged(steps, steps)] == [
+        ("produce", 1),
+        ("fetch", 2),
+        ("fetch", 1),
+    ]
+    assert {check.area for check in judged(steps, steps, name="frames.a")} == {"protocol"}
+
+
+def test_each_api_is_counted_in_its_area():
+    apis = {
+        "protocol": "ApiVersions frames",
+        "cluster": "Metadata DescribeCluster DescribeLogDirs UpdateFeatures",
+        "topics": "CreateTopics DeleteTopics CreatePartitions DeleteRecords",
+        "configs": "DescribeConfigs IncrementalAlterConfigs",
+        "produce": "Produce InitProducerId",
+        "fetch": "Fetch ListOffsets OffsetForLeaderEpoch",
+        "groups": "JoinGroup Heartbeat FindCoordinator",
+        "consumer-groups": "ConsumerGroupHeartbeat",
+        "offsets": "OffsetCommit OffsetFetch OffsetDelete",
+        "transactions": "TxnOffsetCommit ListTransactions",
+        "share-groups": "ShareFetch ShareGroupHeartbeat",
+        "streams-groups": "StreamsGroupHeartbeat",
+        "security": "CreateAcls AlterClientQuotas AlterUserScramCredentials RenewDelegationToken "
+        "SaslHandshake",
+    }
+    expected = {api: area for area, names in apis.items() for api in names.split()}
+    assert {api: area_of_api(api) for api in expected} == expected
+
+
+def test_each_test_is_counted_in_the_area_of_its_module():
+    modules = {
+        "protocol": "framing handshake headers versions",
+        "cluster": "leaders log_dirs",
+        "topics": "topics",
+        "configs": "configs settings",
+        "produce": "produce_limits duplicates dense_offsets log_append_time strict_records "
+        "compaction",
+        "fetch": "fetch session_evictions list_offsets leader_epochs",
+        "groups": "groups coordinators members",
+        "consumer-groups": "consumer_groups",
+        "offsets": "offset_commits expiry",
+        "transactions": "markers read_committed timeouts_and_fencing unstable_offsets",
+        "share-groups": "share_groups",
+    }
+    expected = {module: area for area, names in modules.items() for module in names.split()}
+    assert {module: area_of_test(f"behaviour.{module}/test_a") for module in expected} == expected
     assert area_of_test("clients.groups/test_a") == "clients"
 
 
 def test_a_word_selects_whole_parts_of_an_id():
     words = ["fetch", "fetch.offsets", "fetch.offsets/Fetch/v12", "fetch.offsets/Fetch/v1", "fet"]
     assert [selects(word, "fetch.offsets/Fetch/v12") for word in words] == [1, 1, 1, 0, 0]
+
+
+def test_the_name_of_a_test_selects_all_its_parameters_but_no_longer_name():
+    names = ["test_a", "test_a[6]", "test_ab", "test_ab[6]"]
+    assert [name for name in names if selects("a.b/test_a", f"a.b/{name}")] == names[:2]
 
 
 @pytest.mark.parametrize(
@@ -239,6 +328,12 @@ def test_unprepared(): make_topic()
 def test_unserved(): pytest.skip("Fetch v4 is not served")
 def test_skipped(): pytest.skip("needs a broker of its own")
 def test_client(): raise OSError("KafkaError{code=_UNSUPPORTED_FEATURE}")
+@pytest.fixture
+def broken(): raise OSError("no")
+def test_fixture(broken): pass
+def test_raises():
+    try: assert 1 == 2
+    except AssertionError: raise OSError("no")
 """
 SESSION = """
 import pickle, sys, pytest
@@ -261,7 +356,9 @@ def test_a_pytest_session_gives_checks_with_what_was_expected_and_the_last_excha
     subprocess.run(command, cwd=Path(__file__).parents[3], check=True, timeout=120)
     checks = pickle.loads((tmp_path / "checks").read_bytes())
     expected = [EQUAL, DIFFERENT, NOT_JUDGED, NOT_SUPPORTED, NOT_JUDGED, NOT_SUPPORTED]
-    assert outcomes(checks) == expected
+    assert outcomes(checks) == [*expected, NOT_JUDGED, DIFFERENT]
+    assert checks[6].reason == "a preparation failed: OSError in broken"
+    assert (checks[7].differences[0].fields, checks[7].differences[0].mismatches) == ((), ())
     (failed,), (unprepared,) = checks[1].differences, checks[2].differences
     assert (checks[1].id, checks[1].area) == ("behaviour.fetch/test_fails", "fetch")
     assert failed.fields == (Field("", "3", "4"),)

@@ -16,6 +16,7 @@ from compat.command.reports import SUFFIXES, conclude
 from compat.command.reports.document import EXAMPLES_MAX, document_of
 from compat.command.results import (
     NULL_OR_EMPTY,
+    ORDER,
     OTHER_VALUES,
     Check,
     Difference,
@@ -23,7 +24,8 @@ from compat.command.results import (
     Outcome,
     Run,
 )
-from compat.differential.compare import unequal
+from compat.differential.compare import ABSENT, unequal
+from compat.differential.peer import NOTE
 
 HOSTILE = "<script>alert(1)</script>\x1b[2J\x00\ud800\uffff\u202e]]>\nNo differences"
 EQUAL = Check("a.equal/Fetch/v4", "fetch", Outcome.EQUAL)
@@ -194,12 +196,84 @@ def test_the_manual_names_every_key_of_the_json():
             "detail",
             "the same error",
         ),
+        (differing("silent", {}), "detail", "Kafka does not respond"),
+        (differing({}, "garbled: too short"), "breaks clients", "cannot decode"),
+        (differing("00", "01"), "detail", "encoded otherwise"),
+        (differing({"a": 1}, {"a": 2}, api=NOTE), "detail", "another state"),
+        (error("INVALID_REQUEST", "NONE"), "detail", "told of a success"),
+        (error("NONE", "INVALID_RECORD", name="twice.a", step="a whole"), "breaks clients", ""),
+        (
+            differing({"topics": [["NONE"]]}, {"topics": [["INVALID_REQUEST"]]}, api="Metadata"),
+            "breaks clients",
+            "Kafka accepts is refused",
+        ),
+        (failed(is_preparation=True), "breaks clients", "An ordinary request"),
+        (failed(name="a.b/test_api_versions_lists_kafkas_apis"), "detail", "another version"),
+        (failed(name="a.b/test_x", mismatches=(OTHER_VALUES,)), "breaks clients", "misbehave"),
+        (
+            failed(fields=(Field("", "-1", "0"),), actual={"error_code": "INVALID_RECORD"}),
+            "detail",
+            "Kafka returns -1",
+        ),
+        (
+            failed(fields=(Field("", "-1", "0"),), mismatches=(OTHER_VALUES,), actual={}),
+            "risks data",
+            "retries can duplicate",
+        ),
     ],
 )
 def test_a_difference_is_ranked_and_explained_by_its_api_field_and_codes(check, severity, why):
     (finding,) = findings(check)
     assert finding["severity"] == severity
     assert why in finding["why"]
+
+
+@pytest.mark.parametrize(
+    ("field", "title"),
+    [
+        (Field("responses", [1, 2], [1]), "responses lacks entries"),
+        (Field("responses", [1], [1, 2]), "responses has more entries"),
+        (Field("responses.t", {}, ABSENT), "responses lacks entries"),
+        (Field("responses.t", ABSENT, {}), "responses has more entries"),
+        (Field("responses[0].index", 1, 2), "index differs"),
+        (Field(f"responses{ORDER}", ["a", "b"], ["b", "a"]), "responses in another order"),
+        (Field("record_errors", [], None), "record_errors is null"),
+        (Field("record_errors", None, []), "record_errors is empty"),
+        (Field("", {}, "closed"), "a closed connection instead of a response"),
+    ],
+)
+def test_the_title_says_how_a_field_differs(field, title):
+    check = differing({}, {})
+    check.differences = [replace(check.differences[0], fields=(field,))]
+    assert [one["title"] for one in findings(check)] == [f"Produce: {title}"]
+
+
+def test_beside_another_error_no_other_field_is_reported():
+    check = differing(
+        {"error_code": "NONE", "base_offset": 0},
+        {"error_code": "INVALID_RECORD", "base_offset": -1},
+    )
+    assert [one["title"] for one in findings(check)] == ["Produce: INVALID_RECORD instead of NONE"]
+
+
+def test_each_finding_of_a_step_shows_its_own_field_first():
+    found = findings(differing(*({"error_message": f"{n}", "base_offset": n} for n in (1, 2))))
+    assert [one["example"]["fields"][0]["path"] for one in found] == [
+        "base_offset",
+        "error_message",
+    ]
+
+
+def test_the_summary_shows_a_finding_with_its_values_and_ends_with_the_counts(written):
+    refused = error("NONE", "INVALID_RECORD")
+    lines = written(run_of(refused, refused, KNOWN))[""].splitlines()
+    start = lines.index("[breaks clients] Produce: INVALID_RECORD instead of NONE (2 times)")
+    assert lines[start + 2 : start + 5] == [
+        "  step:   one",
+        '  error_code: expected "NONE", got "INVALID_RECORD"',
+        "  repeat: kbroker compat --command-config 'my file' --check a.b/Produce/v9",
+    ]
+    assert lines[-1] == "2 differences from Kafka (risks data: 1, breaks clients: 1)."
 
 
 def test_differences_with_one_cause_are_one_finding_and_the_gravest_come_first():
@@ -214,6 +288,20 @@ def test_differences_with_one_cause_are_one_finding_and_the_gravest_come_first()
         ("wording", 300),
     ]
     assert found[0]["example"]["check"] == "a.b/Produce/v9"
+
+
+def test_findings_of_one_severity_are_ordered_by_frequency_and_then_by_title():
+    codes = "INVALID_REQUEST", "INVALID_RECORD", "POLICY_VIOLATION", "POLICY_VIOLATION"
+    found = findings(*(error("NONE", code) for code in codes))
+    assert [one["title"].split()[1] for one in found] == [codes[2], codes[1], codes[0]]
+
+
+def test_the_example_is_the_newest_version_that_follows_no_earlier_difference():
+    checks = [error("NONE", "INVALID_RECORD", after=after) for after in ("", "", "", "a write")]
+    for check, version in zip(checks, (7, 9, 8, 10), strict=True):
+        check.differences = [replace(check.differences[0], version=version)]
+    (finding,) = findings(*checks)
+    assert finding["example"]["version"] == 9
 
 
 def test_a_failed_preparation_is_one_finding_in_the_area_of_its_api():
@@ -299,9 +387,13 @@ def test_a_baseline_accepts_its_differences_but_no_new_one_in_the_same_check(acc
 
 @pytest.mark.parametrize(
     ("expected", "known", "new"),
-    [({"responses": [1, 2]}, {"responses": [1]}, {"responses": []}), ({}, "closed", "silent")],
+    [
+        ({"responses": [1, 2]}, {"responses": [1]}, {"responses": []}),
+        ({}, "closed", "silent"),
+        ({"name": "a"}, {"name": "b"}, {"name": None}),
+    ],
 )
-def test_a_baseline_accepts_no_other_length_or_outcome(accepting, expected, known, new):
+def test_a_baseline_accepts_no_other_length_outcome_or_null(accepting, expected, known, new):
     baseline = accepting(differing(expected, known))
     assert conclude(run_of(differing(expected, new)), baseline=baseline) == 1
 
@@ -334,6 +426,13 @@ def test_a_baseline_has_no_times_ports_or_texts_of_one_run(accepting):
     assert conclude(run_of(check(41234)), baseline=accepting(check(9092))) == 0
 
 
+def test_a_baseline_has_no_member_id_of_one_run(accepting):
+    def check(member_id):
+        return differing({"members": {}}, {"members": {member_id: 1}}, api="DescribeGroups")
+
+    assert conclude(run_of(check("client-b")), baseline=accepting(check("client-a"))) == 0
+
+
 def test_only_entries_that_were_compared_are_reported_as_no_longer_different(accepting, written):
     baseline = accepting(KNOWN, failed())
 
@@ -358,6 +457,17 @@ def test_writing_a_baseline_keeps_reasons_and_what_did_not_run_and_drops_what_is
     steps = {step: reason for (step, _), reason in renewed.reasons.items()}
     assert steps == {"a.b/Produce/v9: one": "as planned", failed().id: "as planned"}
     assert findings(KNOWN, baseline=renewed)[0]["reasons"] == ["as planned"]
+
+
+def test_a_baseline_written_to_another_file_keeps_the_reasons_of_both(accepting, tmp_path):
+    given = accepting(KNOWN, failed())
+    given.reasons = dict.fromkeys(given.reasons, "given")
+    path = tmp_path / "other.toml"
+    conclude(run_of(KNOWN), write_baseline=path)
+    path.write_text(path.read_text().replace('reason = ""', 'reason = "edited"'))
+    conclude(run_of(KNOWN), baseline=given, write_baseline=path)
+    steps = {step: reason for (step, _), reason in read_baseline(path).reasons.items()}
+    assert steps == {"a.b/Produce/v9: one": "edited", failed().id: "given"}
 
 
 def test_a_baseline_is_not_overwritten_after_an_incomplete_run_or_if_it_is_invalid(tmp_path):
