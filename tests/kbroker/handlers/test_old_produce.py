@@ -6,6 +6,7 @@ import inspect
 import random
 
 import pytest
+import trio
 import trio.testing
 
 from kbroker.handlers import old_produce
@@ -185,6 +186,46 @@ async def test_records_that_outgrow_the_limit_while_converted_are_refused_whole(
     assert partition.log.log_end_offset == 0
 
 
+def test_each_partition_of_a_request_gets_its_own_result(path):
+    partitions = [path.add("t", index) for index in range(2)]
+    request = request_for.produce("t", memoryview(WRONG_CRC), acks=1)
+    for topic, index in (("missing", 0), ("t", 1)):
+        request.topic_data += request_for.produce(
+            topic, memoryview(PLAIN), partition=index
+        ).topic_data
+    response = old_produce.handle(request, path.context(0, 2))
+    codes = {
+        (topic.name, each.index): ErrorCode(each.error_code).name
+        for topic in response.responses
+        for each in topic.partition_responses
+    }
+    assert codes == {
+        ("t", 0): "CORRUPT_MESSAGE",
+        ("missing", 0): "UNKNOWN_TOPIC_OR_PARTITION",
+        ("t", 1): "NONE",
+    }
+    assert [each.log.log_end_offset for each in partitions] == [0, 3]
+
+
+async def test_a_large_request_waits_while_two_other_conversions_run(path):
+    partition = path.add("t")
+    for other in ("first", "second"):
+        path.services.conversions.acquire_on_behalf_of_nowait(other)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(lambda: handle(path, old_set(1, MANY[:300])))
+        await trio.testing.wait_all_tasks_blocked()
+        assert partition.log.log_end_offset == 0
+        path.services.conversions.release_on_behalf_of("first")
+    assert partition.log.log_end_offset == 300
+
+
+@pytest.mark.parametrize("codec", [Codec.NONE, Codec.GZIP])
+def test_the_max_timestamp_is_the_highest_and_not_the_last(path, codec):
+    partition, records = path.add("t"), stamped(NOW_MS, NOW_MS + 9, NOW_MS + 1)
+    send(path, wrapped(1, codec, records) if codec else old_set(1, records))
+    assert stored(partition)[0].max_timestamp == NOW_MS + 9
+
+
 def test_timestamps_at_the_limits_are_accepted(path):
     path.add("t", config=NEAR)
     assert send(path, old_set(1, stamped(NOW_MS - 10, -1, NOW_MS + 20))).error_code == 0
@@ -217,5 +258,6 @@ def test_with_acks_all_the_response_waits_for_the_follower(path):
     path.add("t", replicas=(1, 2))
     result = handle(path, PLAIN, acks=-1)
     assert isinstance(result, Later)
+    assert result.timeout_s == 10  # the request's timeout_ms
     answer = result.response().responses[0].partition_responses[0]
     assert answer.error_code == ErrorCode.REQUEST_TIMED_OUT
