@@ -81,6 +81,7 @@ def test_a_dynamic_value_of_an_old_broker_key_reaches_the_topics():
         ("segment.bytes", "14", None),
         ("segment.bytes", "13", "Value must be at least 14"),
         *(("message.format.version", v, None) for v in ("0.10.2", "0.10.2.1", "2.8.1", "4.0-IV1")),
+        *(("message.format.version", v, None) for v in ("0.8.0", "3.9", "3.9.1")),
         *(("message.format.version", v, "not a valid version") for v in ("0.10", "4.0", "x", "")),
         ("cleanup.policy", "delete,delete", None),
         ("cleanup.policy", "delete,", "String must be one of: compact, delete"),
@@ -140,6 +141,8 @@ def test_a_listener_list_may_end_in_a_comma_and_is_described_as_written():
         ("inter.broker.protocol.version", "2.8", "A non-KRaft version 2.8"),
         ("inter.broker.protocol.version", "3.0-IV0", "A non-KRaft version 3.0-IV0"),
         ("remote.log.manager.copier.thread.pool.size", "0", "-1 or greater than 0"),
+        ("remote.log.manager.expiration.thread.pool.size", "-2", "-1 or greater than 0"),
+        ("controller.listener.names", "", "must contain at least one value"),
         ("group.share.max.size", "1001", "no more than 1000"),
     ],
 )
@@ -154,6 +157,12 @@ def test_a_start_is_refused_for_a_value_that_the_old_release_cannot_use(key, tex
         {"metadata.log.segment.bytes": "8388608"},
         {"metadata.log.segment.bytes": "1000", "metadata.log.segment.min.bytes": "1000"},
         {"offsets.commit.required.acks": "2", "offsets.topic.replication.factor": "2"},
+        {"inter.broker.protocol.version": "3.0-IV1"},
+        {"inter.broker.protocol.version": "3.9"},
+        {"remote.log.manager.copier.thread.pool.size": "-1"},
+        {"remote.log.manager.copier.thread.pool.size": "1"},
+        {"group.share.max.size": "1000"},
+        {"node.id": "0"},
     ],
 )
 def test_a_value_at_a_bound_of_the_old_release_is_accepted(settings):

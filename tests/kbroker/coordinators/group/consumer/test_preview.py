@@ -1,5 +1,7 @@
 """Consumer groups in a release that has the preview of KIP-848."""
 
+import struct
+
 import pytest
 
 from kbroker.coordinators.group.types import CONSUMER
@@ -13,6 +15,8 @@ from tests.kbroker.coordinators.shards import GROUP, config, join_request, sync_
 PREVIEW = {"kbroker_release": "3.9", "group_coordinator_rebalance_protocols": "classic,consumer"}
 # A ConsumerProtocolAssignment without partitions, and with user data.
 CUSTOM_ASSIGNMENT = b"\0\0" + bytes(4) + b"\0\0\0\1x"
+# One with partition 0 of the topic `t`, and no user data.
+FIRST_PARTITION = struct.pack(">hih1siii", 0, 1, 1, b"t", 1, 0, -1)
 
 
 @pytest.fixture
@@ -98,6 +102,14 @@ def test_a_commit_needs_a_member_and_its_current_epoch(rig):
     one.leave()
     Consumer(rig, "two").leave()
     assert rig.commit_as("", -1) is ErrorCode.NONE
+
+
+def test_a_classic_member_that_commits_with_an_older_epoch_gets_illegal_generation():
+    rig, old = with_classic_member("upgrade", FIRST_PARTITION)
+    rig.consumer("new", subscribed_topic_names=["other"])
+    rig.apply(rig.shard.decide_join(join_request(old), CLIENT, Parked(), "1" * 32, rig.now))
+    assert rig.commit_as(old, 2) is ErrorCode.NONE
+    assert rig.commit_as(old, 1) is ErrorCode.ILLEGAL_GENERATION
 
 
 def test_leave_group_does_not_remove_a_member_of_the_consumer_protocol(rig):
