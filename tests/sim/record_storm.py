@@ -7,7 +7,7 @@ Testing", 2012).
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from itertools import pairwise
 from random import Random
 from typing import TYPE_CHECKING
@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.client.topics import create_topic
-from kbroker.controller.features import ELIGIBLE_LEADER_REPLICAS, levels_of
 from kbroker.releases.release import RELEASES
 
 from . import table
@@ -103,13 +102,7 @@ class RecordStorm(Storm):
         return kind in self.clients and self.nodes >= NODES_MIN.get(kind, 1)
 
     def _own_faults(self) -> tuple[Fault, ...]:
-        faults = (*faults_of(self.seed, self.nodes), *cluster_stops_of(self.seed, self.nodes))
-        if syncs(self.seed) or ELIGIBLE_LEADER_REPLICAS in levels_of(RELEASES[self.release]).fresh:
-            return faults
-        # Without an ELR, the last replica in the ISR leads again even if it lost records (KIP-966).
-        return tuple(
-            replace(each, kind="kill") if each.kind == "power" else each for each in faults
-        )
+        return (*faults_of(self.seed, self.nodes), *cluster_stops_of(self.seed, self.nodes))
 
     def settings_of(self, node_id: int) -> dict[str, str]:
         settings = {
