@@ -175,9 +175,12 @@ def not_judged(item: pytest.Item) -> str | None:
     return f"needs Java: {missing} is not installed" if needs_java and missing else None
 
 
-@pytest.fixture(autouse=True)
-def _patience() -> None:
-    """Cancel the hang watchdog: foreign suites run longer, and have their own time limits."""
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup() -> None:
+    """Cancel the hang watchdog: replays and foreign suites have their own, longer time limits.
+
+    A fixture would come too late for the fixtures of a module.
+    """
     faulthandler.cancel_dump_traceback_later()
 
 

@@ -154,7 +154,10 @@ if "KBROKER_STORM_S" in os.environ:
     KINDS["over three nodes"] = partial(RecordStorm.of, nodes=3)
     KINDS["of a share group"] = ShareStorm
     KINDS["with aimed faults"] = AimedStorm
-    KINDS["over three nodes as 3.9"] = lambda seed: replace(RecordStorm.of(seed, 3), release="3.9")
+    # Even seeds sync each record. Without that, 3.9 can lose records in a power loss (KIP-966).
+    KINDS["over three nodes as 3.9"] = lambda seed: replace(
+        RecordStorm.of(seed - seed % 2, 3), release="3.9"
+    )
     KINDS["with aimed faults as 3.9"] = partial(AimedStorm, release="3.9")
     KINDS["of a quorum as 3.9"] = lambda seed: replace(QuorumStorm.of(seed), release="3.9")
 
