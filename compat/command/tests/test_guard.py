@@ -21,6 +21,8 @@ from kbroker.wire.codec import encode
 from kbroker.wire.frame import request_header
 from kbroker.wire.schema import tagged, untagged
 
+from .messages import built
+
 OWN, FOREIGN = "t-mark-1", "orders"
 OWN_ID, FOREIGN_ID, GUESSED_ID = b"o" * 16, b"f" * 16, b"g" * 16
 # The texts in requests that name no topic, group or transactional id, by the end of their paths.
@@ -30,19 +32,6 @@ HARMLESS = (
     *("configs.key", "server_assignor", "subtopology_id", "process_id", "user_endpoint.host"),
     *("client_tags.key", "client_tags.value"),
 )
-
-
-def built(struct, fields):
-    """Build a struct from plain data."""
-    kinds = {raw[0]: raw[1] for raw in struct.FIELDS}
-
-    def value(name, one):
-        if isinstance(one, list):
-            return [value(name, each) for each in one]
-        kind = kinds[name][0] if isinstance(kinds[name], tuple) else kinds[name]
-        return built(kind, one) if isinstance(one, dict) else one
-
-    return struct(**{name: value(name, one) for name, one in fields.items()})
 
 
 def frame(api, version=None, **fields):
@@ -101,6 +90,8 @@ REFUSED = {
     "the metadata log": frame("FETCH", topics=[{"topic_id": METADATA_TOPIC_ID}]),
     "a guessed id": frame("DELETE_TOPICS", topics=[{"name": None, "topic_id": GUESSED_ID}]),
     "a guessed session": frame("FETCH", session_id=7, session_epoch=-1),
+    "replacing a guessed session": frame("FETCH", session_id=7, session_epoch=0),
+    "many assignments": frame("CREATE_TOPICS", topics=[{"name": OWN, "assignments": [{}] * 201}]),
     "all elections": frame("ELECT_LEADERS", topic_partitions=None),
     "all pages": frame("DESCRIBE_TOPIC_PARTITIONS", topics=[]),
     "a broker's configs": frame("ALTER_CONFIGS", **config(4, OWN)),
@@ -214,6 +205,7 @@ def test_ids_from_responses_about_own_topics_may_be_deleted_and_closed(guard):
     ("api", "items", "name"),
     [
         ("METADATA", "topics", "name"),
+        ("DESCRIBE_TOPIC_PARTITIONS", "topics", "name"),
         ("LIST_GROUPS", "groups", "group_id"),
         ("LIST_TRANSACTIONS", "transaction_states", "transactional_id"),
         ("LIST_PARTITION_REASSIGNMENTS", "topics", "name"),

@@ -14,6 +14,7 @@ import pytest
 from compat import apache
 from compat.brokers import Address
 from compat.command.main import _repeating
+from compat.command.plan import Plan
 from compat.command.redacting import redact
 from compat.command.results import Check, Difference, Field, Run
 from compat.guard import Guard
@@ -37,6 +38,10 @@ LONG = (
     "behaviour.gone_members/"
     "test_a_pending_member_that_disconnects_delays_a_rebalance_until_its_session_ends"
 )
+APPEND_TIMES = (
+    "behaviour.log_append_time/test_log_append_time_is_returned_to_the_producer_and_stored",
+    "clients.positions/test_log_append_time_replaces_the_producers_timestamps",
+)
 EQUAL = ("equal", "")
 
 
@@ -52,6 +57,15 @@ def test_an_area_and_a_check_add_up(capfd):
     assert [name for area, name in found if area == "fetch"] == ["fetch.offsets/Fetch/v12"]
     assert {("clients", name) for name in CLIENTS} <= set(found)
     assert not [name for _, name in found if "java" in name and "clients.positions" in name]
+
+
+@pytest.mark.parametrize(
+    ("areas", "words", "wanted"),
+    [([], [], "abc"), (["A"], [], "a"), ([], ["b", "c"], "bc"), (["A"], ["b"], "ab")],
+)
+def test_a_plan_selects_the_checks_of_its_areas_and_of_its_ids(areas, words, wanted):
+    plan = Plan(folder=None, release="", areas=areas, words=words)
+    assert [one for one in "abc" if plan.wants(Check(f"{one}.x", one.upper()))] == list(wanted)
 
 
 def test_the_release_chooses_the_recording(capfd):
@@ -167,6 +181,51 @@ def test_secrets_and_foreign_names_are_taken_out_of_failures():
     assert check.differences[0].failure == "assert 'mine' in {'[foreign]', 'mine2'} with [hidden]"
     assert check.differences[0].fields[0].actual == "['[foreign]']"
     assert "sesame" not in repr(run)
+
+
+def run_that_says(text):
+    """Return a run that has `text` in all its messages."""
+    difference = Difference(step="", failure=text, fields=(Field("", text, text),))
+    check = Check("a", "clients", reason=text, differences=[difference])
+    return Run(target="", reference="", command=[], checks=[check], ended=text)
+
+
+def test_foreign_names_are_taken_out_of_every_message():
+    run = run_that_says("""no 'orders' or "readers" in orders""")
+    redact(run, [], {"orders", "readers"})
+    assert run == run_that_says("""no '[foreign]' or "[foreign]" in orders""")
+
+
+def test_secrets_are_taken_out_of_requests_responses_and_every_message():
+    def run_with(text):
+        run, tree = run_that_says(text), {"configs": [{"value": text}, 1]}
+        run.left_behind = [text]
+        step = Difference(step="", request=tree, actual=tree, fields=(Field("", tree, tree),))
+        run.checks[0].differences.append(step)
+        return run
+
+    run = run_with("open sesame, barley")
+    redact(run, ["sesame", "barley"], ())
+    assert run == run_with("open [hidden], [hidden]")
+
+
+@pytest.mark.parametrize(
+    ("skew_s", "outcome"),
+    [
+        (30, "equal"),
+        pytest.param(-30, "equal", marks=pytest.mark.full),
+        pytest.param(300, "different", marks=pytest.mark.full),
+    ],
+)
+def test_a_brokers_clock_may_be_up_to_a_minute_from_ours(
+    broker, tmp_path, monkeypatch, skew_s, outcome
+):
+    # Only the worker, which starts after the broker, gets the other clock.
+    shifted = f"time.time_ns = lambda real=time.time_ns: real() + {skew_s} * 10**9"
+    (tmp_path / "sitecustomize.py").write_text(f"import time\n{shifted}\n")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
+    ended = compat(tmp_path, broker.bootstrap, "--at-once=1", *checks(*APPEND_TIMES))
+    assert {found for found, _ in ended.outcomes().values()} == {outcome}
 
 
 def test_a_broker_is_not_blamed_for_its_settings(new_broker, tmp_path):

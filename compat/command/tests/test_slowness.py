@@ -58,8 +58,25 @@ def test_a_pause_excuses_only_what_it_can_cause():
 
 
 @pytest.mark.parametrize(
+    "failure",
+    [
+        *("REQUEST_TIMED_OUT", "timed out", "NoAnswer", "REBALANCE_IN_PROGRESS"),
+        *("ILLEGAL_GENERATION", "COORDINATOR_LOAD_IN_PROGRESS", "assert time.monotonic() < end"),
+    ],
+)
+def test_a_pause_excuses_timeouts_and_their_effects_on_groups(failure):
+    check = after_a_pause(differing(WRONG, Difference(step="late", failure=failure)), 3)
+    assert (check.outcome, check.not_compared) == (Outcome.DIFFERENT, ["late"])
+
+
+@pytest.mark.parametrize(
     ("pause", "failed_at", "reason"),
-    [((0, 9), inf, ""), ((12, 15), inf, "too slow"), ((21, 30), inf, ""), ((0, 9), 15, "ended")],
+    [
+        *((pause, inf, "") for pause in ((0, 9), (21, 30))),
+        *((pause, inf, "too slow") for pause in ((12, 15), (5, 15), (15, 25), (5, 25))),
+        ((0, 9), 15, "ended"),
+        ((0, 9), 25, ""),
+    ],
 )
 def test_a_pause_or_failure_excuses_only_the_checks_that_it_met(pause, failed_at, reason):
     worker, watch, check = Worker.__new__(Worker), Watch(None), differing(SILENT)
