@@ -1,21 +1,18 @@
 """A broker's settings excuse the differences that they can explain, and no others."""
 
-from dataclasses import replace
 
 import pytest
 
 from compat import login
-from compat.command.assumptions import DISPOSABLE, ONE_BROKER, SEE_FEATURES, Doubts
-from compat.command.plan import Plan
-from compat.command.results import Check, Difference, Field, Outcome
-from compat.command.target import DEFAULT_SOURCE, Target
+from compat.command.assumptions import DISPOSABLE, ONE_BROKER
+from compat.command.results import Difference, Field, Outcome
+from compat.differential.normal import Names
 from compat.differential.peer import Entry
 from compat.differential.playing import Played
-from compat.differential.recording import Recording
 
-STATIC_SOURCE = 4
+from .doubting import LEVELS, differing, doubts
+
 FETCH = "fetch.offsets/Fetch/v12"
-LEVELS = dict.fromkeys(SEE_FEATURES, 1)
 TWO_NODES = {1: ("a", 1), 2: ("b", 1)}
 OFFSET, THROTTLE = Field("base_offset", 0, 1), Field("throttle_time_ms", 0, 7)
 OPERATIONS = Field("topic_authorized_operations", 3576, 8)
@@ -25,33 +22,6 @@ DENIED = Field("error_code", "NONE", "TOPIC_AUTHORIZATION_FAILED")
 @pytest.fixture(autouse=True)
 def without_a_login(monkeypatch):
     monkeypatch.setattr(login, "chosen", lambda: None)
-
-
-def doubts(settings=(), *, is_disposable=False, **fields):
-    """Return the doubts about a broker that is like the recorded one, but for the arguments."""
-
-    def played(step, answer):
-        return Played(None, [Entry(step, "note", 0, None, answer)])
-
-    theirs = {
-        "auto.create.topics.enable": ("true", DEFAULT_SOURCE),
-        "num.partitions": ("1", DEFAULT_SOURCE),
-    }
-    levels = [{"name": name, "max_version_level": level} for name, level in LEVELS.items()]
-    scenarios = {
-        "all_keys.of_a_broker": played("broker", theirs),
-        "api_versions.versions": played("v3", {"finalized_features": levels}),
-    }
-    ours = theirs | {name: (value, STATIC_SOURCE) for name, value in dict(settings).items()}
-    target = replace(Target(None, {}, 1, {1: ("a", 1)}, {}, LEVELS, ours), **fields)
-    plan = Plan(
-        folder=None, release="4.4", areas=[], words=[], target=target, is_disposable=is_disposable
-    )
-    return Doubts(plan, Recording("Kafka", "", "", {}, {}, scenarios))
-
-
-def differing(name, *differences):
-    return Check(name, "", Outcome.DIFFERENT, differences=list(differences))
 
 
 def excuse(found, name, *fields, step="a", failure=""):
@@ -184,3 +154,70 @@ def test_a_scenario_does_not_start_if_what_it_waits_for_is_turned_off(setting, n
     found = doubts({setting: "false"})
     assert found.against(name) == f"needs {setting}=true"
     assert found.against("frames.pipelined") == doubts().against(name) == ""
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("boundaries.a", "consumer_groups.a", "groups.a", "share_groups.a", "static_members.a"),
+        *("streams_groups.a", "transactions.a", "twice.a", "twice_groups.a", "frames.of_a"),
+        *("deleted_topics.used", "metadata.auto_created", "topics.made_again"),
+        *("twice_admin.created", "twice_admin.more_partitions"),
+        "behaviour.topics/test_create_partitions_grows_a_topic",
+    ],
+)
+def test_a_check_that_needs_one_broker_does_not_start_in_a_cluster(name):
+    assert doubts(nodes=TWO_NODES, is_disposable=True).against(name) == ONE_BROKER
+
+
+def test_a_check_that_sees_other_brokers_runs_in_a_cluster_and_is_excused():
+    apis = "DescribeQuorum CreateTopics CreatePartitions ListPartitionReassignments ElectLeaders"
+    tests = "describes_the_cluster every_find_coordinator outside_its_bounds invalid_admin_requests"
+    names = [f"a.b/{api}/v1" for api in apis.split()] + [f"a.b/test_{t}" for t in tests.split()]
+    found = doubts(nodes=TWO_NODES)
+    for name in (*names, "topics.a/A", "behaviour.topics/test_a", "behaviour.cluster/test_a"):
+        assert (found.against(name), excuse(found, name, OFFSET)) == ("", ONE_BROKER), name
+    assert excuse(found, FETCH, failure="NOT_LEADER_OR_FOLLOWER") == ONE_BROKER
+
+
+def test_a_check_runs_and_is_excused_if_the_broker_does_not_tell_whether_it_creates_topics():
+    found = doubts({"auto.create.topics.enable": None})
+    for name in ("metadata.auto_created/A", "behaviour.topics/test_auto", "a/created_by_the_first"):
+        assert found.against(name) == ""
+        assert excuse(found, name, OFFSET) == "needs auto.create.topics.enable=true"
+
+
+@pytest.mark.parametrize(
+    "said", ["TopicAuthorizationFailedError", "error_code=30", "error_code=53"]
+)
+def test_a_clients_report_of_a_refusal_is_excused_only_with_an_authorizer(said):
+    found = doubts(refuses_us=True)
+    assert excuse(found, FETCH, failure=said).startswith("the login lacks rights")
+    assert (
+        excuse(found, FETCH, failure="error_code=3") == excuse(doubts(), FETCH, failure=said) == ""
+    )
+
+
+def test_a_setting_that_repeats_the_default_excuses_its_description():
+    found = doubts({"log.retention.check.interval.ms": "1", "min.insync.replicas": None})
+    assert excuse(found, "clients.a/test_config", OFFSET).endswith("min.insync.replicas")
+
+
+def test_the_other_brokers_are_left_out_of_a_clusters_responses():
+    def played(*ids):
+        steps = [
+            Entry("a", "Metadata", 1, {}, {"brokers": [{key: one} for one in ids]})
+            for key in ("node_id", "broker_id")
+        ]
+        return Played(names, steps)
+
+    names = Names("host", 1, "prefix", 0, 2, {})
+    assert doubts(nodes=TWO_NODES).without_settings(played(1, 2)) == played(2)
+    assert doubts().without_settings(played(1, 2)) == played(1, 2)
+
+
+@pytest.mark.parametrize("api", ["DescribeConfigs", "CreateTopics", "note", "Fetch"])
+def test_a_changed_setting_is_left_out_only_where_configs_are_described(api):
+    step = Entry("a", api, 1, {}, {"configs": {"num.partitions": 1, "other": 2}})
+    (found,) = doubts({"num.partitions": "2"}).without_settings(Played(None, [step])).transcript
+    assert found.answer == (step.answer if api == "Fetch" else {"configs": {"other": 2}})

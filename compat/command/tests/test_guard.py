@@ -10,7 +10,6 @@ from compat.guard import (
     METADATA_TOPIC_ID,
     PARTITIONS_MAX,
     READS,
-    SENT_BYTES_MAX,
     WRITES,
     Guard,
     Unsafe,
@@ -73,6 +72,19 @@ ALLOWED = {
     "reading a broker's configs": frame("DESCRIBE_CONFIGS", **config(4, "1")),
     "an unknown topic id": frame("PRODUCE", topic_data=[{"topic_id": GUESSED_ID}]),
     "an unknown session": frame("FETCH", session_id=7, session_epoch=1),
+    "negotiating a version": b"\0\0\0\x0b\0\x12\0\x63\0\0\0\1\xff\xff\0",
+    "a foreign coordinator": frame("FIND_COORDINATOR", coordinator_keys=[FOREIGN]),
+    "the quorum": frame("DESCRIBE_QUORUM", topics=[{"topic_name": "__cluster_metadata"}]),
+    "reading a logger": frame("DESCRIBE_CONFIGS", **config(8, "1")),
+    "reading configs of no name": frame("DESCRIBE_CONFIGS", **config(2, "")),
+    "reading dots or an overlong name": frame(
+        "LIST_OFFSETS", topics=[{"name": name} for name in (".", "..", "x" * 250)]
+    ),
+    "an escaped pattern": frame(
+        "CONSUMER_GROUP_HEARTBEAT", group_id=OWN, subscribed_topic_regex=r"t\-mark\-.*"
+    ),
+    "producing with an empty id": frame("PRODUCE", transactional_id=""),
+    "no session": frame("FETCH", session_id=0, session_epoch=0),
     "two frames": frame("LIST_GROUPS") * 2,
 }
 REFUSED = {
@@ -98,12 +110,28 @@ REFUSED = {
     "a logger": frame("INCREMENTAL_ALTER_CONFIGS", **config(8, OWN)),
     "client metrics": frame("INCREMENTAL_ALTER_CONFIGS", **config(16, OWN)),
     "reading foreign configs": frame("DESCRIBE_CONFIGS", **config(2, FOREIGN)),
+    "producing to the empty name": frame("PRODUCE", 9, topic_data=[{"name": ""}]),
+    "the empty transactional id": frame("INIT_PRODUCER_ID", transactional_id=""),
+    "an empty election": frame("ELECT_LEADERS", topic_partitions=[]),
+    "a large second topic": frame(
+        "CREATE_TOPICS", topics=[{"name": OWN, "num_partitions": n} for n in (1, 201)]
+    ),
+    "a large repartition topic": frame(
+        "STREAMS_GROUP_HEARTBEAT",
+        group_id=OWN,
+        topology={
+            "subtopologies": [{"repartition_source_topics": [{"name": OWN, "partitions": 201}]}]
+        },
+    ),
+    "a foreign group's configs": frame("INCREMENTAL_ALTER_CONFIGS", **config(32, FOREIGN)),
+    "reading a foreign transaction": frame("DESCRIBE_TRANSACTIONS", transactional_ids=["a b"]),
+    "an unknown version": b"\0\0\0\x0b\0\x10\0\x63\0\0\0\1\xff\xff\0",
+    "over 4 MiB": frame("SASL_AUTHENTICATE", auth_bytes=bytes(4 << 20)),
     "a second frame": frame("LIST_GROUPS") + frame("UNREGISTER_BROKER"),
     "half a frame": frame("LIST_GROUPS")[:-1],
     "half a size": b"\0\0",
     "an unknown API": b"\0\0\0\x0a\x7f\0\0\0\0\0\0\1\xff\xff",
     "a malformed body": b"\0\0\0\x0a\0\3\0\1\0\0\0\1\xff\xff",
-    "too many bytes": frame("SASL_AUTHENTICATE", auth_bytes=bytes(SENT_BYTES_MAX)),
 } | {
     name: frame(name)
     for name in (
@@ -248,3 +276,21 @@ def test_a_connection_sends_no_byte_of_what_the_guard_refuses(guard, monkeypatch
             raw.send_bytes(ALLOWED["own topic"])
         with listener.accept()[0] as served, served.makefile("rb") as received:
             assert received.read() == ALLOWED["own topic"]
+
+
+def test_internal_topics_brokers_and_a_disposable_brokers_quotas_stay_visible(guard):
+    topics = [
+        {"name": "a", "is_internal": True},
+        {"name": "b", "error_code": 5, "partitions": [{}]},
+    ]
+    assert [one.name for one in screened(guard, "METADATA", topics=topics).topics] == ["a"]
+    listed = [{"resource_type": kind, "resource_name": "1"} for kind in (2, 4, 8, 16, 32)]
+    shown = screened(guard, "LIST_CONFIG_RESOURCES", config_resources=listed).config_resources
+    assert [one.resource_type for one in shown] == [4, 8]
+    assert screened(Guard("-", is_disposable=True), "DESCRIBE_CLIENT_QUOTAS", entries=[{}]).entries
+
+
+def test_the_id_of_a_topic_that_the_run_created_may_be_deleted(guard):
+    screened(guard, "CREATE_TOPICS", topics=[{"name": OWN, "topic_id": GUESSED_ID}])
+    guard.check(REFUSED["a guessed id"])
+    assert guard.refusal == ""

@@ -22,50 +22,13 @@ from compat.command.results import (
     Difference,
     Field,
     Outcome,
-    Run,
 )
-from compat.differential.compare import ABSENT, unequal
+from compat.differential.compare import ABSENT
 from compat.differential.peer import NOTE
 
+from .runs import EQUAL, KNOWN, UNSUPPORTED, differing, error, failed, findings, run_of
+
 HOSTILE = "<script>alert(1)</script>\x1b[2J\x00\ud800\uffff\u202e]]>\nNo differences"
-EQUAL = Check("a.equal/Fetch/v4", "fetch", Outcome.EQUAL)
-UNSUPPORTED = Check("a.b/Fetch/v18", "fetch", Outcome.NOT_SUPPORTED, "Fetch v18 is not advertised")
-
-
-def differing(expected, actual, *, api="Produce", step="one", name="a.b", **more):
-    fields = tuple(Field(*found) for found in unequal(expected, actual))
-    difference = Difference(
-        step=step,
-        api=api,
-        version=9,
-        request={"acks": -1},
-        expected=expected,
-        actual=actual,
-        fields=fields,
-        **more,
-    )
-    return Check(f"{name}/{api}/v9", "produce", Outcome.DIFFERENT, differences=[difference])
-
-
-def error(expected, actual, **more):
-    return differing({"error_code": expected}, {"error_code": actual}, **more)
-
-
-def failed(
-    place="AssertionError at assert a == b", name="behaviour.duplicates/test_x[a b]", **more
-):
-    difference = Difference(step="", failure="assert 4 == 3", place=place, **more)
-    outcome = Outcome.NOT_JUDGED if difference.is_preparation else Outcome.DIFFERENT
-    return Check(name, "produce", outcome, differences=[difference])
-
-
-def run_of(*checks, **more):
-    command = ["kbroker", "compat", "--command-config", "my file"]
-    return Run(target="b:1", reference="Kafka", command=command, checks=list(checks), **more)
-
-
-def findings(*checks, baseline=None):
-    return document_of(run_of(*checks), baseline)["findings"]
 
 
 @pytest.fixture
@@ -357,9 +320,6 @@ def test_a_report_that_cannot_be_written_is_status_2_and_the_others_are_written(
     assert conclude(run_of(EQUAL), reports=paths) == 2
     assert f"cannot write {paths[0]}" in capsys.readouterr().err
     assert paths[1].exists()
-
-
-KNOWN = differing({"base_offset": 1, "index": 0}, {"base_offset": 2, "index": 0})
 
 
 @pytest.mark.parametrize(
