@@ -1,6 +1,5 @@
 """A broker's settings excuse the differences that they can explain, and no others."""
 
-
 import pytest
 
 from compat import login
@@ -221,3 +220,46 @@ def test_a_changed_setting_is_left_out_only_where_configs_are_described(api):
     step = Entry("a", api, 1, {}, {"configs": {"num.partitions": 1, "other": 2}})
     (found,) = doubts({"num.partitions": "2"}).without_settings(Played(None, [step])).transcript
     assert found.answer == (step.answer if api == "Fetch" else {"configs": {"other": 2}})
+
+
+@pytest.mark.parametrize(
+    ("setting", "names"),
+    [
+        ("authorizer.class.name", "a.operations/A"),
+        ("group.coordinator.threads", "consumer_a/A behaviour.consumer_groups/test_a"),
+        ("group.streams.max.size", "streams_a/A"),
+        ("share.fetch.purgatory", "behaviour.share_groups/test_a"),
+        ("group.max.size", "groups.sessions/A behaviour.gone/test_a clients.groups/test_a"),
+        ("offset.metadata.max.bytes", "a/OffsetFetch behaviour.offset_commits/test_a"),
+        ("transaction.partition.a", "transactions.a/A a/EndTxn a.fencing/test_a"),
+        ("transaction.two.phase", "a/EndTxn"),
+        ("transaction.abort.timed", "a/EndTxn"),
+        ("log.message.timestamp.type", "produce.a/A a.timestamps/A a.codecs/A a.offsets/A"),
+        ("log.cleanup.policy", "produce.a/A a/Produce a/ListOffsets clients.a/test_a"),
+        ("default.replication.factor", "topics.a/A a.auto_created/A streams_a/A"),
+        ("unclean.leader.election.enable", "clients.a/test_config"),
+    ],
+)
+def test_a_changed_setting_excuses_the_scenarios_and_tests_of_its_subject(setting, names):
+    found = doubts({setting: "2"})
+    assert {excuse(found, name, OFFSET) for name in names.split()} == {
+        f"assumes the default of {setting}"
+    }
+
+
+def test_a_login_excuses_tokens_addresses_and_half_closed_connections(monkeypatch):
+    monkeypatch.setattr(login, "chosen", object)
+    found = doubts()
+    for name in (
+        "a/RenewDelegationToken",
+        "behaviour.addresses/test_a",
+        "gone_members/test_queued",
+    ):
+        assert excuse(found, name, OFFSET) == "assumes a connection without a login"
+    assert excuse(found, "gone_members/test_a", OFFSET) == excuse(found, FETCH, OFFSET) == ""
+
+
+def test_nothing_that_waits_for_a_deletion_starts_if_deletion_is_turned_off():
+    found = doubts({"delete.topic.enable": "false"})
+    assert all(map(found.against, ("topics.made_again", "a.come_and_go", "a.that_change")))
+    assert doubts({"delete.topic.enable": "true"}).against("topics.made_again") == ""

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from compat.command.areas import area_of_api, area_of_test
+from compat.command.fairness import differing_fields, renumbered
 from compat.command.pytest_checks import mismatches
 from compat.command.results import NULL_OR_EMPTY, ORDER, OTHER_VALUES, Field, Outcome, selects
 from compat.command.scenario_checks import scenario_checks
@@ -235,6 +236,49 @@ def test_the_steps_that_a_run_cut_off_get_its_reason_and_no_difference():
     write, read = judged([WRITE, READ], [WRITE], end="NoAnswer: x (y)", reason="out of time")
     assert (write.outcome, read.outcome) == (EQUAL, NOT_JUDGED)
     assert (read.reason, read.differences) == ("out of time", [])
+
+
+@pytest.mark.parametrize(
+    "api", ["ListOffsets", "Metadata", "OffsetFetch", "FindCoordinator", "ShareGroupDescribe"]
+)
+def test_a_read_with_another_error_is_not_named_by_later_differences(api):
+    step = Entry("s", api, 1, {}, {"error_code": "NONE"})
+    _, check = judged([step, READ], [answered(step, error_code="A"), answered(READ, x=2)])
+    assert check.differences[0].after == ""
+
+
+@pytest.mark.parametrize(
+    "key", ["topic", "topic_name", "topic_id", "name", "group_id", "partition"]
+)
+def test_entries_in_another_order_are_compared_with_their_own_counterparts(key):
+    theirs, ours = (
+        [{key: "a", "x": 1}, {key: "b", "x": 2}],
+        [{key: "b", "x": 3}, {key: "a", "x": 1}],
+    )
+    _, fields = differing_fields({"all": theirs}, {"all": ours})
+    assert fields == (Field("all[1].x", 2, 3), Field("all (order)", ["a", "b"], ["b", "a"]))
+
+
+@pytest.mark.parametrize(
+    "name", ["member-{}", "uuid-{}", "session-{}", "topic-id-{}", "id {} of a"]
+)
+def test_generated_values_are_matched_by_the_step_in_which_they_first_appear(name):
+    pairs = [(name.format(a), name.format(b)) for a, b in ((1, 2), (1, 2), (1, 1))]
+    assert [theirs == ours for theirs, ours in renumbered(pairs)] == [True, True, False]
+
+
+def test_a_scenario_that_stops_at_a_step_with_another_error_has_only_that_difference():
+    refused = answered(WRITE, error_code="INVALID_RECORD")
+    _, read = judged([WRITE, READ], [refused], end="KeyError: x (y)", latest=refused)
+    assert (read.reason, read.differences) == ("a.b stopped after a difference in Produce", [])
+    other = answered(WRITE, base_offset=5)
+    _, read = judged([WRITE, READ], [other], end="KeyError: x (y)", latest=other)
+    assert [one.is_preparation for one in read.differences] == [True]
+
+
+def test_steps_that_are_missing_on_an_older_broker_are_not_supported():
+    (check,) = judged([READ], [], served=KAFKA | {PRODUCE: range(3, 13)})
+    assert (check.outcome, check.reason) == (NOT_SUPPORTED, "Produce v13 is not advertised")
 
 
 def test_derived_values_count_for_the_main_api_and_raw_frames_for_the_protocol():
