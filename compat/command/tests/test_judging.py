@@ -95,6 +95,7 @@ def test_a_scenario_that_stops_after_an_unrelated_difference_reports_the_stop_to
     assert (write.outcome, read.outcome) == (DIFFERENT, NOT_JUDGED)
     (stop,) = read.differences
     assert (stop.is_preparation, stop.after) == (True, "Produce at “write”")
+    assert read.reason == "a.b stopped after a difference in Produce"
 
 
 def test_a_failed_preparation_is_blamed_on_its_own_api():
@@ -184,6 +185,10 @@ def test_another_order_is_one_difference_and_a_rack_is_none():
 def test_an_empty_missing_or_wrong_rack_is_a_difference(theirs, ours):
     steps = ([answered(READ, brokers=[{"rack": rack}])] for rack in (theirs, ours))
     assert outcomes(judged(*steps)) == [DIFFERENT]
+
+
+def test_only_a_rack_may_have_a_value_where_kafka_has_null():
+    assert differing_fields({"a": {"b": None}}, {"a": {"b": "c"}})[1] == (Field("a.b", None, "c"),)
 
 
 def test_silence_in_an_advertised_version_is_a_difference_even_if_a_newer_one_is_missing():

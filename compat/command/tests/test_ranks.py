@@ -111,3 +111,10 @@ def test_a_test_with_other_values_is_ranked_by_its_subject():
     expected = {name: label for label, names in modules.items() for name in names.split()}
     found = {n: rank(f"a.{n}/test_a", failure="no", mismatches=(OTHER_VALUES,)) for n in expected}
     assert found == expected
+
+
+@pytest.mark.parametrize("after", ["", "a write"])
+def test_an_error_is_said_to_follow_an_earlier_difference_only_if_there_is_one(after):
+    fields = (Field("error_code", "NONE", "INVALID_RECORD"),)
+    ((cause, _),) = causes("a.b/A", Difference(step="a", api="Produce", fields=fields, after=after))
+    assert (cause.severity.label, "may only follow" in cause.why) == (CLIENTS, bool(after))

@@ -161,3 +161,8 @@ def test_a_baseline_replaces_an_empty_file_but_not_after_a_run_that_judged_nothi
     assert (conclude(run_of(UNSUPPORTED), write_baseline=path), path.read_text()) == (2, "")
     assert conclude(run_of(KNOWN), write_baseline=path) == 1
     assert len(read_baseline(path).reasons) == 1
+
+
+def test_a_deep_request_is_cut_after_400_values():
+    (finding,) = findings(failed(request=[[[7] * 10] * 10] * 10))
+    assert 300 < json.dumps(finding["example"]["request"]).count("7,") < 400

@@ -260,3 +260,16 @@ def test_each_event_is_read_once_and_only_when_it_is_whole(tmp_path):
     assert events.new() == BEGUN[:1]
     path.write_bytes(whole)
     assert (events.new(), events.new()) == (BEGUN[1:], [])
+
+
+def test_every_check_that_was_running_at_the_time_limit_is_named(stage):
+    stage.steps[2:] = [(STARTED, [Check(SECOND, "")]), *[int] * 9]
+    assert stage.run("--timeout=5").report["ended"].endswith("while it ran a.b, c.d/test_e")
+
+
+def test_a_failure_between_checks_is_placed_at_the_next_one_to_start(stage):
+    stage.steps[2:] = [
+        (STARTED, [Check(SECOND, "")]),
+        lambda: vars(stage.watch).update(failure="is gone", well_at=0),
+    ]
+    assert stage.run().report["ended"].endswith("this began during a.b")
