@@ -11,7 +11,7 @@ from compat.guard import Guard
 from compat.raw import RawClient, Terms
 from kbroker.wire.api_keys import ApiKey
 
-from .doubting import differing, doubts
+from .doubting import LEVELS, differing, doubts
 
 BEHAVIOUR, CLIENT = "compat/behaviour/test_fetch.py::test_a", "compat/clients/test_b.py::test_a"
 
@@ -126,6 +126,14 @@ def test_the_brokers_settings_keep_a_test_from_starting_or_excuse_it(session):
         ("not judged", "needs delete.topic.enable=true"),
         ("not judged", "a quota throttles the run"),
     ]
+
+
+def test_a_feature_that_the_broker_does_not_list_counts_as_off_and_excuses_a_difference():
+    # Apache Kafka leaves a feature at level 0 out of its finalized features.
+    levels = {name: level for name, level in LEVELS.items() if name != "share.version"}
+    check = differing("behaviour.share_groups/test_a", Difference(step=""))
+    found = doubts(features=levels).reconsidered(check)
+    assert (found.outcome, found.reason) == ("not judged", "assumes share.version at level 1")
 
 
 def test_a_refusal_of_the_guard_excuses_only_the_test_that_met_it(session):
