@@ -41,6 +41,7 @@ CHANGING = (
     r"|^twice_groups\.protocols"  # kills kfake, and leaves a group that Kafka cannot delete
     r"|^admin\.config_resources/\S+ v\d( \[(16)?\]|$)"
 )
+STUCK_IN_THE_OLD_COORDINATOR = r"^groups\.unreadable"  # its groups cannot be deleted there
 # These would wait in vain, so they do not start.
 NEED_AUTO_CREATION = r"^metadata\.auto_created|^behaviour\.topics/.*auto|created_by_the_first"
 NEED_DELETION = r"^deleted_topics|delete|made_again|come_and_go|that_change"
@@ -56,6 +57,7 @@ SEE_OTHER_BROKERS = (
     r"|invalid_admin_requests"
 )
 MISROUTED = re.compile(r"NOT_COORDINATOR|NOT_LEADER_OR_FOLLOWER")
+SEE_THE_SHARE_TOPIC = r"^metadata\.by_name/Metadata .*__share_grou"
 SEE_THE_NODE_ID = r"/DescribeConfigs .*resource (4|8) "
 # TLS cannot close half a connection, and a certificate need not name the host's IP addresses.
 SEE_A_LOGIN = r"Sasl|Token|gone_members/.*(queued|\[end)|^behaviour\.addresses"
@@ -230,6 +232,9 @@ def _of_the_cluster(plan: Plan, target: Target, recording: Recording) -> Iterato
 
     if not plan.is_disposable:
         yield Doubt(DISPOSABLE, CHANGING, prevents=True)
+        if find_release(plan.release).behaviour.has_old_group_coordinator:
+            yield Doubt(DISPOSABLE, STUCK_IN_THE_OLD_COORDINATOR, prevents=True)
+    yield Doubt("assumes that no share group has been used", SEE_THE_SHARE_TOPIC)
     if len(target.nodes) > 1:
         yield Doubt(ONE_BROKER, NEED_ONE_BROKER, prevents=True)
         yield Doubt(ONE_BROKER, SEE_OTHER_BROKERS)

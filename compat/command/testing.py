@@ -12,6 +12,7 @@ import pytest
 
 from compat import login
 from compat.raw import RawClient
+from kbroker.releases.release import find_release
 from kbroker.wire.api_keys import ApiKey
 
 from .plan import DONE, PLANNED, STARTED
@@ -33,12 +34,16 @@ TIMEOUTS_PER_CALL, TIMEOUTS_PER_TEST = 4, 10
 LOOKS_PER_TIMEOUT = 4
 # These wait longest, so they start first.
 SLOW = ("clients.groups/", "clients.codecs/", "behaviour.timeouts_and_fencing/test_a_timed_out")
+DELETING_TOPICS = (
+    *("behaviour.fetch/", "behaviour.offset_commits/", "behaviour.topics/", "behaviour.versions/"),
+    "clients.admin_",
+)
 
 
 def with_tests(
     plan: Plan, doubts: Doubts, folders: Sequence[str], run: Callable[[list[Job], list[Job]], None]
 ) -> None:
-    """Call `run` inside a pytest session, with the jobs of the tests and of the slow tests."""
+    """Call `run` inside a pytest session, with the jobs that may start late and early."""
     settings = plan.folder / "pytest.ini"
     settings.write_text("[pytest]\nmarkers = full\n")
     tests = _Tests(plan, doubts, run)
@@ -93,9 +98,10 @@ class _Tests:
         self._plan.emit(PLANNED, planned)
         self._plan.emit(DONE, omitted)
         jobs: tuple[list[Job], list[Job]] = [], []
-        for items in batches.values():
-            is_slow = planned_check(items[0].nodeid).id.startswith(SLOW)
-            jobs[is_slow].append(partial(self._run_batch, items))
+        by_id = {planned_check(items[0].nodeid).id: items for items in batches.values()}
+        for check_id in sorted(by_id, key=lambda one: not one.startswith(SLOW)):
+            is_early = starts_early(check_id, self._plan.release)
+            jobs[is_early].append(partial(self._run_batch, by_id[check_id]))
         self._run(*jobs)
         return True
 
@@ -131,6 +137,13 @@ class _Tests:
                 item.ihook.pytest_runtest_protocol(item=item, nextitem=after)
             finally:
                 signal.setitimer(signal.ITIMER_REAL, 0)
+
+
+def starts_early(check_id: str, release: str) -> bool:
+    """Return whether a test is slow, or must be over before any topic is deleted."""
+    if find_release(release).behaviour.has_old_group_coordinator:
+        return not check_id.startswith(DELETING_TOPICS)
+    return check_id.startswith(SLOW)
 
 
 def time_limits(

@@ -52,17 +52,20 @@ def main(folder: Path) -> None:
     replays = Replays(plan, release)
     plan.emit(PLANNED, replays.planned)
 
-    def run(tests: Sequence[Job], slow_tests: Sequence[Job]) -> None:
+    def run(tests: Sequence[Job], early_tests: Sequence[Job]) -> None:
         if plan.target is None:
             return
         keeping, deleting, alone = replays.jobs()
-        if plan.is_disposable:  # some tests change the cluster, which scenarios would see
-            phases = [[*slow_tests, *tests], keeping, deleting]
-        elif release.behaviour.has_old_group_coordinator:
-            # When a topic is deleted, that coordinator drops all empty groups without offsets.
-            phases = [[*slow_tests, *keeping], [*deleting, *tests]]
+        # When a topic is deleted, the old coordinator drops all empty groups without offsets.
+        drops_groups = release.behaviour.has_old_group_coordinator
+        if plan.is_disposable and drops_groups:
+            phases = [early_tests, tests, keeping, deleting]
+        elif plan.is_disposable:  # some tests change the cluster, which scenarios would see
+            phases = [[*early_tests, *tests], keeping, deleting]
+        elif drops_groups:
+            phases = [[*early_tests, *keeping], [*deleting, *tests]]
         else:
-            phases = [[*slow_tests, *keeping, *deleting, *tests]]
+            phases = [[*early_tests, *keeping, *deleting, *tests]]
         for jobs in phases:
             _side_by_side(jobs, plan)
         for job in alone:

@@ -14,7 +14,7 @@ STATIC_SOURCE = 4
 LEVELS = dict.fromkeys(SEE_FEATURES, 1)
 
 
-def doubts(settings=(), *, is_disposable=False, **fields):
+def doubts(settings=(), *, release="4.4", is_disposable=False, **fields):
     """Return the doubts about a broker that is like the recorded one, but for the arguments."""
 
     def played(step, answer):
@@ -32,7 +32,7 @@ def doubts(settings=(), *, is_disposable=False, **fields):
     ours = theirs | {name: (value, STATIC_SOURCE) for name, value in dict(settings).items()}
     target = replace(Target(None, {}, 1, {1: ("a", 1)}, {}, LEVELS, ours), **fields)
     plan = Plan(
-        folder=None, release="4.4", areas=[], words=[], target=target, is_disposable=is_disposable
+        folder=None, release=release, areas=[], words=[], target=target, is_disposable=is_disposable
     )
     return Doubts(plan, Recording("Kafka", "", "", {}, {}, scenarios))
 

@@ -5,6 +5,7 @@ import pytest
 from compat import login
 from compat.command.assumptions import DISPOSABLE, ONE_BROKER
 from compat.command.results import Difference, Field, Outcome
+from compat.command.testing import starts_early
 from compat.differential.normal import Names
 from compat.differential.peer import Entry
 from compat.differential.playing import Played
@@ -263,3 +264,31 @@ def test_nothing_that_waits_for_a_deletion_starts_if_deletion_is_turned_off():
     found = doubts({"delete.topic.enable": "false"})
     assert all(map(found.against, ("topics.made_again", "a.come_and_go", "a.that_change")))
     assert doubts({"delete.topic.enable": "true"}).against("topics.made_again") == ""
+
+
+@pytest.mark.parametrize(("release", "reason"), [("3.9", DISPOSABLE), ("4.4", "")])
+def test_unreadable_subscriptions_are_sent_only_if_their_groups_can_be_deleted(release, reason):
+    assert doubts(release=release).against("groups.unreadable") == reason
+
+
+@pytest.mark.parametrize(
+    ("step", "outcome"),
+    [("v13 '__share_grou' 19", Outcome.NOT_JUDGED), ("v13 one missing", Outcome.DIFFERENT)],
+)
+def test_a_broker_is_not_blamed_for_having_the_topic_of_share_groups(step, outcome):
+    check = differing("metadata.by_name/Metadata/v13", Difference(step=step, fields=[OFFSET]))
+    assert doubts(is_disposable=True).reconsidered(check).outcome is outcome
+
+
+@pytest.mark.parametrize(
+    ("release", "module", "is_early"),
+    [
+        ("3.9", "behaviour.groups", True),
+        ("3.9", "behaviour.topics", False),
+        ("3.9", "clients.admin_aiokafka", False),
+        ("4.4", "behaviour.groups", False),
+        ("4.4", "clients.codecs", True),
+    ],
+)
+def test_with_the_old_coordinator_tests_that_delete_topics_start_last(release, module, is_early):
+    assert starts_early(f"{module}/test_a", release) is is_early
