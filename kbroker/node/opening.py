@@ -26,7 +26,7 @@ from kbroker.metadata_log.format import format_log_dir, read_bootstrap
 from kbroker.metadata_log.log import PARTITION, MetadataLogConfig, open_metadata_log
 from kbroker.storage.checkpoints import META_PROPERTIES, read_meta_properties
 from kbroker.storage.directory_contents import ForeignLogDir
-from kbroker.storage.errors import CorruptFile, DiskError, StorageError
+from kbroker.storage.errors import CorruptFile, DiskError
 from kbroker.storage.log_dir_opening import open_log_dir
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.uuids import random_uuid, uuid_text
@@ -155,12 +155,11 @@ def _check_migration(disk: Disk, path: str) -> None:
     Only the log of a directory from before Kafka 4.4 is read: it has a bootstrap file, or is a
     ZooKeeper broker's.
     """
-    try:
-        meta = read_meta_properties(disk, path)
-        is_old = meta is not None and (meta.version == 0 or disk.exists(f"{path}/{BOOTSTRAP_FILE}"))
-    except (OSError, StorageError):
-        return  # opening the directory reports it
-    if is_old:
+    meta_path = f"{path}/{META_PROPERTIES}"
+    if not disk.exists(meta_path) or disk.is_dir(meta_path):
+        return  # it is new, or opening it says what is wrong
+    meta = read_meta_properties(disk, path)
+    if meta is not None and (meta.version == 0 or disk.exists(f"{path}/{BOOTSTRAP_FILE}")):
         from kbroker.metadata_log.readable import check_migration
 
         check_migration(disk, path)
