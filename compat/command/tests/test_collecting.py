@@ -49,7 +49,7 @@ class Session:
         self.config = self.option = self
         self.doubts, self.ran = doubts(), []
         target = Target("the broker", {}, 1, {}, {ApiKey.CREATE_TOPICS: range(8)})
-        self.plan = Plan(folder=folder, release="", areas=[], words=[], target=target)
+        self.plan = Plan(folder=folder, release="4.4", areas=[], words=[], target=target)
         self.plan.request_timeout_s = 8
 
     def signal(self, _number, _handler):
