@@ -168,6 +168,7 @@ def time_limits(
 
 def _shares_a_fixture(item: pytest.Item) -> bool:
     """Return whether a test uses something costly that is made once for its module."""
+    # pytest has no public way to ask for the scopes of a test's fixtures.
     definitions = item._fixtureinfo.name2fixturedefs  # type: ignore[attr-defined]
     return any(
         found[-1].scope == "module" for name, found in definitions.items() if name != "broker"

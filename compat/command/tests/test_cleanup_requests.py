@@ -130,7 +130,7 @@ def test_transactions_end_first_then_groups_then_their_configs_and_topics_last(s
     assert sent("Metadata")[-1].topics is None
 
 
-def test_whatever_stays_is_named_after_a_wait_that_the_request_timeout_shortens(serve, monkeypatch):
+def test_cleanup_reports_names_that_remain_after_its_time_limit(serve, monkeypatch):
     monkeypatch.setattr(RawClient, "terms", Terms(Guard(""), None, 1))
     responses = {
         "ListTransactions": {"transaction_states": [{"transactional_id": "t-mark-"}]},

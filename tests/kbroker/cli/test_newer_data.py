@@ -85,7 +85,9 @@ def refusal(root, release="3.9"):
         ),
     ],
 )
-def test_what_3_9_lacks_is_found_in_the_tail_of_the_log(tmp_path, monkeypatch, record, reason):
+def test_a_newer_record_at_the_end_of_the_log_makes_3_9_refuse_the_directory(
+    tmp_path, monkeypatch, record, reason
+):
     monkeypatch.setattr(readable, "WINDOW_BYTES", 150)
     write_snapshot(tmp_path, 2, OLD)
     write_segment(tmp_path, 0, OLD, NO_OP, NO_OP)

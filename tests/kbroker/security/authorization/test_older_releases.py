@@ -47,7 +47,9 @@ async def test_a_denial_has_the_message_of_the_release(
         assert altered.responses[0].error_message is None
 
 
-async def test_what_3_9_does_not_support_is_refused_as_such_whatever_the_rights(autojump_clock):
+async def test_unsupported_requests_get_unsupported_version_from_3_9_even_without_rights(
+    autojump_clock,
+):
     async with running(settings=AS_3_9) as (admin, alice):
         unsupported = {ErrorCode.UNSUPPORTED_VERSION}
         for key in (ApiKey.CONSUMER_GROUP_HEARTBEAT, ApiKey.CONSUMER_GROUP_DESCRIBE):
