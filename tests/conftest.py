@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import gc
 import os
-import signal
 import sys
 from typing import TYPE_CHECKING
 
@@ -13,6 +12,7 @@ import trio
 import trio.testing
 from hypothesis import settings
 
+from .kit.signals import restore_signals
 from .sim.clock import BusyThreads, patient_clock
 from .turns import Turns
 
@@ -28,11 +28,7 @@ settings.load_profile("kbroker")
 
 @pytest.fixture(autouse=True, scope="session")
 def _interruptible() -> None:
-    """Restore SIGINT and SIGHUP, which background jobs and nohup ignore for all their children."""
-    if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
-        signal.signal(signal.SIGINT, signal.default_int_handler)
-    if hasattr(signal, "SIGHUP") and signal.getsignal(signal.SIGHUP) is signal.SIG_IGN:
-        signal.signal(signal.SIGHUP, signal.SIG_DFL)
+    restore_signals()
 
 
 @pytest.fixture

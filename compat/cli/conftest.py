@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import signal
 import subprocess
 import sys
 from typing import TYPE_CHECKING, Any
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from compat.apache import run_tool
+from tests.kit.signals import restore_signals
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -38,9 +38,7 @@ def kbroker(bootstrap: str, *words: object, stdin: str | None = None, status: in
 
 @pytest.fixture(autouse=True, scope="session")
 def _interruptible() -> None:
-    """Restore SIGINT, which a shell's background jobs ignore for all their children."""
-    if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
-        signal.signal(signal.SIGINT, signal.default_int_handler)
+    restore_signals()
 
 
 @pytest.fixture

@@ -3,7 +3,6 @@
 import io
 import json
 import os
-import signal
 import subprocess
 import sys
 from contextlib import chdir, contextmanager, redirect_stderr, redirect_stdout
@@ -17,6 +16,7 @@ from compat.raw import RawClient
 from kbroker.cli import main
 from kbroker.wire.messages.list_groups import ListGroupsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
+from tests.kit.signals import restore_signals
 
 TIMEOUT_S = 900
 
@@ -60,8 +60,7 @@ def started(folder, bootstrap, *words, **variables):
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
-        # The command keeps ignoring SIGINT if the tests run as a background job.
-        preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+        preexec_fn=restore_signals,
     ) as process:
         try:
             yield Running(process, folder)
