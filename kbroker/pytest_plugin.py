@@ -26,11 +26,19 @@ import pytest
 # Import now, before any test or conftest.py patches system functions.
 from kbroker.local.systems import why_unsupported
 from kbroker.testing import BrokerFailed, CheckFailed, ControlError, broker, cluster
+from kbroker.testing.defaults import (
+    CHAOS_KEY,
+    CHECK_KEY,
+    RELEASE_KEY,
+    Default,
+    defaults_from_variables,
+)
 from kbroker.testing.launcher import prepare
 from kbroker.testing.plans import make_plan
 from kbroker.testing.process import pass_on_logs, surroundings
 from kbroker.testing.report import sections
 from kbroker.testing.spares import Spares
+from kbroker.testing.starts import run_plan
 from kbroker.testing.verdicts import verdicts
 
 if TYPE_CHECKING:
@@ -213,13 +221,13 @@ def _kafka_cluster(request: pytest.FixtureRequest) -> Iterator[KafkaCluster]:
 
 
 def _provide(request: pytest.FixtureRequest, fixture: str) -> Iterator[Any]:
-    options = _options(request.node, fixture)
+    plan = make_plan(**_options(request.node, fixture))
     if not request.config.getini(SPARE):
-        with STARTS[fixture](**options) as kafka:
+        with run_plan(plan) as kafka:
             yield kafka
         return
     series = request.config.stash[SERIES]
-    with series.spares.run(make_plan(**options)) as kafka:
+    with series.spares.run(plan) as kafka:
         series.is_used = True
         series.prepare()
         yield kafka
@@ -230,16 +238,14 @@ def _fixture_of(item: pytest.Item) -> str | None:
 
 
 def _options(item: pytest.Item, fixture: str) -> dict[str, Any]:
-    """Collect a fixture's arguments. The nearest marker wins, but settings and `allow` add up."""
+    """Collect the arguments of `make_plan`.
+
+    The nearest marker wins, but settings and `allow` add up.
+    """
     if (sentence := why_unsupported()) is not None:
         pytest.fail(sentence, pytrace=False)
-    release = item.config.getini(RELEASE)
-    settings = {"kbroker.release": release} if release else {}
-    options: dict[str, Any] = {
-        "in_process": item.config.getini(IN_PROCESS),
-        "check": item.config.getoption("kafka_check"),
-        "chaos": item.config.getoption("kafka_chaos"),
-    }
+    settings: dict[str, Any] = {}
+    options: dict[str, Any] = {"in_process": item.config.getini(IN_PROCESS)}
     allow = list(item.config.getoption("kafka_allow"))
     known = inspect.signature(STARTS[fixture]).parameters
     if "nodes" in known:
@@ -257,4 +263,21 @@ def _options(item: pytest.Item, fixture: str) -> dict[str, Any]:
         if not isinstance(more, list | tuple):
             pytest.fail(f"@pytest.mark.kafka: allow={more!r} is not a list.", pytrace=False)
         allow += more
-    return options | {"settings": settings, "allow": allow}
+    defaults = _defaults(item.config)
+    if "chaos" in options:  # also chaos=None, which exempts the test
+        defaults.pop(CHAOS_KEY, None)
+    return options | {"settings": settings, "allow": allow, "defaults": defaults}
+
+
+def _defaults(config: pytest.Config) -> dict[str, Default]:
+    """Return the run's defaults: the command line's, else the variables', else the ini file's."""
+    defaults = defaults_from_variables()
+    if release := config.getini(RELEASE):
+        overrides = config.getoption("override_ini") or ()
+        if RELEASE_KEY not in defaults or any(each.startswith(f"{RELEASE}=") for each in overrides):
+            defaults[RELEASE_KEY] = Default(release, RELEASE)
+    if config.getoption("kafka_check"):
+        defaults[CHECK_KEY] = Default("true", "--kafka-check")
+    if (seed := config.getoption("kafka_chaos")) is not None:
+        defaults[CHAOS_KEY] = Default(str(seed), "--kafka-chaos")
+    return defaults

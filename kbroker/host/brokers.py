@@ -2,7 +2,6 @@
 
 import itertools
 import logging
-import os
 import threading
 from collections import deque
 from collections.abc import Iterator
@@ -26,13 +25,6 @@ from .messages import Login, NodeAddress, Report, Started
 
 BROKERS_MAX: Final = 128  # at a time; a cluster counts as one
 LOG_LINES_MAX: Final = 50
-# The keys that variables set for a whole run. packaging/go/broker.go names the variables too.
-RUN_KEYS: Final = {
-    "KBROKER_TEST_RELEASE": "kbroker.release",
-    "KBROKER_TEST_CHECK": "kbroker.check",
-    "KBROKER_TEST_CHECK_ALLOW": "kbroker.check.allow",
-    "KBROKER_TEST_CHAOS": "kbroker.chaos",
-}
 
 BrokerId: TypeAlias = Annotated[int, About("the id that start has returned")]
 
@@ -101,17 +93,16 @@ class Brokers:
         ] = None,
     ) -> Started:
         """Start a fresh broker or cluster, and wait until it serves clients."""
-        keys = {key: value for name, key in RUN_KEYS.items() if (value := os.environ.get(name))}
-        keys |= (settings or {}) | ({} if release is None else {"kbroker.release": release})
         plan = make_plan(
             nodes,
             topics or (),
-            keys,
+            settings,
             port=port or 0,
             seed=seed,
             secure=secure,
             registry=registry,
-            check=check,
+            release=release,
+            check=check or None,  # a library sends False for a test that says nothing
             allow=allow or (),
             chaos=chaos,
         )

@@ -21,9 +21,8 @@ from .faults import Fault, Rule
 from .kafka import BrokerFailed, Kafka
 from .nodes import KafkaCluster, KafkaNode
 from .plans import make_plan
-from .process import Processes
 from .results import Acl, Chaos, Finding, Group, Member, NodeStatus, Quota, Record, Request, Status
-from .starts import BrokerStart, ClusterStart
+from .starts import run_plan
 from .verdicts import CheckFailed
 
 if TYPE_CHECKING:
@@ -69,7 +68,8 @@ def broker(
     secure: bool = False,
     registry: bool = False,
     in_process: bool = False,
-    check: bool = False,
+    release: str | None = None,
+    check: bool | None = None,
     allow: Sequence[str] = (),
     chaos: int | None = None,
 ) -> Iterator[Kafka]:
@@ -80,8 +80,10 @@ def broker(
     messages are logged in the test's process: at once with `in_process`, else after each phase.
     With `secure`, clients need TLS and a login: see `Kafka.client_settings`.
     With `registry`, a schema registry runs at `Kafka.registry_url`.
+    With `release`, such as "3.9", the broker responds as that release of Apache Kafka.
     With `check`, the mistakes of clients that `allow` does not name raise CheckFailed at the end
     of the block. With the seed `chaos`, the broker provokes what Apache Kafka does only rarely.
+    The KBROKER_TEST_* variables set the defaults of these last four arguments.
 
     Raises BrokerFailed if it cannot start, and at the end of the block if it has failed.
     """
@@ -94,13 +96,12 @@ def broker(
         secure=secure,
         registry=registry,
         in_process=in_process,
+        release=release,
         check=check,
         allow=allow,
         chaos=chaos,
     )
-    start = BrokerStart(plan, Processes())
-    start.wait()
-    with start.use(plan) as kafka:
+    with run_plan(plan) as kafka:
         yield kafka
 
 
@@ -115,7 +116,8 @@ def cluster(
     secure: bool = False,
     registry: bool = False,
     in_process: bool = False,
-    check: bool = False,
+    release: str | None = None,
+    check: bool | None = None,
     allow: Sequence[str] = (),
     chaos: int | None = None,
 ) -> Iterator[KafkaCluster]:
@@ -136,11 +138,10 @@ def cluster(
         secure=secure,
         registry=registry,
         in_process=in_process,
+        release=release,
         check=check,
         allow=allow,
         chaos=chaos,
     )
-    start = ClusterStart(plan, Processes())
-    start.wait()
-    with start.use(plan) as kafka:
+    with run_plan(plan) as kafka:
         yield kafka

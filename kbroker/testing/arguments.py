@@ -11,6 +11,8 @@ from typing import Any, ParamSpec, TypeAlias, TypeVar
 from kbroker.control.errors import ControlError, InvalidArgument, unknown
 from kbroker.local.inputs import PORT_MAX, UserError, setting_text
 
+from .defaults import ALLOW_KEY, CHAOS_KEY, CHECK_KEY, RELEASE_KEY
+
 # A list of NAME[:PARTITIONS[:KEY=VALUE,...]], or the number of partitions by name.
 Topics: TypeAlias = Sequence[str] | Mapping[str, int]
 Settings: TypeAlias = Mapping[str, str | int | float | bool | os.PathLike[str]]
@@ -38,20 +40,25 @@ def setting_texts(settings: Settings | None) -> dict[str, str]:
     return {key: setting_text(key, value) for key, value in (settings or {}).items()}
 
 
-def mode_keys(check: bool, allow: Sequence[str], chaos: int | None) -> dict[str, str]:
+def mode_keys(
+    release: str | None, check: bool | None, allow: Sequence[str], chaos: int | None
+) -> dict[str, str]:
     """Return the keys that these arguments stand for. Raises UserError for a wrong type."""
-    if type(check) is not bool:
+    if release is not None and not isinstance(release, str):  # as a number, 4.10 would be 4.1
+        raise UserError(f"release={release!r} is not a string such as '3.9'.")
+    if check is not None and type(check) is not bool:
         raise UserError(f"check={check!r} is not True or False.")
     if not isinstance(allow, list | tuple) or not all(isinstance(each, str) for each in allow):
         raise UserError(f"allow={allow!r} is not a list such as ['stored-twice', 'topic=audit'].")
     if chaos is not None and type(chaos) is not int:
         raise UserError(f"chaos={chaos!r} is not a seed. Use a whole number, such as 7.")
     keys = {
-        "kbroker.check": "true" if check else "",
-        "kbroker.check.allow": ",".join(allow),
-        "kbroker.chaos": "" if chaos is None else str(chaos),
+        RELEASE_KEY: release,
+        CHECK_KEY: "true" if check else None,
+        ALLOW_KEY: ",".join(allow) or None,
+        CHAOS_KEY: None if chaos is None else str(chaos),
     }
-    return {key: value for key, value in keys.items() if value}
+    return {key: value for key, value in keys.items() if value is not None}
 
 
 def check_port(port: int) -> None:

@@ -11,13 +11,15 @@ from kbroker.local.inputs import UserError
 from kbroker.registry import require_registry
 
 from .arguments import check_port, mode_keys, setting_texts, topic_texts
+from .defaults import CHECK_KEY, default_settings, defaults_from_variables
 from .kafka import starting
 from .launcher import check_system
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
 
     from .arguments import Settings, Topics
+    from .defaults import Default
 
 # Keys that name files, addresses or sources of values. A test may prepare those just before the
 # start, and use them again just after the stop.
@@ -59,15 +61,24 @@ def make_plan(
     secure: bool = False,
     registry: bool = False,
     in_process: bool = False,
-    check: bool = False,
+    release: str | None = None,
+    check: bool | None = None,
     allow: Sequence[str] = (),
     chaos: int | None = None,
+    defaults: Mapping[str, Default] | None = None,
 ) -> Plan:
-    """Check the arguments of `cluster`, or without `nodes` of `broker`. Raises BrokerFailed."""
+    """Check the arguments of `cluster`, or without `nodes` of `broker`. Raises BrokerFailed.
+
+    An argument overrides the same key in `settings`, which overrides `defaults`. Unless those are
+    given, they come from the KBROKER_TEST_* variables.
+    """
     check_system()
+    if defaults is None:
+        defaults = defaults_from_variables()
     with starting():
         topics, keys = topic_texts(topics), setting_texts(settings)
-        keys |= mode_keys(check, allow, chaos)
+        keys |= mode_keys(release, check, allow, chaos)
+        keys |= default_settings(defaults, [*keys, CHECK_KEY] if check is False else keys)
         check_port(port)
         if registry:
             require_registry("registry=True")

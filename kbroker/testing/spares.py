@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from .kafka import BrokerFailed
 from .process import Processes, surroundings
-from .starts import BrokerStart, ClusterStart
+from .starts import begin
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from .nodes import KafkaCluster
     from .plans import Plan
     from .process import Surroundings
+    from .starts import BrokerStart, ClusterStart
 
 log = logging.getLogger("kbroker.testing")
 
@@ -99,8 +100,7 @@ class Spares:
 
 
 def _begin(plan: Plan, where: Surroundings, processes: Processes) -> _Begun:
-    kind = BrokerStart if plan.nodes is None else ClusterStart
-    return _Begun(plan, where.temporary_root, processes, kind(plan, processes))
+    return _Begun(plan, where.temporary_root, processes, begin(plan, processes))
 
 
 def _fits(spare: _Begun, plan: Plan, where: Surroundings) -> bool:

@@ -7,12 +7,13 @@ what is left of the plan, and stops them after its block. A start that is not us
 from __future__ import annotations
 
 from contextlib import ExitStack, closing, contextmanager
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from kbroker.local.secure import SECURE_DIR
 
 from .kafka import Kafka, starting
 from .nodes import KafkaCluster, new_directory
+from .process import Processes
 from .remote import Remote
 from .report import reporting
 from .verdicts import judging
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 
     from .kafka import Started
     from .plans import Plan
-    from .process import BrokerProcess, Processes
+    from .process import BrokerProcess
     from .thread import BrokerThread
 
 
@@ -120,6 +121,20 @@ class ClusterStart:
         except BaseException:
             self._cluster.end()
             raise
+
+
+@contextmanager
+def run_plan(plan: Plan) -> Iterator[Any]:
+    """Start the plan's Kafka or KafkaCluster now, and stop it after the block."""
+    start = begin(plan, Processes())
+    start.wait()
+    with start.use(plan) as kafka:
+        yield kafka
+
+
+def begin(plan: Plan, processes: Processes) -> BrokerStart | ClusterStart:
+    """Begin the start of the plan's broker or cluster, without waiting for it."""
+    return (BrokerStart if plan.nodes is None else ClusterStart)(plan, processes)
 
 
 def _plant(remote: Remote, plan: Plan) -> None:

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING
 from kbroker.control.errors import ControlError
 from kbroker.control.reports import chaos_text, errors_of
 
+from .defaults import CHAOS_KEY, CHECK_KEY
+
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
@@ -82,7 +84,7 @@ def verdicts(remote: Remote | None = None) -> list[Verdict]:
 
 
 def is_checked(settings: Mapping[str, str]) -> bool:
-    return settings.get("kbroker.check", "").strip().lower() == "true"
+    return settings.get(CHECK_KEY, "").strip().lower() == "true"
 
 
 @contextmanager
@@ -90,10 +92,10 @@ def judging(remote: Remote, settings: Mapping[str, str]) -> Iterator[None]:
     """Raise CheckFailed after a block with errors. A block that fails by itself gets a note."""
     __tracebackhide__ = True
     has_check = is_checked(settings)
-    if not has_check and "kbroker.chaos" not in settings:
+    if not has_check and CHAOS_KEY not in settings:
         yield
         return
-    verdict = Verdict(remote, has_check=has_check, has_chaos="kbroker.chaos" in settings)
+    verdict = Verdict(remote, has_check=has_check, has_chaos=CHAOS_KEY in settings)
     _running.append(verdict)
     try:
         yield

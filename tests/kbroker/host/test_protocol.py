@@ -281,7 +281,7 @@ def test_variables_set_defaults_for_a_run_and_a_test_can_override_them():
     variables = {"CHECK": "true", "CHECK_ALLOW": "stored-twice", "CHAOS": "4711", "RELEASE": "1.0"}
     environment = os.environ | {f"KBROKER_TEST_{key}": value for key, value in variables.items()}
     with Caller.start(env=environment) as host:
-        with pytest.raises(HostError, match=r"BrokerFailed: .*kbroker\.release"):
+        with pytest.raises(HostError, match=r"BrokerFailed: .*_RELEASE: .*kbroker\.release"):
             host.ask("start")
         started = host.ask("start", topics=["t:1"], release="4.3")
         assert started["is_checked"]

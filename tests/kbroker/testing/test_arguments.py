@@ -1,5 +1,9 @@
 """The topics, settings and port that a test may ask for."""
 
+import inspect
+import re
+from pathlib import Path
+
 import pytest
 from confluent_kafka.admin import AdminClient
 
@@ -26,6 +30,14 @@ def test_the_kafka_marker_sets_the_nodes_and_topics_of_a_cluster(kafka_cluster):
     assert partition_counts(kafka_cluster) == {"orders": 3}
 
 
+def test_the_marker_table_of_the_manual_names_every_argument():
+    manual = (Path(__file__).parents[3] / "docs/testing.md").read_text()
+    table = manual.split("| argument | meaning |\n")[1].split("\n\n")[0]
+    named = [name for row in table.splitlines() for name in re.findall(r"\w+", row.split("|")[1])]
+    assert sorted(named) == sorted(inspect.signature(cluster).parameters)
+    assert {"nodes", *inspect.signature(broker).parameters} == set(named)
+
+
 def test_a_broker_takes_a_fixed_port_and_a_mapping_of_topics():
     with FreePorts(1) as free, broker({"orders": 3}, port=free.ports[0].clients) as kafka:
         assert kafka.port == free.ports[0].clients
@@ -46,6 +58,8 @@ def test_the_fixed_ports_of_a_cluster_are_ten_apart():
         (broker, {"settings": {"num.partitions": None}}, "num.partitions=None: use a string"),
         (broker, {"port": "9092"}, "port='9092' is not a whole number"),
         (broker, {"port": 1, "settings": {"listeners": ""}}, "not both"),
+        (broker, {"release": 3.9}, "release=3.9 is not a string such as '3.9'"),
+        (cluster, {"release": "1.0"}, "kbroker.release: kbroker does not know this release"),
         (cluster, {"port": 65530}, "would need port 65551"),
     ],
 )

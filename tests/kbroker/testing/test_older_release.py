@@ -10,7 +10,7 @@ pytestmark = pytest.mark.slow
 
 
 def test_the_operations_know_the_topic_keys_and_errors_of_the_release():
-    with broker(settings={"kbroker.release": "3.9"}) as kafka:
+    with broker(release="3.9") as kafka:
         kafka.create_topics(["t:1:message.timestamp.difference.max.ms=5"])
         kafka.configs.set({"message.downconversion.enable": "false"}, topic="t")
         assert kafka.configs.get(topic="t")["message.downconversion.enable"] == "false"
