@@ -76,12 +76,13 @@ class Snapshot:
 
 
 class Modes(NamedTuple):
-    """The keys kbroker.check, .check.allow, .chaos and .release, which nodes bring along."""
+    """The nodes' keys kbroker.check, .check.allow, .chaos, .release and .strict."""
 
     check: bool = False
     allow: tuple[str, ...] = ()
     chaos: int | None = None
     release: str = DEFAULT.name
+    is_strict: bool = False
 
 
 class Hub:

@@ -9,6 +9,10 @@ class Code(IntEnum):
     """An `error_code`. Its first three digits are the HTTP status."""
 
     BAD_REQUEST = 400
+    NOT_FOUND = 404
+    METHOD_NOT_ALLOWED = 405
+    NOT_ACCEPTABLE = 406
+    UNSUPPORTED_MEDIA_TYPE = 415
     UNPROCESSABLE = 422
     SUBJECT_NOT_FOUND = 40401
     VERSION_NOT_FOUND = 40402

@@ -57,6 +57,8 @@ async def _start_registry(hub: Hub) -> str:
     from kbroker.web.server import WebServer
 
     with closing(WebServer(HOST, 0)) as server:
-        app = registry_app(Store(hub), validates=validates_new_schemas())
+        app = registry_app(
+            Store(hub), validates=validates_new_schemas(), is_strict=hub.modes.is_strict
+        )
         await hub.nursery.start(server.serve, app)
     return server.url

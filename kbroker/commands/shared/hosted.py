@@ -100,7 +100,9 @@ class Hosted:
         def create_app(hub: Hub) -> ASGIApp:
             store = Store(hub)
             self._decode = partial(decode_stored, store)
-            return registry_app(store, server.hosts, login, validates=validates)
+            return registry_app(
+                store, server.hosts, login, validates=validates, is_strict=hub.modes.is_strict
+            )
 
         login, validates = configured_login(), validates_new_schemas()
         server = self._bind(stack, "registry")

@@ -57,8 +57,8 @@ class OwnKeys(Keyed):
         BOOLEAN,
         False,
         doc="Whether the conveniences are off that can hide a client's bugs: a new topic is "
-        "unknown at first, coordinators load first, and every record is validated. kbroker.chaos "
-        "implies it.",
+        "unknown at first, coordinators load first, every record is validated, and the registry "
+        "refuses the requests that Confluent's refuses. kbroker.chaos implies it.",
     )
     kbroker_check = Key(
         "kbroker.check",

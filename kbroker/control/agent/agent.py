@@ -106,7 +106,10 @@ class Agent:
             self._is_new = not any(map(was_used, self._log_dirs))
             config = self._settings.config
             modes = (config.kbroker_check, config.kbroker_check_allow, config.kbroker_chaos)
-            joined = {"node": self._node_id, "modes": (*modes, config.release.name)}
+            joined = {
+                "node": self._node_id,
+                "modes": (*modes, config.release.name, config.is_strict),
+            }
             await self.do_set_state(await self._call_hub("join", joined))
             async with plain_nursery() as self._nursery:
                 await self.do_start()

@@ -12,13 +12,14 @@ from starlette.applications import Starlette
 from starlette.responses import Response
 from starlette.routing import Route
 
-from kbroker.registry.errors import RegistryError, unsupported
+from kbroker.registry.errors import Code, RegistryError, unsupported
 from kbroker.registry.login import basic_credentials
 from kbroker.registry.schema import SCHEMA_BYTES_MAX, TYPES
 from kbroker.web.guards import LOOPBACK, Guarded, error_response
 
-from . import deletion, reads, registration, settings
+from . import deletion, media_types, reads, registration, settings
 from .call import Call
+from .tolerance import Tolerance
 
 if TYPE_CHECKING:
     from starlette.requests import Request
@@ -28,9 +29,9 @@ if TYPE_CHECKING:
     from kbroker.registry.store import Store
     from kbroker.web.hosts import Hosts
 
-Methods: TypeAlias = dict[str, Callable[[Call], object]]
+Handler: TypeAlias = Callable[[Call], object]
+Methods: TypeAlias = dict[str, Handler]
 
-MEDIA_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 BODY_BYTES_MAX: Final = 2 * SCHEMA_BYTES_MAX
 
 _CONFIG: Final[Methods] = {
@@ -92,18 +93,46 @@ class _Guarded(Guarded):
 
 
 def registry_app(
-    store: Store, hosts: Hosts = LOOPBACK, login: bytes | None = None, *, validates: bool = True
+    store: Store,
+    hosts: Hosts = LOOPBACK,
+    login: bytes | None = None,
+    *,
+    validates: bool = True,
+    is_strict: bool = False,
 ) -> ASGIApp:
     """Create the application, which is open to all unless it has a `login`.
 
-    `validates` is the default of the config `validateNewSchemas`.
+    `validates` is the default of the config `validateNewSchemas`. With `is_strict`, the registry
+    refuses the requests that Confluent's refuses, instead of warning about them.
     """
+    tolerance = Tolerance(is_strict=is_strict)
 
     async def respond(request: Request) -> Response:
+        media_type = media_types.DEFAULT
         try:
-            return await _respond(store, request, validates)
+            handle, path = _find_handler(request)
+            media_types.check_content_type(request.headers.get("content-type"), tolerance)
+            accept = ",".join(request.headers.getlist("accept"))
+            media_type = media_types.response_type(accept, tolerance)
+            text = await serve(request, handle, path)
         except RegistryError as error:
-            return _error(error.status, error.code, str(error))
+            content = json.dumps({"error_code": error.code, "message": str(error)})
+            return Response(content, error.status, media_type=media_type)
+        if text == "null":
+            return Response(status_code=HTTPStatus.NO_CONTENT)
+        return Response(text, media_type=media_type)
+
+    async def serve(request: Request, handle: Handler, path: dict[str, str]) -> str:
+        content = await request.body()
+
+        def decide(state: State) -> tuple[str, list[Record]]:
+            call = Call(state, path, request.query_params, content, validates, tolerance)
+            result = handle(call)
+            return result if isinstance(result, str) else json.dumps(result), call.records
+
+        if request.method in ("GET", "HEAD"):
+            return (await store.read(decide))[0]
+        return await store.change(decide)
 
     route = Route("/{path:path}", respond, methods=["GET", "POST", "PUT", "DELETE"])
     token = None if login is None else basic_credentials(login)
@@ -129,26 +158,12 @@ def find_route(raw_path: str) -> tuple[Methods, dict[str, str]]:
     return {}, {}
 
 
-async def _respond(store: Store, request: Request, validates: bool) -> Response:
+def _find_handler(request: Request) -> tuple[Handler, dict[str, str]]:
+    """Return a request's handler and its path's parameters. Raises RegistryError."""
     methods, path = find_route(request.scope["raw_path"].decode(errors="replace"))
     method = "GET" if request.method == "HEAD" else request.method
     if not methods:
-        return _error(404, 404, "HTTP 404 Not Found")
+        raise RegistryError(Code.NOT_FOUND, "HTTP 404 Not Found")
     if method not in methods:
-        return _error(405, 405, "HTTP 405 Method Not Allowed")
-    content = await request.body()
-
-    def decide(state: State) -> tuple[str, list[Record]]:
-        call = Call(state, path, request.query_params, content, validates)
-        result = methods[method](call)
-        return result if isinstance(result, str) else json.dumps(result), call.records
-
-    text = (await store.read(decide))[0] if method == "GET" else await store.change(decide)
-    if text == "null":
-        return Response(status_code=HTTPStatus.NO_CONTENT)
-    return Response(text, media_type=MEDIA_TYPE)
-
-
-def _error(status: int, code: int, message: str) -> Response:
-    content = json.dumps({"error_code": code, "message": message})
-    return Response(content, status, media_type=MEDIA_TYPE)
+        raise RegistryError(Code.METHOD_NOT_ALLOWED, "HTTP 405 Method Not Allowed")
+    return methods[method], path

@@ -20,6 +20,8 @@ from kbroker.registry.subjects import (
     split_subject,
 )
 
+from .tolerance import Tolerance
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
@@ -42,6 +44,7 @@ class Call:
     query: QueryParams
     content: bytes
     validates_new_schemas: bool = True  # unless a config says otherwise
+    tolerance: Tolerance = field(default_factory=Tolerance)
     records: list[Record] = field(default_factory=list)
 
     @cached_property
@@ -86,8 +89,8 @@ class Call:
 
     @property
     def version(self) -> int:
-        text = self.path["version"]
-        number = LATEST if text == "latest" else _integer(text)
+        text = self.path["version"].strip()
+        number = LATEST if text.lower() == "latest" else _integer(text)
         if number is None or not (number == LATEST or 0 < number <= NUMBER_MAX):
             message = f"The version '{text}' is neither 'latest' nor from 1 to {NUMBER_MAX}."
             raise RegistryError(Code.INVALID_VERSION, message)
@@ -160,4 +163,4 @@ class Call:
 
 
 def _integer(text: str) -> int | None:
-    return int(text) if re.fullmatch(r"-?[0-9]{1,18}", text) else None
+    return int(text) if re.fullmatch(r"[-+]?[0-9]{1,18}", text) else None

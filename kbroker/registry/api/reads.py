@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import kbroker
 from kbroker.registry.contracts import property_of
@@ -10,13 +10,13 @@ from kbroker.registry.errors import Code, RegistryError
 from kbroker.registry.schema import LATEST
 from kbroker.registry.subjects import ALL_CONTEXTS, in_context, split_subject
 
+from .tolerance import CONFLUENT_VERSION
+
 if TYPE_CHECKING:
     from kbroker.registry.schema import Fields
     from kbroker.registry.state import Version
 
     from .call import Call
-
-CONFLUENT_VERSION: Final = "8.3.1"  # clients choose features by it
 
 
 def list_subjects(call: Call) -> list[str]:

@@ -28,6 +28,9 @@ def register(call: Call) -> Fields:
     live, is_import = state.versions(subject), call.mode == "IMPORT"
     given = _given_schema(call, subject, live[-1] if live and not is_import else None)
     schema = _canonical(call, given, subject)
+    if call.body.get("id") == 0 and not is_import:
+        message = "An id, even 0, needs the mode IMPORT. Leave it out, or send -1."
+        call.tolerance.admit(RegistryError(Code.NOT_PERMITTED, message))
     has_layers = any(name.startswith(("default", "override")) for name in call.config)
     # A known schema is neither checked again nor written, so it is found in read-only mode too.
     if not has_layers and (known := _known(call, schema, live)):
@@ -104,6 +107,8 @@ def _given_schema(call: Call, subject: str, fallback: Version | None = None) -> 
     if fallback is not None and body.get("schema") in (None, ""):
         body = body | fallback.schema._replace(metadata=None, rule_set=None).fields()
     schema = schema_from(body)
+    if body.get("schemaType") not in (None, schema.type):
+        call.tolerance.admit(InvalidSchema("schemaType is empty. Leave it out, or send AVRO."))
     check_size(schema.text)
     contracts.check_rules(schema.rule_set)
     references = []
