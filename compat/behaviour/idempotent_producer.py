@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
-from tests.kit.batches import batch
+from kbroker.wire.messages.init_producer_id import InitProducerIdResponse
+from tests.kit.producers import ProducerState
 from tests.kit.waiting import read_until
 
 from .topic_requests import (
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 def new_producer(raw: RawClient, version: int = 4) -> int:
     """Get a new producer id."""
-    request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
+    request = ProducerState().init_request()
     # Apache Kafka has no producer ids yet right after its start.
     response = read_until(
         lambda: raw.ask(request, version, InitProducerIdResponse),
@@ -34,17 +34,17 @@ def new_producer(raw: RawClient, version: int = 4) -> int:
     return response.producer_id
 
 
-class Producer:
+class Producer(ProducerState):
     """One producer id on one new topic."""
 
     def __init__(self, raw: RawClient, topic: str) -> None:
+        super().__init__(new_producer(raw), 0)
         self.raw = raw
         self.topic = topic
-        self.producer_id = new_producer(raw)
 
     def send(self, sequence: int, count: int = 1, epoch: int = 0) -> PartitionProduceResponse:
         values = [b"%d" % (sequence + i) for i in range(count)]
-        records = batch(*values, producer=(self.producer_id, epoch, sequence))
+        records = self.batch(*values, sequence=sequence, epoch=epoch)
         return produce(self.raw, self.topic, records)
 
     def end(self) -> int:

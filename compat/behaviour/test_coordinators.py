@@ -7,10 +7,11 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
+from tests.kit.producers import TRANSACTION
 
 from .groups import commit, describe_group, fetch_offsets, heartbeat, stable_member
 from .topic_requests import assert_none, make_topic
-from .transactions import TRANSACTION, coordinate_transactions, init_producer_id, retried
+from .transactions import coordinate_transactions, init_producer_id, retried
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -92,7 +92,7 @@ def test_sequences_wrap_to_zero_after_int32_max(producer: Producer) -> None:
     largest = 2**31 - 1
     assert producer.send(largest - 2, 2).base_offset == 0
     # Sequences largest, 0, 1: the batch itself wraps.
-    records = batch(b"a", b"b", b"c", producer=(producer.producer_id, 0, largest))
+    records = batch(b"a", b"b", b"c", producer=(producer.id, 0, largest))
     assert produce(producer.raw, producer.topic, records).base_offset == 2
     assert producer.send(2).base_offset == 5
 
@@ -112,7 +112,7 @@ def test_a_different_batch_with_the_same_sequence_is_treated_as_a_duplicate(
     producer: Producer,
 ) -> None:
     first = producer.send(0, 2)
-    records = batch(b"other", b"bytes", producer=(producer.producer_id, 0, 0))
+    records = batch(b"other", b"bytes", producer=(producer.id, 0, 0))
     again = produce(producer.raw, producer.topic, records)
     assert (again.error_code, again.base_offset) == (0, first.base_offset)
     assert again.log_start_offset == list_offset(producer.raw, producer.topic, EARLIEST).offset
@@ -143,4 +143,4 @@ def test_the_last_batch_and_sequence_survive_a_restart(new_broker: NewBroker, en
         assert before.send(5).base_offset == 5
         assert_error(before.send(9).error_code, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER)
         assert before.send(6).base_offset == 6
-        assert new_producer(raw) > before.producer_id
+        assert new_producer(raw) > before.id

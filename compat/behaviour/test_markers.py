@@ -58,7 +58,7 @@ def test_a_transaction_marker_takes_one_offset(
     markers = [header for header in headers_of(found) if header.is_control]
     assert [header.base_offset for header in markers] == [count, 2 * count + 1, 3 * count + 2]
     assert {(one.producer_id, one.is_transactional, one.record_count) for one in markers} == {
-        (producer.producer_id, True, 1)
+        (producer.id, True, 1)
     }
     types = [control_type(r.key) for r in records_of(found) if r.offset in (count, 2 * count + 1)]
     assert types == [ControlType.COMMIT if committed else ControlType.ABORT] * 2
@@ -127,6 +127,6 @@ def test_describe_producers_shows_the_start_offset_of_an_open_transaction(
     producer = new_producer()
     produce(raw, name, batch(b"a", b"b"))
     producer.send(name, b"1")
-    assert began() == [(producer.producer_id, 2)]
+    assert began() == [(producer.id, 2)]
     producer.commit()
-    comes_to(began, [(producer.producer_id, -1)])
+    comes_to(began, [(producer.id, -1)])

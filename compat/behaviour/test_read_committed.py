@@ -138,7 +138,7 @@ def test_a_read_committed_fetch_lists_the_aborted_transactions(
     name, topic_id = topic
     producer = new_producer()
     produce(raw, name, batch(b"a"))
-    aborted_id = producer.producer_id
+    aborted_id = producer.id
     assert producer.send(name, b"1", b"2").base_offset == 1
     assert producer.send(name, b"3").base_offset == 3
     producer.abort()
@@ -161,7 +161,7 @@ def test_every_fetch_version_lists_the_aborted_transactions(
 ) -> None:
     name, topic_id = topic
     producer = new_producer()
-    aborted_id = producer.producer_id
+    aborted_id = producer.id
     producer.send(name, b"1", b"2")
     producer.abort()
     comes_to(lambda: ends(raw, name), (3, 3))

@@ -19,6 +19,7 @@ from kbroker.wire.messages.list_transactions import (
 )
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
+from tests.kit.producers import BUMPING_END_VERSION
 from tests.kit.waiting import comes_to
 
 from .groups import fetch_offsets
@@ -33,7 +34,6 @@ from .topic_requests import (
     now_ms,
 )
 from .transactions import (
-    BUMPING_END_VERSION,
     IMPLICIT_PRODUCE_VERSION,
     coordinate_transactions,
     describe_transaction,
@@ -131,7 +131,7 @@ def test_a_timed_out_transaction_is_aborted_and_its_producer_fenced(
     comes_to(position, (0, -1))
     assert_fenced(producer, topic, group)
     assert ends(raw, topic) == (3, 3)
-    before = (producer.producer_id, producer.epoch)
+    before = (producer.id, producer.epoch)
     if transactions >= 2:
         # At this version, the old epoch means the previous transaction: an abort is a retry, and a
         # commit is too late.
@@ -139,7 +139,7 @@ def test_a_timed_out_transaction_is_aborted_and_its_producer_fenced(
         assert_error(late.error_code, ErrorCode.INVALID_TXN_STATE)
         repeated = producer.end(committed=False, version=BUMPING_END_VERSION)
         assert (repeated.error_code, repeated.producer_epoch) == (0, before[1] + 1)
-    name = producer.transactional_id
+    name = producer.name
     answer = init_producer_id(raw, name, producer=before)
     if transactions >= 2:
         # The producer may continue with a new epoch, as no other has replaced it (KIP-588).
@@ -148,7 +148,7 @@ def test_a_timed_out_transaction_is_aborted_and_its_producer_fenced(
     else:
         assert_error(answer.error_code, ErrorCode.PRODUCER_FENCED)
     again = new_producer(name)
-    assert again.producer_id == before[0]
+    assert again.id == before[0]
     assert again.epoch > max(before[1], answer.producer_epoch)
     assert again.send(topic, b"3").base_offset == 3
     again.commit()
@@ -162,20 +162,18 @@ def test_a_second_producer_aborts_the_first_ones_transaction_and_fences_it(
     topic_id = make_topic(raw, topic)
     first = new_producer()
     assert_none(first.send(topic, b"1").error_code)
-    second = new_producer(first.transactional_id)
-    assert second.producer_id == first.producer_id
+    second = new_producer(first.name)
+    assert second.id == first.id
     assert second.epoch > first.epoch
     assert ends(raw, topic) == (2, 2)  # the second waited for the markers of the first
     found = fetch(raw, fetch_request(topic_id, 0, isolation_level=READ_COMMITTED))
     assert [(one.producer_id, one.first_offset) for one in found.aborted_transactions or ()] == [
-        (first.producer_id, 0)
+        (first.id, 0)
     ]
     assert_fenced(first, topic, group)
     for version in range(3, 6):
-        before = (first.producer_id, first.epoch)
-        code = init_producer_id(
-            raw, first.transactional_id, producer=before, version=version
-        ).error_code
+        before = (first.id, first.epoch)
+        code = init_producer_id(raw, first.name, producer=before, version=version).error_code
         fenced = ErrorCode.PRODUCER_FENCED if version >= 4 else ErrorCode.INVALID_PRODUCER_EPOCH
         assert_error(code, fenced)
     assert second.send(topic, b"2").base_offset == 2
@@ -191,7 +189,7 @@ def test_every_end_txn_version_commits_and_aborts(
     producer = new_producer()
     used = range(BUMPING_END_VERSION + producer.is_implicit)
     for number, version in enumerate(used):
-        before = (producer.producer_id, producer.epoch)
+        before = (producer.id, producer.epoch)
         assert producer.send(topic, b"1").base_offset == 2 * number
         answer = producer.end(committed=committed, version=version)
         assert_none(answer.error_code)
@@ -208,16 +206,16 @@ def test_end_txn_can_be_retried_but_cannot_change_the_outcome(
     producer = new_producer()
     for committed in (True, False):
         assert_none(producer.send(topic, b"1").error_code)
-        before = (producer.producer_id, producer.epoch)
+        before = (producer.id, producer.epoch)
         first = producer.end(committed=committed)
-        producer.producer_id, producer.epoch = before
+        producer.id, producer.epoch = before
         again = producer.end(committed=committed)
         assert (again.error_code, again.producer_id, again.producer_epoch) == (
             0,
             first.producer_id,
             first.producer_epoch,
         )
-        producer.producer_id, producer.epoch = before
+        producer.id, producer.epoch = before
         changed = producer.end(committed=not committed)
         assert_error(changed.error_code, ErrorCode.INVALID_TXN_STATE)
         producer.init()
@@ -242,7 +240,7 @@ def test_a_producer_id_that_does_not_match_the_transactional_id_is_refused(
     new_producer: NewProducer, topic: str
 ) -> None:
     producer = new_producer()
-    producer.producer_id += 1_000_000
+    producer.id += 1_000_000
     for version in versions(EndTxnRequest, last=5):
         code = producer.end(committed=False, version=version).error_code
         assert_error(code, ErrorCode.INVALID_PRODUCER_ID_MAPPING)
@@ -304,20 +302,20 @@ def test_a_transaction_is_described_and_listed(
 
     def listed(*states: str) -> list[tuple[str, str]]:
         request = ListTransactionsRequest(
-            state_filters=list(states), producer_id_filters=[producer.producer_id]
+            state_filters=list(states), producer_id_filters=[producer.id]
         )
         answer = raw.ask(request, 0, ListTransactionsResponse)
         assert_none(answer.error_code)
         return [(one.transactional_id, one.transaction_state) for one in answer.transaction_states]
 
-    name = producer.transactional_id
+    name = producer.name
     empty = describe_transaction(raw, name)
     assert (empty.error_code, empty.transaction_state, empty.topics) == (0, "Empty", [])
     started = now_ms()
     assert_none(producer.send(topic, b"1").error_code)
     found = describe_transaction(raw, name)
     assert (found.error_code, found.transaction_state) == (0, "Ongoing")
-    assert (found.producer_id, found.producer_epoch) == (producer.producer_id, producer.epoch)
+    assert (found.producer_id, found.producer_epoch) == (producer.id, producer.epoch)
     assert found.transaction_timeout_ms == 50_000
     assert abs(found.transaction_start_time_ms - started) < 60_000
     assert [(one.topic, one.partitions) for one in found.topics] == [(topic, [0])]

@@ -6,29 +6,22 @@ from typing import TYPE_CHECKING, TypeVar
 
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import (
-    AddOffsetsToTxnRequest,
     AddOffsetsToTxnResponse,
 )
 from kbroker.wire.messages.add_partitions_to_txn import (
-    AddPartitionsToTxnRequest,
     AddPartitionsToTxnResponse,
-    AddPartitionsToTxnTopic,
 )
 from kbroker.wire.messages.describe_transactions import (
-    DescribeTransactionsRequest,
     DescribeTransactionsResponse,
     TransactionState,
 )
-from kbroker.wire.messages.end_txn import EndTxnRequest, EndTxnResponse
-from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
-from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
+from kbroker.wire.messages.end_txn import EndTxnResponse
+from kbroker.wire.messages.find_coordinator import FindCoordinatorResponse
+from kbroker.wire.messages.init_producer_id import InitProducerIdResponse
 from kbroker.wire.messages.txn_offset_commit import (
-    TxnOffsetCommitRequest,
-    TxnOffsetCommitRequestPartition,
-    TxnOffsetCommitRequestTopic,
     TxnOffsetCommitResponse,
 )
-from tests.kit.batches import batch
+from tests.kit.producers import BUMPING_END_VERSION, TIMEOUT_MS, TransactionalState
 from tests.kit.waiting import read_until
 
 from .topic_requests import (
@@ -50,11 +43,9 @@ if TYPE_CHECKING:
 
 RETRIED_S = 30
 # The first versions for transaction.version 2: Produce and TxnOffsetCommit add their partitions to
-# the transaction, and EndTxn returns a new epoch.
+# the transaction.
 IMPLICIT_PRODUCE_VERSION = 12
 IMPLICIT_COMMIT_VERSION = 5
-BUMPING_END_VERSION = 5
-TRANSACTION = 1  # the key type of FindCoordinator
 # Errors that clients retry: the coordinator is loading, or still has markers to write.
 RETRIABLE = {
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -71,7 +62,7 @@ def retried(ask: Callable[[], R], code: Callable[[R], int]) -> R:
 
 def coordinate_transactions(raw: RawClient, transactional_id: str) -> None:
     """Wait until the transactional id has a coordinator."""
-    request = FindCoordinatorRequest(key_type=TRANSACTION, coordinator_keys=[transactional_id])
+    request = TransactionalState(transactional_id).find_request()
     found = retried(
         lambda: raw.ask(request, 4, FindCoordinatorResponse).coordinators[0],
         lambda one: one.error_code,
@@ -83,17 +74,12 @@ def init_producer_id(
     raw: RawClient,
     transactional_id: str,
     *,
-    timeout_ms: int = 60_000,
+    timeout_ms: int = TIMEOUT_MS,
     producer: tuple[int, int] = (-1, -1),
     version: int = 4,
 ) -> InitProducerIdResponse:
     """Send InitProducerId with retries. `producer` is the current (id, epoch)."""
-    request = InitProducerIdRequest(
-        transactional_id=transactional_id,
-        transaction_timeout_ms=timeout_ms,
-        producer_id=producer[0],
-        producer_epoch=producer[1],
-    )
+    request = TransactionalState(transactional_id).init_request(timeout_ms, producer)
     return retried(
         lambda: raw.ask(request, version, InitProducerIdResponse), lambda one: one.error_code
     )
@@ -111,12 +97,12 @@ def ends(raw: RawClient, topic: str, partition: int = 0) -> tuple[int, int]:
 
 
 def describe_transaction(raw: RawClient, transactional_id: str) -> TransactionState:
-    request = DescribeTransactionsRequest(transactional_ids=[transactional_id])
+    request = TransactionalState(transactional_id).describe_request()
     return raw.ask(request, 0, DescribeTransactionsResponse).transaction_states[0]
 
 
-class TransactionalProducer:
-    """A transactional id, and the state that a client keeps for it.
+class TransactionalProducer(TransactionalState):
+    """A producer on a blocking connection, which retries and counts sequences as a client does.
 
     With transaction.version 2, a write adds its partition or group to the transaction, and each
     EndTxn gives a new epoch. With version 1, both take requests of their own.
@@ -127,14 +113,11 @@ class TransactionalProducer:
         raw: RawClient,
         transactional_id: str,
         transaction_version: int,
-        timeout_ms: int = 60_000,
+        timeout_ms: int = TIMEOUT_MS,
     ) -> None:
+        super().__init__(transactional_id, timeout_ms=timeout_ms)
         self.raw = raw
-        self.transactional_id = transactional_id
         self.is_implicit = transaction_version >= 2
-        self.timeout_ms = timeout_ms
-        self.producer_id = -1
-        self.epoch = -1
         self.is_open = False
         self._added: set[tuple[str, int]] = set()
         self._sequences: dict[tuple[str, int], int] = {}
@@ -143,9 +126,9 @@ class TransactionalProducer:
 
     def init(self) -> None:
         """Send InitProducerId, which aborts any open transaction."""
-        answer = init_producer_id(self.raw, self.transactional_id, timeout_ms=self.timeout_ms)
+        answer = init_producer_id(self.raw, self.name, timeout_ms=self.timeout_ms)
         assert_none(answer.error_code)
-        self._become(answer.producer_id, answer.producer_epoch)
+        self.adopt(answer)
         self._added.clear()
         self.is_open = False
 
@@ -167,16 +150,14 @@ class TransactionalProducer:
     ) -> PartitionProduceResponse:
         """Produce a batch without adding the partition first."""
         self.is_open = True
-        records = batch(
-            *values, producer=(self.producer_id, self.epoch, sequence), is_transactional=True
-        )
+        records = self.batch(*values, sequence=sequence)
         return retried(
             lambda: produce(
                 self.raw,
                 topic,
                 records,
                 partition=partition,
-                transactional_id=self.transactional_id,
+                transactional_id=self.name,
                 version=version,
             ),
             lambda one: one.error_code,
@@ -185,12 +166,7 @@ class TransactionalProducer:
     def add(self, topic: str, *partitions: int, version: int = 3) -> int:
         """Send AddPartitionsToTxn as clients do, and return the first partition's error code."""
         self.is_open = True
-        request = AddPartitionsToTxnRequest(
-            v3_and_below_transactional_id=self.transactional_id,
-            v3_and_below_producer_id=self.producer_id,
-            v3_and_below_producer_epoch=self.epoch,
-            v3_and_below_topics=[AddPartitionsToTxnTopic(name=topic, partitions=[*partitions])],
-        )
+        request = self.add_request(version, {topic: partitions})
         answer = retried(
             lambda: (
                 self.raw.ask(request, version, AddPartitionsToTxnResponse)
@@ -206,12 +182,7 @@ class TransactionalProducer:
     def add_group(self, group: str, version: int = 3) -> int:
         """Send AddOffsetsToTxn and return its error code."""
         self.is_open = True
-        request = AddOffsetsToTxnRequest(
-            transactional_id=self.transactional_id,
-            producer_id=self.producer_id,
-            producer_epoch=self.epoch,
-            group_id=group,
-        )
+        request = self.add_group_request(group)
         return retried(
             lambda: self.raw.ask(request, version, AddOffsetsToTxnResponse).error_code, int
         )
@@ -243,16 +214,7 @@ class TransactionalProducer:
     ) -> int:
         """Send only TxnOffsetCommit, and return the partition's error code."""
         self.is_open = True
-        one = TxnOffsetCommitRequestPartition(
-            partition_index=partition, committed_offset=offset, committed_metadata=metadata
-        )
-        request = TxnOffsetCommitRequest(
-            transactional_id=self.transactional_id,
-            group_id=group,
-            producer_id=self.producer_id,
-            producer_epoch=self.epoch,
-            topics=[TxnOffsetCommitRequestTopic(name=topic, partitions=[one])],
-        )
+        request = self.commit_request(group, topic, {partition: offset}, metadata=metadata)
         return retried(
             lambda: (
                 self.raw.ask(request, version, TxnOffsetCommitResponse)
@@ -273,12 +235,7 @@ class TransactionalProducer:
         """Send EndTxn, and adopt the producer id and epoch of the response."""
         if version is None:
             version = BUMPING_END_VERSION - (not self.is_implicit)
-        request = EndTxnRequest(
-            transactional_id=self.transactional_id,
-            producer_id=self.producer_id,
-            producer_epoch=self.epoch,
-            committed=committed,
-        )
+        request = self.end_request(committed=committed)
         answer = retried(
             lambda: self.raw.ask(request, version, EndTxnResponse), lambda one: one.error_code
         )
@@ -286,9 +243,9 @@ class TransactionalProducer:
             self.is_open = False
             self._added.clear()
             if version >= BUMPING_END_VERSION:
-                self._become(answer.producer_id, answer.producer_epoch)
+                self.adopt(answer)
         return answer
 
-    def _become(self, producer_id: int, epoch: int) -> None:
-        self.producer_id, self.epoch = producer_id, epoch
+    def adopt(self, response: InitProducerIdResponse | EndTxnResponse) -> None:
+        super().adopt(response)
         self._sequences.clear()

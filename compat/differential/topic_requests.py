@@ -36,6 +36,7 @@ from kbroker.wire.messages.produce import (
     TopicProduceData,
 )
 from tests.kit import batches, request_for
+from tests.kit.producers import ProducerState
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -132,9 +133,14 @@ def await_end(peer: Peer, name: str) -> None:
     )
 
 
+def timestamps(peer: Peer, count: int) -> list[int]:
+    """Return timestamps that are a millisecond apart, from the scenario's start on."""
+    return [peer.now_ms + i for i in range(count)]
+
+
 def batch(peer: Peer, *values: bytes | None, **options: Any) -> bytes:
-    """Build a batch whose records are a millisecond apart, from the scenario's start on."""
-    options.setdefault("timestamps", [peer.now_ms + i for i in range(len(values))])
+    """Build a batch that is the same for both brokers."""
+    options.setdefault("timestamps", timestamps(peer, len(values)))
     return batches.batch(*values, **options)
 
 
@@ -174,7 +180,7 @@ def fill(peer: Peer, topic: Topic, *records: bytes, partition: int = 0) -> None:
 def new_producer(peer: Peer) -> int:
     """Get a producer id, and retry: Apache Kafka has none right after its start."""
     return peer.until(
-        InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000),
+        ProducerState().init_request(),
         peer.last(InitProducerIdRequest),
         InitProducerIdResponse,
         lambda answer: answer.error_code != ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,

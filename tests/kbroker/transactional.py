@@ -4,25 +4,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_partitions_to_txn import (
-    AddPartitionsToTxnRequest,
     AddPartitionsToTxnResponse,
-    AddPartitionsToTxnTopic,
 )
 from kbroker.wire.messages.describe_transactions import (
-    DescribeTransactionsRequest,
     DescribeTransactionsResponse,
     TransactionState,
 )
-from kbroker.wire.messages.end_txn import EndTxnRequest, EndTxnResponse
+from kbroker.wire.messages.end_txn import EndTxnResponse
 from kbroker.wire.messages.fetch import (
     FetchResponse,
     PartitionData,
 )
-from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
-from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
+from kbroker.wire.messages.find_coordinator import FindCoordinatorResponse
+from kbroker.wire.messages.init_producer_id import InitProducerIdResponse
 from kbroker.wire.messages.produce import (
     PartitionProduceData,
     PartitionProduceResponse,
@@ -31,12 +27,12 @@ from kbroker.wire.messages.produce import (
     TopicProduceData,
 )
 from tests.kit import request_for
+from tests.kit.producers import BUMPING_END_VERSION, TIMEOUT_MS, TransactionalState
 
 if TYPE_CHECKING:
     from tests.sim.broker import Caller
 
-TRANSACTION = 1  # the key type of FindCoordinator
-BUMPING, EXPLICIT = 5, 4  # versions of EndTxn
+EXPLICIT = BUMPING_END_VERSION - 1  # the last EndTxn of transaction.version 1
 
 
 async def read_committed(
@@ -56,29 +52,20 @@ async def read_committed(
     return response.responses[0].partitions[0]
 
 
-class Producer:
+class Producer(TransactionalState):
     """A producer that uses transaction.version 2, unless older request versions are passed."""
 
-    def __init__(self, caller: Caller, name: str, *, timeout_ms: int = 60_000) -> None:
+    def __init__(self, caller: Caller, name: str, *, timeout_ms: int = TIMEOUT_MS) -> None:
+        super().__init__(name, timeout_ms=timeout_ms)
         self.caller = caller
-        self.name = name
-        self.timeout_ms = timeout_ms
-        self.id = self.epoch = -1
 
     async def init(self, version: int = 5) -> ErrorCode:
         """Find the coordinator, and get an id and an epoch."""
-        request = FindCoordinatorRequest(key_type=TRANSACTION, coordinator_keys=[self.name])
-        found = await self.caller.call(request, FindCoordinatorResponse, 4)
+        found = await self.caller.call(self.find_request(), FindCoordinatorResponse, 4)
         assert found.coordinators[0].error_code == 0
-        answer = await self.caller.call(
-            InitProducerIdRequest(
-                transactional_id=self.name, transaction_timeout_ms=self.timeout_ms
-            ),
-            InitProducerIdResponse,
-            version,
-        )
+        answer = await self.caller.call(self.init_request(), InitProducerIdResponse, version)
         if not answer.error_code:
-            self.id, self.epoch = answer.producer_id, answer.producer_epoch
+            self.adopt(answer)
         return ErrorCode(answer.error_code)
 
     async def send(
@@ -99,13 +86,7 @@ class Producer:
         version: int = 12,
     ) -> list[PartitionProduceResponse]:
         """Produce one record to each of the topics, in one request."""
-        batch = build_batch(
-            [NewRecord(1, None, value)],
-            producer_id=self.id,
-            producer_epoch=self.epoch,
-            base_sequence=sequence,
-            is_transactional=True,
-        )
+        batch = self.batch(value, sequence=sequence, key=None, timestamps=[1])
         data = PartitionProduceData(index=index, records=batch)
         request = ProduceRequest(
             transactional_id=self.name,
@@ -118,12 +99,7 @@ class Producer:
 
     async def add(self, topic: str, *indexes: int) -> list[ErrorCode]:
         """Send AddPartitionsToTxn, as producers of transaction.version 1 do before they produce."""
-        request = AddPartitionsToTxnRequest(
-            v3_and_below_transactional_id=self.name,
-            v3_and_below_producer_id=self.id,
-            v3_and_below_producer_epoch=self.epoch,
-            v3_and_below_topics=[AddPartitionsToTxnTopic(name=topic, partitions=[*indexes])],
-        )
+        request = self.add_request(3, {topic: indexes})
         response = await self.caller.call(request, AddPartitionsToTxnResponse, 3)
         return [
             ErrorCode(each.partition_error_code)
@@ -131,20 +107,14 @@ class Producer:
             for each in found.results_by_partition
         ]
 
-    async def end(self, *, is_commit: bool = True, version: int = BUMPING) -> ErrorCode:
+    async def end(self, *, is_commit: bool = True, version: int = BUMPING_END_VERSION) -> ErrorCode:
         """Send EndTxn, and adopt the producer id and epoch of the response."""
-        request = EndTxnRequest(
-            transactional_id=self.name,
-            producer_id=self.id,
-            producer_epoch=self.epoch,
-            committed=is_commit,
-        )
+        request = self.end_request(committed=is_commit)
         answer = await self.caller.call(request, EndTxnResponse, version)
-        if not answer.error_code and version >= BUMPING:
-            self.id, self.epoch = answer.producer_id, answer.producer_epoch
+        if not answer.error_code and version >= BUMPING_END_VERSION:
+            self.adopt(answer)
         return ErrorCode(answer.error_code)
 
     async def state(self) -> TransactionState:
-        request = DescribeTransactionsRequest(transactional_ids=[self.name])
-        response = await self.caller.call(request, DescribeTransactionsResponse, 0)
+        response = await self.caller.call(self.describe_request(), DescribeTransactionsResponse, 0)
         return response.transaction_states[0]

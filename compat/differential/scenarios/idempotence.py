@@ -6,9 +6,16 @@ from typing import TYPE_CHECKING
 
 from compat.differential.scenarios import scenario
 from compat.differential.scenarios.produce import ends
-from compat.differential.topic_requests import batch, make_topic, new_producer, produce_request
+from compat.differential.topic_requests import (
+    batch,
+    make_topic,
+    new_producer,
+    produce_request,
+    timestamps,
+)
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from kbroker.wire.messages.produce import ProduceRequest
+from tests.kit.producers import ProducerState
 
 if TYPE_CHECKING:
     from compat.differential.peer import Peer, Pending
@@ -17,19 +24,21 @@ if TYPE_CHECKING:
 SEQUENCE_MAX = 2**31 - 1
 
 
-class Producer:
+class Producer(ProducerState):
     """A producer id that writes to one partition."""
 
     def __init__(self, peer: Peer, topic: Topic, partition: int) -> None:
+        super().__init__(new_producer(peer), 0)
         self.peer = peer
         self.topic = topic
         self.partition = partition
-        self.id = new_producer(peer)
         self.version = peer.last(ProduceRequest)
 
     def send(self, step: str, sequence: int, count: int = 1, epoch: int = 0) -> None:
         values = [b"%d" % i for i in range(count)]
-        records = batch(self.peer, *values, producer=(self.id, epoch, sequence))
+        records = self.batch(
+            *values, sequence=sequence, epoch=epoch, timestamps=timestamps(self.peer, count)
+        )
         request = produce_request(
             self.topic, records, version=self.version, partition=self.partition
         )

@@ -9,7 +9,6 @@ from compat.differential.scenarios import scenario
 from compat.differential.scenarios.group_offsets import fetch as fetch_offsets
 from compat.differential.topic_requests import NO_SUCH_ID, Topic, batch, make_topic, produce_request
 from compat.differential.transactional_producer import (
-    BROKERS_ADD_SINCE,
     Producer,
     await_transactions,
     commit_request,
@@ -28,6 +27,7 @@ from kbroker.wire.messages.write_txn_markers import (
     WritableTxnMarkerTopic,
     WriteTxnMarkersRequest,
 )
+from tests.kit.producers import BROKERS_ADD_VERSION
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -95,11 +95,11 @@ def partitions(peer: Peer) -> None:
             ("no name", nameless, here, None),
         ):
             peer.probe(v + step, who.add_request(version, wanted, epoch=epoch), version)
-            if version >= BROKERS_ADD_SINCE:
+            if version >= BROKERS_ADD_VERSION:
                 asked = who.add_request(version, wanted, epoch=epoch, verify=True)
                 peer.probe(f"{v}{step}: verified", asked, version)
         one.describe(v + "described")
-        if version >= BROKERS_ADD_SINCE:
+        if version >= BROKERS_ADD_VERSION:
             fresh = Producer.new(peer, f"fresh-{version}")
             asked = fresh.add_request(version, here, verify=True)
             peer.probe(v + "verified, not added", asked, version)
@@ -176,12 +176,7 @@ def offsets(peer: Peer) -> None:
             ("old epoch", one.id, one.epoch - 1),
             ("another id", one.id + 1_000_000, one.epoch),
         ):
-            asked = AddOffsetsToTxnRequest(
-                transactional_id=one.name,
-                producer_id=producer_id,
-                producer_epoch=epoch,
-                group_id=group,
-            )
+            asked = Producer(peer, one.name, producer_id, epoch).add_group_request(group)
             peer.probe(f"v{version} group {step}", asked, version)
     for version in peer.shared(TxnOffsetCommitRequest):
         v = f"v{version} "
@@ -190,13 +185,7 @@ def offsets(peer: Peer) -> None:
         await_coordinator(peer, group)
         peer.probe(v + "not added", commit_request(one, group, topic, {0: 3}), version)
         if version < ADDS_GROUP_SINCE:
-            asked = AddOffsetsToTxnRequest(
-                transactional_id=one.name,
-                producer_id=one.id,
-                producer_epoch=one.epoch,
-                group_id=group,
-            )
-            peer.probe(v + "group added", asked, 3)
+            peer.probe(v + "group added", one.add_group_request(group), 3)
         for step, request in (
             ("committed", commit_request(one, group, topic, {0: 5, 1: 6})),
             ("missing partition", commit_request(one, group, topic, {0: 7, 9: 1})),

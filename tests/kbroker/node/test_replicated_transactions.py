@@ -10,12 +10,12 @@ import trio
 
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest, AddOffsetsToTxnResponse
+from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnResponse
 from kbroker.wire.messages.describe_transactions import (
     DescribeTransactionsRequest,
     DescribeTransactionsResponse,
 )
-from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
+from kbroker.wire.messages.init_producer_id import InitProducerIdResponse
 from kbroker.wire.messages.list_transactions import (
     ListTransactionsRequest,
     ListTransactionsResponse,
@@ -366,12 +366,7 @@ def demanding(node_id: int) -> dict[str, str]:
 
 async def add_offsets(producer: Producer) -> ErrorCode:
     """Send AddOffsetsToTxn for a group and return the error code."""
-    request = AddOffsetsToTxnRequest(
-        transactional_id=producer.name,
-        producer_id=producer.id,
-        producer_epoch=producer.epoch,
-        group_id="group",
-    )
+    request = producer.add_group_request("group")
     answer = await producer.caller.call(request, AddOffsetsToTxnResponse, 3)
     return ErrorCode(answer.error_code)
 
@@ -444,16 +439,8 @@ def test_a_restarted_coordinator_writes_nothing_in_its_old_leader_epoch() -> Non
 
 async def init_again(producer: Producer) -> ErrorCode:
     """Send InitProducerId with the current id and epoch, as a producer does after an error."""
-    answer = await producer.caller.call(
-        InitProducerIdRequest(
-            transactional_id=producer.name,
-            transaction_timeout_ms=producer.timeout_ms,
-            producer_id=producer.id,
-            producer_epoch=producer.epoch,
-        ),
-        InitProducerIdResponse,
-        5,
-    )
+    request = producer.init_request(producer=(producer.id, producer.epoch))
+    answer = await producer.caller.call(request, InitProducerIdResponse, 5)
     return ErrorCode(answer.error_code)
 
 

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
-from tests.kbroker.transactional import TRANSACTION
+from kbroker.wire.messages.find_coordinator import FindCoordinatorResponse
+from tests.kit.producers import TransactionalState
 from tests.sim.broker import Caller
 from tests.sim.cluster import PORT
 
@@ -42,7 +42,7 @@ async def calling(cluster: SimCluster, node_id: int) -> AsyncIterator[Caller]:
 
 async def coordinator(cluster: SimCluster, *through: int) -> int:
     """Wait until the first of the nodes knows the transaction coordinator, and return its id."""
-    request = FindCoordinatorRequest(key_type=TRANSACTION, coordinator_keys=[NAME])
+    request = TransactionalState(NAME).find_request()
     while True:
         async with calling(cluster, through[0]) as caller:
             found = (await caller.call(request, FindCoordinatorResponse, 4)).coordinators[0]

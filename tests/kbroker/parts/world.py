@@ -15,12 +15,12 @@ from kbroker.wire.messages import (
     consumer_group_heartbeat,
     create_topics,
     find_coordinator,
-    init_producer_id,
     join_group,
     offset_commit,
 )
 from tests.kit import request_for
 from tests.kit.batches import batch
+from tests.kit.producers import TransactionalState
 from tests.sim.broker import DATA, Machine
 
 if TYPE_CHECKING:
@@ -295,10 +295,7 @@ async def init_producers(world: World, names: Sequence[str]) -> dict[str, int]:
     assert not any(each.error_code for each in found.coordinators)
     producers = {}
     for name in names:
-        request = init_producer_id.InitProducerIdRequest(
-            transactional_id=name, transaction_timeout_ms=60_000
-        )
-        answer = await world.ask(request, 4)
+        answer = await world.ask(TransactionalState(name).init_request(), 4)
         assert (answer.error_code, answer.producer_epoch) == (ErrorCode.NONE, 0)
         producers[name] = answer.producer_id
     return producers

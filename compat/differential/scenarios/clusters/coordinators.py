@@ -92,11 +92,8 @@ def transactions(peer: Peer) -> None:
     for version in peer.shared(AddPartitionsToTxnRequest):
         peer.probe(f"v{version} add", one.add_request(version, {topic.name: [0]}), version)
     for version in peer.shared(AddOffsetsToTxnRequest):
-        request = AddOffsetsToTxnRequest(
-            transactional_id=one.name, producer_id=one.id, producer_epoch=0, group_id="g"
-        )
-        peer.probe(f"v{version} add offsets", request, version)
+        peer.probe(f"v{version} add offsets", one.add_group_request("g"), version)
     for version in peer.shared(EndTxnRequest):
         peer.probe(f"v{version} end", one.end_request(committed=True), version)
     version = peer.last(DescribeTransactionsRequest)
-    peer.probe("describe", DescribeTransactionsRequest(transactional_ids=[one.name]), version)
+    peer.probe("describe", one.describe_request(), version)
