@@ -16,21 +16,22 @@ import socket
 import subprocess
 import sys
 import time
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from compat import apache
 from compat.checking import CHECKS, OPTIONS
+from compat.programs import IMPORT_ROOT
 from compat.raw import RawClient
 from tests.kit.ports import free_ports
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
+    from pathlib import Path
 
     from kbroker.releases.release import Release
 
 HOST = "127.0.0.1"
-REPOSITORY = Path(__file__).resolve().parent.parent
+REPOSITORY = IMPORT_ROOT  # for kbroker's own tests, which run in a checkout
 START_TIMEOUT_S = 180.0  # Apache Kafka with 10,000 partitions, on a busy machine
 STOP_TIMEOUT_S = 180.0
 POLL_INTERVAL_S = 0.005
@@ -221,7 +222,7 @@ class Kbroker(BrokerProcess):
         """
         command = [self._python, "-m", "kbroker", "format", "--as", self._release.name]
         command += ["--data", str(self.data), *options]
-        subprocess.run(command, cwd=REPOSITORY, check=True, stdout=subprocess.DEVNULL)
+        subprocess.run(command, cwd=IMPORT_ROOT, check=True, stdout=subprocess.DEVNULL)
 
     def start(self) -> None:
         super().start()
@@ -251,7 +252,7 @@ class Kbroker(BrokerProcess):
             command += ["--data", str(self.data)]
         for key, value in self.settings.items():
             command += ["--set", f"{key}={value}"]
-        return subprocess.Popen(command, cwd=REPOSITORY, stdout=subprocess.PIPE, stderr=log)
+        return subprocess.Popen(command, cwd=IMPORT_ROOT, stdout=subprocess.PIPE, stderr=log)
 
     def _await_ready(self, deadline: float) -> None:
         assert self._process is not None

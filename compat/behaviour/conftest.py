@@ -6,10 +6,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.groups import coordinate
+from compat.behaviour.transactions import TransactionalProducer
 from compat.raw import RawClient
-
-from .groups import coordinate
-from .transactions import TransactionalProducer
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

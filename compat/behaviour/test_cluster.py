@@ -6,12 +6,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.release import versions
+from compat.behaviour.topic_requests import assert_error, assert_none
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
-
-from .release import versions
-from .topic_requests import assert_error, assert_none
 
 if TYPE_CHECKING:
     from compat.brokers import Broker

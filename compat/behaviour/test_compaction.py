@@ -15,12 +15,8 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 
 from compat import login
-from compat.raw import RawClient
-from kbroker.storage.compression import Codec
-from tests.kit.waiting import WaitTimeout, attempts
-
-from .compacting import EAGER, ROLL, Stored, Topic, compacted_topic, stored, write
-from .topic_requests import (
+from compat.behaviour.compacting import EAGER, ROLL, Stored, Topic, compacted_topic, stored, write
+from compat.behaviour.topic_requests import (
     EARLIEST,
     LATEST,
     assert_none,
@@ -29,6 +25,9 @@ from .topic_requests import (
     list_offset,
     records_of,
 )
+from compat.raw import RawClient
+from kbroker.storage.compression import Codec
+from tests.kit.waiting import WaitTimeout, attempts
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from compat import apache
+from compat.behaviour.release import versions
+from compat.behaviour.topic_requests import assert_error, assert_none, describe, make_topic
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -22,9 +24,6 @@ from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from tests.kit.waiting import comes_to
-
-from .release import versions
-from .topic_requests import assert_error, assert_none, describe, make_topic
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -11,6 +11,24 @@ import pytest
 from confluent_kafka import Consumer
 
 from compat import apache, login
+from compat.behaviour.classic_members import (
+    PARTITIONS,
+    classic_assignment,
+    classic_join,
+    classic_request,
+    classic_share,
+    group_type,
+)
+from compat.behaviour.consumer_groups import (
+    LEAVING_FOR_NOW,
+    Member,
+    Partitions,
+    assigned_by,
+    describe,
+    settle,
+)
+from compat.behaviour.groups import commit, fetch_offsets, heartbeat, leave, sync
+from compat.behaviour.topic_requests import assert_error, assert_none, make_topic, produce
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from kbroker.wire.messages.consumer_group_heartbeat import (
@@ -29,25 +47,6 @@ from kbroker.wire.messages.offset_fetch import (
 from tests.kit import request_for
 from tests.kit.batches import batch
 from tests.kit.waiting import attempts, comes_to
-
-from .classic_members import (
-    PARTITIONS,
-    classic_assignment,
-    classic_join,
-    classic_request,
-    classic_share,
-    group_type,
-)
-from .consumer_groups import (
-    LEAVING_FOR_NOW,
-    Member,
-    Partitions,
-    assigned_by,
-    describe,
-    settle,
-)
-from .groups import commit, fetch_offsets, heartbeat, leave, sync
-from .topic_requests import assert_error, assert_none, make_topic, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -6,12 +6,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.groups import commit, describe_group, fetch_offsets, heartbeat, stable_member
+from compat.behaviour.topic_requests import assert_none, make_topic
+from compat.behaviour.transactions import coordinate_transactions, init_producer_id, retried
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from tests.kit.producers import TRANSACTION
-
-from .groups import commit, describe_group, fetch_offsets, heartbeat, stable_member
-from .topic_requests import assert_none, make_topic
-from .transactions import coordinate_transactions, init_producer_id, retried
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -6,10 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.storage.compression import Codec
-from tests.kit.batches import batch
-
-from .topic_requests import (
+from compat.behaviour.topic_requests import (
     EARLIEST,
     LATEST,
     assert_none,
@@ -20,6 +17,8 @@ from .topic_requests import (
     produce,
     records_of,
 )
+from kbroker.storage.compression import Codec
+from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -7,10 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from compat.behaviour.idempotent_producer import Producer, new_producer
-from kbroker.wire.errors import ErrorCode
-from tests.kit.batches import batch
-
-from .topic_requests import (
+from compat.behaviour.topic_requests import (
     EARLIEST,
     assert_error,
     assert_none,
@@ -18,11 +15,13 @@ from .topic_requests import (
     make_topic,
     produce,
 )
+from kbroker.wire.errors import ErrorCode
+from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.conftest import NewBroker
+    from compat.fixtures import NewBroker
     from compat.raw import RawClient
 
 pytestmark = [pytest.mark.item(5)]
@@ -135,7 +134,7 @@ def test_the_last_batch_and_sequence_survive_a_restart(new_broker: NewBroker, en
         broker.kill()
     broker.start()
     with RawClient(broker.host, broker.port) as raw:
-        from .topic_requests import await_leaders
+        from compat.behaviour.topic_requests import await_leaders
 
         await_leaders(raw, "window", 1)
         before.raw = raw

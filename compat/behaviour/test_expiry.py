@@ -7,13 +7,16 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from compat.raw import RawClient
-from kbroker.wire.errors import ErrorCode
-from tests.kit.batches import batch
-from tests.kit.waiting import until
-
-from .groups import commit, coordinate, fetch_offsets, heartbeat, join, join_request, sync
-from .topic_requests import (
+from compat.behaviour.groups import (
+    commit,
+    coordinate,
+    fetch_offsets,
+    heartbeat,
+    join,
+    join_request,
+    sync,
+)
+from compat.behaviour.topic_requests import (
     EARLIEST,
     LATEST,
     assert_error,
@@ -26,11 +29,15 @@ from .topic_requests import (
     produce,
     records_of,
 )
+from compat.raw import RawClient
+from kbroker.wire.errors import ErrorCode
+from tests.kit.batches import batch
+from tests.kit.waiting import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from compat.conftest import NewBroker
+    from compat.fixtures import NewBroker
 
 pytestmark = pytest.mark.item(30)
 

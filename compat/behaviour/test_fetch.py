@@ -8,19 +8,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from compat.raw import RawClient
-from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.delete_topics import (
-    DeleteTopicsRequest,
-    DeleteTopicsResponse,
-    DeleteTopicState,
-)
-from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse
-from tests.kit import request_for
-from tests.kit.batches import batch
-
-from .release import versions
-from .topic_requests import (
+from compat.behaviour.release import versions
+from compat.behaviour.topic_requests import (
     assert_error,
     assert_none,
     bytes_of,
@@ -31,6 +20,16 @@ from .topic_requests import (
     produce,
     records_of,
 )
+from compat.raw import RawClient
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.delete_topics import (
+    DeleteTopicsRequest,
+    DeleteTopicsResponse,
+    DeleteTopicState,
+)
+from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse
+from tests.kit import request_for
+from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from collections.abc import Callable

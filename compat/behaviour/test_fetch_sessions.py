@@ -6,6 +6,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.topic_requests import (
+    FETCH_VERSION,
+    assert_error,
+    assert_none,
+    make_topic,
+    produce,
+)
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import (
     FetchPartition,
@@ -15,8 +22,6 @@ from kbroker.wire.messages.fetch import (
     ForgottenTopic,
 )
 from tests.kit.batches import batch
-
-from .topic_requests import FETCH_VERSION, assert_error, assert_none, make_topic, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable

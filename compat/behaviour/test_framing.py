@@ -9,6 +9,13 @@ from typing import TYPE_CHECKING
 import pytest
 
 from compat import apache
+from compat.behaviour.topic_requests import (
+    FETCH_VERSION,
+    PRODUCE_VERSION,
+    assert_none,
+    fetch_request,
+    make_topic,
+)
 from compat.raw import ConnectionClosed, RawClient
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.fetch import FetchResponse
@@ -16,8 +23,6 @@ from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.produce import ProduceResponse
 from tests.kit import request_for
 from tests.kit.batches import batch
-
-from .topic_requests import FETCH_VERSION, PRODUCE_VERSION, assert_none, fetch_request, make_topic
 
 if TYPE_CHECKING:
     from collections.abc import Callable

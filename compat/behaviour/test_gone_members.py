@@ -9,13 +9,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.groups import describe_group, heartbeat, join_request, stable_member, sync
+from compat.behaviour.topic_requests import assert_error, assert_none
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
 from tests.kit.waiting import until
-
-from .groups import describe_group, heartbeat, join_request, stable_member, sync
-from .topic_requests import assert_error, assert_none
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -10,6 +10,22 @@ from typing import TYPE_CHECKING
 import pytest
 
 from compat import apache
+from compat.behaviour.groups import (
+    RETRIABLE,
+    commit,
+    coordinate,
+    describe_group,
+    fetch_offsets,
+    heartbeat,
+    join,
+    join_request,
+    leave,
+    stable_member,
+    subscription,
+    sync,
+)
+from compat.behaviour.release import versions
+from compat.behaviour.topic_requests import assert_error, assert_none
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
@@ -24,28 +40,11 @@ from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupRespo
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from tests.kit.waiting import attempts, comes_to, read_until, until
 
-from .groups import (
-    RETRIABLE,
-    commit,
-    coordinate,
-    describe_group,
-    fetch_offsets,
-    heartbeat,
-    join,
-    join_request,
-    leave,
-    stable_member,
-    subscription,
-    sync,
-)
-from .release import versions
-from .topic_requests import assert_error, assert_none
-
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from compat.brokers import Broker
-    from compat.conftest import NewBroker
+    from compat.fixtures import NewBroker
 
 pytestmark = [pytest.mark.item(22)]
 

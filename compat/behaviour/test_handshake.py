@@ -8,14 +8,13 @@ from typing import TYPE_CHECKING
 import pytest
 
 from compat import apache
+from compat.behaviour.release import versions
+from compat.behaviour.topic_requests import assert_error, assert_none
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.frame import request_header
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.produce import ProduceRequest
-
-from .release import versions
-from .topic_requests import assert_error, assert_none
 
 if TYPE_CHECKING:
     from compat.raw import RawClient

@@ -7,12 +7,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.release import versions
+from compat.behaviour.topic_requests import assert_none
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
-
-from .release import versions
-from .topic_requests import assert_none
 
 if TYPE_CHECKING:
     from compat.raw import RawClient

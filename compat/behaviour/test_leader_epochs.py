@@ -6,6 +6,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.release import versions
+from compat.behaviour.topic_requests import (
+    await_leaders,
+    describe,
+    list_offset,
+    make_topic,
+    produce,
+)
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_for_leader_epoch import (
@@ -17,13 +25,10 @@ from kbroker.wire.messages.offset_for_leader_epoch import (
 )
 from tests.kit.batches import batch
 
-from .release import versions
-from .topic_requests import await_leaders, describe, list_offset, make_topic, produce
-
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from compat.conftest import NewBroker
+    from compat.fixtures import NewBroker
 
 pytestmark = [pytest.mark.item(14)]
 

@@ -9,6 +9,15 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.release import versions
+from compat.behaviour.topic_requests import (
+    LATEST,
+    assert_error,
+    assert_none,
+    describe,
+    fetch_request,
+    list_offset,
+)
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
@@ -26,9 +35,6 @@ from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse
 from tests.kit import request_for
 from tests.kit.batches import batch
 from tests.kit.waiting import comes_to
-
-from .release import versions
-from .topic_requests import LATEST, assert_error, assert_none, describe, fetch_request, list_offset
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -6,13 +6,20 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.release import versions
+from compat.behaviour.topic_requests import (
+    EARLIEST,
+    LATEST,
+    assert_error,
+    list_offset,
+    make_topic,
+    now_ms,
+    produce,
+)
 from kbroker.storage.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.list_offsets import ListOffsetsRequest
 from tests.kit.batches import batch
-
-from .release import versions
-from .topic_requests import EARLIEST, LATEST, assert_error, list_offset, make_topic, now_ms, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable

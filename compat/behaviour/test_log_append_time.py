@@ -6,11 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.storage.batch import TimestampType, verify_crc
-from kbroker.storage.compression import Codec
-from tests.kit.batches import batch
-
-from .topic_requests import (
+from compat.behaviour.topic_requests import (
     bytes_of,
     fetch,
     fetch_request,
@@ -20,6 +16,9 @@ from .topic_requests import (
     produce,
     records_of,
 )
+from kbroker.storage.batch import TimestampType, verify_crc
+from kbroker.storage.compression import Codec
+from tests.kit.batches import batch
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -6,6 +6,15 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.topic_requests import (
+    fetch,
+    fetch_request,
+    headers_of,
+    make_topic,
+    produce,
+    records_of,
+)
+from compat.behaviour.transactions import ends
 from kbroker.storage.batch import ControlType, control_type
 from kbroker.wire.messages.describe_producers import (
     DescribeProducersRequest,
@@ -15,15 +24,11 @@ from kbroker.wire.messages.describe_producers import (
 from tests.kit.batches import batch
 from tests.kit.waiting import comes_to
 
-from .topic_requests import fetch, fetch_request, headers_of, make_topic, produce, records_of
-from .transactions import ends
-
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from compat.behaviour.conftest import NewProducer
     from compat.raw import RawClient
-
-    from .conftest import NewProducer
 
 pytestmark = [pytest.mark.item(18)]
 

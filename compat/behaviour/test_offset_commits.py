@@ -7,6 +7,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from compat import apache
+from compat.behaviour.groups import commit, coordinate, fetch_offsets, join, join_request, sync
+from compat.behaviour.release import versions
+from compat.behaviour.topic_requests import assert_error, assert_none, make_topic
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from kbroker.wire.messages.delete_topics import (
@@ -30,10 +33,6 @@ from kbroker.wire.messages.offset_fetch import (
 )
 from tests.kit import request_for
 from tests.kit.waiting import comes_to
-
-from .groups import commit, coordinate, fetch_offsets, join, join_request, sync
-from .release import versions
-from .topic_requests import assert_error, assert_none, make_topic
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -7,15 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.storage.batch import BatchHeader, records
-from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
-from tests.kit import request_for
-from tests.kit.batches import batch
-from tests.kit.waiting import comes_to
-
-from .release import versions
-from .topic_requests import (
+from compat.behaviour.release import versions
+from compat.behaviour.topic_requests import (
     LATEST,
     READ_COMMITTED,
     READ_UNCOMMITTED,
@@ -30,15 +23,20 @@ from .topic_requests import (
     records_of,
     whole_batches,
 )
-from .transactions import ends
+from compat.behaviour.transactions import ends
+from kbroker.storage.batch import BatchHeader, records
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
+from tests.kit import request_for
+from tests.kit.batches import batch
+from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from compat.behaviour.conftest import NewProducer
     from compat.raw import RawClient
     from kbroker.wire.messages.fetch import PartitionData
-
-    from .conftest import NewProducer
 
 pytestmark = [pytest.mark.item(17)]
 

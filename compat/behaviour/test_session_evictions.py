@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.topic_requests import FETCH_VERSION, assert_none, make_topic
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import (
@@ -21,12 +22,10 @@ from kbroker.wire.messages.fetch import (
     ReplicaState,
 )
 
-from .topic_requests import FETCH_VERSION, assert_none, make_topic
-
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from compat.conftest import NewBroker
+    from compat.fixtures import NewBroker
 
 pytestmark = [pytest.mark.full, pytest.mark.item(10)]
 

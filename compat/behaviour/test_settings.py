@@ -5,6 +5,15 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
+from compat.behaviour.groups import coordinate, join, join_request
+from compat.behaviour.topic_requests import (
+    assert_error,
+    assert_none,
+    await_leaders,
+    describe,
+    make_topic,
+    produce,
+)
 from compat.raw import RawClient
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.metadata import (
@@ -14,11 +23,8 @@ from kbroker.wire.messages.metadata import (
 from tests.kit import request_for
 from tests.kit.batches import batch
 
-from .groups import coordinate, join, join_request
-from .topic_requests import assert_error, assert_none, await_leaders, describe, make_topic, produce
-
 if TYPE_CHECKING:
-    from compat.conftest import NewBroker
+    from compat.fixtures import NewBroker
 
 
 def test_broker_settings_give_the_node_id_and_the_defaults_of_auto_created_topics(

@@ -9,6 +9,18 @@ import pytest
 from confluent_kafka import Producer
 
 from compat import apache, login
+from compat.behaviour.consumer_groups import assigned_by
+from compat.behaviour.share_groups import (
+    ACCEPT,
+    REJECT,
+    RELEASE,
+    Delivery,
+    ShareMember,
+    await_that,
+    configure,
+    lag,
+)
+from compat.behaviour.topic_requests import assert_error, assert_none, describe, make_topic, produce
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
 from kbroker.wire.messages.describe_share_group_offsets import DescribeShareGroupOffsetsRequest
@@ -23,19 +35,6 @@ from kbroker.wire.messages.share_group_describe import (
 )
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tests.kit.batches import batch
-
-from .consumer_groups import assigned_by
-from .share_groups import (
-    ACCEPT,
-    REJECT,
-    RELEASE,
-    Delivery,
-    ShareMember,
-    await_that,
-    configure,
-    lag,
-)
-from .topic_requests import assert_error, assert_none, describe, make_topic, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

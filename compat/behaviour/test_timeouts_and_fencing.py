@@ -6,6 +6,24 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.groups import fetch_offsets
+from compat.behaviour.release import versions
+from compat.behaviour.topic_requests import (
+    READ_COMMITTED,
+    assert_error,
+    assert_none,
+    fetch,
+    fetch_request,
+    make_topic,
+    now_ms,
+)
+from compat.behaviour.transactions import (
+    IMPLICIT_PRODUCE_VERSION,
+    coordinate_transactions,
+    describe_transaction,
+    ends,
+    init_producer_id,
+)
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -22,32 +40,12 @@ from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 from tests.kit.producers import BUMPING_END_VERSION
 from tests.kit.waiting import comes_to
 
-from .groups import fetch_offsets
-from .release import versions
-from .topic_requests import (
-    READ_COMMITTED,
-    assert_error,
-    assert_none,
-    fetch,
-    fetch_request,
-    make_topic,
-    now_ms,
-)
-from .transactions import (
-    IMPLICIT_PRODUCE_VERSION,
-    coordinate_transactions,
-    describe_transaction,
-    ends,
-    init_producer_id,
-)
-
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from compat.behaviour.conftest import NewProducer
+    from compat.behaviour.transactions import TransactionalProducer
     from compat.raw import RawClient
-
-    from .conftest import NewProducer
-    from .transactions import TransactionalProducer
 
 pytestmark = [pytest.mark.item(20)]
 

@@ -6,6 +6,15 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.release import versions
+from compat.behaviour.topic_requests import (
+    assert_error,
+    assert_none,
+    await_leaders,
+    describe,
+    make_topic,
+    produce,
+)
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.create_partitions import (
@@ -41,9 +50,6 @@ from kbroker.wire.messages.metadata import (
 from tests.kit import request_for
 from tests.kit.batches import batch
 from tests.kit.waiting import comes_to
-
-from .release import versions
-from .topic_requests import assert_error, assert_none, await_leaders, describe, make_topic, produce
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -6,6 +6,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.groups import commit
+from compat.behaviour.release import versions
+from compat.behaviour.topic_requests import assert_error, assert_none, make_topic
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequest,
@@ -17,16 +20,11 @@ from kbroker.wire.messages.offset_fetch import (
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 from tests.kit.waiting import comes_to
 
-from .groups import commit
-from .release import versions
-from .topic_requests import assert_error, assert_none, make_topic
-
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from compat.behaviour.conftest import NewProducer
     from compat.raw import RawClient
-
-    from .conftest import NewProducer
 
 pytestmark = [pytest.mark.item(19)]
 

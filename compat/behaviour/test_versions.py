@@ -6,14 +6,13 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from compat.behaviour.release import versions
 from compat.raw import CLIENT_ID, ConnectionClosed, RawClient
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.frame import parse_response_header, request_header
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
-
-from .release import versions
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -11,7 +11,8 @@ from confluent_kafka.cimpl import NewTopic
 
 from compat import login
 from compat.clients.java_client import JavaClient
-from compat.conftest import CLIENTS, missing_java
+from compat.command.items import CLIENTS
+from compat.plugin import missing_java
 from tests.kit.waiting import comes_to
 
 if TYPE_CHECKING:

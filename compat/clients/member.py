@@ -9,13 +9,12 @@ from __future__ import annotations
 
 import json
 import subprocess
-import sys
 import threading
 from typing import TYPE_CHECKING, Any
 
 from compat import apache
-from compat.brokers import REPOSITORY
 from compat.clients.member_program import REMOTE
+from compat.programs import IMPORT_ROOT, module_command
 from tests.kit.waiting import attempts
 
 if TYPE_CHECKING:
@@ -96,11 +95,11 @@ class Member:
                 classes=java_classes,
             )
         else:
-            command = [sys.executable, "-m", "compat.clients.member_program", client, bootstrap]
+            command = module_command("clients.member_program", client, bootstrap)
             command += [group, topic, assignor, str(session_timeout_ms)]
             command += [] if instance is None else [instance]
         self._process = subprocess.Popen(
-            command, cwd=REPOSITORY, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+            command, cwd=IMPORT_ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
         )
         self._errors: list[str] = []
         self._threads = [

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
     from compat.brokers import Broker
     from compat.clients.records import StockClient
-    from compat.conftest import NewBroker
+    from compat.fixtures import NewBroker
 
 
 def assert_committed(position: Position, found: Position | None) -> None:

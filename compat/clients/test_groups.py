@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from compat.brokers import Broker
-    from compat.conftest import NewBroker
+    from compat.fixtures import NewBroker
 
     NewMember = Callable[..., Member]
 

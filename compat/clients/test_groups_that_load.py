@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
     from compat.brokers import BrokerProcess
     from compat.clients.records import StockClient
-    from compat.conftest import NewBroker
+    from compat.fixtures import NewBroker
 
     class Reader(Protocol):
         def __call__(self, bootstrap: str, topic: str, count: int) -> list[int]: ...

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from compat.clients.java_client import JavaClient
     from compat.clients.records import StockClient
-    from compat.conftest import NewBroker
+    from compat.fixtures import NewBroker
 
 SENT_S = 8.0  # how long the producers send
 RATE = 500  # records a second

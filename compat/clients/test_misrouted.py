@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from compat.clients.java_client import JavaClient
-    from compat.conftest import NewBroker
+    from compat.fixtures import NewBroker
 
 API_VERSIONS = 18
 SAYS_WHOM_IT_MEANS = 5  # the first ApiVersions version that names the expected broker

@@ -10,13 +10,12 @@ from __future__ import annotations
 
 import signal
 import subprocess
-import sys
 import threading
 import time
 from typing import TYPE_CHECKING, NamedTuple
 
 from compat import apache
-from compat.brokers import REPOSITORY
+from compat.programs import IMPORT_ROOT, module_command
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -64,8 +63,10 @@ class Writer:
                 "Writer", *arguments, flags=apache.SHORT_RUN, classes=java_classes
             )
         else:
-            command = [sys.executable, "-m", "compat.clients.writer_program", client, *arguments]
-        self._process = subprocess.Popen(command, cwd=REPOSITORY, stdout=subprocess.PIPE, text=True)
+            command = module_command("clients.writer_program", client, *arguments)
+        self._process = subprocess.Popen(
+            command, cwd=IMPORT_ROOT, stdout=subprocess.PIPE, text=True
+        )
         self._thread = threading.Thread(target=self._read, daemon=True)
         self._thread.start()
 

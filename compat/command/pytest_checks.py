@@ -19,7 +19,7 @@ from .results import NULL_OR_EMPTY, OTHER_VALUES, Check, Difference, Field, Outc
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator
 
-COMMAND = Path(__file__).parent
+COMMAND = Path(__file__).resolve().parent
 SUITE = COMMAND.parent
 # A skip with such a reason means that the broker lacks something.
 UNSUPPORTED = re.compile(r"is not (served|advertised|finalized)|is refused")
@@ -33,7 +33,7 @@ TEXT_CHARACTERS_MAX = 2000
 def planned_check(nodeid: str, reason: str = "") -> Check:
     """Return the check of a test that has not run, to list or select it, or to report why."""
     path, _, name = nodeid.partition("::")
-    folder, module = path.removesuffix(".py").split("/")[-2:]
+    folder, module = f"/{path}".removesuffix(".py").split("/")[-2:]
     check_id = f"{folder}.{module.removeprefix('test_')}/{name}"
     return Check(check_id, area_of_test(check_id), reason=reason)
 
@@ -87,15 +87,14 @@ class Observer:
     def _difference(
         self, failure: pytest.ExceptionInfo[BaseException], *, is_setup: bool
     ) -> Difference:
-        own = [entry for entry in failure.traceback if Path(entry.path).is_relative_to(SUITE)]
-        own = [entry for entry in own if Path(entry.path).parent != COMMAND]  # its time limit
+        own = [entry for entry in failure.traceback if _is_of_a_test(Path(entry.path).resolve())]
         own = own or [failure.traceback[-1]]
         helper = next((entry.name for entry in own if entry.name in PREPARATIONS), None)
         is_preparation = is_setup or helper is not None
         statements = [" ".join(str(entry.statement).split()) for entry in own]
         place = f"in {helper or own[-1].name}" if is_preparation else f"at {statements[0][:200]}"
         calls = (f"{entry.name}: {text}" for entry, text in zip(own, statements, strict=True))
-        exchange = {}
+        exchange: dict[str, Any] = {}
         if RawClient.latest is not None:
             request, version, response = RawClient.latest
             exchange = {
@@ -114,6 +113,11 @@ class Observer:
             is_preparation=is_preparation,
             **exchange,
         )
+
+
+def _is_of_a_test(path: Path) -> bool:
+    """Return whether a file is a test or its helper. The command's time limit is neither."""
+    return path.is_relative_to(SUITE) and path.parent != COMMAND
 
 
 def mismatches(expected: object, actual: object) -> tuple[str, ...]:

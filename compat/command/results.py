@@ -75,6 +75,10 @@ class Check:
     differences: list[Difference] = field(default_factory=list)
     steps: int = 1
     not_compared: list[str] = field(default_factory=list)  # names of steps
+    # The rows of a test in the matrix.
+    items: frozenset[int] = frozenset()
+    client: str | None = None
+    asked: frozenset[tuple[str, int]] = frozenset()  # APIs and versions of its raw requests
 
 
 @dataclass(slots=True, kw_only=True)
@@ -95,6 +99,7 @@ class Run:
     ended: str | None = None
     left_behind: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    has_matrix: bool = False  # whether the report also counts by item, client and API version
 
 
 def selects(word: str, check_id: str) -> bool:

@@ -6,11 +6,12 @@ import os
 import pickle
 import signal
 import subprocess
-import sys
 import time
 from contextlib import contextmanager, suppress
 from math import inf
 from typing import TYPE_CHECKING
+
+from compat.programs import module_command
 
 from .plan import DONE, PLANNED, Events
 from .results import Check, Outcome
@@ -41,7 +42,7 @@ class Worker:
         (plan.folder / "plan").write_bytes(pickle.dumps(plan))
         with self._log.open("wb") as log:
             self._process = subprocess.Popen(
-                [sys.executable, "-m", "compat.command.worker", str(plan.folder)],
+                module_command("command.worker", str(plan.folder)),
                 cwd=root,
                 env=_environment(root),
                 stdin=subprocess.PIPE,

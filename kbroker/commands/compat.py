@@ -65,7 +65,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="FILE",
-        help="write a report: .html, .json, or .xml for JUnit; may be repeated",
+        help="write a report: .html, .json, .md, or .xml for JUnit; may be repeated",
     )
     add("--baseline", type=Path, metavar="FILE", help="fail only for differences not in this file")
     add("--write-baseline", type=Path, metavar="FILE", help="write the differences as a baseline")

@@ -4,24 +4,25 @@ from __future__ import annotations
 
 import json
 import sys
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from compat.command.baseline import Baseline, BaselineError, read_baseline
 
 from .document import document_of
-from .page import as_html
+from .page import as_html, as_markdown
 from .text import as_junit, as_summary
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Mapping, Sequence
     from pathlib import Path
 
     from compat.command.results import Run
 
-FORMS = {
+FORMS: Mapping[str, Callable[[Mapping[str, Any]], str]] = {
     ".html": as_html,
     ".json": lambda document: json.dumps(document, indent=1) + "\n",
     ".xml": as_junit,
+    ".md": as_markdown,
 }
 SUFFIXES = tuple(FORMS)
 
@@ -39,7 +40,7 @@ def conclude(
     written makes the status 2, and does not keep the others from being written.
     """
     document = document_of(run, baseline)
-    problems = [_write(path, FORMS[path.suffix.lower()](document)) for path in reports]
+    problems = [write_report(document, path) for path in reports]
     if write_baseline and document["ended"]:
         problems.append(f"{write_baseline} is not written, since the run is incomplete")
     elif write_baseline:
@@ -49,6 +50,11 @@ def conclude(
     for problem in filter(None, problems):
         print(f"kbroker compat: {problem}", file=sys.stderr)
     return 2 if any(problems) else document["status"]
+
+
+def write_report(document: Mapping[str, Any], path: Path) -> str | None:
+    """Write a report in the form that its suffix names. Return the problem, if there is one."""
+    return _write(path, FORMS[path.suffix.lower()](document))
 
 
 def _renew(path: Path, run: Run, baseline: Baseline | None) -> str | None:

@@ -13,6 +13,7 @@ from compat.command.results import Outcome
 from compat.differential.compare import path_below
 
 from .findings import findings_of
+from .matrix import matrix_of
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -65,6 +66,7 @@ def document_of(run: Run, baseline: Baseline | None) -> dict[str, Any]:
             }
             for check in run.checks
         ],
+        **(matrix_of(run) if run.has_matrix else {}),
     }
 
 

@@ -1,4 +1,4 @@
-"""The one HTML page of every report: tables and findings, in a file that needs nothing else."""
+"""The one page of every report: tables and findings, as self-contained HTML or as Markdown."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from compat.command.areas import AREAS
 from compat.command.results import Outcome, printable
 from compat.differential.compare import path_below
 
+from .matrix import FAILED, NOT_JUDGED, PASSED
 from .text import COLUMNS, headline, remarks, unjudged
 
 if TYPE_CHECKING:
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
 
 ROWS_MAX = 300
 STYLES = {"equal": "good", "different": "bad", "not_supported": "warn", "not_judged": ""}
+VERDICT_STYLES = {PASSED: "good", FAILED: "bad", NOT_JUDGED: ""}
 
 
 @dataclass
@@ -60,6 +62,19 @@ class Page:
         )
         return template.render(vars(self), lines=_lines, rows_max=ROWS_MAX)
 
+    def markdown(self) -> str:
+        """Format the page as Markdown, with a table of the findings and without their examples."""
+        keys = "title", "severity", "area", "count", "accepted", "why"
+        findings = Table("Differences", keys, [[one[key] for key in keys] for one in self.findings])
+        blocks = [f"# {_markdown_text(self.title)}"]
+        blocks += map(_markdown_text, [self.headline, *self.remarks])
+        for table in [*self.tables, findings, *self.appendix]:
+            if table.rows:
+                rows = [table.columns, ["---"] * len(table.columns), *table.rows]
+                lines = (f"| {' | '.join(map(_markdown_text, row))} |" for row in rows)
+                blocks += [f"## {table.heading}", "\n".join(lines)]
+        return "\n\n".join(blocks) + "\n"
+
 
 def by_version(heading: str, cells: Mapping[tuple[str, int], object]) -> Table:
     """Return a table with a row for each API and a column for each version."""
@@ -70,6 +85,14 @@ def by_version(heading: str, cells: Mapping[tuple[str, int], object]) -> Table:
 
 
 def as_html(document: Mapping[str, Any]) -> str:
+    return _page(document).html()
+
+
+def as_markdown(document: Mapping[str, Any]) -> str:
+    return _page(document).markdown()
+
+
+def _page(document: Mapping[str, Any]) -> Page:
     rows = [
         [
             row["area"],
@@ -79,20 +102,52 @@ def as_html(document: Mapping[str, Any]) -> str:
         for row in [*document["areas"], {"area": "total", **document["totals"]}]
     ]
     gone = [[one["step"], one["field"]] for one in document["no_longer_different"]]
-    mode = "with" if document["disposable"] else "without"
+    tables = [Table("Checks by area", ["area", *(outcome.value for outcome in Outcome), ""], rows)]
+    mode = f", {'with' if document['disposable'] else 'without'} --disposable"
+    if "items" in document:
+        tables, mode = tables + _matrix_tables(document), ""  # pytest has no such option
     return Page(
         f"{document['target']} compared with {document['reference']}",
         headline(document),
         document["status"] == 0,
-        [f"The run took {document['seconds']} s, {mode} --disposable.", *remarks(document)],
-        [Table("Checks by area", ["area", *(outcome.value for outcome in Outcome), ""], rows)],
+        [f"The run took {document['seconds']} s{mode}.", *remarks(document)],
+        tables,
         document["findings"],
         [
             Table("No longer different: remove from the baseline", ["step", "field"], gone),
             Table("Not supported or not judged", ["", "reason", "checks"], unjudged(document)),
         ],
         (document["reference"], document["target"]),
-    ).html()
+    )
+
+
+def _matrix_tables(document: Mapping[str, Any]) -> list[Table]:
+    def cells(row: Mapping[str, Any]) -> list[object]:
+        verdict = row["verdict"], VERDICT_STYLES[row["verdict"]]
+        return [verdict, row["passed"], row["failed"], row["not_judged"], "\n".join(row["why"])]
+
+    columns = ["verdict", PASSED, FAILED, NOT_JUDGED, ""]
+    items = [[f"{row['item']}. {row['title']}", *cells(row)] for row in document["items"]]
+    clients = [[row["client"], *cells(row)] for row in document["clients"]]
+    clients.append(["other tests", *cells(document["others"])])
+    apis = {
+        (row["api"], row["version"]): (
+            f"{row['passed']}/{row['passed'] + row['failed']}",
+            VERDICT_STYLES[row["verdict"]],
+        )
+        for row in document["apis"]
+    }
+    return [
+        Table("By item", ["item", *columns], items),
+        Table("By stock client", ["client", *columns], clients),
+        by_version("By API and version: tests that passed, of all that sent it", apis),
+    ]
+
+
+def _markdown_text(cell: object) -> str:
+    """Return a cell's value, escaped so that a broker's text cannot add markup."""
+    text = printable(str(cell[0] if isinstance(cell, tuple) else cell))
+    return re.sub(r"([\\|<\[`*&])", r"\\\1", text).replace("\n", "<br>")
 
 
 def _lines(

@@ -10,6 +10,7 @@ from xml.etree import ElementTree
 from compat.command.results import Outcome, printable
 
 from .document import cut
+from .matrix import matrix_lines
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -61,11 +62,13 @@ def as_summary(document: Document) -> str:
     lines = [f"{'area':<16}" + "".join(f"{outcome:>15}" for outcome in Outcome)]
     for row in [*document["areas"], {"area": "total", **document["totals"]}]:
         lines.append(f"{row['area']:<16}" + "".join(f"{row[key]:>15}" for key in COLUMNS))
+    lines += matrix_lines(document) if "items" in document else []
     new = [finding for finding in document["findings"] if not finding["accepted"]]
     for finding in new[:FINDINGS_MAX]:
         lines += ["", *_finding(finding)]
     if len(new) > FINDINGS_MAX:
-        lines += ["", f"... and {len(new) - FINDINGS_MAX} more; --report FILE.html has them."]
+        option = "--matrix" if "items" in document else "--report"
+        lines += ["", f"... and {len(new) - FINDINGS_MAX} more; {option} FILE.html has them."]
     if gone := document["no_longer_different"]:
         lines += ["", f"No longer different, so remove from the baseline ({len(gone)}):"]
         lines += [f"  {one['step']}: {one['field']}" for one in gone[:FINDINGS_MAX]]
@@ -120,7 +123,7 @@ def _finding(finding: Document) -> list[str]:
         for one in example["fields"][:2]:
             expected, actual = (cut(show(one[key]), 120) for key in ("expected", "actual"))
             lines.append(f"  {one['path'] or 'result'}: expected {expected}, got {actual}")
-    return [*lines, f"  repeat: {finding['repeat']}"]
+    return [*lines, f"  repeat: {finding['repeat']}"] if finding["repeat"] else lines
 
 
 def _element(parent: ElementTree.Element | None, tag: str, **values: str) -> ElementTree.Element:

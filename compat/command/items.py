@@ -1,10 +1,11 @@
-"""The checklist of behaviours that Kafka imitations get wrong, on which the verdict reports.
+"""The rows of `pytest compat --matrix`: behaviours that brokers often get wrong, and stock clients.
 
 A test names the items that it checks with `@pytest.mark.item(5)`.
 """
 
 from __future__ import annotations
 
+CLIENTS = ("kafka-python", "aiokafka", "librdkafka", "java")
 ITEMS = {
     1: "ApiVersions of a version too new is answered in version 0, and the connection stays open",
     2: "headers: the answer to ApiVersions has no tags, requests with and without tags are taken",

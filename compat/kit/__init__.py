@@ -1,0 +1,1 @@
+"""Helpers that the suite shares with kbroker's own tests: waits, ports, batches and requests."""

@@ -1,0 +1,148 @@
+"""The suite's pytest plugin: its options, its markers, and the selection of its tests.
+
+A session has it once, however many folders use it. `fixtures.py` registers it.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import pytest
+
+from compat import apache
+from compat.brokers import Address, ApacheKafka, Kbroker
+from compat.checking import CHECKS
+from compat.leftovers import remove
+from compat.raw import RawClient
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+SUITE = Path(__file__).resolve().parent
+# These folders can test a broker that runs already.
+EXTERNAL_FOLDERS = (SUITE / "behaviour", SUITE / "clients")
+KINDS: Mapping[str, type[Kbroker | ApacheKafka]] = {"kbroker": Kbroker, "apache": ApacheKafka}
+# Warnings from inside the client libraries are not ours to fix.
+FOREIGN_WARNINGS = ("default", "ignore::DeprecationWarning", "ignore::ResourceWarning")
+SESSION = pytest.StashKey[str]()  # part of every topic and group name of this session
+LEFT_BEHIND = pytest.StashKey[list[str]]()
+# These helpers get pytest's detailed assertion messages.
+ASSERTING = (
+    *("behaviour.topic_requests", "behaviour.consumer_groups", "behaviour.groups"),
+    *("behaviour.share_groups", "behaviour.transactions", "clients.member", "clients.records"),
+)
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    # This is the first hook, so no conftest.py of the suite has imported them yet.
+    pytest.register_assert_rewrite(*(f"{__package__}.{name}" for name in ASSERTING))
+    group = parser.getgroup("compat")
+    group.addoption(
+        "--broker", default="kbroker", choices=KINDS, help="start one of these (default kbroker)"
+    )
+    group.addoption("--kafka", **apache.OPTION)
+    group.addoption(
+        "--bootstrap", type=Address.parse, metavar="HOST:PORT", help="test one that runs already"
+    )
+    group.addoption(
+        "--matrix",
+        type=Path,
+        action="append",
+        default=[],
+        metavar="FILE",
+        help="write a report: .html, .json, .md, or .xml for JUnit",
+    )
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    apache.choose(config.getoption("kafka"))
+    # No JVM of a test lives long enough to gain from the optimising compiler.
+    os.environ.setdefault("KAFKA_OPTS", "-XX:TieredStopAtLevel=1")
+    CHECKS.is_on = config.getoption("kafka_check")
+    config.addinivalue_line("markers", "finds(*allowances, because): what --kafka-check accepts")
+    config.addinivalue_line("markers", "ci: added to every test that is not marked full")
+    config.addinivalue_line("markers", "item(*numbers): its entries in command/items.py")
+    config.addinivalue_line("markers", "client(name): the stock client that it uses")
+    config.addinivalue_line("markers", "java: needs Java and Maven")
+    config.addinivalue_line("markers", "own_broker: starts one itself, whichever is judged")
+    config.addinivalue_line("markers", "needs(*requests): not judged where these are not served")
+    # Only our own warnings are errors. These come from importing the clients' modules.
+    config.addinivalue_line("filterwarnings", r"ignore::DeprecationWarning:(aio)?kafka\.")
+    bootstrap = config.getoption("bootstrap")
+    config.stash[SESSION] = f"{os.getpid():x}{os.urandom(2).hex()}"
+    if RawClient.terms is not None:
+        config.stash[SESSION] = RawClient.terms.guard.mark.strip("-")
+    elif bootstrap or config.getoption("matrix"):
+        from compat.command.matrix import Matrix  # other sessions need none of the reports
+
+        config.pluginmanager.register(Matrix(config, uses_suite, LEFT_BEHIND))
+    if bootstrap and config.option.tbstyle == "auto":
+        # The report summarizes failures. --tb=short and -rA bring the details back.
+        config.option.tbstyle = "no"
+        if config.option.reportchars == "fE":
+            config.option.reportchars = ""
+
+
+def pytest_report_header(config: pytest.Config) -> list[str]:
+    bootstrap = config.getoption("bootstrap")
+    if not bootstrap:
+        return []
+    lines = [f"testing the broker at {bootstrap.bootstrap}, which is neither stopped nor restarted"]
+    if missing := missing_java():
+        lines.append(f"not judged, as {missing} is not installed: Java's client and tools")
+    return lines
+
+
+def missing_java() -> str | None:
+    """Return the first missing tool that Java's client needs, or None."""
+    if RawClient.terms is not None:
+        return "java"  # `kbroker compat` uses none, so its results do not depend on the machine
+    tools = (
+        ("java", "javac", "mvn") if "KBROKER_KAFKA_LIBS" not in os.environ else ("java", "javac")
+    )
+    return next((tool for tool in tools if shutil.which(tool) is None), None)
+
+
+def uses_suite(item: pytest.Item) -> bool:
+    """Return whether a test is below a conftest.py that imports `fixtures.py`."""
+    return "checked_clients" in getattr(item, "fixturenames", ())
+
+
+# First, so that `-m ci` sees the marker.
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    bootstrap = config.getoption("bootstrap")
+    if bootstrap:
+        others = {item for item in items if item.path.resolve().parent not in EXTERNAL_FOLDERS}
+        items[:] = [item for item in items if item not in others]
+        config.hook.pytest_deselected(items=list(others))
+    for item in filter(uses_suite, items):
+        if bootstrap and (why := not_judged(item)):
+            item.add_marker(pytest.mark.skip(reason=why))
+        if not item.get_closest_marker("full"):
+            item.add_marker(pytest.mark.ci)
+        item.add_marker(pytest.mark.filterwarnings(*FOREIGN_WARNINGS))
+
+
+def not_judged(item: pytest.Item) -> str | None:
+    """Return why a test cannot run against an external broker, or None if it can."""
+    fixtures = getattr(item, "fixturenames", ())
+    if "start_broker" in fixtures or item.get_closest_marker("own_broker"):
+        return "needs a broker of its own"
+    call = getattr(item, "callspec", None)
+    parameters = call.params.values() if call else ()
+    needs_java = item.get_closest_marker("java") or "java" in fixtures or "java" in parameters
+    missing = missing_java()
+    return f"needs Java: {missing} is not installed" if needs_java and missing else None
+
+
+# First, so that the report can name what is left.
+@pytest.hookimpl(tryfirst=True)
+def pytest_sessionfinish(session: pytest.Session) -> None:
+    config = session.config
+    bootstrap = config.getoption("bootstrap")
+    if bootstrap and not config.option.collectonly and RawClient.terms is None:
+        config.stash[LEFT_BEHIND] = remove(bootstrap, config.stash[SESSION])
