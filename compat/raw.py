@@ -120,8 +120,7 @@ class RawClient:
     def send(self, request: Message, version: int) -> int:
         """Send a request without waiting, and return its correlation id."""
         # Imported here, since a client of whole frames needs none of kbroker.
-        from kbroker.wire.codec import encode
-        from kbroker.wire.frame import request_header
+        from tests.kit.frames import request_frame
 
         noting = type(self).noting
         self._correlation_id += 1
@@ -130,21 +129,18 @@ class RawClient:
                 noting(request.API_KEY or 0, version)
             self._sent[self._correlation_id] = request
             RawClient.latest = request, version, None
-        header = request_header(request.API_KEY or 0, version, self._correlation_id, CLIENT_ID)
-        self.send_frame(header + encode(request, version))
+        self.send_frame(request_frame(request, version, self._correlation_id, CLIENT_ID))
         return self._correlation_id
 
     def receive(self, correlation_id: int, version: int, response: type[R]) -> R:
         """Read the next response, which must be to that request."""
         from kbroker.wire.codec import decode
-        from kbroker.wire.frame import parse_response_header
+        from tests.kit.frames import body_position
 
         request = self._sent.pop(correlation_id, None)
         RawClient.latest = request and (request, version, None)
         frame = self.read_frame()
-        answered, position = parse_response_header(response.API_KEY or 0, version, frame)
-        if answered != correlation_id:
-            raise ValueError(f"an answer to {answered}, not to {correlation_id}")
+        position = body_position(response.API_KEY or 0, version, frame, correlation_id)
         decoded = self.screened(decode(response, version, frame, position))
         RawClient.latest = request and (request, version, decoded)
         return decoded

@@ -22,6 +22,7 @@ from compat.quorum.nodes import Node
 from compat.raw import RawClient
 from kbroker import testing
 from kbroker.descriptors import raise_limit
+from tests.kit.frames import sized
 from tests.kit.ports import free_ports
 
 if TYPE_CHECKING:
@@ -105,7 +106,7 @@ def _shake_hands(port: int, pem: str) -> tuple[float, float]:
                 client.do_handshake()
         for client in clients:
             client.settimeout(120)
-            client.sendall(len(API_VERSIONS_V0).to_bytes(4) + API_VERSIONS_V0)
+            client.sendall(sized(API_VERSIONS_V0))
         if not all(client.recv(1) for client in clients):
             raise ConnectionError("the broker closed a connection")
         return began_s, time.monotonic()

@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING
 from compat.bench.frames import batch, produce_frame
 from compat.bench.probe import send_all
 from compat.raw import CLIENT_ID, RawClient
-from kbroker.wire import codec, frame
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from kbroker.wire.messages.metadata import MetadataResponse
 from tests.kit import request_for
+from tests.kit.frames import request_frame
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -58,9 +58,7 @@ class Workload:
 
 
 def _framed(request: Message, version: int) -> bytes:
-    assert request.API_KEY is not None
-    header = frame.request_header(request.API_KEY, version, 1, CLIENT_ID)
-    return header + codec.encode(request, version)
+    return request_frame(request, version, 1, CLIENT_ID)
 
 
 def appends(_broker: BrokerProcess, topic: str, connections: int) -> Iterator[Entry]:

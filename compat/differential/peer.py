@@ -16,7 +16,8 @@ from compat.raw import ConnectionClosed, RawClient
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ProtocolError, UnsupportedFieldError
-from kbroker.wire.frame import parse_response_header, request_header
+from kbroker.wire.frame import parse_response_header
+from tests.kit.frames import request_frame
 
 from .tree import tree_of
 
@@ -229,13 +230,14 @@ class Peer:
     ) -> Pending:
         """Send a request without waiting. Responses on one connection come in order."""
         self._correlation_id += 1
-        header = request_header(request.API_KEY or 0, version, self._correlation_id, client_id)
         self._last_sent[connection] = self._correlation_id
         refusal = None
         try:
             # If the connection is closed already, the following read reports that.
             with suppress(ConnectionClosed):
-                self._client(connection).send_frame(header + encode(request, version))
+                self._client(connection).send_frame(
+                    request_frame(request, version, self._correlation_id, client_id)
+                )
         except Unsafe as error:
             refusal = error
         sent = tree_of(request, version)

@@ -21,11 +21,11 @@ from typing import TYPE_CHECKING
 import trio
 
 from compat.behaviour.topic_requests import PRODUCE_VERSION, fetch_request
-from kbroker.wire import codec, frame
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
 from tests.kit import request_for
 from tests.kit.batches import batch
+from tests.kit.frames import request_frame, sized
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message
@@ -110,10 +110,7 @@ Role = Callable[[Member, trio.SocketStream], Awaitable[None]]
 
 
 def framed(request: Message, version: int) -> bytes:
-    assert request.API_KEY is not None
-    body = frame.request_header(request.API_KEY, version, 1, "crowd")
-    body += codec.encode(request, version)
-    return struct.pack(">i", len(body)) + body
+    return sized(request_frame(request, version, 1, "crowd"))
 
 
 async def silent(member: Member, stream: trio.SocketStream) -> None:

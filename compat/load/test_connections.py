@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import socket
-import struct
 from typing import TYPE_CHECKING
 
 import pytest
@@ -11,6 +10,7 @@ import pytest
 from compat.brokers import API_VERSIONS_V0, Broker
 from compat.load.broker_defaults import alter
 from compat.raw import RawClient
+from tests.kit.frames import sized
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -45,7 +45,7 @@ def is_served(visitor: socket.socket, patience_s: float = PATIENCE_S) -> bool:
     """Return whether an ApiVersions request on this connection gets a response."""
     visitor.settimeout(patience_s)
     try:
-        visitor.sendall(struct.pack(">i", len(API_VERSIONS_V0)) + API_VERSIONS_V0)
+        visitor.sendall(sized(API_VERSIONS_V0))
         size = visitor.recv(4, socket.MSG_WAITALL)
         return bool(size) and bool(visitor.recv(int.from_bytes(size, "big"), socket.MSG_WAITALL))
     except (TimeoutError, ConnectionError):

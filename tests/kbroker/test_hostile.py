@@ -9,7 +9,6 @@ from __future__ import annotations
 import logging
 import os
 import random
-import struct
 from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING
 
@@ -19,7 +18,7 @@ import trio
 from kbroker.apis import apis_of
 from kbroker.node.settings import TopicSpec
 from kbroker.releases.release import DEFAULT
-from kbroker.wire import codec, frame
+from kbroker.wire import codec
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import Struct
@@ -27,6 +26,7 @@ from kbroker.wire.messages.join_group import JoinGroupRequest
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.produce import ProduceRequest
 from tests.kbroker.hostile_requests import Hostile
+from tests.kit.frames import body_position, next_frame, request_frame, sized
 from tests.sim.broker import Machine
 from tests.sim.clock import patient_clock
 
@@ -101,9 +101,7 @@ class Asked:
         return f"{self._request} v{self._version}"
 
     def framed(self, correlation_id: int) -> bytes:
-        header = frame.request_header(self._api.key, self._version, correlation_id, "hostile")
-        body = header + codec.encode(self._request, self._version)
-        return struct.pack(">i", len(body)) + body
+        return sized(request_frame(self._request, self._version, correlation_id, "hostile"))
 
     async def answer(self, stream: MemoryStream, correlation_id: int) -> Message | None:
         """Read and check the next response. Return None if the broker closed the connection."""
@@ -114,8 +112,7 @@ class Asked:
             return None
         view = memoryview(answer)
         key, version = self._api.key, self._version
-        answered_id, position = frame.parse_response_header(key, version, view)
-        assert answered_id == correlation_id
+        position = body_position(key, version, view, correlation_id)
         response = codec.decode(self._api.response, version, view, position)
         assert codec.encode(response, version) == view[position:]
         if not self._fails_in_kafka_too():
@@ -127,27 +124,6 @@ class Asked:
         """Return whether this is a static join, which may fail unexpectedly in Kafka too."""
         request = self._request
         return isinstance(request, JoinGroupRequest) and request.group_instance_id is not None
-
-
-async def next_frame(stream: MemoryStream) -> bytes | None:
-    """Read the next response without its size prefix. Return None at the end of the stream."""
-    head = await _exactly(stream, 4)
-    if not head:
-        return None
-    (size,) = struct.unpack(">i", head)
-    answer = await _exactly(stream, size)
-    assert len(answer) == size, f"the answer ends after {len(answer)} of {size} bytes"
-    return answer
-
-
-async def _exactly(stream: MemoryStream, size: int) -> bytes:
-    content = b""
-    while len(content) < size:
-        chunk = await stream.receive_some(size - len(content))
-        if not chunk:
-            break
-        content += chunk
-    return content
 
 
 def _error_codes(value: object) -> Iterator[int]:

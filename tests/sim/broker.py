@@ -15,13 +15,14 @@ from kbroker.config import BrokerConfig
 from kbroker.node.broker import Broker
 from kbroker.node.settings import BrokerSettings, TopicSpec
 from kbroker.releases.release import DEFAULT
-from kbroker.wire import codec, frame
+from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.produce import (
     ProduceResponse,
 )
 from tests.kit import request_for
+from tests.kit.frames import body_position, request_frame, sized
 
 from .disk import SimDisk
 from .network import MemoryNetwork
@@ -75,9 +76,8 @@ class Caller:
         version = self._served(api_key, version)
         (size,) = struct.unpack(">i", await self._read(4))
         answer = memoryview(await self._read(size))
-        correlation_id, position = frame.parse_response_header(api_key, version, answer)
         self._answered_id += 1
-        assert correlation_id == self._answered_id
+        position = body_position(api_key, version, answer, self._answered_id)
         return codec.decode(response, version, answer, position)
 
     async def send(self, request: Message, version: int) -> None:
@@ -85,10 +85,9 @@ class Caller:
         assert request.API_KEY is not None
         version = self._served(request.API_KEY, version)
         self._correlation_id += 1
-        body = frame.request_header(request.API_KEY, version, self._correlation_id, "sim")
-        body += codec.encode(request, version)
+        frame = request_frame(request, version, self._correlation_id, "sim")
         try:
-            await self.stream.send_all(struct.pack(">i", len(body)) + body)
+            await self.stream.send_all(sized(frame))
         except trio.BrokenResourceError as error:
             raise ConnectionEnded from error
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import struct
 from typing import TYPE_CHECKING
 
 import trio
@@ -10,6 +9,7 @@ import trio
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.api_versions import ApiVersion, ApiVersionsResponse
+from tests.kit.frames import sized
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -41,10 +41,6 @@ class Peer:
         self.is_closed = True
 
 
-def framed(content: bytes) -> bytes:
-    return struct.pack(">i", len(content)) + content
-
-
 def api_versions(
     correlation_id: int, version: int, served: dict[int, tuple[int, int]], code: int = 0
 ) -> bytes:
@@ -56,4 +52,4 @@ def api_versions(
         ],
     )
     header = frame.response_header(ApiKey.API_VERSIONS, version, correlation_id)
-    return framed(header + codec.encode(response, version))
+    return sized(header + codec.encode(response, version))

@@ -21,8 +21,9 @@ from kbroker.wire.messages.metadata import (
     MetadataResponsePartition,
     MetadataResponseTopic,
 )
+from tests.kit.frames import sized
 
-from .peer import Peer, api_versions, framed
+from .peer import Peer, api_versions
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message
@@ -84,7 +85,7 @@ class Brokers:
 
 
 def answer(key: int, version: int, correlation_id: int, response: Message) -> bytes:
-    return framed(
+    return sized(
         frame.response_header(key, version, correlation_id) + codec.encode(response, version)
     )
 

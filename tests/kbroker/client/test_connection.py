@@ -21,8 +21,9 @@ from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
+from tests.kit.frames import sized
 
-from .peer import Peer, api_versions, framed
+from .peer import Peer, api_versions
 
 if TYPE_CHECKING:
     from kbroker.network.transport import Stream
@@ -41,7 +42,7 @@ async def test_the_highest_api_version_that_both_sides_support_is_used() -> None
         if key == ApiKey.API_VERSIONS:
             return api_versions(correlation_id, version, {ApiKey.HEARTBEAT: (0, 2)})
         header = frame.response_header(key, version, correlation_id)
-        return framed(header + codec.encode(HeartbeatResponse(error_code=27), version))
+        return sized(header + codec.encode(HeartbeatResponse(error_code=27), version))
 
     peer = Peer(answer)
     connection = await open_to(peer)
@@ -75,8 +76,8 @@ async def test_a_request_that_the_broker_does_not_support_fails_with_the_api_nam
         (b"", Disconnected, "closed the connection"),
         (b"\0\0\0\x10\0\0", Disconnected, "closed the connection"),
         (b"HTTP/1.1 400 Bad Request\r\n\r\n", ClientError, "does not speak Kafka's protocol"),
-        (framed(b"\0\0\0\1\xff"), ClientError, "does not speak Kafka's protocol"),
-        (framed(b"\0\0\0\7"), ClientError, "a different request than the one it was sent"),
+        (sized(b"\0\0\0\1\xff"), ClientError, "does not speak Kafka's protocol"),
+        (sized(b"\0\0\0\7"), ClientError, "a different request than the one it was sent"),
     ],
 )
 async def test_a_malformed_response_raises_an_error_and_closes_the_connection(

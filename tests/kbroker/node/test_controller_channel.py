@@ -25,8 +25,9 @@ from kbroker.wire.messages.describe_quorum import (
     DescribeQuorumResponseTopicData,
 )
 from kbroker.wire.messages.envelope import EnvelopeResponse
-from tests.kbroker.client.peer import Peer, api_versions, framed
+from tests.kbroker.client.peer import Peer, api_versions
 from tests.kit import request_for
+from tests.kit.frames import sized
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -88,7 +89,7 @@ class Leader:
         else:
             response = EnvelopeResponse(response_data=self._create())
         header = frame.response_header(key, version, correlation_id)
-        return framed(header + codec.encode(response, version))
+        return sized(header + codec.encode(response, version))
 
     def _create(self) -> bytes:
         code = ErrorCode.TOPIC_ALREADY_EXISTS if self._has_created else ErrorCode.NONE

@@ -16,7 +16,8 @@ from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.end_quorum_epoch import EndQuorumEpochResponse
-from tests.kbroker.client.peer import Peer, api_versions, framed
+from tests.kbroker.client.peer import Peer, api_versions
+from tests.kit.frames import sized
 from tests.sim.network import MemoryNetwork
 
 if TYPE_CHECKING:
@@ -100,7 +101,7 @@ async def test_a_peer_that_returns_an_unusable_response_leaks_no_connection(
             return api_versions(correlation_id, version, served)
         response = EndQuorumEpochResponse(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID)
         header = frame.response_header(key, version, correlation_id)
-        return framed(header + codec.encode(response, version))
+        return sized(header + codec.encode(response, version))
 
     connected: list[Peer] = []
 
@@ -136,7 +137,7 @@ async def test_a_connection_that_opens_after_its_request_was_superseded_is_used_
             return api_versions(correlation_id, version, {ApiKey.END_QUORUM_EPOCH: (0, 1)})
         asked.append(trio.current_time())
         header = frame.response_header(key, version, correlation_id)
-        return framed(header + codec.encode(EndQuorumEpochResponse(), version))
+        return sized(header + codec.encode(EndQuorumEpochResponse(), version))
 
     async def connect(_host, _port):
         await trio.sleep(2)

@@ -20,8 +20,9 @@ from kbroker.wire.messages.list_offsets import (
     ListOffsetsResponse,
     ListOffsetsTopicResponse,
 )
-from tests.kbroker.client.peer import api_versions, framed
+from tests.kbroker.client.peer import api_versions
 from tests.kbroker.cluster_image import topic_id
+from tests.kit.frames import sized
 
 if TYPE_CHECKING:
     from kbroker.network.transport import Stream
@@ -73,7 +74,7 @@ class Asked:
         """Send a response. With `cut_after`, close the connection after that many bytes."""
         key, version = self._header.api_key, self._header.api_version
         header = frame.response_header(key, version, self._header.correlation_id)
-        content = framed(header + codec.encode(response, version))
+        content = sized(header + codec.encode(response, version))
         self._line.say(content[:cut_after])
         if cut_after is not None:
             self._line.end()

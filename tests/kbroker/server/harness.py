@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import struct
 from typing import TYPE_CHECKING
 
 import trio
@@ -16,7 +15,6 @@ from kbroker.server.connection import Connection, Shared
 from kbroker.server.dispatch import Dispatcher
 from kbroker.server.readiness import Readiness
 from kbroker.server.workers import Workers
-from kbroker.wire import codec, frame
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
 from kbroker.wire.messages.fetch import (
@@ -30,6 +28,7 @@ from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse, Topic
 from kbroker.wire.records.feature_level_record import FeatureLevelRecord
 from tests.kbroker.broker_parts import connection, new_services
 from tests.kbroker.cluster_image import ClusterImage
+from tests.kit.frames import next_frame, receive_up_to, request_frame, sized
 from tests.sim.network import MemoryStream, link
 
 if TYPE_CHECKING:
@@ -167,15 +166,13 @@ class Harness:
 
     async def receive(self) -> bytes:
         """Return the next response, without its size prefix."""
-        (size,) = struct.unpack(">i", await self.receive_exactly(4))
-        return await self.receive_exactly(size)
+        frame = await next_frame(self.stream)
+        assert frame is not None, "the connection is closed"
+        return frame
 
     async def receive_exactly(self, size: int) -> bytes:
-        content = b""
-        while len(content) < size:
-            chunk = await self.stream.receive_some(size - len(content))
-            assert chunk, f"connection closed after {len(content)} of {size} bytes"
-            content += chunk
+        content = await receive_up_to(self.stream, size)
+        assert len(content) == size, f"connection closed after {len(content)} of {size} bytes"
         return content
 
     async def next_correlation_id(self) -> int:
@@ -183,11 +180,7 @@ class Harness:
 
 
 def framed(request: Message, version: int, correlation_id: int) -> bytes:
-    assert request.API_KEY is not None
-    body = frame.request_header(request.API_KEY, version, correlation_id, "test") + codec.encode(
-        request, version
-    )
-    return struct.pack(">i", len(body)) + body
+    return sized(request_frame(request, version, correlation_id, "test"))
 
 
 def produce(name: str | None = None, *, acks: int = 1, tag: int = 0) -> ProduceRequest:

@@ -1,0 +1,60 @@
+"""Turn requests into frames, and frames into responses, for clients that hide nothing.
+
+A frame is a header and a body. On a connection, its size precedes it.
+"""
+
+from __future__ import annotations
+
+import struct
+from typing import TYPE_CHECKING
+
+from kbroker.wire.codec import encode
+from kbroker.wire.frame import parse_response_header, request_header
+
+if TYPE_CHECKING:
+    from trio.abc import ReceiveStream
+
+    from kbroker.wire.message import Message
+
+SIZE = struct.Struct(">i")
+
+
+def request_frame(request: Message, version: int, correlation_id: int, client_id: str) -> bytes:
+    """Encode a request and its header, without the size."""
+    assert request.API_KEY is not None
+    header = request_header(request.API_KEY, version, correlation_id, client_id)
+    return header + encode(request, version)
+
+
+def sized(frame: bytes) -> bytes:
+    """Put a frame's size in front of it."""
+    return SIZE.pack(len(frame)) + frame
+
+
+def body_position(
+    api_key: int, version: int, frame: bytes | memoryview, correlation_id: int
+) -> int:
+    """Return where a response's body starts. Raises ValueError if it is to another request."""
+    answered, position = parse_response_header(api_key, version, frame)
+    if answered != correlation_id:
+        raise ValueError(f"an answer to {answered}, not to {correlation_id}")
+    return position
+
+
+async def receive_up_to(stream: ReceiveStream, size: int) -> bytes:
+    """Read `size` bytes, or fewer if the stream ends."""
+    content = b""
+    while len(content) < size and (chunk := await stream.receive_some(size - len(content))):
+        content += chunk
+    return content
+
+
+async def next_frame(stream: ReceiveStream) -> bytes | None:
+    """Read the next frame, without its size. Return None at the end of the stream."""
+    head = await receive_up_to(stream, SIZE.size)
+    if not head:
+        return None
+    (size,) = SIZE.unpack(head)
+    frame = await receive_up_to(stream, size)
+    assert len(frame) == size, f"the frame ends after {len(frame)} of {size} bytes"
+    return frame
