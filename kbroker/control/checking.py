@@ -17,6 +17,7 @@ from kbroker.check.events import Disturbed, Origin, unpack
 from kbroker.check.logs import DELETED, LogBatch, LogPart, Question
 from kbroker.config.allowances import parse_allowance
 
+from .calls import Calls
 from .errors import ControlError
 from .link import plain_nursery
 from .rules import REQUEST
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
     from kbroker.check.events import Packed
     from kbroker.check.findings import Finding
 
-    from .hub import Hub, Node
+    from .hub import Hub, Method, Node, P, T
 
 BUSY_S: Final = 0.01  # between two rounds, while there are events
 IDLE_S: Final = 0.05
@@ -106,7 +107,7 @@ class Checking:
         until_s = time.monotonic()
         checker = self._checker
         events: list[Packed] = []
-        handed = await self._ask_all("observed", until_s=until_s)
+        handed = await self._ask_all(Calls.observed, until_s=until_s)
         self._heard.update(handed)
         away = self._heard.difference(handed)
         has_gap = bool(away ^ self._away)
@@ -137,8 +138,8 @@ class Checking:
             findings, left = await self._answer(list(checker.questions))
             checker.questions.clear()
             checker.questions.extend(left)
-            for each in findings:
-                checker.add(each)
+            for finding in findings:
+                checker.add(finding)
         return bool(events)
 
     def _is_disturbing(self) -> bool:
@@ -168,14 +169,14 @@ class Checking:
         return findings
 
     async def _is_down(self) -> bool:
-        statuses = (await self._ask_all("status")).values()
+        statuses = (await self._ask_all(Calls.status)).values()
         return 2 * sum(each["state"] == "running" for each in statuses) <= len(self._hub.nodes)
 
     async def _answer(self, questions: list[Question]) -> tuple[list[Finding], list[Question]]:
         """Return what the questions lead to, and those about partitions without a leader."""
         spans = [(tuple(s.place), s.start_offset, s.end_offset) for q in questions for s in q.spans]
         cut_off = {each.id for each in self._hub.cut_off()}
-        answers = await self._ask_all("look_up", spans=spans)
+        answers = await self._ask_all(Calls.look_up, spans=spans)
         # A node that is cut off may take itself for a leader that it no longer is.
         trusted = [each for node_id, each in answers.items() if node_id not in cut_off]
         by_span = iter(zip(*(trusted or [[None] * len(spans)]), strict=True))
@@ -190,13 +191,15 @@ class Checking:
                 left.append(question)
         return findings, left
 
-    async def _ask_all(self, name: str, **arguments: Any) -> dict[int, Any]:
+    async def _ask_all(
+        self, method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs
+    ) -> dict[int, T]:
         """Return the results of the nodes that respond."""
-        results = {}
+        results: dict[int, T] = {}
 
         async def ask(node: Node) -> None:
             with trio.move_on_after(CALL_S), suppress(ControlError):
-                results[node.id] = await node.ask(name, **arguments)
+                results[node.id] = await node.ask(method, *unused, **arguments)
 
         async with plain_nursery() as nursery:
             for node in self._hub.select(None):

@@ -17,6 +17,7 @@ from kbroker.local.inputs import TopicArgument, UserError, parse_topic
 from kbroker.node.errors import StartupError
 
 from .agent.agent import Agent
+from .calls import Calls
 from .errors import ControlError
 from .hub import Clock, Hub, Snapshot, ask_all
 from .link import CLOSED, Link, LinkClosed, plain_nursery, receive_exactly
@@ -125,9 +126,10 @@ async def cluster_node(
 async def plant(hub: Hub, seed: Seed) -> None:
     """Create the topics and records of the start, and keep them for resets. Raises ControlError."""
     hub.seed = seed
-    formatted = await ask_all(hub.select(None), "formatted")
-    if None not in formatted.values():
-        hub.empty = Snapshot(formatted, Clock(), 0)
+    formatted = await ask_all(hub.select(None), Calls.formatted)
+    files = {node_id: each for node_id, each in formatted.items() if each is not None}
+    if len(files) == len(formatted):
+        hub.empty = Snapshot(files, Clock(), 0)
     try:
         await plant_seed(hub)
     except ClientError as error:
@@ -170,7 +172,7 @@ async def _freeze(hub: Hub, node_id: int) -> None:
     if node is None:
         return  # it has not come as far as to join
     with trio.move_on_after(HAND_OVER_S), suppress(LinkClosed):
-        for entry in await node.ask("hand_over_requests"):
+        for entry in await node.ask(Calls.hand_over_requests):
             hub.journal.add(entry)
         if hub.checking is not None:
             await hub.checking.catch_up()

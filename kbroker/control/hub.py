@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Concatenate, Final, NamedTuple, ParamSpec, TypeAlias, TypeVar
 
 import trio
 
@@ -13,6 +13,7 @@ from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.client.errors import BrokerError, Disconnected
 from kbroker.releases.release import DEFAULT, RELEASES
 
+from .calls import Calls
 from .errors import ControlError, InvalidArgument, WaitTimeout
 from .journal import Journal
 from .link import LinkClosed, plain_nursery
@@ -28,10 +29,15 @@ if TYPE_CHECKING:
     from kbroker.releases.release import Release
 
     from .agent.files import Files
+    from .calls import AgentStatus
     from .chaos.director import Director
     from .checking import Checking
     from .link import Call
     from .messages import Fields
+
+    P = ParamSpec("P")
+    T = TypeVar("T")
+    Method: TypeAlias = Callable[Concatenate[Calls, P], Awaitable[T]]
 
 CALL_TIMEOUT_S: Final = 60.0
 SETTLE_S: Final = 30.0  # for a change to reach all nodes
@@ -50,12 +56,15 @@ class Node:
     is_paused: bool = False
     ports: list[int] = field(default_factory=list)
 
-    async def ask(self, name: str, **arguments: Any) -> Any:
-        """Call the node's agent. Raises ControlError."""
+    async def ask(self, method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs) -> T:
+        """Call a method of `Calls` on the node's agent. Raises ControlError."""
+        assert not unused, "the parameters of Calls are keyword-only"
+        name = method.__name__
         if self.call is None or self.is_frozen:
             raise LinkClosed(f"The process of node {self.id} is not running.")
         with trio.move_on_after(CALL_TIMEOUT_S):
-            return await self.call(name, arguments)
+            result: T = await self.call(name, arguments)
+            return result
         raise ControlError(f"Node {self.id} has not finished {name} in {CALL_TIMEOUT_S:g} s.")
 
 
@@ -178,7 +187,7 @@ class Hub:
         self._version += 1
         for node in self.select(None):
             with suppress(LinkClosed):
-                await node.ask("set_state", state=self._state_for(node))
+                await node.ask(Calls.set_state, state=self._state_for(node))
 
     def _state_for(self, node: Node) -> Fields:
         cut_off = self.cut_off()
@@ -193,12 +202,12 @@ class Hub:
             "resets": self.resets,
         }
 
-    async def statuses(self) -> dict[Node, Fields]:
+    async def statuses(self) -> dict[Node, AgentStatus]:
         """Ask each node for its state, and if it runs, for its addresses and metadata offset."""
         found = {}
         for node in self.select(None):
             try:
-                status = await node.ask("status")
+                status = await node.ask(Calls.status)
                 node.ports = status["ports"] or node.ports
             except LinkClosed:
                 status = {"state": "stopped" if node.call is None else "paused"}
@@ -207,7 +216,7 @@ class Hub:
             found[node] = status
         return found
 
-    async def running(self) -> dict[Node, Fields]:
+    async def running(self) -> dict[Node, AgentStatus]:
         """Return the status of the nodes that run and are not cut off. Raises Disconnected."""
         statuses = await self.statuses()
         found = {node: each for node, each in statuses.items() if each["state"] == "running"}
@@ -241,7 +250,7 @@ class Hub:
         if self.connect_other is None:
             return
         (node,) = self.nodes.values()
-        if others := await node.ask("other_nodes"):
+        if others := await node.ask(Calls.other_nodes):
             raise ControlError(
                 f"{operation} needs control of all nodes, but this process has only node "
                 f"{node.id}, and not {', '.join(map(str, others))}. Start the nodes together with "
@@ -260,11 +269,11 @@ class Hub:
             running = await self.running()
             away = [node.id for node in self.nodes.values() if node not in running]
             back = [node.id for node in running]
-            views = (await ask_all(running, "leadership", away=away, running=back)).values()
+            views = (await ask_all(running, Calls.leadership, away=away, running=back)).values()
             for reason, _ in views:
                 if reason is not None:
                     await self.check_majority()
-                    return str(reason)
+                    return reason
             found.clear()
             found.update(epochs for _, epochs in views)
             return None if len(found) == 1 else "the nodes disagree about the coordinators"
@@ -318,12 +327,14 @@ class Hub:
         await wait_until(missing, SETTLE_S)
 
 
-async def ask_all(nodes: Iterable[Node], name: str, **arguments: Any) -> dict[int, Any]:
+async def ask_all(
+    nodes: Iterable[Node], method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs
+) -> dict[int, T]:
     """Make the same call to several agents at once, and return the results by node id."""
-    results = {}
+    results: dict[int, T] = {}
 
     async def ask(node: Node) -> None:
-        results[node.id] = await node.ask(name, **arguments)
+        results[node.id] = await node.ask(method, *unused, **arguments)
 
     async with plain_nursery() as nursery:
         for node in nodes:
@@ -359,10 +370,9 @@ class _Tunnel:
     async def receive_some(self) -> bytes:
         frame, self._sent = self._sent, b""
         try:
-            response: bytes = await self._node.ask("exchange", frame=frame, address=self._address)
+            return await self._node.ask(Calls.exchange, frame=frame, address=self._address)
         except ControlError as error:
             raise trio.BrokenResourceError from error
-        return response
 
     async def aclose(self) -> None:
         self._sent = b""

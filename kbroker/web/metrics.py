@@ -16,6 +16,7 @@ from starlette.routing import Route
 
 from kbroker.client.errors import ClientError
 from kbroker.client.groups import DESCRIBED_TYPES, describe_group, list_groups
+from kbroker.control.calls import Calls
 from kbroker.control.errors import ControlError
 from kbroker.metrics import families
 
@@ -65,7 +66,7 @@ class _Scrape(Collector):
     async def read_node(self, node: Node) -> None:
         samples: list[Sample] = []
         with trio.move_on_after(TIMEOUT_S), suppress(ControlError):
-            samples = await node.ask("metrics")
+            samples = await node.ask(Calls.metrics)
         samples.append(families.NODE_UP.sample(bool(samples)))
         self._samples.append((samples, {"node": str(node.id)}))
 
@@ -136,7 +137,7 @@ async def _problem(node: Node) -> str | None:
     problem: str | None = "does not respond"
     with trio.move_on_after(TIMEOUT_S):
         try:
-            problem = await node.ask("why_not_ready")
+            problem = await node.ask(Calls.why_not_ready)
         except ControlError:
             problem = "is not running"
     return problem

@@ -10,6 +10,7 @@ import trio
 
 from kbroker.config import BrokerConfig
 from kbroker.config.listeners import inter_broker_listener
+from kbroker.control.calls import Calls
 from kbroker.control.errors import ControlError
 from kbroker.control.link import plain_nursery
 from kbroker.control.rules import FILL_DISK, REFUSE_CONNECTIONS, REQUEST, Rule
@@ -31,6 +32,7 @@ from .tap import Tap
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
 
+    from kbroker.control.calls import AgentStatus, Observed
     from kbroker.control.link import Call
     from kbroker.control.messages import Fields
     from kbroker.metrics.families import Sample
@@ -64,8 +66,8 @@ class _Run:
         self.ended = trio.Event()
 
 
-class Agent:
-    """The methods whose names begin with `do_` are the calls that the hub can make."""
+class Agent(Calls):
+    """Controls one broker for its hub. `Calls` documents the methods that the hub calls."""
 
     def __init__(self, settings: BrokerSettings, call_hub: Call, *, is_temporary: bool) -> None:
         """`is_temporary`: the data will be deleted, even though the settings name a directory."""
@@ -110,11 +112,11 @@ class Agent:
                 "node": self._node_id,
                 "modes": (*modes, config.release.name, config.is_strict),
             }
-            await self.do_set_state(await self._call_hub("join", joined))
+            await self.set_state(state=await self._call_hub("join", joined))
             async with plain_nursery() as self._nursery:
-                await self.do_start()
+                await self.start()
                 yield
-                await (self.do_kill() if is_own else self.do_stop())
+                await (self.kill() if is_own else self.stop())
 
     async def wait_loaded(self) -> None:
         """Wait until all groups and transactions are loaded."""
@@ -128,7 +130,8 @@ class Agent:
         return await self._parts.peers.connect(host, port)
 
     async def handle(self, name: str, arguments: Fields) -> Any:
-        return await getattr(self, f"do_{name}")(**arguments)
+        """Serve a call that `Node.ask` has sent: a method of `Calls`, by its name."""
+        return await getattr(self, name)(**arguments)
 
     def _find_directories(self, stack: ExitStack) -> bool:
         """Return True if the settings name none, so that a temporary one was made."""
@@ -204,14 +207,12 @@ class Agent:
             ageing.set_clock(self._parts, state["clock"])
             self._parts.services.producer_ids.base = state["resets"] * PRODUCER_IDS_A_RESET
 
-    async def do_set_state(self, state: Fields) -> None:
-        """Take over the rules and the clock, unless a newer state has overtaken this one."""
+    async def set_state(self, *, state: Fields) -> None:
         if state["version"] > self._state["version"]:
             self._state = state
             self._apply_state()
 
-    async def do_begin(self) -> None:
-        """Start the broker, unless it runs."""
+    async def begin(self) -> None:
         if self._run is None:
             settings = self._settings
             if self.addresses:  # the first run has written its dynamic configs into that object
@@ -222,47 +223,43 @@ class Agent:
             self._run = _Run(broker)
             self._nursery.start_soon(self._live, self._run)
 
-    async def do_start(self) -> None:
-        """Start the broker, unless it runs, and wait until it serves clients."""
-        await self.do_begin()
+    async def start(self) -> None:
+        await self.begin()
         assert self._run is not None
         await self._run.started.wait()
 
-    async def do_stop(self) -> None:
-        """Shut down in a controlled way, as on SIGTERM."""
+    async def stop(self) -> None:
         if (run := self._run) is not None and run.started.is_set():
             run.stop.set()
             await run.ended.wait()
         else:
-            await self.do_halt()
+            await self.halt()
 
-    async def do_halt(self) -> None:
-        """Close the logs cleanly, without handing partitions to other nodes first."""
+    async def halt(self) -> None:
         if (run := self._run) is not None:
             run.scope.cancel()
             await run.ended.wait()
 
-    async def do_kill(self) -> None:
-        """End the broker without closing its logs, so that the next start has to recover them."""
+    async def kill(self) -> None:
         if self._run is not None:
             self._run.broker.abandon()
-        await self.do_halt()
+        await self.halt()
 
-    async def do_status(self) -> Fields:
-        status: Fields = {"ports": self._network.ports}
+    async def status(self) -> AgentStatus:
+        ports = self._network.ports
         if self._run is None or not self._run.started.is_set():
-            return status | {"state": "stopped" if self._run is None else "starting"}
+            return {"state": "stopped" if self._run is None else "starting", "ports": ports}
         controller = self._serving.controller
         listener = inter_broker_listener(self._settings.config)
-        return status | {
+        return {
             "state": "running",
+            "ports": ports,
             "listening": self.addresses[0],
             "address": broker_address(controller.image, listener, self._node_id),
             "metadata_offset": controller.applied_offset,
         }
 
-    async def do_other_nodes(self) -> list[int]:
-        """Return the ids of the other voters and of the other live brokers."""
+    async def other_nodes(self) -> list[int]:
         found = {
             int(each.partition("@")[0]) for each in self._settings.config.controller_quorum_voters
         }
@@ -270,8 +267,7 @@ class Agent:
             self._other_brokers = _live_brokers(self._parts)
         return sorted((found | self._other_brokers) - {self._node_id})
 
-    async def do_exchange(self, frame: bytes, address: tuple[str, int]) -> bytes:
-        """Serve a Kafka request, which must not outlive the run of the broker that took it."""
+    async def exchange(self, *, frame: bytes, address: tuple[str, int]) -> bytes:
         parts = self._serving
         with trio.CancelScope() as scope:
             self._exchanges.append(scope)
@@ -281,25 +277,24 @@ class Agent:
                 self._exchanges.remove(scope)
         raise ControlError(f"Node {self._node_id} has stopped.")
 
-    async def do_metrics(self) -> list[Sample]:
+    async def metrics(self) -> list[Sample]:
         return [] if self._metrics is None else self._metrics.samples()
 
-    async def do_why_not_ready(self) -> str | None:
+    async def why_not_ready(self) -> str | None:
         from kbroker.metrics.node import why_not_ready
 
         return why_not_ready(self._serving)
 
-    async def do_formatted(self) -> Files | None:
-        """Return the data as it was formatted, or None if it was in use before this process."""
+    async def formatted(self) -> Files | None:
         return self._formatted
 
-    async def do_read_files(self, bytes_max: int) -> Files:
+    async def read_files(self, *, bytes_max: int) -> Files:
         try:
             return await trio.to_thread.run_sync(read_files, self._log_dirs, bytes_max)
         except OSError as error:
             raise ControlError(f"Cannot read the data of node {self._node_id}: {error}.") from error
 
-    async def do_write_files(self, files: Files) -> None:
+    async def write_files(self, *, files: Files) -> None:
         self._tap.journal.clear()
         try:
             await trio.to_thread.run_sync(write_files, self._log_dirs, files)
@@ -308,10 +303,10 @@ class Agent:
                 f"Cannot write the data of node {self._node_id}: {error}."
             ) from error
 
-    async def do_requests(self, wanted: tuple[Any, ...], failed: bool | None) -> list[Fields]:
+    async def requests(self, *, wanted: tuple[Any, ...], failed: bool | None) -> list[Fields]:
         return self._tap.journal.find(Filter(*wanted), failed)
 
-    async def do_hand_over_requests(self) -> list[Fields]:
+    async def hand_over_requests(self) -> list[Fields]:
         entries = self._tap.journal.find(Filter(), None)
         self._tap.journal.clear()
         return entries
@@ -322,46 +317,46 @@ class Agent:
             raise ControlError(f"Node {self._node_id} was started without kbroker.check.")
         return self._observer
 
-    async def do_observed(self, until_s: float) -> Fields:
+    async def observed(self, *, until_s: float) -> Observed:
         return self._observing.hand_over(until_s)
 
-    async def do_look_up(self, spans: list[Any]) -> list[Any]:
+    async def look_up(self, *, spans: list[tuple[tuple[Any, ...], int, int]]) -> list[Any]:
         return await self._observing.look_up(spans)
 
-    async def do_coordinator_partition(self, key: str, is_group: bool) -> int:
+    async def coordinator_partition(self, *, key: str, is_group: bool) -> int:
         services = self._serving.services
         return (services.groups if is_group else services.transactions).partition_for(key)
 
-    async def do_leadership(self, away: list[int], running: list[int]) -> tuple[str | None, int]:
+    async def leadership(self, *, away: list[int], running: list[int]) -> tuple[str | None, int]:
         controller = self._serving.controller
         return why_unsettled(controller, away, running), coordinator_epochs(controller.image)
 
-    async def do_readers(self, topics: list[str]) -> list[tuple[Any, ...]]:
+    async def readers(self, *, topics: list[str]) -> list[tuple[Any, ...]]:
         return list(map(tuple, self._tap.readers.find(self._serving.services, topics)))
 
-    async def do_assigned(self) -> Assigned:
+    async def assigned(self) -> Assigned:
         return self._tap.members.assigned(self._serving.services)
 
-    async def do_matched_topics(self, group: str) -> list[str] | None:
+    async def matched_topics(self, *, group: str) -> list[str] | None:
         return matched_topics(self._serving, group)
 
-    async def do_share_partitions(self, group: str) -> list[tuple[str, int]]:
+    async def share_partitions(self, *, group: str) -> list[tuple[str, int]]:
         return loaded_share_partitions(self._serving.services, group)
 
-    async def do_expire_sessions(self, by_ms: int) -> None:
+    async def expire_sessions(self, *, by_ms: int) -> None:
         await ageing.expire_sessions(self._serving, self._tap.members, by_ms)
 
-    async def do_expire_state(self) -> None:
+    async def expire_state(self) -> None:
         await ageing.expire_state(self._serving)
 
-    async def do_end_offsets(self) -> dict[tuple[bytes, int], int]:
+    async def end_offsets(self) -> dict[tuple[bytes, int], int]:
         return ageing.end_offsets(self._serving)
 
-    async def do_age_logs(self) -> None:
+    async def age_logs(self) -> None:
         await ageing.age_logs(self._serving)
 
-    async def do_append_gap(self, topic: str, partition: int, offsets: int) -> int:
+    async def append_gap(self, *, topic: str, partition: int, offsets: int) -> int:
         return append_gap(self._serving.services, topic, partition, offsets)
 
-    async def do_compact(self, topic: str) -> None:
+    async def compact(self, *, topic: str) -> None:
         await ageing.compact(self._serving, topic)

@@ -3,6 +3,7 @@
 from dataclasses import replace
 from typing import Annotated, Final
 
+from kbroker.control.calls import Calls
 from kbroker.control.errors import ControlError
 from kbroker.control.hub import Hub, ask_all
 from kbroker.control.messages import Fields
@@ -30,18 +31,18 @@ async def advance(
     nodes = list(await hub.running())
     # Short timeouts first, as they would pass: the retention of a group's offsets begins when its
     # last session ends, and the marker of an aborted transaction ages with its records.
-    await ask_all(nodes, "expire_sessions", by_ms=by_ms)
+    await ask_all(nodes, Calls.expire_sessions, by_ms=by_ms)
     clock = hub.clock
     hub.clock = replace(clock, advanced_ms=clock.advanced_ms + by_ms, steps=clock.steps + 1)
     await hub.publish()
     await _expire_state(hub)
     ends: dict[tuple[bytes, int], int] = {}
-    for of_node in (await ask_all(nodes, "end_offsets")).values():
+    for of_node in (await ask_all(nodes, Calls.end_offsets)).values():
         ends |= {key: max(end, ends.get(key, 0)) for key, end in of_node.items()}
     aged = {key: _aged(clock.ageing.get(key, []), end, by_ms) for key, end in ends.items()}
     hub.clock = replace(hub.clock, ageing=clock.ageing | aged)
     await hub.publish()
-    await ask_all(nodes, "age_logs")
+    await ask_all(nodes, Calls.age_logs)
     return {"advanced": hub.clock.advanced_ms / 1000}
 
 
@@ -51,14 +52,14 @@ async def compact(hub: Hub, topic: Topic) -> None:
     async with hub.client() as cluster:
         await cluster.topic(topic)
     await hub.spread_metadata()
-    await ask_all(await hub.running(), "compact", topic=topic)
+    await ask_all(await hub.running(), Calls.compact, topic=topic)
 
 
 async def _expire_state(hub: Hub) -> None:
     """Expire transactions and offsets, and do it again if a coordinator moves meanwhile."""
     epochs = await hub.wait_for_leaders()
     for _ in range(MOVES_MAX):
-        await ask_all(await hub.running(), "expire_state")
+        await ask_all(await hub.running(), Calls.expire_state)
         before, epochs = epochs, await hub.wait_for_leaders()
         if epochs == before:
             return

@@ -17,6 +17,7 @@ from kbroker.client.groups import (
 )
 from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
 from kbroker.control.agent.readers import Reading
+from kbroker.control.calls import Calls
 from kbroker.control.hub import Hub, ask_all
 from kbroker.control.schema import About
 from kbroker.patterns import Pattern
@@ -129,7 +130,7 @@ async def _matching(hub: Source, cluster: Cluster, group: GroupDescription) -> l
         return []
     await hub.spread_metadata()
     await cluster.refresh(None)
-    of_nodes = await ask_all(await hub.running(), "matched_topics", group=group.group_id)
+    of_nodes = await ask_all(await hub.running(), Calls.matched_topics, group=group.group_id)
     if (matched := of_nodes.get(group.coordinator)) is not None:
         return [cluster.topics[each] for each in matched if each in cluster.topics]
     patterns = [Pattern(each) for each in group.patterns]
@@ -145,7 +146,7 @@ async def _why_not_reading(hub: Hub, cluster: Cluster, group: GroupDescription) 
     if not owned:
         return f"{name} has no partitions"
     if group.type == SHARE_TYPE:
-        loaded = await ask_all(await hub.running(), "share_partitions", group=name)
+        loaded = await ask_all(await hub.running(), Calls.share_partitions, group=name)
         for topic, index in sorted(owned - {where for each in loaded.values() for where in each}):
             return f"{name} does not fetch {topic}-{index} yet"
         return None
@@ -194,7 +195,7 @@ async def _owners(
     hub: Hub, group: GroupDescription, others: Iterable[GroupDescription]
 ) -> dict[tuple[str, int, str], list[float]]:
     """Return when the owners in all groups got each partition, by partition and client id."""
-    assigned = await ask_all(await hub.running(), "assigned")
+    assigned = await ask_all(await hub.running(), Calls.assigned)
     owners: dict[tuple[str, int, str], list[float]] = {}
     for found in (group, *others):
         for member in found.members:
@@ -220,7 +221,7 @@ def _has_fetch_for_each(assigned_s: Sequence[float], fetched_s: Sequence[float])
 
 
 async def _readings(hub: Hub, topics: list[str]) -> list[Reading]:
-    found = await ask_all(await hub.running(), "readers", topics=topics)
+    found = await ask_all(await hub.running(), Calls.readers, topics=topics)
     return [Reading(*each) for of_node in found.values() for each in of_node]
 
 

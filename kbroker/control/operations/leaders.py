@@ -5,6 +5,7 @@ from typing import Annotated, TypeAlias
 from kbroker.client.cluster import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, Cluster
 from kbroker.client.cluster_state import ElectionType, elect_leaders
 from kbroker.client.errors import check
+from kbroker.control.calls import Calls
 from kbroker.control.errors import ControlError, InvalidArgument
 from kbroker.control.hub import SETTLE_S, Hub, wait_until
 from kbroker.control.messages import Fields
@@ -76,7 +77,7 @@ async def move_coordinator(
         await cluster.retry(lambda: cluster.coordinator(key, key_type))  # creates the topic
     await hub.spread_metadata()
     node, *_ = await hub.running()
-    partition = await node.ask("coordinator_partition", key=key, is_group=bool(group))
+    partition = await node.ask(Calls.coordinator_partition, key=key, is_group=bool(group))
     return await move_leader(hub, CONSUMER_OFFSETS if group else TRANSACTION_STATE, partition, to)
 
 

@@ -1,5 +1,6 @@
 """Stops, kills, pauses and starts brokers inside their processes."""
 
+from kbroker.control.calls import Calls
 from kbroker.control.hub import Hub, ask_all
 from kbroker.control.messages import Fields
 from kbroker.local.inputs import address_text
@@ -25,12 +26,12 @@ async def stop(hub: Hub, node: OnlyNode = None) -> None:
     """Shut brokers down cleanly. Their data and addresses stay."""
     await resume(hub, node)
     # If a whole cluster stops, no node is left to hand partitions to.
-    await ask_all(hub.select(node), "halt" if len(hub.select(node)) > 1 else "stop")
+    await ask_all(hub.select(node), Calls.halt if len(hub.select(node)) > 1 else Calls.stop)
 
 
 async def kill(hub: Hub, node: OnlyNode = None) -> None:
     """Crash brokers: connections break, and the next start has to recover the logs."""
-    await ask_all(hub.select(node), "kill")
+    await ask_all(hub.select(node), Calls.kill)
     await resume(hub, node)
 
 
@@ -39,14 +40,14 @@ async def start(hub: Hub, node: OnlyNode = None) -> None:
 
     Waits until they serve clients, unless they cannot reach a majority of the nodes.
     """
-    await ask_all(hub.select(node), "begin")
+    await ask_all(hub.select(node), Calls.begin)
     reachable = [
         each
         for each, found in (await hub.statuses()).items()
         if found["state"] in ("running", "starting") and each not in hub.cut_off()
     ]
     if 2 * len(reachable) > len(hub.nodes):
-        await ask_all(reachable, "start")
+        await ask_all(reachable, Calls.start)
 
 
 async def pause(hub: Hub, node: OnlyNode = None) -> None:

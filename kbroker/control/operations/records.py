@@ -14,6 +14,7 @@ from kbroker.client.topics import create_topic
 from kbroker.client.transactional_producer import TransactionalProducer
 from kbroker.client.transactions import list_transactions
 from kbroker.clock import SystemClock
+from kbroker.control.calls import Calls
 from kbroker.control.errors import ControlError, InvalidArgument, WaitTimeout
 from kbroker.control.hub import SETTLE_S, Hub, wait_until
 from kbroker.control.messages import Fields
@@ -200,7 +201,9 @@ async def _write_gap(hub: Hub, cluster: Cluster, topic: str, gap: Gap) -> None:
     where = (topic, gap.partition)
     await offsets_for(cluster, {where: END})  # waits for the leader
     (leader,) = hub.select(cluster.leader(*where))
-    end = await leader.ask("append_gap", topic=topic, partition=gap.partition, offsets=gap.offsets)
+    end = await leader.ask(
+        Calls.append_gap, topic=topic, partition=gap.partition, offsets=gap.offsets
+    )
 
     async def missing() -> str | None:
         is_committed = (await offsets_for(cluster, {where: END}))[where] >= end

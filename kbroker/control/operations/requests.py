@@ -4,6 +4,7 @@ from contextlib import suppress
 from operator import itemgetter
 from typing import Annotated
 
+from kbroker.control.calls import Calls
 from kbroker.control.hub import Hub
 from kbroker.control.link import LinkClosed
 from kbroker.control.messages import Fields
@@ -40,7 +41,7 @@ async def find(
     entries = hub.journal.find(wanted, failed)
     for each in hub.select(node):
         with suppress(LinkClosed):  # the hub has what it handed over
-            entries += await each.ask("requests", wanted=tuple(wanted), failed=failed)
+            entries += await each.ask(Calls.requests, wanted=tuple(wanted), failed=failed)
     entries.sort(key=itemgetter("time"))
     return {"requests": [_shown(entry) for entry in entries[-(last or 0) :]]}
 

@@ -4,11 +4,12 @@ All three close every broker's logs, read or replace the files, and start the br
 their processes. So whatever a broker stores is included, without code for each kind of state.
 """
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Annotated, Final, TypeAlias
 
 from kbroker.client.cluster_state import ElectionType, elect_leaders
+from kbroker.control.calls import Calls
 from kbroker.control.errors import ControlError, unknown
 from kbroker.control.hub import SETTLE_S, Hub, Snapshot, ask_all
 from kbroker.control.messages import Fields
@@ -54,7 +55,7 @@ async def take_snapshot(
         raise ControlError(f"There are {SNAPSHOTS_MAX} snapshots already. Delete some.")
     left = SNAPSHOT_BYTES_MAX - sum(each.size_bytes for each in others)
     async with _halted(hub):
-        files = await ask_all(hub.select(None), "read_files", bytes_max=left // len(hub.nodes))
+        files = await ask_all(hub.select(None), Calls.read_files, bytes_max=left // len(hub.nodes))
     size = sum(len(content or b"") for of_node in files.values() for content in of_node.values())
     name = name or _new_name(hub)
     hub.snapshots[name] = Snapshot(files, hub.clock, size)
@@ -89,10 +90,10 @@ def _find(hub: Hub, name: str) -> Snapshot:
 
 
 async def _replace(hub: Hub, snapshot: Snapshot) -> None:
-    await ask_all(hub.select(None), "status")  # fails, before any change, if a process is gone
+    await ask_all(hub.select(None), Calls.status)  # fails, before any change, if a process is gone
     if hub.checking is not None:
         await hub.checking.conclude()
-    async with _halted(hub, "kill"):
+    async with _halted(hub, Calls.kill):
         if hub.checking is not None:
             await hub.checking.start_afresh()
         hub.rules.clear()
@@ -102,18 +103,20 @@ async def _replace(hub: Hub, snapshot: Snapshot) -> None:
         hub.resets += 1
         for node in hub.select(None):
             node.is_paused = False
-            await node.ask("write_files", files=snapshot.files[node.id])
+            await node.ask(Calls.write_files, files=snapshot.files[node.id])
         await hub.publish()
 
 
 @asynccontextmanager
-async def _halted(hub: Hub, how: str = "halt") -> AsyncIterator[None]:
+async def _halted(
+    hub: Hub, how: Callable[[Calls], Awaitable[None]] = Calls.halt
+) -> AsyncIterator[None]:
     nodes = hub.select(None)
     try:
         await ask_all(nodes, how)
         yield
     finally:
-        await ask_all(nodes, "start")
+        await ask_all(nodes, Calls.start)
     if len(nodes) > 1:
         await _settle(hub)
 

@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.check.events import Event, Packed
+    from kbroker.control.calls import Observed
     from kbroker.control.journal import Journal
-    from kbroker.control.messages import Fields
     from kbroker.coordinators.group.shard import GroupShard
     from kbroker.network.connection_info import ConnectionInfo
     from kbroker.node.assembly import Parts
@@ -90,7 +90,7 @@ class Observer:
         self._events.append((pack(event), size_bytes))
         self._size_bytes += size_bytes
 
-    def hand_over(self, until_s: float) -> Fields:
+    def hand_over(self, until_s: float) -> Observed:
         """Return the events up to a time, whether some were lost, and the cluster's brokers."""
         events = []
         while self._events and self._events[0][0][1][0] <= until_s:

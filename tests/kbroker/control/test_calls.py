@@ -1,0 +1,27 @@
+"""The hub's calls to agents. mypy checks their names, arguments and results."""
+
+import inspect
+import subprocess
+import sys
+
+import pytest
+
+from kbroker.control.agent.agent import Agent
+from kbroker.control.calls import Calls
+
+
+def test_the_agent_implements_each_call_with_keyword_only_parameters():
+    names = [name for name in vars(Calls) if not name.startswith("_")]
+    assert "status" in names
+    for name in names:
+        _, *parameters = inspect.signature(vars(Calls)[name]).parameters.values()
+        assert all(each.kind is each.KEYWORD_ONLY for each in parameters), name
+        assert inspect.signature(vars(Agent)[name]) == inspect.signature(vars(Calls)[name])
+
+
+@pytest.mark.slow
+def test_importing_the_operations_does_not_import_the_agent():
+    script = "import sys, kbroker.control.operations; print(*sys.modules)"
+    out = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
+    assert "kbroker.control.calls" in out.stdout.split()
+    assert "kbroker.control.agent.agent" not in out.stdout.split()
