@@ -1,8 +1,10 @@
 """Python, HTTP and the command line offer the same operations with the same parameters."""
 
 import argparse
+import builtins
 import inspect
 from functools import reduce
+from typing import Literal, get_type_hints
 
 import pytest
 
@@ -30,6 +32,54 @@ def test_python_has_a_method_with_the_parameters_of_each_operation(kind):
         assert [(p.name, p.default) for p in declared.values()] == [
             (p.name, p.default) for p in defined
         ], name
+
+
+def python_method(name, remote):
+    kafka = object.__new__(Kafka)
+    Operations.__init__(kafka, remote)
+    return reduce(getattr, name.split("."), kafka)
+
+
+# Parameters that take more in Python than in JSON, with their type in Python.
+CONVERTED = {
+    ("create_topics", "topics"): "Topics",
+    ("produce", "records"): "Iterable[bytes | str | Mapping[str, object] | None]",
+    ("configs.set", "configs"): "Settings",
+    ("wait.hits", "rule"): "Rule",
+}
+
+
+@pytest.mark.parametrize("name", sorted(OPERATIONS.keys() - OF_RULES.keys()))
+def test_a_python_method_has_the_parameter_types_of_its_operation(name):
+    defined = get_type_hints(OPERATIONS[name].function)
+    names = {"Duration": float, "Literal": Literal, "builtins": builtins}
+    for each in inspect.signature(python_method(name, object())).parameters.values():
+        if (name, each.name) in CONVERTED:
+            assert each.annotation == CONVERTED[name, each.name]
+        else:
+            assert eval(each.annotation, names) == defined[each.name], each.name
+
+
+class Sent(Exception):
+    """Ends a method at its call to the hub."""
+
+
+@pytest.mark.parametrize("name", sorted(OPERATIONS.keys() - OF_RULES.keys()))
+def test_a_python_method_sends_all_its_arguments_to_its_operation(name):
+    class StoppingRemote:
+        def call(self, operation, arguments):
+            if (name, operation) == ("restore", "status"):
+                return {"nodes": [], "snapshots": [], "advanced": 0}
+            raise Sent(operation, arguments)
+
+    values = {
+        key: {list: [key], dict: {key: key}}.get(each.kind, key)
+        for key, each in OPERATIONS[name].parameters.items()
+    }
+    arguments = values | ({"rule": Rule(None, "rule")} if name == "wait.hits" else {})
+    with pytest.raises(Sent) as sent:
+        python_method(name, StoppingRemote())(**arguments)
+    assert sent.value.args == (name, values)
 
 
 def test_http_has_a_route_and_a_description_for_each_operation():
