@@ -3,10 +3,9 @@
 It contains the version (int16), the CRC-32C of what follows (uint32), the number of entries
 (int32), and the entries.
 
-Kafka writes one entry for each producer, with its last batch. It appends a producer's next batch
-only after it has responded to the previous one. kbroker does not wait, so several batches may be
-unacknowledged at a stop, and it writes an entry for each retained batch, oldest first. Kafka, and
-kbroker before 0.4.0, read such a file by keeping the last entry of each producer.
+Kafka writes one entry for each producer, with its last batch. The responses to several batches may
+be lost just before a stop, so kbroker writes an entry for each retained batch, oldest first. Kafka,
+and kbroker before 0.4.0, read such a file by keeping the last entry of each producer.
 """
 
 from __future__ import annotations

@@ -5,9 +5,10 @@ As in Kafka 3, the version of the request does not restrict the format of its re
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from kbroker.requests.conversions import Conversion
+from kbroker.requests.results import completed
 from kbroker.storage.errors import StorageError
 from kbroker.storage.stepwise import RECORD_COST
 from kbroker.storage.up_conversion import to_format_2
@@ -18,17 +19,16 @@ from . import produce
 from .produce import FORMAT_2_VERSION, NoBatch, NothingToAppend, append
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from kbroker.requests.services import RequestContext
     from kbroker.storage.stepwise import Steps
+    from kbroker.wire.messages.produce import ProduceResponse
 
     from .produce import Answer
 
 refuse = produce.refuse
 
 
-def handle(request: ProduceRequest, ctx: RequestContext) -> Answer | Coroutine[Any, Any, Answer]:
+def handle(request: ProduceRequest, ctx: RequestContext) -> Answer:
     if ctx.api_version >= FORMAT_2_VERSION:
         return produce.handle(request, ctx)
     # The connection reuses its buffer once this function returns, so the records are copied.
@@ -45,10 +45,11 @@ def handle(request: ProduceRequest, ctx: RequestContext) -> Answer | Coroutine[A
 
 async def _append_later(
     request: ProduceRequest, ctx: RequestContext, conversion: Conversion[None]
-) -> Answer:
+) -> ProduceResponse | None:
     async with ctx.services.conversions:
         await conversion.finish()
-    return append(request, ctx, None)
+    response: ProduceResponse | None = await completed(append(request, ctx, None))
+    return response
 
 
 def _copied(wanted: PartitionProduceData) -> PartitionProduceData:

@@ -1,10 +1,7 @@
 """Produce (key 0), v3-13: appends one batch to each partition.
 
 The answer is sent when as many replicas as `acks` says have the batch. With acks=0 there is no
-answer, and the connection is closed if the append fails, so that the producer learns of it. Batches
-are appended in the order of the requests of a connection. A request that waits for the high
-watermark or for a flush does not hold up those behind it. One that waits for another broker, which
-coordinates its transaction, does.
+answer, and the connection is closed if the append fails, so that the producer learns of it.
 
 `old_produce` serves v0-2 for releases that have them. The others refuse but advertise them: old
 versions of librdkafka believe otherwise that the broker knows no compression (KAFKA-18659).
@@ -14,16 +11,19 @@ TRANSACTION_ABORTABLE - v12 adds partitions to the transaction (KIP-890) - v13 t
 
 from __future__ import annotations
 
+from math import inf
 from operator import attrgetter
 from struct import Struct
 from typing import TYPE_CHECKING, Any
 
+import trio
+
 from kbroker.controller.topic_names import INTERNAL_TOPICS
 from kbroker.errors import code_of, refusal
 from kbroker.partitions.partition import ACKS_ALL, ACKS_LEADER, ACKS_NONE
-from kbroker.requests.later import Later
 from kbroker.requests.leaders import Leader, current_leader, leader_endpoints
 from kbroker.requests.parts import NAME, TOPIC_ID, each_once
+from kbroker.requests.results import completed
 from kbroker.requests.services import CloseConnection
 from kbroker.requests.transactional import Admitted, NotAdmitted, admit
 from kbroker.storage.batch import (
@@ -58,12 +58,14 @@ from kbroker.wire.messages.produce import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Iterable
+    from collections.abc import Coroutine, Iterable
 
     from kbroker.partitions.commit_queue import Wait
     from kbroker.partitions.partition import Partition
     from kbroker.requests.services import RequestContext
     from kbroker.wire.messages.produce import PartitionProduceData, TopicProduceData
+
+    Answer = ProduceResponse | Coroutine[Any, Any, ProduceResponse | None] | None
 
 ADMIN_CLIENT_ID = (
     "__admin_client"  # Kafka's AdminUtils.ADMIN_CLIENT_ID may write to internal topics
@@ -83,9 +85,6 @@ _NO_HEAD = (0, -1, 0)
 Waiting = list[tuple["Partition", "Wait", PartitionProduceResponse]]
 
 
-Answer = ProduceResponse | Later[ProduceResponse] | None
-
-
 class NothingToAppend(Exception):
     """The records of an old request contain no whole message, which is no error."""
 
@@ -100,7 +99,7 @@ class NoBatch:
         return 0
 
 
-def handle(request: ProduceRequest, ctx: RequestContext) -> Answer | Coroutine[Any, Any, Answer]:
+def handle(request: ProduceRequest, ctx: RequestContext) -> Answer:
     if request.transactional_id is None:
         return append(request, ctx, None)
     admitted = admit(request, ctx)
@@ -111,8 +110,9 @@ def handle(request: ProduceRequest, ctx: RequestContext) -> Answer | Coroutine[A
 
 async def _append_later(
     request: ProduceRequest, ctx: RequestContext, admitted: Coroutine[Any, Any, Admitted]
-) -> Answer:
-    return append(request, ctx, await admitted)
+) -> ProduceResponse | None:
+    response: ProduceResponse | None = await completed(append(request, ctx, await admitted))
+    return response
 
 
 def append(request: ProduceRequest, ctx: RequestContext, admitted: Admitted | None) -> Answer:
@@ -177,13 +177,11 @@ def append(request: ProduceRequest, ctx: RequestContext, admitted: Admitted | No
                 where = f"{topic.name or topic.topic_id.hex()}-{index}"
                 answer = _failure(index, refusal(error, f"Produce to {where}").code)
             answers.append(answer)
-    if acks == ACKS_NONE:
-        if failed:
-            raise CloseConnection(f"a Produce with acks=0 failed: {_first_error(response).name}")
-        return None
+    if acks == ACKS_NONE and failed:
+        raise _closing(response)
     if waiting:
-        return _Committing(response, waiting, request.timeout_ms, ctx)
-    return response
+        return _committed(request, response, waiting, ctx)
+    return None if acks == ACKS_NONE else response
 
 
 def refuse(
@@ -283,50 +281,22 @@ def _has_batch(rest: memoryview) -> bool:
     return len(rest) >= FRAME and _BATCH_LENGTH.unpack_from(rest)[0] + LOG_OVERHEAD <= len(rest)
 
 
-class _Committing(Later[ProduceResponse]):
-    """A response that waits for the records to be committed.
-
-    Partitions that fail get their error, or REQUEST_TIMED_OUT.
-    """
-
-    __slots__ = ("_ctx", "_missing", "_response", "_tell", "_waiting")
-
-    def __init__(
-        self, response: ProduceResponse, waiting: Waiting, timeout_ms: int, ctx: RequestContext
-    ) -> None:
-        super().__init__(max(0, timeout_ms) / 1000)
-        self._response = response
-        self._waiting = waiting
-        self._ctx = ctx
-        self._missing = len(waiting)
-        self._tell: Callable[[], None]
-
-    def begin(self, tell: Callable[[], None]) -> None:
-        self._tell = tell
-        for _, wait, _ in self._waiting:
-            wait.subscribe(self._note_end)
-
-    def _note_end(self) -> None:
-        self._missing -= 1
-        if not self._missing:
-            self._tell()
-
-    def leave(self) -> None:
-        for _, wait, _ in self._waiting:
-            wait.unsubscribe()
-
-    def response(self) -> ProduceResponse:
-        for partition, wait, answer in self._waiting:
-            outcome = wait.outcome
-            if outcome is None:
-                wait.unsubscribe()
-                _fail(answer, ErrorCode.REQUEST_TIMED_OUT)
-            elif outcome:
-                _fail(answer, outcome)
-                if outcome is ErrorCode.NOT_LEADER_OR_FOLLOWER:
-                    leader = Leader(partition.leader_id, partition.leader_epoch)
-                    _hint_leader(leader, answer, self._response, self._ctx)
-        return self._response
+async def _committed(
+    request: ProduceRequest, response: ProduceResponse, waiting: Waiting, ctx: RequestContext
+) -> ProduceResponse | None:
+    """Wait for replicas or a flush. Partitions that fail get their error, or REQUEST_TIMED_OUT."""
+    has_response = request.acks != ACKS_NONE
+    deadline_s = trio.current_time() + request.timeout_ms / 1000 if has_response else inf
+    outcomes = [await wait.result(deadline_s) for _, wait, _ in waiting]
+    for (partition, _, answer), outcome in zip(waiting, outcomes, strict=True):
+        if outcome:
+            _fail(answer, outcome)
+            if not has_response:
+                raise _closing(response)
+            if outcome is ErrorCode.NOT_LEADER_OR_FOLLOWER:
+                leader = Leader(partition.leader_id, partition.leader_epoch)
+                _hint_leader(leader, answer, response, ctx)
+    return response if has_response else None
 
 
 def _fail(answer: PartitionProduceResponse, code: ErrorCode) -> None:
@@ -382,10 +352,12 @@ def _hint_leader(
         response.node_endpoints = leader_endpoints(leader_ids, NodeEndpoint, ctx)
 
 
-def _first_error(response: ProduceResponse) -> ErrorCode:
-    return next(
+def _closing(response: ProduceResponse) -> CloseConnection:
+    """Build the error that ends the connection of a producer that gets no responses."""
+    first = next(
         ErrorCode(p.error_code)
         for topic in response.responses
         for p in topic.partition_responses
         if p.error_code
     )
+    return CloseConnection(f"a Produce with acks=0 failed: {first.name}")

@@ -8,14 +8,11 @@ truncated, and the high watermark may pass another record at the same offset. So
 from __future__ import annotations
 
 import heapq
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import trio
 
 from kbroker.wire.errors import ErrorCode
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 _DONE: Final = ErrorCode.NONE
 
@@ -23,12 +20,11 @@ _DONE: Final = ErrorCode.NONE
 class Wait:
     """The outcome of one write. It is safe to keep across any await, and to drop unused."""
 
-    __slots__ = ("_queue", "last_offset", "on_end")
+    __slots__ = ("_queue", "last_offset")
 
     def __init__(self, queue: CommitQueue, last_offset: int) -> None:
         self._queue = queue
         self.last_offset = last_offset
-        self.on_end: Callable[[], None] | None = None
 
     @property
     def watermark(self) -> int:
@@ -51,35 +47,14 @@ class Wait:
         Any number of tasks may wait at once. A known outcome is returned even after the deadline.
         """
         if self.outcome is None:
-            ended = trio.Event()
-            own = Wait(self._queue, self.last_offset)
-            own.subscribe(ended.set)
-            try:
-                with trio.move_on_at(deadline_s):
-                    await ended.wait()
-            finally:
-                own.unsubscribe()
+            with trio.move_on_at(deadline_s):
+                await self._queue.wait(self.last_offset)
         outcome = self.outcome
         return ErrorCode.REQUEST_TIMED_OUT if outcome is None else outcome
 
-    def subscribe(self, on_end: Callable[[], None]) -> None:
-        """Call `on_end` when there is an outcome, perhaps at once. A wait takes one subscriber."""
-        queue = self._queue
-        if self.last_offset < queue.watermark or queue.error is not None:
-            on_end()
-        else:
-            self.on_end = on_end
-            queue.add(self)
-
-    def unsubscribe(self) -> None:
-        """Drop the subscriber, whose request has timed out or whose client is gone."""
-        if self.on_end is not None:
-            self.on_end = None
-            self._queue.note_abandoned()
-
 
 class CommitQueue:
-    """A watermark during one uninterrupted leadership, and the subscribers that wait for it.
+    """A watermark during one uninterrupted leadership, and the tasks that wait for it.
 
     A partition has one for its high watermark, and at times others for its flushed offset and its
     low watermark.
@@ -90,32 +65,40 @@ class CommitQueue:
     def __init__(self, watermark: int) -> None:
         self.watermark = watermark
         self.error: ErrorCode | None = None  # set once the leadership has ended
-        self._heap: list[tuple[int, int, Wait]] = []
-        self._abandoned = 0  # an upper bound of the entries without a subscriber
+        self._heap: list[tuple[int, int, trio.Event]] = []
+        self._abandoned = 0  # an upper bound of the entries for which no task waits
         self._number = 0
 
     def __len__(self) -> int:
         return len(self._heap)
 
-    def add(self, wait: Wait) -> None:
+    async def wait(self, last_offset: int) -> None:
+        """Wait until `release` passes the offset, or until `close`."""
+        ended = trio.Event()
         self._number += 1
-        heapq.heappush(self._heap, (wait.last_offset, self._number, wait))
+        heapq.heappush(self._heap, (last_offset, self._number, ended))
+        try:
+            await ended.wait()
+        finally:
+            if not ended.is_set():
+                ended.set()
+                self._note_abandoned()
 
     def release(self, watermark: int) -> None:
         """Complete the waits below `watermark`, unless the queue is closed."""
         if self.error is None and watermark > self.watermark:
             self.watermark = watermark
             while self._heap and self._heap[0][0] < watermark:
-                _notify(heapq.heappop(self._heap)[2])
+                heapq.heappop(self._heap)[2].set()
 
     def close(self, error: ErrorCode) -> None:
         """Freeze the watermark, and fail all waits that it has not passed with `error`."""
         if self.error is None:
             self.error = error
             while self._heap:
-                _notify(heapq.heappop(self._heap)[2])
+                heapq.heappop(self._heap)[2].set()
 
-    def note_abandoned(self) -> None:
+    def _note_abandoned(self) -> None:
         """Remove abandoned entries once they are the majority.
 
         This bounds the queue while the watermark stands still and clients keep retrying.
@@ -123,11 +106,5 @@ class CommitQueue:
         self._abandoned += 1
         if self._abandoned * 2 > len(self._heap):
             self._abandoned = 0
-            self._heap = [entry for entry in self._heap if entry[2].on_end is not None]
+            self._heap = [entry for entry in self._heap if not entry[2].is_set()]
             heapq.heapify(self._heap)
-
-
-def _notify(wait: Wait) -> None:
-    on_end, wait.on_end = wait.on_end, None
-    if on_end is not None:
-        on_end()

@@ -12,14 +12,12 @@ from kbroker.wire.api_keys import API_TABLE, ApiKey
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
-    from kbroker.requests.later import Later
     from kbroker.requests.services import RequestContext
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.message import Message
 
-    # A response, a Later (the connection keeps reading), a coroutine (the connection waits), or
-    # None if the request has no response.
-    Result = Message | Later[Any] | Coroutine[Any, Any, Message | Later[Any] | None] | None
+    # A response, a coroutine if it must wait, or None if the request has no response.
+    Result = Message | Coroutine[Any, Any, Message | None] | None
     Handle = Callable[[Any, RequestContext], Result]
     # (request, version, code, message) -> the response; None if no response can carry the code.
     Refuse = Callable[[Any, int, ErrorCode, str | None], Message | None]

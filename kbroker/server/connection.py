@@ -1,12 +1,13 @@
-"""One client connection: reads requests and writes the responses in request order.
+"""One client connection: serves its requests one at a time.
 
-`read` dispatches each complete frame that has arrived, and sends the responses together. Most
-requests need no task. If a response must wait, or cannot be sent at once, a task takes over and
-reading pauses, as Kafka mutes a channel. While a Produce waits for replicas, a limited number of
-further Produce requests are handled and their responses queued (`line.py`). Any other request waits
-for the earlier responses, so that it sees their effects.
+A request has no effect until the previous one is complete and its response has been written to the
+socket, as when Kafka mutes a channel. Idempotent producers rely on this: a broker remembers only
+five batches of each, so it must not store batches behind one that it has not acknowledged.
 
-Limits: `PENDING_MAX`, `socket.request.max.bytes` and `queued.max.request.bytes`.
+Most requests need no task. If a response must wait, or cannot be sent at once, a task takes over
+and reading pauses.
+
+Limits: `socket.request.max.bytes` and `queued.max.request.bytes`.
 """
 
 from __future__ import annotations
@@ -21,11 +22,9 @@ import trio
 from kbroker.requests.services import CloseConnection
 from kbroker.storage.disk import FileRange
 from kbroker.storage.errors import DiskError
-from kbroker.wire.api_keys import ApiKey
 
 from .buffers import POOLED_BUFFER_BYTES
-from .dispatch import Deferred, Pending
-from .line import InTurn, Line
+from .dispatch import Deferred
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine
@@ -40,28 +39,19 @@ if TYPE_CHECKING:
     from .sasl_session import SaslSession
     from .workers import Worker, Workers
 
-    _Last = Answer | Deferred | Pending | CloseConnection | InTurn
-    # The result of a turn: responses to send now, a last result that may have to wait, and whether
-    # all complete frames were handled.
-    _Taken = tuple[bytes, _Last | None, bool]
     _Waiting = Coroutine[object, object, None]
 
-# Queued responses per connection. Java's producer keeps 5 requests in flight.
-PENDING_MAX = 100
 FILE_SEND_BYTES_MAX = 1 << 18
 # Bytes checked and read into the page cache at a time. They must be sent before they are evicted.
 READ_AHEAD_BYTES_MAX = 1 << 20
 # If the client stalls for longer, the pages may have been evicted.
 RESIDENT_S = 1.0
-# Limits on one turn before responses are sent and other connections run. Small requests may have
-# large responses.
+# Limits on one turn before other connections run. Small requests may have large responses.
 REQUESTS_A_TURN_MAX = 64
 ANSWERED_BYTES_MAX = 64 * 1024
 _REQUEST_SHARE = ANSWERED_BYTES_MAX // REQUESTS_A_TURN_MAX
-_PRODUCE = ApiKey.PRODUCE.to_bytes(2, "big")  # the first bytes of a request
 _TLS_HANDSHAKE = 0x1603  # as a ClientHello begins
 _unpack_size = Struct(">i").unpack_from
-_NOTHING: _Taken = (b"", None, True)
 CLOSED = (trio.BrokenResourceError, trio.ClosedResourceError, OSError)
 
 log = logging.getLogger("kbroker.connection")
@@ -90,12 +80,11 @@ class Connection:
         "_is_busy",
         "_is_muted",
         "_lacks_memory",
-        "_line",
         "_shared",
         "_taken_bytes",
         "_throttling",
         "_transport",
-        "_workers",
+        "_worker",
         "info",
         "is_closed",
         "is_ending",
@@ -116,15 +105,14 @@ class Connection:
         self._taken_bytes = 0  # `memory` reserved for a partial request
         self._lacks_memory = False
         self._throttling: trio.CancelScope | None = None  # of the wait that a quota imposes
-        self._held = b""  # responses, between `read` and `_send_held`
+        self._held = b""  # a response, between `read` and `_send_held`
         self._is_busy = False  # a response is held, or a task handles it; reading is paused
         self._is_muted = False  # removed from `readiness`
-        self._line: Line | None = None  # while responses are queued
-        self._workers: list[Worker] = []  # working for this connection
+        self._worker: Worker | None = None  # working for this connection
         shared.readiness.add(transport, self)
 
     def stop(self) -> None:
-        """Take no further request; requests in flight are still answered."""
+        """Take no further request. The current one still gets its response."""
         self.is_ending = True
         if self._throttling is not None:
             self._throttling.cancel()
@@ -132,15 +120,13 @@ class Connection:
         self._settle()
 
     def close(self) -> None:
-        """Close the connection now, dropping any outstanding responses."""
+        """Close the connection now, dropping any outstanding response."""
         if self.is_closed:
             return
         self.is_closed = self.is_ending = True
         shared = self._shared
-        for worker in self._workers:
-            worker.cancel()
-        if self._line is not None:
-            self._line.leave()
+        if self._worker is not None:
+            self._worker.cancel()
         if self._buffer is not None:
             shared.buffers.give_back(self._buffer)
             self._buffer = None
@@ -164,41 +150,40 @@ class Connection:
             return None
         self.waits_since = now_s
         try:
-            ready, _, is_done = taken = self._receive()
-            if is_done and ready:
-                self._held = ready
+            answer = self._receive()
+            if type(answer) is bytes:
+                self._held = answer
                 self._is_busy = True
                 return self._send_held
-            waiting = self._turn(taken)
+            waiting = self._take_turn() if answer is None else self._respond(answer)
         except CLOSED:
             self.close()  # the peer may disconnect at any time
         except CloseConnection as error:
             self._refuse(error)
         else:
             if waiting is not None:
-                self._is_busy = True
-                self._begin(self._work(waiting))
+                self._begin(waiting)
         return None
 
     def _send_held(self) -> None:
-        """Send the responses that `read` has held back."""
+        """Send the response that `read` has held back."""
         held, self._held = self._held, b""
         if self.is_closed:
             return
         try:
-            unsent = self._send_now(held, None)
+            waiting = self._respond(held)
         except CLOSED:
             self.close()
             return
-        if unsent is not None:
-            self._begin(self._work(self._finish(unsent, None)))
+        if waiting is not None:
+            self._begin(waiting)
             return
         self._is_busy = False
         if self._is_muted:
             self._settle()
 
-    def _receive(self) -> _Taken:
-        """Receive the available bytes, and handle the whole frames among them."""
+    def _receive(self) -> Answer | Deferred | None:
+        """Receive the available bytes into the buffer, or dispatch them if they are one request."""
         shared, buffer = self._shared, self._buffer
         if buffer is None:
             view = shared.buffers.peek()
@@ -211,83 +196,48 @@ class Connection:
         except BlockingIOError:
             if buffer is not None:
                 self._keep(buffer, self._end)
-            return _NOTHING
+            return None
         if not received:
-            self.close()  # the peer is gone, so drop its responses
-            return _NOTHING
+            self.close()
+            return None
         if buffer is None:
             if (
                 0 <= _unpack_size(view)[0] == received - 4 <= shared.dispatcher.request_bytes_max
-                and self._line is None
                 and not self.info.throttled_until_s
             ):
                 # Exactly one request, with nothing before it, needs no buffer of its own.
-                answer = shared.dispatcher.dispatch(view[4:received], self.info)
-                return (answer, None, True) if type(answer) is bytes else (b"", answer, True)
+                return shared.dispatcher.dispatch(view[4:received], self.info)
             self._buffer = shared.buffers.take()
         self._end += received
-        return self._take_frames()
+        return None
 
-    def _turn(self, taken: _Taken) -> _Waiting | None:
-        """Finish a turn of requests. Return a coroutine if it must wait or yield to others."""
-        while True:
-            ready, last, is_done = taken
-            if ready:
-                unsent = self._send_now(ready, last)
-                if unsent is not None:
-                    return self._finish(unsent, last)
-            if last is None:
-                if is_done:
-                    return None
-                return _let_others_run()
-            waiting = self._see_to(last)
-            if waiting is not None:
-                return waiting
-            taken = self._take_frames()
-
-    def _take_frames(self) -> _Taken:
-        """Handle the whole frames that have been received, as many as belong to one turn."""
+    def _take_turn(self) -> _Waiting | None:
+        """Serve buffered requests. Return a coroutine if the next must wait, or let others run."""
         buffer, end = self._buffer, self._end
         if buffer is None:
-            return _NOTHING
+            return None
         view = memoryview(buffer)
         start = 0
-        ready = b""
-        last: _Last | None = None
-        is_done = False
+        waiting: _Waiting | None = None
         room = ANSWERED_BYTES_MAX
         dispatcher = self._shared.dispatcher
-        while room > 0:
-            if end - start < 4:
-                is_done = True
-                break
+        while waiting is None and end - start >= 4:
             (size,) = _unpack_size(buffer, start)
-            stop = start + 4 + size
             if not 0 <= size <= dispatcher.request_bytes_max:
-                last = CloseConnection(_bad_size(size, dispatcher.request_bytes_max))
-                break
+                raise CloseConnection(_bad_size(size, dispatcher.request_bytes_max))
+            stop = start + 4 + size
             if stop > end:
-                is_done = True
                 break
             if self.info.throttled_until_s:
-                last = Deferred(self._wait_out_throttle())
-                break
-            if self._line is not None and view[start + 4 : start + 6] != _PRODUCE:
-                last = InTurn()
-                break
-            try:
+                waiting = self._wait_out_throttle()
+            elif room <= 0:
+                waiting = _let_others_run()
+            else:
                 answer = dispatcher.dispatch(view[start + 4 : stop], self.info)
-            except CloseConnection as error:
-                last = error
-                break
-            start = stop
-            room -= _REQUEST_SHARE
-            if type(answer) is bytes and self._line is None:
-                ready += answer
-                room -= len(answer)
-            elif answer is not None:
-                last = answer
-                break
+                start = stop
+                room -= _REQUEST_SHARE + (len(answer) if type(answer) is bytes else 0)
+                if answer is not None:
+                    waiting = self._respond(answer)
         left = end - start
         if start:
             if left:
@@ -295,9 +245,14 @@ class Connection:
             if self._taken_bytes:
                 self._give_memory_back()
         self._keep(buffer, left)
-        if is_done and left >= 4 and self._shared.memory.is_limited and not self._taken_bytes:
+        if (
+            waiting is None
+            and left >= 4
+            and self._shared.memory.is_limited
+            and not self._taken_bytes
+        ):
             self._take_memory()
-        return ready, last, is_done
+        return waiting
 
     def _keep(self, buffer: bytearray, end: int) -> None:
         """Keep a partial request, copying it out of the pooled buffer if buffers are scarce."""
@@ -349,8 +304,7 @@ class Connection:
         if self._is_busy or self.is_closed:
             return
         if self.is_ending:
-            if self._line is None:
-                self.close()
+            self.close()
         elif self._is_muted and not self._lacks_memory:
             self._is_muted = False
             self._shared.readiness.add(self._transport, self)
@@ -361,14 +315,14 @@ class Connection:
 
     # Waiting.
 
-    def _begin(self, work: Awaitable[None]) -> None:
-        worker = self._shared.workers.begin(self, work)
-        self._workers.append(worker)
+    def _begin(self, waiting: _Waiting) -> None:
+        self._is_busy = True
+        self._worker = self._shared.workers.begin(self, self._work(waiting))
         if self.is_closed:
-            worker.cancel()
+            self._worker.cancel()
 
-    async def run(self, worker: Worker, work: Awaitable[None]) -> None:
-        """Await `work` in the task of `worker`, and close the connection if it fails."""
+    async def run(self, work: Awaitable[None]) -> None:
+        """Await `work` in a worker's task, and close the connection if it fails."""
         try:
             await work
         except CLOSED:
@@ -376,58 +330,17 @@ class Connection:
         except CloseConnection as error:
             self._refuse(error)
         finally:
-            self._workers.remove(worker)
+            self._worker = None
 
     async def _work(self, waiting: _Waiting | None) -> None:
         """Await `waiting`, then handle the buffered requests. Reading is paused meanwhile."""
         while waiting is not None:
             self.waits_since = trio.current_time()
             await waiting
-            waiting = None if self.is_ending else self._turn(self._take_frames())
+            waiting = None if self.is_ending else self._take_turn()
         self._is_busy = False
         self.waits_since = trio.current_time()  # for the next request
         self._settle()
-
-    def _see_to(self, last: _Last) -> _Waiting | None:
-        """Handle the last result of a turn. Return a coroutine if it must wait."""
-        line = self._line
-        if isinstance(last, CloseConnection):
-            if line is None:
-                raise last
-            return _close_in_turn(line, last)
-        if isinstance(last, Deferred):
-            return self._answer_later(last.coroutine)
-        if isinstance(last, InTurn):
-            return None if line is None else line.wait_shorter(1)
-        if line is None:
-            if not isinstance(last, Pending):
-                return self._send(last)
-            line = self._line = Line()
-            self._begin(self._send_line(line))
-        if isinstance(last, Pending):
-            line.join_pending(last)
-        else:
-            line.put(last)
-        return line.wait_shorter(PENDING_MAX) if len(line) >= PENDING_MAX else None
-
-    async def _finish(self, unsent: memoryview, last: _Last | None) -> None:
-        """Send the rest of a turn's responses, then handle its last result."""
-        try:
-            await self._send_rest(unsent, False)
-        except BaseException:
-            self._wait_in_vain(last)
-            raise
-        waiting = None if last is None else self._see_to(last)
-        if waiting is not None:
-            await waiting
-
-    def _wait_in_vain(self, last: _Last | None) -> None:
-        """Abandon a turn's last result on a closing connection. A coroutine starts cancelled."""
-        if isinstance(last, Pending):
-            last.later.leave()
-        elif isinstance(last, Deferred):
-            self.close()
-            self._begin(_awaited(last.coroutine))
 
     async def _wait_out_throttle(self) -> None:
         """Hold back the next request until the client's throttle time is over, or until `stop`."""
@@ -436,38 +349,26 @@ class Connection:
                 await trio.sleep_until(self.info.throttled_until_s)
         self.info.throttled_until_s = 0.0
 
-    async def _answer_later(self, coroutine: Awaitable[Answer | Pending | None]) -> None:
+    async def _respond_later(self, coroutine: Awaitable[Answer | None]) -> None:
         answer = await coroutine
-        if answer is None:
-            return
-        waiting = self._see_to(answer)
-        if waiting is not None:
-            await waiting
-
-    async def _send_line(self, line: Line) -> None:
-        """Send queued responses until the queue is empty."""
-        while line:
-            count, answers = await line.take()
-            for answer in answers:
-                await self._send(answer)
-            # Drop only after sending: without a queue, the reader sends directly.
-            line.drop(count)
-        self._line = None
-        self.waits_since = trio.current_time()
-        self._settle()
+        if answer is not None:
+            await self._send(answer)
 
     # Sending.
 
-    def _send_now(self, data: bytes, last: _Last | None) -> memoryview | None:
-        """Send without waiting and return the unsent rest. Abandon `last` if sending fails."""
-        try:
-            sent = self._transport.send_nowait(data, False)
-        except BlockingIOError:
-            sent = 0
-        except BaseException:
-            self._wait_in_vain(last)
-            raise
-        return None if sent == len(data) else memoryview(data)[sent:]
+    def _respond(self, answer: Answer | Deferred) -> _Waiting | None:
+        """Send a response without waiting. Return a coroutine if a part of it must wait."""
+        if type(answer) is bytes:
+            try:
+                sent = self._transport.send_nowait(answer, False)
+            except BlockingIOError:
+                sent = 0
+            return (
+                None if sent == len(answer) else self._send_rest(memoryview(answer)[sent:], False)
+            )
+        if isinstance(answer, Deferred):
+            return self._respond_later(answer.coroutine)
+        return self._send(answer)
 
     async def _send(self, answer: Answer) -> None:
         if isinstance(answer, bytes):
@@ -543,16 +444,6 @@ class Connection:
 
 async def _let_others_run() -> None:
     await trio.lowlevel.checkpoint()
-
-
-async def _close_in_turn(line: Line, error: CloseConnection) -> None:
-    """Close after the queued responses are sent, or the client might resend those records."""
-    await line.wait_shorter(1)
-    raise error
-
-
-async def _awaited(coroutine: Awaitable[object]) -> None:
-    await coroutine
 
 
 def _bad_size(size: int, request_bytes_max: int) -> str:

@@ -17,7 +17,6 @@ import trio
 from kbroker.clock import stopwatch_s
 from kbroker.controller.decisions import DECISIONS
 from kbroker.errors import refusal
-from kbroker.requests.later import Later
 from kbroker.requests.services import CloseConnection, RequestContext
 from kbroker.security.model.principal import CONTROL
 from kbroker.storage.disk import FileRange
@@ -64,33 +63,7 @@ class Deferred:
     The receiver must await `coroutine`, even if only to cancel it.
     """
 
-    coroutine: Coroutine[object, object, Answer | Pending | None]
-
-
-class Pending:
-    """A response that other tasks complete, and that does not block the next request.
-
-    The receiver begins `later`, and then takes the response or leaves.
-    """
-
-    __slots__ = ("_ctx", "_request", "_route", "later")
-
-    def __init__(
-        self, later: Later[Message], route: _Route, request: Message, ctx: RequestContext
-    ) -> None:
-        self.later = later
-        self._route = route
-        self._request = request
-        self._ctx = ctx
-
-    def take(self) -> Answer | None:
-        """Encode the response. Raises CloseConnection if it cannot carry its error."""
-        try:
-            return _respond(self._route, self._request, self._ctx, self.later.response())
-        except (CloseConnection, AssertionError):
-            raise
-        except Exception as error:
-            return _failed(self._route, self._request, self._ctx, error)
+    coroutine: Coroutine[object, object, Answer | None]
 
 
 class _Route:
@@ -168,9 +141,7 @@ class Dispatcher:
         else:
             self._intercepts[key] = hook
 
-    def dispatch(
-        self, view: memoryview, connection: ConnectionInfo
-    ) -> Answer | Deferred | Pending | None:
+    def dispatch(self, view: memoryview, connection: ConnectionInfo) -> Answer | Deferred | None:
         """Handle one frame, given without its size prefix.
 
         Returns the response, something to wait for, or None if there is no response. Raises
@@ -234,8 +205,6 @@ class Dispatcher:
                 return answer
             if type(result) is CoroutineType:
                 return Deferred(self._finish(route, request, ctx, result))
-            if isinstance(result, Later):
-                return Pending(result, route, request, ctx)
             return _respond(route, request, ctx, result)  # type: ignore[arg-type]
         except (CloseConnection, AssertionError):
             raise
@@ -282,13 +251,10 @@ class Dispatcher:
         route: _Route,
         request: Message,
         ctx: RequestContext,
-        coroutine: Awaitable[Message | Later[Message] | None],
-    ) -> Answer | Pending | None:
+        coroutine: Awaitable[Message | None],
+    ) -> Answer | None:
         try:
-            response = await coroutine
-            if isinstance(response, Later):
-                return Pending(response, route, request, ctx)
-            return _respond(route, request, ctx, response)
+            return _respond(route, request, ctx, await coroutine)
         except (CloseConnection, AssertionError):
             raise
         except Exception as error:

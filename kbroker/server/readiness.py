@@ -37,7 +37,7 @@ class Reader(Protocol):
     def read(self, now_s: float) -> Send | None:
         """Handle available data or end of stream. `now_s` is Trio's current time.
 
-        May return a function that sends the responses, to be called before the next await.
+        May return a function that sends a response, to be called before the next await.
         """
         ...
 

@@ -19,8 +19,8 @@ IDLE_MAX = 64
 class Employer(Protocol):
     """The owner of a worker's job."""
 
-    async def run(self, worker: Worker, work: Awaitable[None]) -> None:
-        """Await `work`. `worker` may be cancelled meanwhile. An exception stops the server."""
+    async def run(self, work: Awaitable[None]) -> None:
+        """Await `work`, which may be cancelled meanwhile. An exception stops the server."""
         ...
 
 
@@ -53,7 +53,7 @@ class Worker:
             while True:
                 assert self._employer is not None
                 assert self._work is not None
-                await self._employer.run(self, self._work)
+                await self._employer.run(self._work)
                 self._employer = self._work = None
                 if len(self._idle) >= IDLE_MAX or self._scope.cancel_called:
                     return

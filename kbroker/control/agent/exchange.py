@@ -7,20 +7,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-import trio
-
 from kbroker.config.listeners import inter_broker_listener
 from kbroker.control.errors import ControlError
 from kbroker.local.cluster.layout import HOST
 from kbroker.network.connection_info import ConnectionInfo
 from kbroker.requests.services import CloseConnection
 from kbroker.security.model.principal import CONTROL
-from kbroker.server.dispatch import Deferred, Pending
+from kbroker.server.dispatch import Deferred
 from kbroker.storage.disk import FileRange
 
 if TYPE_CHECKING:
     from kbroker.node.assembly import Parts
-    from kbroker.server.dispatch import Answer
 
 SIZE_BYTES = 4
 
@@ -40,26 +37,12 @@ async def exchange(parts: Parts, frame: bytes, address: tuple[str, int]) -> byte
         answer = parts.dispatcher.dispatch(memoryview(bytearray(frame))[SIZE_BYTES:], connection)
         if isinstance(answer, Deferred):
             answer = await answer.coroutine
-        if isinstance(answer, Pending):
-            answer = await _wait(answer)
     except CloseConnection as error:
         raise ControlError(f"The broker refused a request: {error}.") from error
     assert answer is not None, "the hub does not produce with acks=0"
     if isinstance(answer, bytes):
         return answer
     return b"".join(map(_content, answer))
-
-
-async def _wait(pending: Pending) -> Answer | None:
-    is_over = trio.Event()
-    pending.later.begin(is_over.set)
-    try:
-        with trio.move_on_after(pending.later.timeout_s):
-            await is_over.wait()
-    except BaseException:
-        pending.later.leave()
-        raise
-    return pending.take()
 
 
 def _content(chunk: object) -> bytes | bytearray | memoryview:

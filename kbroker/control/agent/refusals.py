@@ -7,11 +7,10 @@ they do not name: those of a fetch session, or all.
 
 from __future__ import annotations
 
-from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.control.targets import Target, select, targets_of, topic_of
-from kbroker.requests.later import Later
+from kbroker.requests.results import completed
 from kbroker.requests.services import CloseConnection
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID, Struct
@@ -29,7 +28,7 @@ from kbroker.wire.messages.share_fetch import ShareFetchRequest
 
 if TYPE_CHECKING:
     from kbroker.control.targets import TopicName
-    from kbroker.requests.api import Api, Result
+    from kbroker.requests.api import Api
     from kbroker.requests.services import RequestContext
     from kbroker.server.dispatch import Handler
     from kbroker.wire.message import Message
@@ -70,13 +69,13 @@ class Refusals:
 
     async def carry_out(self, targets: list[Target], proceed: Handler) -> None:
         """Serve parts and drop their response. Raises what the handler raises."""
-        await _completed(proceed(select(self._request, set(targets), self._topic_name), self._ctx))
+        await completed(proceed(select(self._request, set(targets), self._topic_name), self._ctx))
 
     async def respond(self, api: Api, proceed: Handler) -> Message | None:
         """Build the response. Raises CloseConnection if it cannot carry an error (acks=0)."""
         request, ctx = self._request, self._ctx
         if not self._errors:
-            response: Message | None = await _completed(proceed(request, ctx))
+            response: Message | None = await completed(proceed(request, ctx))
             return response
         for code in self._errors.values():
             if code in _OF_WHOLE_REQUESTS:
@@ -84,15 +83,15 @@ class Refusals:
         match request:
             case FetchRequest():
                 request.max_wait_ms = 0  # Kafka responds at once if a partition has an error
-                return self._amend_fetch(await _completed(proceed(request, ctx)))
+                return self._amend_fetch(await completed(proceed(request, ctx)))
             case ShareFetchRequest() | ShareAcknowledgeRequest():
                 self._refuse_in_share_session()
-                served: Message = await _completed(proceed(request, ctx))
+                served: Message = await completed(proceed(request, ctx))
                 return served
             case MetadataRequest():
-                return self._amend_metadata(await _completed(proceed(request, ctx)))
+                return self._amend_metadata(await completed(proceed(request, ctx)))
             case OffsetFetchRequest() if self._is_by_topic:
-                return self._amend_offsets(await _completed(proceed(request, ctx)))
+                return self._amend_offsets(await completed(proceed(request, ctx)))
         return await self._split(api, proceed)
 
     def _all_targets(self) -> list[Target]:
@@ -141,7 +140,7 @@ class Refusals:
         responses: list[Message | None] = []
         if self.served:
             rest = select(self._request, set(self.served), self._topic_name)
-            responses.append(await _completed(proceed(rest, self._ctx)))
+            responses.append(await completed(proceed(rest, self._ctx)))
         for code in dict.fromkeys(self._errors.values()):
             targets = {each for each, its in self._errors.items() if its is code}
             part = select(self._request, targets, self._topic_name)
@@ -204,13 +203,6 @@ class Refusals:
                     if code := self._errors.get(Target(group, name, each.partition_index)):
                         each.error_code, each.committed_offset = code, -1
         return response
-
-
-async def _completed(result: Result) -> Any:
-    """Wait for the response that a handler's result stands for."""
-    while isinstance(result, CoroutineType | Later):
-        result = await result
-    return result
 
 
 def _refuse_deletions(request: OffsetDeleteRequest, code: ErrorCode) -> OffsetDeleteResponse:

@@ -15,7 +15,6 @@ from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
 from kbroker.control.journal import ITEMS_MAX, Journal, body_of, note_errors
 from kbroker.control.link import LinkClosed
 from kbroker.control.targets import targets_of
-from kbroker.requests.later import Later
 from kbroker.requests.services import CloseConnection
 from kbroker.security.model.principal import CONTROL
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -128,9 +127,7 @@ class Tap:
             return self._wait_and_note(result, entry)
         return _noted(result, entry)
 
-    async def _wait_and_note(
-        self, result: Awaitable[Any], entry: Fields
-    ) -> Message | Later[Any] | None:
+    async def _wait_and_note(self, result: Awaitable[Any], entry: Fields) -> Message | None:
         with _noting_failure(entry):
             response = await result
             await self._wait_resumed()
@@ -293,33 +290,9 @@ def _noting_failure(entry: Fields) -> Iterator[None]:
         raise
 
 
-def _noted(response: Any, entry: Fields) -> Message | Later[Any] | None:
-    if isinstance(response, Later):
-        return _NotedLater(response, entry)
+def _noted(response: Any, entry: Fields) -> Message | None:
     entry["outcome"] = "done"
     if not isinstance(response, Message):
         return None
     note_errors(response, entry["errors"])
     return response
-
-
-class _NotedLater(Later[Message]):
-    __slots__ = ("_entry", "_inner")
-
-    def __init__(self, inner: Later[Message], entry: Fields) -> None:
-        super().__init__(inner.timeout_s)
-        self._inner = inner
-        self._entry = entry
-
-    def begin(self, tell: Callable[[], None]) -> None:
-        self._inner.begin(tell)
-
-    def response(self) -> Message:
-        response = self._inner.response()
-        _noted(response, self._entry)
-        return response
-
-    def leave(self) -> None:
-        if self._entry["outcome"] == "pending":
-            self._entry["outcome"] = "disconnected"
-        self._inner.leave()

@@ -10,7 +10,6 @@ import trio
 import trio.testing
 
 from kbroker.handlers import old_produce
-from kbroker.requests.later import Later
 from kbroker.requests.services import CloseConnection
 from kbroker.storage import formats
 from kbroker.storage.compression import Codec, compress
@@ -254,10 +253,10 @@ def test_version_3_refuses_the_old_formats(path):
     assert send(path, PLAIN, version=3).error_code == ErrorCode.INVALID_RECORD
 
 
-def test_with_acks_all_the_response_waits_for_the_follower(path):
+async def test_with_acks_all_the_response_waits_for_the_follower(path, autojump_clock):
     path.add("t", replicas=(1, 2))
-    result = handle(path, PLAIN, acks=-1)
-    assert isinstance(result, Later)
-    assert result.timeout_s == 10  # the request's timeout_ms
-    answer = result.response().responses[0].partition_responses[0]
+    started_s = trio.current_time()
+    response = await handle(path, PLAIN, acks=-1)
+    assert trio.current_time() - started_s == pytest.approx(10)  # the request's timeout_ms
+    answer = response.responses[0].partition_responses[0]
     assert answer.error_code == ErrorCode.REQUEST_TIMED_OUT

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+from collections.abc import Awaitable
 from typing import TYPE_CHECKING
 
 import pytest
@@ -10,7 +11,6 @@ import trio
 import trio.testing
 
 from kbroker.handlers import produce
-from kbroker.requests.later import Later
 from kbroker.requests.services import CloseConnection
 from kbroker.storage.flush import begin_flush, finish_flush
 from kbroker.storage.log_config import LogConfig
@@ -367,9 +367,9 @@ def test_the_endpoints_of_several_leaders_come_once_each_in_the_order_of_a_hash_
     assert [each.node_id for each in response.node_endpoints] == [17, 2, 3]
 
 
-def waiting(path: DataPath, wanted: ProduceRequest) -> Later[ProduceResponse]:
+def waiting(path: DataPath, wanted: ProduceRequest) -> Awaitable[ProduceResponse]:
     result = produce.handle(wanted, path.context(0, LATEST))
-    assert isinstance(result, Later)
+    assert isinstance(result, Awaitable)
     return result
 
 
@@ -383,7 +383,7 @@ async def test_with_flush_messages_1_the_response_waits_for_the_flush(
     assert partition.high_watermark == 0
     answers: list[int] = []
 
-    async def collect(pending: Later[ProduceResponse]) -> None:
+    async def collect(pending: Awaitable[ProduceResponse]) -> None:
         answers.append((await pending).responses[0].partition_responses[0].base_offset)
 
     async with trio.open_nursery() as nursery:
@@ -397,6 +397,29 @@ async def test_with_flush_messages_1_the_response_waits_for_the_flush(
         partition.flushed(plan.end_offset)
     assert sorted(answers) == [0, 2]
     assert partition.high_watermark == 3
+
+
+async def test_with_acks_0_and_flush_messages_1_the_request_lasts_until_the_flush(
+    path, autojump_clock
+):
+    partition = path.add("t", config=LogConfig(flush_messages=1))
+    with trio.move_on_after(60) as unflushed:
+        await waiting(path, request(batch(b"a"), acks=0))
+    assert unflushed.cancelled_caught
+    pending = waiting(path, request(batch(b"b"), acks=0))
+    plan = begin_flush(partition.log)
+    plan.run()
+    finish_flush(partition.log, plan)
+    partition.flushed(plan.end_offset)
+    assert await pending is None
+
+
+async def test_with_acks_0_a_failure_during_the_flush_closes_the_connection(path):
+    partition = path.add("t", config=LogConfig(flush_messages=1))
+    pending = waiting(path, request(batch(b"a"), acks=0))
+    partition.remove()
+    with pytest.raises(CloseConnection, match="UNKNOWN_TOPIC_OR_PARTITION"):
+        await pending
 
 
 @pytest.mark.parametrize("isr", [(1,), (1, 2)], ids=["too few in sync", "a slow follower"])

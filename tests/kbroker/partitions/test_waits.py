@@ -6,6 +6,7 @@ import math
 
 import pytest
 import trio
+import trio.testing
 
 from kbroker.partitions.commit_queue import CommitQueue, Wait
 from kbroker.partitions.deletion import delete_records
@@ -50,6 +51,16 @@ def catch_up(partition):
     assert partition.high_watermark == end
 
 
+async def listen(nursery, wait, heard):
+    """Start a task that appends the result of `wait` to `heard`."""
+
+    async def hear():
+        heard.append(await wait.result(math.inf))
+
+    nursery.start_soon(hear)
+    await trio.testing.wait_all_tasks_blocked()
+
+
 @pytest.fixture
 async def partition():
     """Return a leader with one committed record."""
@@ -71,16 +82,16 @@ async def partition():
     ],
 )
 async def test_a_pending_write_fails_if_another_broker_may_have_led_since(
-    partition, write, elections, outcome
+    partition, write, elections, outcome, nursery
 ):
     early, late, heard = write(partition), write(partition), []
-    early.subscribe(lambda: heard.append(early.outcome))
+    await listen(nursery, early, heard)
     assert heard == []
     for leader, epoch in elections:
         elect(partition, leader, epoch)
     new = write(partition)
     catch_up(partition)
-    late.subscribe(lambda: heard.append(late.outcome))
+    await listen(nursery, late, heard)
     assert heard == [outcome, outcome]
     assert await late.result(math.inf) is outcome
     assert new.outcome is ErrorCode.NONE
@@ -104,14 +115,15 @@ async def test_a_former_leaders_pending_write_is_not_completed_by_its_follower_h
     assert (wait.has_succeeded, wait.outcome) == (False, LOST)
 
 
-async def test_waiters_that_time_out_do_not_pile_up_or_disturb_others(autojump_clock):
+async def test_waiters_that_time_out_do_not_pile_up_or_disturb_others(autojump_clock, nursery):
     queue, heard = CommitQueue(0), []
     wait = Wait(queue, 0)
-    wait.subscribe(lambda: heard.append(wait.outcome))
+    await listen(nursery, wait, heard)
     for _ in range(20):
         assert await wait.result(trio.current_time() + 1) is ErrorCode.REQUEST_TIMED_OUT
     assert len(queue) <= 2
     queue.release(1)
+    await trio.testing.wait_all_tasks_blocked()
     assert heard == [ErrorCode.NONE]
 
 

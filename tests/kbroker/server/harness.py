@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import math
 from typing import TYPE_CHECKING
 
 import trio
 
 from kbroker.handlers import api_versions
 from kbroker.requests.api import OPEN, Api, serve
-from kbroker.requests.later import Later
 from kbroker.server.buffers import BufferPool, RequestMemory
 from kbroker.server.connection import Connection, Shared
 from kbroker.server.dispatch import Dispatcher
@@ -32,7 +30,7 @@ from tests.kit.frames import next_frame, receive_up_to, request_frame, sized
 from tests.sim.network import MemoryStream, link
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Coroutine
 
     from kbroker.requests.services import RequestContext
     from kbroker.storage.disk import FileRange
@@ -42,54 +40,12 @@ REQUEST_BYTES_MAX = 1 << 20
 IMAGE_OFFSET = 7
 
 
-class Gate:
-    """An event that wakes its waiters and runs its callbacks when it is set."""
-
-    def __init__(self) -> None:
-        self._is_open = trio.Event()
-        self._tells: list[Callable[[], None]] = []
-
-    def set(self) -> None:
-        self._is_open.set()
-        for tell in self._tells:
-            tell()
-
-    async def wait(self) -> None:
-        await self._is_open.wait()
-
-    def then(self, tell: Callable[[], None]) -> None:
-        if self._is_open.is_set():
-            tell()
-        else:
-            self._tells.append(tell)
-
-
-class Held(Later[ProduceResponse]):
-    """A Produce response that is delayed until a gate is set."""
-
-    def __init__(self, harness: Harness, name: str, response: ProduceResponse) -> None:
-        super().__init__(harness.held_for_s)
-        self._harness = harness
-        self._name = name
-        self._response = response
-
-    def begin(self, tell: Callable[[], None]) -> None:
-        self._harness.gate(self._name).then(tell)
-
-    def response(self) -> ProduceResponse:
-        return self._response
-
-    def leave(self) -> None:
-        self._harness.left.append(self._name)
-
-
 class Harness:
     """One connection with handlers that a test can block and release."""
 
     def __init__(self, buffers: BufferPool | None = None) -> None:
         self.seen: list[object] = []
-        self.gates: dict[str, Gate] = {}
-        self.held_for_s = math.inf  # the timeout of delayed Produce responses
+        self.gates: dict[str, trio.Event] = {}
         self.left: list[str] = []  # the delayed responses that were abandoned
         self.fetch_records: FileRange | None = None
         self.produced_topic = ""  # sets the size of Produce responses
@@ -134,8 +90,8 @@ class Harness:
             serve(FetchRequest, 4, 18, self.fetch, rule=OPEN),
         )
 
-    def gate(self, name: str) -> Gate:
-        return self.gates.setdefault(name, Gate())
+    def gate(self, name: str) -> trio.Event:
+        return self.gates.setdefault(name, trio.Event())
 
     async def heartbeat(self, request: HeartbeatRequest, ctx: RequestContext) -> HeartbeatResponse:
         self.seen.append(request.group_id)
@@ -146,7 +102,7 @@ class Harness:
 
     def produce(
         self, request: ProduceRequest, ctx: RequestContext
-    ) -> ProduceResponse | Held | None:
+    ) -> ProduceResponse | Coroutine[object, object, ProduceResponse] | None:
         name = request.transactional_id or ""
         self.seen.append(name)
         if request.acks == 0:
@@ -155,7 +111,15 @@ class Harness:
             throttle_time_ms=request.timeout_ms,
             responses=[TopicProduceResponse(name=self.produced_topic)],
         )
-        return response if not name else Held(self, name, response)
+        return response if not name else self._held(name, response)
+
+    async def _held(self, name: str, response: ProduceResponse) -> ProduceResponse:
+        try:
+            await self.gate(name).wait()
+        except trio.Cancelled:
+            self.left.append(name)
+            raise
+        return response
 
     def fetch(self, request: FetchRequest, ctx: RequestContext) -> FetchResponse:
         partition = PartitionData(records=self.fetch_records)

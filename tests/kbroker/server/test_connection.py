@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import gc
 import struct
 import threading
+from contextlib import suppress
 from random import Random
 from typing import TYPE_CHECKING, Any, cast
 
@@ -20,7 +20,6 @@ from kbroker.server.buffers import (
 )
 from kbroker.server.connection import (
     FILE_SEND_BYTES_MAX,
-    PENDING_MAX,
     READ_AHEAD_BYTES_MAX,
     REQUESTS_A_TURN_MAX,
     RESIDENT_S,
@@ -90,64 +89,42 @@ async def test_a_waiting_request_mutes_the_connection(harness: Harness) -> None:
     assert [await harness.next_correlation_id(), await harness.next_correlation_id()] == [1, 2]
 
 
-async def test_requests_behind_a_delayed_produce_are_handled_but_their_responses_stay_in_order(
-    harness: Harness,
+@pytest.mark.parametrize("packets", [1, 3])
+@pytest.mark.parametrize("acks", [0, 1])
+async def test_a_produce_has_no_effect_until_the_one_before_it_has_its_response(
+    harness: Harness, acks: int, packets: int
 ) -> None:
-    await harness.send(produce("first"), 9, 1)
-    await harness.send(produce("second"), 9, 2)
-    await harness.send(produce(), 9, 3)
+    requests = (produce("first"), produce("second"), produce(acks=acks))
+    frames = [framed(request, 9, i) for i, request in enumerate(requests)]
+    for packet in frames if packets == 3 else [b"".join(frames)]:
+        await harness.stream.send_all(packet)
+        await trio.testing.wait_all_tasks_blocked()
+    assert harness.seen == ["first"]
+    harness.gate("first").set()
+    assert await harness.next_correlation_id() == 0
+    await trio.testing.wait_all_tasks_blocked()
+    assert harness.seen == ["first", "second"]
+    harness.gate("second").set()
+    assert await harness.next_correlation_id() == 1
     await trio.testing.wait_all_tasks_blocked()
     assert harness.seen == ["first", "second", ""]
-    harness.gate("second").set()
-    with trio.move_on_after(0) as nothing:
-        await harness.receive()
-    assert nothing.cancelled_caught
-    harness.gate("first").set()
-    assert [await harness.next_correlation_id() for _ in range(3)] == [1, 2, 3]
 
 
-async def test_a_non_produce_request_is_not_handled_until_a_delayed_produce_completes(
+async def test_each_response_is_written_before_the_next_request_of_the_packet_is_handled(
     harness: Harness,
 ) -> None:
-    """Otherwise Metadata and ListOffsets would return the state from before the Produce."""
-    harness.gate("group").set()
-    await harness.send(produce("held"), 9, 1)
-    await harness.send(HeartbeatRequest(group_id="group"), 4, 2)
-    await harness.send(produce("next"), 9, 3)
+    written = []
+
+    def note(request: Message, ctx: RequestContext, proceed: Callable[..., Any]) -> Any:
+        with suppress(BlockingIOError):
+            harness.stream.transport.receive_nowait(memoryview(bytearray(1000)))
+            written.append(ctx.correlation_id - 1)
+        return proceed(request, ctx)
+
+    harness.dispatcher.intercept(ApiKey.PRODUCE, note)
+    await harness.stream.send_all(b"".join(framed(produce(), 9, i) for i in range(4)))
     await trio.testing.wait_all_tasks_blocked()
-    assert harness.seen == ["held"]
-    harness.gate("held").set()
-    assert [await harness.next_correlation_id() for _ in range(2)] == [1, 2]
-    await trio.testing.wait_all_tasks_blocked()
-    assert harness.seen == ["held", "group", "next"]
-    harness.gate("next").set()
-    assert await harness.next_correlation_id() == 3
-
-
-async def test_responses_that_are_ready_together_are_sent_in_one_write(harness: Harness) -> None:
-    for number in range(3):
-        await harness.send(produce("held"), 9, number)
-    await trio.testing.wait_all_tasks_blocked()
-    harness.gate("held").set()
-    sent = await harness.stream.receive_some()
-    (size,) = struct.unpack_from(">i", sent)
-    assert len(sent) == 3 * (4 + size)
-
-
-async def test_delayed_produce_responses_are_sent_in_order_when_they_time_out(
-    harness: Harness, autojump_clock: trio.testing.MockClock
-) -> None:
-    began = trio.current_time()
-    for number, held_for_s in enumerate((3, 5, 1)):
-        harness.held_for_s = held_for_s
-        await harness.send(produce(f"held {number}"), 9, number)
-        await trio.testing.wait_all_tasks_blocked()
-    assert await harness.next_correlation_id() == 0
-    assert trio.current_time() - began == pytest.approx(3)
-    assert await harness.next_correlation_id() == 1
-    assert trio.current_time() - began == pytest.approx(5)
-    assert await harness.next_correlation_id() == 2
-    assert trio.current_time() - began == pytest.approx(5)
+    assert written == [0, 1, 2]
 
 
 async def test_a_produce_held_by_an_interceptor_blocks_the_next_request(harness: Harness) -> None:
@@ -169,17 +146,6 @@ async def test_a_produce_held_by_an_interceptor_blocks_the_next_request(harness:
     harness.gate("held").set()
     assert [await harness.next_correlation_id() for _ in range(2)] == [1, 2]
     assert harness.seen == ["held", ""]
-
-
-async def test_the_number_of_pending_responses_per_connection_is_bounded(harness: Harness) -> None:
-    async with trio.open_nursery() as nursery:
-        packet = b"".join(framed(produce("held"), 9, i) for i in range(PENDING_MAX + 50))
-        nursery.start_soon(harness.stream.send_all, packet)
-        await trio.testing.wait_all_tasks_blocked()
-        assert len(harness.seen) == PENDING_MAX
-        harness.gate("held").set()
-        got = [await harness.next_correlation_id() for _ in range(PENDING_MAX + 50)]
-        assert got == list(range(PENDING_MAX + 50))
 
 
 async def test_a_produce_with_acks_0_gets_no_response(harness: Harness) -> None:
@@ -327,18 +293,11 @@ async def test_the_server_stops_reading_from_a_client_that_does_not_read_its_res
     assert len(harness.seen) < 20_000
 
 
-@pytest.mark.parametrize(
-    ("held", "version"),
-    [(produce("held"), 9), (HeartbeatRequest(group_id="held"), 4)],
-    ids=["others may overtake it", "the next waits for it"],
-)
-async def test_stopping_a_connection_completes_in_flight_requests_and_reads_no_more(
-    held: Message, version: int
-) -> None:
+async def test_stopping_a_connection_completes_the_current_request_and_reads_no_more() -> None:
     harness = Harness()
     async with trio.open_nursery() as nursery:
         nursery.start_soon(harness.run)
-        await harness.send(held, version, 1)
+        await harness.send(produce("held"), 9, 1)
         await trio.testing.wait_all_tasks_blocked()
         harness.connection.stop()
         await harness.send(produce(), 9, 2)
@@ -349,19 +308,18 @@ async def test_stopping_a_connection_completes_in_flight_requests_and_reads_no_m
     assert harness.seen == ["held"]
 
 
-async def test_a_client_disconnect_abandons_its_delayed_responses() -> None:
+async def test_closing_a_connection_cancels_its_waiting_request() -> None:
     harness = Harness()
     with trio.fail_after(5):
         async with trio.open_nursery() as nursery:
             nursery.start_soon(harness.run)
             await harness.send(produce("held"), 9, 1)
             await trio.testing.wait_all_tasks_blocked()
-            await harness.stream.aclose()
+            harness.connection.close()
     assert harness.left == ["held"]
 
 
-async def test_a_request_whose_client_disconnects_at_once_is_started_and_then_cancelled() -> None:
-    """Otherwise Python would warn about a coroutine that was never awaited."""
+async def test_a_request_is_not_handled_if_the_response_before_it_cannot_be_sent() -> None:
     harness = Harness()
     async with trio.open_nursery() as nursery:
         nursery.start_soon(harness.run)
@@ -369,8 +327,7 @@ async def test_a_request_whose_client_disconnects_at_once_is_started_and_then_ca
             framed(produce(), 9, 1) + framed(HeartbeatRequest(group_id="slow"), 4, 2)
         )
         await harness.stream.aclose()
-    assert harness.seen == ["", "slow"]
-    gc.collect()
+    assert harness.seen == [""]
 
 
 async def test_connections_with_partial_requests_hold_a_bounded_number_of_buffers(

@@ -8,7 +8,7 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.server.workers import IDLE_MAX, Worker, Workers
+from kbroker.server.workers import IDLE_MAX, Workers
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable
@@ -21,7 +21,7 @@ class Employer:
         self.tasks: list[trio.lowlevel.Task] = []
         self.ends: list[str] = []
 
-    async def run(self, worker: Worker, work: Awaitable[None]) -> None:
+    async def run(self, work: Awaitable[None]) -> None:
         self.tasks.append(trio.lowlevel.current_task())
         try:
             await work

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeAlias, TypeVar
 import trio
 
 from kbroker.check.events import LOST, Origin, Place
-from kbroker.requests.later import Later
 from kbroker.requests.services import CloseConnection
 from kbroker.wire.errors import RequestError
 from kbroker.wire.message import Message
@@ -91,7 +90,7 @@ def follow(call: Callable[[], Result], ended: Ended) -> Result:
     return _follow_response(result, ended)
 
 
-async def _follow_coroutine(result: Awaitable[Any], ended: Ended) -> Message | Later[Any] | None:
+async def _follow_coroutine(result: Awaitable[Any], ended: Ended) -> Message | None:
     try:
         response = await result
     except (Exception, trio.Cancelled) as error:
@@ -100,9 +99,7 @@ async def _follow_coroutine(result: Awaitable[Any], ended: Ended) -> Message | L
     return _follow_response(response, ended)
 
 
-def _follow_response(response: Any, ended: Ended) -> Message | Later[Any] | None:
-    if isinstance(response, Later):
-        return _FollowedLater(response, ended)
+def _follow_response(response: Any, ended: Ended) -> Message | None:
     ended(response, None)
     return response if isinstance(response, Message) else None
 
@@ -111,24 +108,3 @@ def _failure(error: BaseException) -> str:
     if isinstance(error, RequestError):
         return error.code.name
     return LOST if isinstance(error, CloseConnection | trio.Cancelled) else "UNKNOWN_SERVER_ERROR"
-
-
-class _FollowedLater(Later[Message]):
-    __slots__ = ("_ended", "_inner")
-
-    def __init__(self, inner: Later[Message], ended: Ended) -> None:
-        super().__init__(inner.timeout_s)
-        self._inner = inner
-        self._ended = ended
-
-    def begin(self, tell: Callable[[], None]) -> None:
-        self._inner.begin(tell)
-
-    def response(self) -> Message:
-        response = self._inner.response()
-        self._ended(response, None)
-        return response
-
-    def leave(self) -> None:
-        self._inner.leave()
-        self._ended(None, LOST)
