@@ -19,6 +19,8 @@ import re
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from .errors import CorruptFile
+from .properties import MalformedEscape
+from .properties import parse as parse_properties
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
@@ -205,7 +207,10 @@ def read_meta_properties(disk: Disk, log_dir: str) -> MetaProperties | None:
     text = _read_text(disk, path)
     if text is None:
         return None
-    properties = _parse_properties(text)
+    try:
+        properties = parse_properties(text)
+    except MalformedEscape:
+        raise CorruptFile(path, "a \\uxxxx escape is malformed") from None
     if not properties.keys() & {"version", "cluster.id", "node.id", "broker.id"}:
         what = "no line in the file is known to Kafka" if text.strip() else "the file is empty"
         raise CorruptFile(path, f"{what}; it must contain cluster.id, node.id and version")
@@ -244,34 +249,6 @@ def write_meta_properties(disk: Disk, log_dir: str, properties: MetaProperties) 
     lines.append(f"version={properties.version}")
     path = os.path.join(log_dir, META_PROPERTIES)
     disk.write_file_atomic(path, "".join(f"{line}\n" for line in lines).encode())
-
-
-_PROPERTY = re.compile(r"((?:\\.|[^\\=:\s])*)[ \t\f]*[=:]?[ \t\f]*(.*)", re.DOTALL)
-_ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
-_ESCAPED = {"n": "\n", "r": "\r", "t": "\t", "f": "\f"}
-
-
-def _parse_properties(text: str) -> dict[str, str]:
-    """Parse Java's Properties format as Kafka writes it, without continuation lines."""
-    properties = {}
-    for raw_line in text.splitlines():
-        line = raw_line.lstrip()
-        if not line or line[0] in "#!":
-            continue
-        match = _PROPERTY.fullmatch(line)
-        if match:
-            properties[_unescape(match[1])] = _unescape(match[2])
-    return properties
-
-
-def _unescape(text: str) -> str:
-    def plain(match: re.Match[str]) -> str:
-        escape = match[1]
-        if len(escape) == 5:
-            return chr(int(escape[1:], 16))
-        return _ESCAPED.get(escape, escape)
-
-    return _ESCAPE.sub(plain, text)
 
 
 def _escape(text: str) -> str:

@@ -1,29 +1,27 @@
-"""Java's .properties format, as java.util.Properties loads and stores it.
-
-A comment starts with # or !. A key ends at the first unescaped =, : or blank. A backslash at the
-end of a line continues it. \\t \\n \\r \\f \\uXXXX are escapes; any other backslash is dropped.
-"""
+"""Loads and writes configuration files in Java's .properties format."""
 
 from __future__ import annotations
 
 import logging
 from typing import TYPE_CHECKING
 
+from kbroker.storage.properties import ESCAPES, MalformedEscape, parse
 from kbroker.text import split_byte_order_mark
 
 from .errors import ConfigError
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Mapping
 
-_BLANKS = " \t\f"
-_ESCAPES = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
-_ESCAPED = {ord(plain): "\\" + letter for letter, plain in _ESCAPES.items()} | {92: "\\\\"}
+_ESCAPED = {ord(plain): "\\" + letter for letter, plain in ESCAPES.items()} | {92: "\\\\"}
 
 
 def parse_properties(text: str) -> dict[str, str]:
     """Parse properties; a repeated key's last value wins. Raises ConfigError on a bad escape."""
-    return dict(_split(line) for line in _logical_lines(text))
+    try:
+        return parse(text)
+    except MalformedEscape as error:
+        raise ConfigError(str(error)) from None
 
 
 def load_properties(path: str) -> dict[str, str]:
@@ -89,61 +87,3 @@ def _escaped(text: str, marks: str = "") -> str:
         chr(unit) if unit < 127 else f"\\u{unit:04x}"
         for unit in (int.from_bytes(units[at : at + 2], "big") for at in range(0, len(units), 2))
     )
-
-
-def _logical_lines(text: str) -> Iterator[str]:
-    """Yield lines with their continuations joined, skipping blank lines and comments."""
-    joined = ""
-    for natural in text.replace("\r\n", "\n").replace("\r", "\n").split("\n"):
-        line = natural.lstrip(_BLANKS)
-        # The continuation of an empty line counts as a new line.
-        if not joined and (not line or line[0] in "#!"):
-            continue
-        backslashes = len(line) - len(line.rstrip("\\"))
-        continues = backslashes % 2 == 1
-        joined += line[:-1] if continues else line
-        if not continues:
-            if joined:
-                yield joined
-            joined = ""
-    if joined:
-        yield joined
-
-
-def _split(line: str) -> tuple[str, str]:
-    end = 0
-    while end < len(line) and line[end] not in "=:" and line[end] not in _BLANKS:
-        end += 2 if line[end] == "\\" else 1
-    value = line[end:].lstrip(_BLANKS)
-    if value[:1] in ("=", ":"):
-        value = value[1:].lstrip(_BLANKS)
-    return _unescape(line[:end]), _unescape(value)
-
-
-def _unescape(text: str) -> str:
-    if "\\" not in text:
-        return text
-    out: list[str] = []
-    position = 0
-    while position < len(text):
-        character = text[position]
-        position += 1
-        if character != "\\" or position == len(text):
-            # A lone backslash at the end of the text escapes nothing and is dropped.
-            out.append(character if character != "\\" else "")
-            continue
-        character = text[position]
-        position += 1
-        if character == "u":
-            digits = text[position : position + 4]
-            if len(digits) != 4 or not all(d in "0123456789abcdefABCDEF" for d in digits):
-                # Without the digits, which may be a part of a password.
-                raise ConfigError(
-                    "Malformed \\uxxxx escape in the properties. Write a backslash as \\\\."
-                )
-            out.append(chr(int(digits, 16)))
-            position += 4
-        else:
-            out.append(_ESCAPES.get(character, character))
-    # A pair of \\u escapes may be the two halves of one character.
-    return "".join(out).encode("utf-16", "surrogatepass").decode("utf-16", "replace")

@@ -162,6 +162,17 @@ cluster.id=4L6g3nShT-eMCtK--X86sw
 """
 
 
+def test_a_continued_line_of_meta_properties_is_joined(disk: SimDisk) -> None:
+    put(disk, "meta.properties", b"cluster.id=ab\\\n  cd\nnode.id=1\nversion=1\n")
+    assert read_meta_properties(disk, "/data") == MetaProperties("abcd", 1, None)
+
+
+def test_a_malformed_escape_in_meta_properties_is_refused(disk: SimDisk) -> None:
+    put(disk, "meta.properties", b"cluster.id=a\\u12\nnode.id=1\nversion=1\n")
+    with pytest.raises(CorruptFile, match="escape is malformed"):
+        read_meta_properties(disk, "/data")
+
+
 def test_kafkas_meta_properties_are_read(disk: SimDisk) -> None:
     assert read_meta_properties(disk, "/data") is None
     put(disk, "meta.properties", KAFKAS_META_PROPERTIES)

@@ -6,12 +6,11 @@ The files are read as they are; nothing is mapped, trimmed or repaired.
 from __future__ import annotations
 
 import json
-import os
 import struct
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kbroker.storage import checkpoints
+from kbroker.storage import checkpoints, properties
 from kbroker.storage.errors import CorruptFile
 from kbroker.storage.os_disk import OsDisk
 from kbroker.storage.producer_snapshot import decode_snapshot
@@ -89,12 +88,13 @@ def checkpoint_rows(path: str) -> Iterator[dict[str, Json]]:
 
 
 def properties_rows(path: str) -> Iterator[dict[str, Json]]:
-    """Yield the keys and values of meta.properties (`=`) or partition.metadata (`:`)."""
-    separator = "=" if os.path.basename(path) == checkpoints.META_PROPERTIES else ":"
-    for line in Path(path).read_text("utf-8").splitlines():
-        key, found, value = line.partition(separator)
-        if found and not line.startswith("#"):
-            yield {"kind": "property", "file": path, "key": key.strip(), "value": value.strip()}
+    """Yield the keys and values of meta.properties or partition.metadata."""
+    try:
+        found = properties.parse(Path(path).read_text("utf-8"))
+    except properties.MalformedEscape:
+        raise CorruptFile(path, "a \\uxxxx escape is malformed") from None
+    for key, value in found.items():
+        yield {"kind": "property", "file": path, "key": key, "value": value}
 
 
 def json_rows(path: str) -> Iterator[dict[str, Json]]:

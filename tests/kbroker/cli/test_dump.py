@@ -183,6 +183,7 @@ def test_dump_explains_malformed_checkpoints_snapshots_and_other_files(
         ("00000000000000000005.txnindex", b"\0", "the size 1 is not a multiple of 34"),
         ("quorum-state", b"{", "not JSON"),
         ("meta.properties", b"\xff", "the file is not text"),
+        ("meta.properties", b"cluster.id=\\u12", "escape is malformed"),
     ):
         file = tmp_path / name
         file.write_bytes(content)
