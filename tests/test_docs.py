@@ -1,0 +1,97 @@
+"""The hand-written reference pages name everything that the code offers."""
+
+from __future__ import annotations
+
+import argparse
+import re
+from functools import cache
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+
+from kbroker.cli import COMMANDS
+
+ROOT = Path(__file__).resolve().parent.parent
+DOCS = ROOT / "docs"
+OPTION = re.compile(r"(?<![\w-])--[a-z][a-z-]*")
+# The introduction of cli.md explains these once, for all commands that have them.
+COMMON = {"--help", "--json", "--command-config"}
+COMMON |= {"--bootstrap", "--bootstrap-server", "--bootstrap-servers"}
+# The section on `serve` explains the options that these share with it.
+LIKE_SERVE = {("run",), ("cluster", "start")}
+
+
+def leaves(parser, words):
+    """Yield the words and the long options of each command that has no subcommands."""
+    choices = [each for each in parser._actions if isinstance(each, argparse._SubParsersAction)]
+    if not choices:
+        names = (name for action in parser._actions for name in action.option_strings)
+        yield words, {name for name in names if name.startswith("--")}
+    for choice in choices:
+        for word, inner in choice.choices.items():
+            yield from leaves(inner, (*words, word))
+
+
+@cache
+def options_by_words(command):
+    parser = argparse.ArgumentParser()
+    import_module(f"kbroker.commands.{command.replace('-', '_')}").add_arguments(parser)
+    return dict(leaves(parser, (command,)))
+
+
+@cache
+def sections():
+    """Return the sections of cli.md by their titles. The introduction's title is empty."""
+    introduction, *others = (DOCS / "cli.md").read_text().split("\n## ")
+    return {"": introduction} | dict(each.split("\n", 1) for each in others)
+
+
+def code_in(text):
+    """Return the fenced blocks and code spans of some Markdown, so that prose does not count."""
+    return " ".join(re.findall(r"```.*?```|`[^`]+`", text, re.DOTALL))
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_the_cli_page_names_each_subcommand_and_option_in_its_commands_section(command):
+    assert f"[`{command}`](#{command})" in sections()[""]
+    section = sections()[command]
+    named_words = set(re.findall(r"[\w-]+", code_in(section)))
+    missing = []
+    for words, options in options_by_words(command).items():
+        named = set(OPTION.findall(section)) | COMMON
+        if words in LIKE_SERVE:
+            named |= options_by_words("serve")[("serve",)]
+        if not set(words[1:]) <= named_words:
+            missing.append(" ".join(words))
+        missing += [" ".join((*words, option)) for option in sorted(options - named)]
+    assert missing == []
+
+
+def test_the_introduction_of_the_cli_page_names_the_common_options():
+    assert COMMON | {"--version", "--completion"} <= set(OPTION.findall(sections()[""]))
+
+
+def test_the_cli_page_names_no_option_that_does_not_exist():
+    existing = {
+        option
+        for command in COMMANDS
+        for options in options_by_words(command).values()
+        for option in options
+    }
+    named = {option for title in COMMANDS for option in OPTION.findall(sections()[title])}
+    assert named - existing == set()
+
+
+def test_the_console_page_has_a_row_for_each_entry_of_the_menu():
+    [script] = (ROOT / "kbroker").glob("**/console/static/main.js")
+    titles = re.findall(r'\btitle: "(\w+)",\s+pages:', script.read_text())
+    table = (DOCS / "console.md").read_text().split("## Pages")[1].split("\n## ")[0]
+    assert titles == re.findall(r"^\| ([A-Z]\w+) \|", table, re.MULTILINE)
+
+
+def test_the_table_of_contents_links_to_every_page():
+    pages = {path.relative_to(DOCS).as_posix() for path in DOCS.rglob("*.md")}
+    pages = {page for page in pages if not page.startswith("examples/")}
+    linked = set(re.findall(r"\]\(([^)#]+)", (DOCS / "README.md").read_text()))
+    assert pages - linked == {"README.md"}
