@@ -1,0 +1,103 @@
+# mkdocs build --strict -f packaging/site/mkdocs.yml
+site_name: kbroker
+site_description: A Kafka broker in Python, for development and CI
+docs_dir: ../../docs
+site_dir: ../../build/site
+use_directory_urls: false # so that the built pages also open from a disk
+hooks: [github_markdown.py, repository_links.py]
+watch: [../../README.md, ../../CHANGELOG.md, ../../CONTRIBUTING.md]
+
+# The site loads nothing from other hosts. Material would do that for fonts, for `repo_url`, and for
+# Mermaid diagrams.
+theme:
+  name: material
+  custom_dir: theme
+  font: false
+  icon:
+    logo: material/swap-horizontal-bold
+  features: [content.code.copy, navigation.footer, navigation.tabs, navigation.top, search.highlight]
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+extra_css: [site.css]
+
+markdown_extensions:
+  - tables
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+      toc_depth: 3
+      # GitHub's anchors
+      slugify: !!python/object/apply:pymdownx.slugs.slugify { kwds: { case: lower } }
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+# repository_links.py shows the source files that pages link to under source/.
+exclude_docs: |
+  /examples/
+  /guides/*.py
+  __pycache__/
+not_in_nav: /source/
+
+nav:
+  - Start:
+      - Contents: README.md
+      - Overview: repository/README.md
+      - A tour: tour.md
+      - Installing: platforms.md
+      - Choosing a broker: choosing.md
+      - Troubleshooting: troubleshooting.md
+  - Test your application:
+      - Python: testing.md
+      - Java and Spring Boot: java.md
+      - Go: go.md
+      - Node: node.md
+      - Other languages: control.md
+      - Checks: checks.md
+      - Chaos: chaos.md
+      - Kafka releases: releases.md
+      - CI: ci.md
+      - Guides:
+          - guides/high-availability.md
+          - guides/nothing-lost.md
+          - guides/nothing-twice.md
+          - guides/order.md
+          - guides/backlog.md
+          - guides/why-fast.md
+  - Run a broker:
+      - The image: image.md
+      - Other images' variables: compose-settings.md
+      - Kafka's scripts: kafka-scripts.md
+      - TLS and SASL: security.md
+      - ACLs: authorization.md
+      - Quotas: quotas.md
+      - Console: console.md
+      - Metrics: metrics.md
+      - Schema registry: registry.md
+      - Durability: durability.md
+      - Moving to Apache Kafka: outgrowing.md
+  - Reference:
+      - Command line: cli.md
+      - Configuration: configuration.md
+      - Consumer groups: groups.md
+      - Share groups: share-groups.md
+      - Streams groups: streams-groups.md
+      - APIs: apis.md
+      - Differences: differences.md
+      - Testing another broker: compat.md
+      - The host process: host.md
+      - Benchmarks: benchmarks.md
+      - Changelog: repository/CHANGELOG.md
+  - Internals:
+      - Architecture: architecture.md
+      - Extending: extending.md
+      - Verification: verification.md
+      - The compatibility suite: repository/compat/README.md
+      - Contributing: repository/CONTRIBUTING.md
