@@ -240,7 +240,8 @@ def _is_internal(element: Any) -> bool:
 
 def _names(struct: Struct, version: int, path: str = "") -> Iterator[tuple[str, Any]]:
     """Yield the kind and value of each topic, topic id, group and transactional id in a request."""
-    for name, kind in _name_fields(type(struct), version, path):
+    cls: type = type(struct)  # mypy takes a type[Struct] for unhashable
+    for name, kind in _name_fields(cls, version, path):
         value = getattr(struct, name)
         for one in value if isinstance(value, list) else (value,):
             if kind != "struct":

@@ -70,8 +70,8 @@ class Login:
         if sasl is None:
             return inf
 
-        async def ask(request: Any, response: Any) -> Any:
-            return raw.ask(request, 1, response)  # Apache Kafka has both APIs' v1 since 2.2
+        async def ask(request: Any, response_class: Any) -> Any:
+            return raw.ask(request, 1, response_class)  # both APIs have v1 since Kafka 2.2
 
         def failure(reason: str) -> AuthenticationFailed:
             return AuthenticationFailed(reason)

@@ -18,7 +18,7 @@ GROUP, TRANSACTION = 0, 1  # types of coordinator keys
 
 def placed(topic: CreatableTopic) -> CreatableTopic:
     """Return a topic of one replica, assigned to that broker if the cluster has several."""
-    home = RawClient.terms and RawClient.terms.home_node
+    home = RawClient.terms.home_node if RawClient.terms else None
     if home is not None and topic.replication_factor == 1:
         topic.assignments = [
             CreatableReplicaAssignment(partition_index=index, broker_ids=[home])

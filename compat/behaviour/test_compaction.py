@@ -151,7 +151,7 @@ def test_a_stock_consumer_reads_across_compaction_gaps(
             assert offset is not None
             at = offset + 1
             if message.key() != ROLL:
-                seen.append((offset, message.key(), message.value()))  # type: ignore[arg-type]
+                seen.append((offset, message.key(), message.value()))
     finally:
         consumer.close()
     assert seen == CASES["gzip"].stays

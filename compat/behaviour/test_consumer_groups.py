@@ -125,6 +125,7 @@ def test_a_partition_is_revoked_before_it_is_assigned_to_another_member(
             break
         two.beat()
         assert two.owned == frozenset()
+    assert asked is not None
     assert len(asked) == PARTITIONS // 2
     two.beat()
     assert two.owned == frozenset()  # the revocation is not acknowledged yet
@@ -219,7 +220,7 @@ def test_describe_returns_members_with_their_epochs_and_assignments(
     assert (seen.client_id, seen.subscribed_topic_names) == ("compat", [topic])
     for assignment in (seen.assignment, seen.target_assignment):
         (one,) = assignment.topic_partitions
-        told = {(one.topic_id, partition) for partition in one.partitions}
+        told = frozenset((one.topic_id, partition) for partition in one.partitions)
         assert (one.topic_name, told) == (topic, everything)
     if version >= 1:
         assert seen.member_type == 1  # of the new protocol
@@ -320,7 +321,7 @@ def test_a_librdkafka_consumer_shares_partitions_with_a_raw_protocol_member(
         }
     )
     consumer.subscribe([topic])
-    seen = set()
+    seen: set[object] = set()
     try:
         for _ in attempts(lambda: seen, interval_s=0):
             if len(seen) == PARTITIONS:

@@ -67,7 +67,7 @@ def test_a_transactional_id_does_not_disturb_a_group_of_the_same_name(
     assert before[0].group_state == "Stable"
     for version in range(1, 7):
         names = {"key": group} if version < 4 else {"coordinator_keys": [group, group + "-other"]}
-        request = FindCoordinatorRequest(key_type=TRANSACTION, **names)  # type: ignore[arg-type]
+        request = FindCoordinatorRequest(key_type=TRANSACTION, **names)
         raw.ask(request, version, FindCoordinatorResponse)
         assert_none(heartbeat(raw, group, joined.generation_id, joined.member_id))
     coordinate_transactions(raw, group)

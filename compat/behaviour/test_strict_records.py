@@ -1,6 +1,9 @@
 """With kbroker.records.strict, broken records have the same fate as in Apache Kafka."""
 
+from __future__ import annotations
+
 import time
+from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import Producer
@@ -16,8 +19,14 @@ from kbroker.wire.messages.produce import (
     TopicProduceData,
 )
 
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
 
-def record(offset_delta, value=b"\2v", headers=b"\0"):
+    from compat.brokers import Broker
+    from compat.fixtures import NewBroker
+
+
+def record(offset_delta: int, value: bytes = b"\2v", headers: bytes = b"\0") -> bytes:
     """Encode a record with an empty key. All varints here are one byte: twice the number."""
     body = bytes([0, 0, 2 * offset_delta, 0]) + value + headers
     return bytes([2 * len(body)]) + body
@@ -35,13 +44,13 @@ BROKEN = {
 
 
 @pytest.fixture(scope="module")
-def strict(start_broker):
+def strict(start_broker: NewBroker) -> Iterator[Broker]:
     broker = start_broker({"kbroker.records.strict": "true"})
     yield broker
     broker.wipe()
 
 
-def produce(broker, topic, second, codec):
+def produce(broker: Broker, topic: str, second: bytes, codec: Codec) -> str:
     now_ms = int(time.time() * 1000)
     batch = encode_batch(
         record(0) + second,
@@ -66,7 +75,7 @@ def produce(broker, topic, second, codec):
 
 
 @pytest.fixture
-def topic(strict, unique):
+def topic(strict: Broker, unique: Callable[[str], str]) -> str:
     name = unique("strict")
     producer = Producer({"bootstrap.servers": strict.bootstrap})
     producer.produce(name, b"from a stock client", key=b"k", partition=0)
@@ -75,13 +84,13 @@ def topic(strict, unique):
 
 
 @pytest.mark.parametrize("codec", [Codec.NONE, Codec.GZIP])
-def test_a_batch_with_a_broken_record_is_refused(strict, topic, codec):
+def test_a_batch_with_a_broken_record_is_refused(strict: Broker, topic: str, codec: Codec) -> None:
     assert produce(strict, topic, record(1), codec) == "NONE"
     errors = {name: produce(strict, topic, second, codec) for name, second in BROKEN.items()}
     assert errors == dict.fromkeys(BROKEN, "INVALID_RECORD")
 
 
-def test_a_compressed_batch_with_wrong_offset_deltas_is_refused(strict, topic):
+def test_a_compressed_batch_with_wrong_offset_deltas_is_refused(strict: Broker, topic: str) -> None:
     # Apache Kafka fails on it; see docs/differences.md.
     assert produce(strict, topic, record(7), Codec.GZIP) in (
         "INVALID_RECORD",

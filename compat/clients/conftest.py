@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 from confluent_kafka import TopicPartition
-from confluent_kafka.admin import AdminClient, OffsetSpec
+from confluent_kafka.admin import AdminClient, OffsetSpec  # type: ignore[attr-defined]
 from confluent_kafka.cimpl import NewTopic
 
 from compat import login
@@ -70,6 +70,7 @@ def create_topic(bootstrap: str, name: str, partitions: int = 1, **config: str) 
     admin = AdminClient({**login.for_librdkafka(bootstrap), "log_level": 0})
     topic = NewTopic(name, partitions, 1, config=settings)
     admin.create_topics([topic], operation_timeout=30)[name].result(30)
-    latest = {TopicPartition(name, index): OffsetSpec.latest() for index in range(partitions)}
+    newest = OffsetSpec.latest()  # type: ignore[no-untyped-call]
+    latest = {TopicPartition(name, index): newest for index in range(partitions)}
     comes_to(lambda: any(f.exception(30) for f in admin.list_offsets(latest).values()), False)
     return name

@@ -252,8 +252,8 @@ def test_a_group_continues_after_a_restart_of_the_broker(
     ids="-".join,
 )
 def test_partitions_are_reassigned_as_consumer_protocol_members_join_leave_and_crash(
-    new_broker, new_member, names
-):
+    new_broker: NewBroker, new_member: NewMember, names: tuple[str, ...]
+) -> None:
     broker = new_broker(CONSUMER_PROTOCOL_SETTINGS)
     place = (broker.bootstrap, "group", create_topic(broker.bootstrap, "t", PARTITIONS))
     members = [new_member(client, *place, assignor="remote-uniform") for client in names]
@@ -279,8 +279,8 @@ def test_partitions_are_reassigned_as_consumer_protocol_members_join_leave_and_c
     ],
 )
 def test_a_classic_member_keeps_consuming_while_its_group_migrates(
-    new_broker, new_member, client, assignor
-):
+    new_broker: NewBroker, new_member: NewMember, client: str, assignor: str
+) -> None:
     broker = new_broker(CONSUMER_PROTOCOL_SETTINGS)
     place = (broker.bootstrap, "group", create_topic(broker.bootstrap, "t", PARTITIONS))
     members = [new_member(client, *place, assignor=assignor)]

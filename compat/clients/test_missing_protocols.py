@@ -1,7 +1,10 @@
 """Clients of the newer group protocols fail on release 3.9 as they do on Apache Kafka 3.9.1."""
 
+from __future__ import annotations
+
 import logging
 import subprocess
+from typing import TYPE_CHECKING, Any
 
 import pytest
 from confluent_kafka import Consumer, ShareConsumer
@@ -12,6 +15,12 @@ from compat.clients.conftest import create_topic
 from kbroker.releases.release import NEWEST, RELEASES
 from tests.kit.waiting import attempts
 
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+    from pathlib import Path
+
+    from compat.brokers import BrokerProcess
+
 OLD = RELEASES["3.9"]
 TOPIC = "orders"
 
@@ -19,8 +28,11 @@ pytestmark = pytest.mark.own_broker
 
 
 @pytest.fixture(scope="module", params=["kbroker", pytest.param("apache", marks=pytest.mark.full)])
-def old(request, tmp_path_factory):
+def old(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[BrokerProcess]:
     folder = tmp_path_factory.mktemp("old")
+    broker: BrokerProcess
     if request.param == "kbroker":
         broker = Kbroker(folder, release=OLD)
     else:
@@ -37,7 +49,9 @@ def old(request, tmp_path_factory):
 @pytest.mark.skipif(
     apache.chosen() is not NEWEST, reason="the texts are those of the newest client"
 )
-def test_javas_consumers_of_both_newer_protocols_throw_kafkas_exceptions(old, java_classes):
+def test_javas_consumers_of_both_newer_protocols_throw_kafkas_exceptions(
+    old: BrokerProcess, java_classes: Path
+) -> None:
     command = apache.java_command(
         "FirstFailure", old.bootstrap, TOPIC, "60", flags=apache.SHORT_RUN, classes=java_classes
     )
@@ -59,7 +73,13 @@ def test_javas_consumers_of_both_newer_protocols_throw_kafkas_exceptions(old, ja
     ],
     ids=["consumer", "share"],
 )
-def test_librdkafka_gets_nothing_and_logs_the_missing_api(old, caplog, kind, config, api):
+def test_librdkafka_gets_nothing_and_logs_the_missing_api(
+    old: BrokerProcess,
+    caplog: pytest.LogCaptureFixture,
+    kind: type[Any],
+    config: dict[str, str],
+    api: str,
+) -> None:
     caplog.set_level(logging.DEBUG, __name__)
     logged = {"debug": "cgrp", "logger": logging.getLogger(__name__)}
     consumer = kind({"bootstrap.servers": old.bootstrap, "group.id": "g", **logged, **config})

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import subprocess
+from typing import TYPE_CHECKING
 
 import pytest
 
@@ -26,6 +27,12 @@ from kbroker.wire.messages.share_fetch import ShareFetchRequest
 from tests.kit.batches import batch
 from tests.kit.waiting import comes_to
 
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from compat.brokers import Broker
+
 pytestmark = [
     pytest.mark.java,
     pytest.mark.client("java"),
@@ -37,7 +44,7 @@ DELIVERIES = len(VALUES) + 4 + 1
 HAS_QUEUE = apache.chosen().features.get("share.version", 0) >= 2
 
 
-def work(bootstrap, classes, group, topic, *config):
+def work(bootstrap: str, classes: Path, group: str, topic: str, *config: str) -> int:
     """Finish one round of VALUES with three consumers. Return the number of deliveries."""
     arguments = (
         bootstrap,
@@ -56,7 +63,7 @@ def work(bootstrap, classes, group, topic, *config):
     return int(done.stdout.split()[-2])
 
 
-def queue_config(name):
+def queue_config(name: str) -> dict[str, str | None]:
     return {
         "errors.deadletterqueue.topic.name": name,
         "errors.deadletterqueue.copy.record.enable": "true",
@@ -67,11 +74,11 @@ def queue_config(name):
     "mode", ["batch_optimized", pytest.param("record_limit", marks=pytest.mark.full)]
 )
 def test_java_share_consumers_finish_a_topic_and_kafkas_tools_manage_their_group(
-    broker, java_classes, unique, mode
-):
+    broker: Broker, java_classes: Path, unique: Callable[[str], str], mode: str
+) -> None:
     group, topic = unique("workers"), unique("jobs")
 
-    def tool(*words):
+    def tool(*words: str) -> str:
         return apache.run_tool(
             "share-groups", "--bootstrap-server", broker.bootstrap, "--group", group, *words
         )
@@ -96,7 +103,8 @@ def test_java_share_consumers_finish_a_topic_and_kafkas_tools_manage_their_group
                 for one in records(each)
             ]
             assert [
-                (each.value, [value.decode() for _, value in each.headers]) for each in letters
+                (each.value, [(value or b"").decode() for _, value in each.headers])
+                for each in letters
             ] == [
                 (b"reject", [topic, "0", "0", group, "1", "Offset rejected by client."]),
                 (
@@ -115,7 +123,7 @@ def test_java_share_consumers_finish_a_topic_and_kafkas_tools_manage_their_group
 
 @pytest.mark.full
 @pytest.mark.own_broker
-def test_a_share_group_continues_as_leadership_moves_across_three_nodes(java_classes):
+def test_a_share_group_continues_as_leadership_moves_across_three_nodes(java_classes: Path) -> None:
     settings = {
         "errors.deadletterqueue.auto.create.topics.enable": "true",
         "share.coordinator.state.topic.num.partitions": "3",

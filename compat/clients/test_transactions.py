@@ -86,7 +86,7 @@ def read_with_librdkafka(bootstrap: str, topic: str, isolation: str) -> list[tup
         }
     )
     consumer.assign([TopicPartition(topic, 0, 0)])
-    found = []
+    found: list[tuple[int, bytes]] = []
     while True:
         message = consumer.poll(TIMEOUT_S)
         assert message is not None, f"{len(found)} records, then silence"
@@ -116,7 +116,7 @@ def read_with_kafka_python(bootstrap: str, topic: str, isolation: str) -> list[t
     def position() -> bool:
         for some in consumer.poll(timeout_ms=200).values():
             found.extend((record.offset, record.value) for record in some)
-        return consumer.position(partition) >= end
+        return bool(consumer.position(partition) >= end)
 
     comes_to(position, True)
     consumer.close()

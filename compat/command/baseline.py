@@ -78,9 +78,9 @@ class Baseline:
         for (step, reason), names in fields.items():
             entries.setdefault((reason, tuple(names)), []).append(step)
         lines = [f"{HEADER}format = {FORMAT}"]
-        for (reason, names), steps in sorted(entries.items()):
+        for (reason, accepted), steps in sorted(entries.items()):
             lines += ["", "[[accepted]]", f"reason = {_quoted(reason)}"]
-            for key, values in (("fields", names), ("steps", steps)):
+            for key, values in (("fields", accepted), ("steps", steps)):
                 lines += [f"{key} = [", *(f"  {_quoted(value)}," for value in values), "]"]
         return "\n".join(lines) + "\n"
 

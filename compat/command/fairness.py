@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections import defaultdict
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from compat.differential.compare import path_below, unequal
 
@@ -84,7 +84,7 @@ def names_a_broker(request: Tree) -> bool:
     return is_named or any(map(names_a_broker, request.values()))
 
 
-def _aligned(expected: Any, actual: Any, path: str, orders: list[Field]) -> Tree:
+def _aligned(expected: Tree, actual: Tree, path: str, orders: list[Field]) -> Tree:
     if isinstance(expected, dict) and isinstance(actual, dict):
         return {
             key: _aligned(expected.get(key), one, path_below(path, key), orders)
@@ -106,5 +106,6 @@ def _aligned(expected: Any, actual: Any, path: str, orders: list[Field]) -> Tree
 
 
 def _identity(entry: Tree) -> str:
-    names = [name for name in IDENTITY if name in entry] if isinstance(entry, dict) else []
-    return " ".join(str(entry[name]) for name in names)
+    if not isinstance(entry, dict):
+        return ""
+    return " ".join(str(entry[name]) for name in IDENTITY if name in entry)

@@ -273,5 +273,7 @@ def _field_names(api: str) -> frozenset[str]:
         return names
 
     known = APIS.get(api)
-    versions = range(known.min_version, known.max_version + 1) if known else ()
+    if known is None:
+        return frozenset()
+    versions = range(known.min_version, known.max_version + 1)
     return frozenset(name for version in versions for name in below(known.response, version))

@@ -40,7 +40,8 @@ class Position:
 
         Return None if `frame`, the innermost one, runs outside them, in pytest.
         """
-        place = callee = None
+        place: object = None
+        callee = None
         while frame is not None:
             if frame.f_code.co_filename.startswith(TESTS):
                 place = frame, frame.f_lineno, callee

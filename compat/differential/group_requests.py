@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from operator import itemgetter
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
@@ -163,7 +163,8 @@ def probe_commit(peer: Peer, step: str, request: Message, version: int) -> None:
     the topics' names. Their responses are sorted.
     """
     if peer.probe(step, request, version) and peer.shared(OffsetCommitRequest, last=1):
-        topics = peer.transcript[-1].answer["topics"]
+        response: Any = peer.transcript[-1].answer
+        topics = response["topics"]
         topics.sort(key=itemgetter("name"))
         for topic in topics:
             topic["partitions"].sort(key=itemgetter("partition_index"))

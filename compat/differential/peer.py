@@ -96,7 +96,8 @@ class Pending:
         """Wait for the response. Raises NoAnswer if there is none."""
         found = self.peer.receive(self)
         if self.refusal is not None and self.step != PREPARATION and "error_code" in dir(response):
-            return response(error_code=-1)  # most such requests are meant to fail, so go on
+            # Most such requests are meant to fail, so go on.
+            return response(error_code=-1)  # type: ignore[call-arg]
         if not isinstance(found, response):
             raise self.refusal or NoAnswer(self.step)
         return found

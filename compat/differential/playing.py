@@ -114,7 +114,8 @@ def play_all(
     # When a topic is deleted, the old group coordinator drops all empty groups without offsets.
     keeping = [each for each in together if DeleteTopicsRequest not in each.requests]
     deleting = [each for each in together if DeleteTopicsRequest in each.requests]
-    together, played = keeping + deleting, []
+    together = keeping + deleting
+    played: list[dict[str, Played]] = []
     with ThreadPoolExecutor(at_once) as pool:
         for phase in (keeping, deleting):
             played += pool.map(lambda one: _play(one, sides, versions, seed), phase)

@@ -233,7 +233,10 @@ def _admin(names: Names) -> Requests:
     without_logger = [
         each for each in others if each["resource_type"] != ResourceType.BROKER_LOGGER
     ]
-    changes = [{"resources": topics}, {"resources": others, "validate_only": True}]
+    changes: list[dict[str, Any]] = [
+        {"resources": topics},
+        {"resources": others, "validate_only": True},
+    ]
     new = names.by_name("-new", num_partitions=1, replication_factor=1)[:2]
     grown = names.by_name("-spare", count=2, assignments=None)
     doomed = names.by_name("-doomed")

@@ -157,7 +157,8 @@ class Session:
         self._send(step, share_fetch.ShareFetchRequest, usual | fields)
 
     def fetch_nothing(self, step: str, *ranges: Range, **fields: Any) -> None:
-        self.fetch(step, *ranges, **{"max_wait_ms": SHORT_WAIT_MS} | fields)
+        fields.setdefault("max_wait_ms", SHORT_WAIT_MS)
+        self.fetch(step, *ranges, **fields)
 
     def acknowledge(
         self, step: str, *ranges: Range, index: int = 0, topic_id: bytes = b"", **fields: Any

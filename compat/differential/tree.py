@@ -33,12 +33,14 @@ FORMAT_2_VERSIONS = {PartitionProduceData: 3, PartitionData: 4}
 
 def tree_of(struct: Struct, version: int) -> dict[str, Tree]:
     """Convert the fields that this version has. Bytes become hex, and error codes names."""
+    cls: type = type(struct)  # mypy takes a type[Struct] for unhashable
     tree = {
         field.name: _value(field, getattr(struct, field.name), version)
-        for field in fields_in(type(struct), version)
+        for field in fields_in(cls, version)
     }
-    if version < FORMAT_2_VERSIONS.get(type(struct), 0) and struct.records is not None:
-        tree["records"] = _old_messages(memoryview(bytes(struct.records)))
+    held = getattr(struct, "records", None)
+    if version < FORMAT_2_VERSIONS.get(cls, 0) and held is not None:
+        tree["records"] = _old_messages(memoryview(bytes(held)))
     return tree
 
 
@@ -157,7 +159,9 @@ def _old_message(header: BatchHeader, view: memoryview) -> Tree:
             for record in legacy.records(view, header, check_crc=True)
         ]
         if header.codec is Codec.LZ4:
-            shown.append({"lz4_header": _hex(legacy.key_and_value(view)[1][:7])})
+            _, compressed = legacy.key_and_value(view)
+            assert compressed is not None  # its records were just read
+            shown.append({"lz4_header": _hex(compressed[:7])})
     except StorageError as error:
         shown = [type(error).__name__]
     return {

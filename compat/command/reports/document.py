@@ -141,16 +141,16 @@ def _shortened(
             return value
         is_list = isinstance(value, list)
         is_long = len(value) > (ENTRIES_MAX if is_list else 2 * ENTRIES_MAX)
-        kept = {}
-        for number, (key, one) in enumerate(enumerate(value) if is_list else value.items()):
+        kept: dict[str, Tree] = {}
+        entries = enumerate(value) if isinstance(value, list) else value.items()
+        for number, (key, one) in enumerate(entries):
             below = path_below(path, key)
             fits = values < VALUES_MAX and not (is_long and number >= 3)
             if fits or any(p == below or p.startswith((f"{below}.", f"{below}[")) for p in paths):
-                kept[key if is_list else cut(key)] = copy(one, below)
+                kept[f"[{key}]" if isinstance(key, int) else cut(key)] = copy(one, below)
         if len(kept) == len(value):
             return list(kept.values()) if is_list else kept
         # A shortened list becomes an object, so that its entries keep their indexes.
-        named = {f"[{key}]" if is_list else key: one for key, one in kept.items()}
-        return named | {"...": f"{len(value) - len(kept)} more"}
+        return kept | {"...": f"{len(value) - len(kept)} more"}
 
     return copy(tree, "")

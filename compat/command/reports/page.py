@@ -165,6 +165,6 @@ def _lines(
     for key, one in enumerate(value) if isinstance(value, list) else value.items():
         name = f"[{key}]" if isinstance(key, int) else f"{key}:"
         # The keys of a shortened list are indexes already.
-        below = path + key if re.fullmatch(r"\[\d+\]", str(key)) else path_below(path, key)
+        below = f"{path}{key}" if re.fullmatch(r"\[\d+\]", str(key)) else path_below(path, key)
         for line, is_below in _lines(one, marked, below, name, depth + 1):
             yield line, is_marked or is_below

@@ -108,7 +108,8 @@ def as_junit(document: Document) -> str:
     for element in [root, *root]:
         element.attrib |= {name: str(len(list(element.iter(tag)))) for name, tag in tags.items()}
     ElementTree.indent(root)
-    return ElementTree.tostring(root, "utf-8", xml_declaration=True).decode() + "\n"
+    encoded: bytes = ElementTree.tostring(root, "utf-8", xml_declaration=True)
+    return encoded.decode() + "\n"
 
 
 def _finding(finding: Document) -> list[str]:

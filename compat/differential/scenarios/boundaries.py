@@ -189,7 +189,8 @@ def sample(peer: Peer, field: Field, version: int) -> object:
 
 
 def fields(struct: Struct, version: int) -> tuple[Field, ...]:
-    return fields_in(type(struct), version)
+    cls: type = type(struct)  # mypy takes a type[Struct] for unhashable
+    return fields_in(cls, version)
 
 
 def limits(kind: str) -> list[int]:

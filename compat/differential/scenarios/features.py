@@ -320,17 +320,15 @@ def telemetry(peer: Peer) -> None:
         "not matching": (("metrics", "z"), ("interval.ms", "100"), ("match", "client_id=z")),
     }
     for name, keys in subscriptions.items():
-        request = alter(
-            CLIENT_METRICS, peer.name(name), *((key, SET, value) for key, value in keys)
-        )
-        peer.ask(f"subscribe {name}", request, version, IncrementalAlterConfigsResponse)
+        change = alter(CLIENT_METRICS, peer.name(name), *((key, SET, value) for key, value in keys))
+        peer.ask(f"subscribe {name}", change, version, IncrementalAlterConfigsResponse)
     applied.wait()
     subscription = get("subscribed")
     push("what is subscribed", subscription_id=subscription, metrics=b"m")
     push("again at once", subscription_id=subscription)
     for name, keys in subscriptions.items():
-        request = alter(CLIENT_METRICS, peer.name(name), *((key, DELETE, None) for key, _ in keys))
-        peer.ask(f"unsubscribe {name}", request, version, IncrementalAlterConfigsResponse)
+        change = alter(CLIENT_METRICS, peer.name(name), *((key, DELETE, None) for key, _ in keys))
+        peer.ask(f"unsubscribe {name}", change, version, IncrementalAlterConfigsResponse)
     applied.wait()
     get("unsubscribed")
 

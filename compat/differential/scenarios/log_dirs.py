@@ -101,7 +101,7 @@ def moves(peer: Peer) -> None:
             ),
             peer.last(DescribeLogDirsRequest),
             DescribeLogDirsResponse,
-            lambda response, target=target: (
+            lambda response, target=target: (  # type: ignore[misc]
                 [each.log_dir for each in response.results if each.topics] == [target]
             ),
         )

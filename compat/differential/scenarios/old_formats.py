@@ -139,7 +139,7 @@ def rules(peer: Peer) -> None:
         ),
         "format": make_topic(peer, "format", message_format_version="0.9.0"),
     }
-    cases = {
+    cases: dict[str, list[tuple[int, bytes | None]]] = {
         "now": [(now, b"k")] * 2,
         "old": [(now, b"k"), (now - 1_200_000, b"k")],
         "new": [(now, b"k"), (now + 1_200_000, b"k")],

@@ -241,8 +241,8 @@ def decompressed(peer: Peer) -> None:
     version = peer.last(ProduceRequest)
     key = "max.decompressed.message.bytes"
     name = peer.name("limited")
-    request = request_for.create_topic(name, configs={key: "100"}, timeout_ms=30_000)
-    made = peer.probe(f"made with {key}", request, peer.last(CreateTopicsRequest))
+    creation = request_for.create_topic(name, configs={key: "100"}, timeout_ms=30_000)
+    made = peer.probe(f"made with {key}", creation, peer.last(CreateTopicsRequest))
     if not isinstance(made, CreateTopicsResponse) or made.topics[0].error_code:
         return  # a release that has no such limit
     topic = usable(peer, name, 1)

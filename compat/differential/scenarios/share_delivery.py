@@ -61,7 +61,7 @@ def sessions(peer: Peer) -> None:
 @scenario(*APIS)
 def acknowledgements(peer: Peer) -> None:
     stage = Stage(peer, 6, 4)
-    wrong = [
+    wrong: list[list[tuple[int, ...]]] = [
         [(3, 2, ACCEPT)],
         [(0, 1)],
         [(0, 2, ACCEPT, ACCEPT)],

@@ -161,15 +161,15 @@ def more_partitions(peer: Peer) -> None:
 @scenario(DeleteTopicsRequest, MetadataRequest)
 def deleted(peer: Peer) -> None:
     for version in peer.shared(DeleteTopicsRequest, last=5):
-        one, two = (make_topic(peer, f"{name}-{version}").name for name in ("one", "two"))
+        first, second = (make_topic(peer, f"{name}-{version}").name for name in ("one", "two"))
         for step, names in (
-            ("the same", [one, one]),
-            ("around another", [one, two, one]),
+            ("the same", [first, first]),
+            ("around another", [first, second, first]),
             ("missing", [peer.name("missing")] * 2),
         ):
             request = DeleteTopicsRequest(topic_names=names, timeout_ms=15_000)
             peer.probe(f"v{version} {step}", request, version)
-        named(peer, f"v{version}", one)
+        named(peer, f"v{version}", first)
     for version in peer.shared(DeleteTopicsRequest, first=6):
         one, two, three = (
             make_topic(peer, f"{name}-{version}") for name in ("one", "two", "three")

@@ -189,14 +189,14 @@ def leaving(peer: Peer) -> None:
             one.join()
             one.sync({one.id: b""})
             by_id, by_instance, by_both = (one.id, None), ("", "inst"), (one.id, "inst")
-            members = {
+            members: dict[str, list[tuple[str, str | None]]] = {
                 "id": [by_id, by_id],
                 "instance": [by_instance, by_instance],
                 "both": [by_both, by_both],
                 "id, then both": [by_id, by_both, by_instance],
                 "around": [by_id, ("nobody", None), by_id],
-            }[step]
-            peer.probe(f"v{version} {step}", leave(group, version, *members), version)
+            }
+            peer.probe(f"v{version} {step}", leave(group, version, *members[step]), version)
             describe(peer, f"v{version} {step}", group)
 
 

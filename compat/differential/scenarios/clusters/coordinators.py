@@ -75,8 +75,8 @@ def groups(peer: Peer) -> None:
     peer.probe("forget", forget(group, {topic.name: [0]}), version)
     for version in peer.shared(TxnOffsetCommitRequest):
         one = Producer(peer, peer.name("writes"), 1000, 0)
-        request = commit_request(one, group, topic, {0: 1})
-        peer.probe(f"v{version} commit in a transaction", request, version)
+        committing = commit_request(one, group, topic, {0: 1})
+        peer.probe(f"v{version} commit in a transaction", committing, version)
     for version in peer.shared(DescribeGroupsRequest):
         peer.probe(f"v{version} describe", DescribeGroupsRequest(groups=[group]), version)
     for version in peer.shared(DeleteGroupsRequest):

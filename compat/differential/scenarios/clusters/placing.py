@@ -60,7 +60,9 @@ def more_partitions(peer: Peer) -> None:
     topic = place(peer, "more", {0: [1, 2]})
 
     def ask(version: int, step: str, count: int, placed: Sequence[Sequence[int]] | None) -> None:
-        assignments = placed and [CreatePartitionsAssignment(broker_ids=list(p)) for p in placed]
+        assignments = None
+        if placed is not None:
+            assignments = [CreatePartitionsAssignment(broker_ids=list(p)) for p in placed]
         wanted = CreatePartitionsTopic(name=topic.name, count=count, assignments=assignments)
         request = CreatePartitionsRequest(topics=[wanted], timeout_ms=10_000, validate_only=True)
         peer.probe(f"v{version} {step}", request, version)

@@ -52,8 +52,8 @@ def configs(peer: Peer) -> None:
     for version in peer.shared(IncrementalAlterConfigsRequest):
         for node_id in ("1", "2", "9"):
             for key, value in (("log.cleaner.threads", "1"), ("log.cleaner.threads", "x")):
-                request = alter(BROKER, node_id, (key, SET, value), dry=True)
-                peer.probe(f"v{version} altered: {node_id}, {key}={value}", request, version)
+                change = alter(BROKER, node_id, (key, SET, value), dry=True)
+                peer.probe(f"v{version} altered: {node_id}, {key}={value}", change, version)
 
 
 @scenario(UnregisterBrokerRequest, RemoveRaftVoterRequest)

@@ -116,12 +116,12 @@ def filtered(peer: Peer) -> None:
             f"delete {each}", build(DeleteAclsRequest, version, {"filters": [wanted] * 2}), version
         )
     # Version 0 has no pattern types, and must neither show nor delete a prefixed ACL.
-    for version, each in product(peer.shared(DescribeAclsRequest, last=0), (None, name, "*")):
+    for version, sought in product(peer.shared(DescribeAclsRequest, last=0), (None, name, "*")):
         add_acls(peer, acls)
-        wanted = acl_filter(principal_filter=f"User:{user}", resource_name_filter=each)
-        peer.probe(f"v0 describe {each}", build(DescribeAclsRequest, version, wanted), version)
+        wanted = acl_filter(principal_filter=f"User:{user}", resource_name_filter=sought)
+        peer.probe(f"v0 describe {sought}", build(DescribeAclsRequest, version, wanted), version)
         deletion = build(DeleteAclsRequest, version, {"filters": [wanted]})
-        peer.probe(f"v0 delete {each}", deletion, version)
+        peer.probe(f"v0 delete {sought}", deletion, version)
 
 
 @scenario(CreateAclsRequest)

@@ -89,7 +89,7 @@ def _play(profile: str, user_name: str, peer: Peer) -> None:
     )
     table = requests(names)
     with closing(User.of(peer, user_name)) as user:
-        for key in {**table, **peer.versions}:
+        for key in dict.fromkeys([*table, *peer.versions]):
             versions = list(reversed(peer.versions.get(key, ())))
             if profile not in AT_EVERY_VERSION:
                 del versions[1:-1]
