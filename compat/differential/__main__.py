@@ -9,16 +9,23 @@ from typing import TYPE_CHECKING
 
 from compat import apache
 from compat.brokers import Address, BrokerError
-
-from .recording import SETTINGS, RecordingError, merged, read, record, recorded, write
-from .report import as_html, as_json, as_text
-from .run import AT_ONCE, compare_brokers, compare_with_recording, new_seed
-from .scenarios import all_scenarios, secured_scenarios
+from compat.differential.recording import (
+    SETTINGS,
+    RecordingError,
+    merged,
+    read,
+    record,
+    recorded,
+    write,
+)
+from compat.differential.report import as_html, as_json, as_text
+from compat.differential.run import AT_ONCE, compare_brokers, compare_with_recording, new_seed
+from compat.differential.scenarios import all_scenarios, secured_scenarios
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from .scenarios import Scenario
+    from compat.differential.scenarios import Scenario
 
 
 def main() -> int:
@@ -90,8 +97,8 @@ def _record(words: Sequence[str]) -> int:
     arguments = parser.parse_args(words)
     if arguments.broker and not arguments.name:
         parser.error("HOST:PORT needs a --name, such as 'Apache Kafka 4.1.0'")
-    from .own import apache_kafka
-    from .secured import AUTHORIZING, recorded_secured
+    from compat.differential.own import apache_kafka
+    from compat.differential.secured import AUTHORIZING, recorded_secured
 
     apache.choose(arguments.kafka)
     path = arguments.to or (recorded_secured if arguments.secured else recorded)(arguments.kafka)

@@ -1,12 +1,12 @@
-"""pytest imports the suite's tests under their folder's name, which is not the package's."""
+"""In a checkout, tests and programs run under their folder's name, not under the package's."""
 
 import ast
 
 from compat.plugin import SUITE
 
 
-def test_no_test_or_conftest_of_the_suite_has_a_relative_import():
-    # A relative import would load a second copy of the helper, without rewritten assertions.
+def test_no_test_or_program_of_the_suite_has_a_relative_import():
+    # It would load a second copy of a module, with other classes and without rewritten assertions.
     paths = [
         path
         for folder in ("behaviour", "clients")
@@ -14,6 +14,7 @@ def test_no_test_or_conftest_of_the_suite_has_a_relative_import():
         for path in (SUITE / folder).glob(pattern)
     ]
     assert paths
+    paths.append(SUITE / "differential" / "__main__.py")
     relative = [
         f"{path.name}:{node.lineno}"
         for path in paths
