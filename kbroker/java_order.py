@@ -1,4 +1,4 @@
-"""The hash codes of Java's classes, and the order in which a HashMap or HashSet iterates its keys.
+"""The hash codes of Java's classes, and the order in which a hash map or set iterates its keys.
 
 Kafka leaves both visible to clients and in its logs.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, TypeVar
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
+    from collections.abc import Callable, Collection, Iterable
 
 K = TypeVar("K")
 
@@ -31,6 +31,13 @@ def topic_partition_hash(topic: str, partition: int) -> int:
     return (31 * (31 + partition) + string_hash(topic)) & _INT_MASK
 
 
+def combined_hash(hashes: Iterable[int], start: int = 1) -> int:
+    """Compute List.hashCode from the elements' hash codes. Kafka's messages start at 0."""
+    for each in hashes:
+        start = (start * 31 + each) & _INT_MASK
+    return start
+
+
 def hash_map_order(keys: Collection[K], hash_of: Callable[[K], int], capacity: int = 16) -> list[K]:
     """Sort keys, given in insertion order, into the iteration order of a Java HashMap.
 
@@ -46,3 +53,20 @@ def hash_map_order(keys: Collection[K], hash_of: Callable[[K], int], capacity: i
         return (value ^ value >> 16) & table_size - 1
 
     return sorted(keys, key=bucket)
+
+
+def scala_set_order(keys: Collection[K], hash_of: Callable[[K], int]) -> list[K]:
+    """Sort keys into the iteration order of Scala 2.13's mutable.HashSet.
+
+    Its table grows one key earlier than Java's, and each bucket is sorted by signed hash code.
+    """
+    table_size = 16
+    while len(keys) >= table_size * 3 // 4:
+        table_size *= 2
+
+    def place(key: K) -> tuple[int, int]:
+        value = hash_of(key) & _INT_MASK
+        value ^= value >> 16
+        return value & table_size - 1, value ^ _INT_SIGN
+
+    return sorted(keys, key=place)

@@ -81,6 +81,8 @@ NOT_RECORDED = {
     "accepts_repeated_scram_nonce": "needs a SASL listener: test_sasl.py",
     "denies_to_ranges": "kbroker's own rule for 4.3: test_older_releases.py",
     "defers_errors_while_marking": "shows only in the moment while markers are written",
+    "keeps_transaction_start_time": "no step describes an id between transactions: test_shard.py",
+    "hashes_metadata_partitions": "the comparison ignores this order: test_metadata.py",
     "forgets_disconnected_telemetry": "only the newer release has the preparation that shows it",
     "stores_topic_ids_of_offsets": "shows only in the stored records",
 }

@@ -22,6 +22,7 @@ from kbroker.controller.topic_names import (
 from kbroker.coordinators.runtime.internal_topics import internal_topic
 from kbroker.errors import refusal
 from kbroker.handlers import create_topics
+from kbroker.java_order import combined_hash, scala_set_order
 from kbroker.requests.authorized_operations import CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS
 from kbroker.requests.cluster_view import NO_NODE, ClusterView
 from kbroker.requests.forward import forward_or_refuse
@@ -173,6 +174,7 @@ class _Answer:
         self._image: MetadataImage = ctx.services.image
         self._cluster_id = ctx.services.cluster_id
         self._version = ctx.api_version
+        self._hashes_partitions = ctx.services.config.release.behaviour.hashes_metadata_partitions
         self._cluster_operations = (
             CLUSTER_OPERATIONS
             if request.include_cluster_authorized_operations
@@ -243,11 +245,14 @@ class _Answer:
         )
 
     def _known(self, topic: TopicImage) -> MetadataResponseTopic:
+        partitions = [self._partition(i, p) for i, p in topic.partitions.items()]
+        if self._hashes_partitions:
+            partitions = scala_set_order(partitions, _hash_code)
         return MetadataResponseTopic(
             name=topic.name,
             topic_id=topic.topic_id,
             is_internal=topic.name in INTERNAL_TOPICS,
-            partitions=[self._partition(i, p) for i, p in topic.partitions.items()],
+            partitions=partitions,
             topic_authorized_operations=self._topic_operations,
         )
 
@@ -275,6 +280,13 @@ class _Answer:
             isr_nodes=isr,
             offline_replicas=view.offline_replicas(partition),
         )
+
+
+def _hash_code(entry: MetadataResponsePartition) -> int:
+    """Compute the hashCode of Kafka's class, which covers the fields of all versions."""
+    numbers = entry.error_code, entry.partition_index, entry.leader_id, entry.leader_epoch
+    lists = entry.replica_nodes, entry.isr_nodes, entry.offline_replicas
+    return combined_hash((*numbers, *map(combined_hash, lists)), start=0)
 
 
 def _refused(error: Exception, name: str, topic_id: bytes) -> MetadataResponseTopic:

@@ -80,6 +80,9 @@ class Behaviour(NamedTuple):
     accepts_repeated_scram_nonce: bool = False
     """A SCRAM client may put its nonce in front of the server's, as old librdkafka does."""
 
+    hashes_metadata_partitions: bool = False
+    """Metadata lists a topic's partitions in the order of a hash set, not by index."""
+
     checks_isolation_of_replicas: bool = True
     """ListOffsets refuses an unknown isolation level even from a replica, which ignores it."""
 
@@ -117,6 +120,10 @@ class Behaviour(NamedTuple):
     defers_errors_while_marking: bool = True
     """While a transaction's markers are written, even a fenced producer, or one that asks for the
     opposite outcome, gets CONCURRENT_TRANSACTIONS."""
+
+    keeps_transaction_start_time: bool = False
+    """After InitProducerId, the coordinator still has the start time of the previous transaction,
+    until it loads its partition again."""
 
     has_consumer_protocol_preview: bool = False
     """Consumer groups follow the preview of KIP-848 (`coordinators/group/consumer/preview.py`)."""
@@ -166,6 +173,7 @@ _V4_3: Final = _V4_4._replace(
     tracks_task_offsets=False,
     changes_task_roles_in_place=False,
     limits_decompressed_telemetry=False,
+    requires_token_issuer_and_audience=False,
 )
 _V3_9: Final = _V4_3._replace(
     # Keys and features
@@ -181,10 +189,10 @@ _V3_9: Final = _V4_3._replace(
     names_missing_cluster_right=False,
     denies_to_ranges=False,
     explains_denied_broker_configs=True,
+    hashes_metadata_partitions=True,
     checks_isolation_of_replicas=False,
     merges_listed_offsets=False,
     # Authentication
-    requires_token_issuer_and_audience=False,
     requires_allowed_oauth_urls=False,
     has_secured_oauth_package=True,
     accepts_repeated_scram_nonce=True,
@@ -195,6 +203,7 @@ _V3_9: Final = _V4_3._replace(
     has_old_group_coordinator=True,
     stores_topic_ids_of_offsets=False,
     defers_errors_while_marking=False,
+    keeps_transaction_start_time=True,
     has_consumer_protocol_preview=True,
     # Directories and clusters
 )

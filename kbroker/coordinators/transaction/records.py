@@ -10,7 +10,7 @@ from kbroker.wire.errors import ProtocolError
 from kbroker.wire.records.transaction_log_key import TransactionLogKey
 from kbroker.wire.records.transaction_log_value import PartitionsSchema, TransactionLogValue
 
-from .state import State, Transaction, by_topic
+from .state import NO_TIMESTAMP, State, Transaction, by_topic
 
 _INT16 = Struct(">h")
 
@@ -61,7 +61,10 @@ def encode(record: Record, transaction_version: int) -> tuple[bytes, bytes | Non
             ]
         ),
         transaction_last_update_timestamp_ms=value.updated_ms,
-        transaction_start_timestamp_ms=value.started_ms,
+        # Kafka 3.9 keeps the previous transaction's start time, but only in memory.
+        transaction_start_timestamp_ms=NO_TIMESTAMP
+        if value.state is State.EMPTY
+        else value.started_ms,
     )
     version = min(transaction_version, 1)
     if version:

@@ -90,6 +90,7 @@ class TransactionShard:
         self._replaced: Replaced[str, Transaction] = Replaced()
         self._config = config
         self._fences_first = not config.release.behaviour.defers_errors_while_marking
+        self._keeps_start_time = config.release.behaviour.keeps_transaction_start_time
         self._deadlines = deadlines
         self._tasks = tasks
         self._transaction_version = transaction_version
@@ -117,6 +118,8 @@ class TransactionShard:
             following = rules.initialized(
                 current, timeout_ms, expected, new_producer_id, now.wall_ms
             )
+            if current is not None and self._keeps_start_time:
+                following = following._replace(started_ms=current.started_ms)
             return self._become(transactional_id, following, now)
         rules.check_expected(current, expected)
         return self.decide_fence(transactional_id, new_producer_id, now)

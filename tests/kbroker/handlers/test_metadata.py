@@ -328,3 +328,21 @@ async def test_the_metadata_response_encodes_in_every_version(version: int) -> N
     rig.add_topic("a", replicas=(1, 9))
     topic = only(await ask(rig, named("a"), version))
     assert topic.name == "a"
+
+
+@pytest.mark.parametrize(
+    "order",
+    [  # of new topics on one node of Apache Kafka 3.9.1, whose table grows at 12 and 24 entries
+        "1 0",
+        "1 3 9 6 10 2 5 7 0 4 8",
+        "1 11 10 5 0 8 3 9 6 2 7 4",
+        "17 20 11 23 14 5 0 8 7 4 1 10 13 21 16 3 9 15 18 19 22 6 2 12",
+    ],
+)
+@pytest.mark.parametrize("release", ["3.9", "4.3", "4.4"])
+async def test_only_3_9_lists_partitions_in_the_order_of_their_hash_codes(release, order) -> None:
+    expected = list(map(int, order.split()))
+    rig = ClusterRig({"kbroker.release": release})
+    rig.add_topic("t", len(expected), leader_epoch=0)
+    listed = [each.partition_index for each in only(await ask(rig, named("t"), 12)).partitions]
+    assert listed == (expected if release == "3.9" else sorted(expected))

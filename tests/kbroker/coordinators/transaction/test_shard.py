@@ -283,3 +283,19 @@ def test_only_3_9_reports_a_final_error_while_markers_are_written(release, act, 
     with pytest.raises(RequestError) as raised:
         act(coordinator, producer)
     assert raised.value.code is (in_3_9 if release == "3.9" else ErrorCode.CONCURRENT_TRANSACTIONS)
+
+
+@pytest.mark.parametrize("release", ["3.9", "4.3", DEFAULT.name])
+def test_only_3_9_keeps_the_start_time_after_init_producer_id_until_it_reloads(release):
+    coordinator = Coordinator(0, release)
+    producer = coordinator.init(None)
+    assert coordinator.current.started_ms == -1
+    coordinator.join(producer)
+    coordinator.end(producer, is_commit=True)
+    coordinator.complete()
+    for _ in range(2):
+        coordinator.init(None)
+        expected = coordinator.now.wall_ms if release == "3.9" else -1
+        assert coordinator.current.started_ms == expected
+    coordinator.load()
+    assert coordinator.current.started_ms == -1

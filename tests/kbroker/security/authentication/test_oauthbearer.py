@@ -75,13 +75,18 @@ async def test_only_a_valid_signed_token_is_accepted(tmp_path):
             assert not await is_accepted(rig, tmp_path, token)
 
 
-async def test_release_3_9_needs_only_a_jwks_url_and_then_refuses_tokens_with_an_audience(tmp_path):
+@pytest.mark.parametrize(("release", "package"), [("3.9", "secured."), ("4.3", "")])
+async def test_before_4_4_a_jwks_url_is_enough_and_tokens_with_an_audience_are_refused(
+    tmp_path, release, package
+):
     (tmp_path / "jwks").write_text(jwks())
+    url = (tmp_path / "jwks").as_uri()
     settings = {
-        "kbroker.release": "3.9",
-        "sasl.oauthbearer.jwks.endpoint.url": (tmp_path / "jwks").as_uri(),
+        "kbroker.release": release,
+        "sasl.oauthbearer.jwks.endpoint.url": url,
+        "kbroker.oauthbearer.allowed.urls": "" if release == "3.9" else url,
         "listener.name.in.oauthbearer.sasl.server.callback.handler.class": "org.apache.kafka."
-        "common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
+        f"common.security.oauthbearer.{package}OAuthBearerValidatorCallbackHandler",
         "connection.failed.authentication.delay.ms": "0",
     }
     async with running("SASL_PLAINTEXT", settings) as rig:
