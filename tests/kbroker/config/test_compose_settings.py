@@ -177,6 +177,21 @@ def test_bitnamis_users_are_set_for_the_listeners_of_their_role(config, tmp_path
     assert caplog.messages[-1].endswith("default password: controller_user")
 
 
+@pytest.mark.parametrize(("explicit", "expected"), [("broker", "broker"), ("", "client")])
+def test_bitnamis_explicit_inter_broker_password_wins_over_the_same_users_client_password(
+    config, explicit, expected
+):
+    found = config(
+        **SASL,
+        CLIENT_USERS="a",
+        CLIENT_PASSWORDS="client",
+        INTER_BROKER_USER="a",
+        INTER_BROKER_PASSWORD=explicit,
+    )
+    assert options(found, "in") == {"username": "a", "password": expected, "user_a": expected}
+    assert options(found, "out") == {"user_a": "client"}
+
+
 def test_bitnami_needs_a_password_for_each_user(config):
     with pytest.raises(UserError, match="one password for each"):
         config(**SASL, CLIENT_USERS="a,b", CLIENT_PASSWORDS="1")
