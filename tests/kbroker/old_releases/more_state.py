@@ -86,18 +86,23 @@ def registry(url, content=None):
         return json.load(response)
 
 
-async def fill(port, login_port):
+async def fill(port, login_port, *, has_new_groups):
     async with asking(port) as ask:
         users = parse_users(f"{SCRAM}=[name=alice,password={PASSWORD}]")
         await ask(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, upsertions=users, deletions=[])
         denial = acl("READ", "latest", permission_type=Permission.DENY)
         await ask(creation_request([acl("READ", "*"), denial]))
         await ask(alteration_request({"user": "alice"}, {"producer_byte_rate": 1e6}))
-        await ask(ApiKey.INCREMENTAL_ALTER_CONFIGS, resource_type=4, resource_name="1", **FORBIDDEN)
-        await _fill_groups(ask)
+        if has_new_groups:
+            await _fill_groups(ask)
     async with asking(login_port, login(SCRAM)) as ask:
         owner = {"owner_principal_type": None, "owner_principal_name": None}
         await ask(ApiKey.CREATE_DELEGATION_TOKEN, renewers=[], **owner)
+
+
+async def store_forbidden_value(port):
+    async with asking(port) as ask:
+        await ask(ApiKey.INCREMENTAL_ALTER_CONFIGS, resource_type=4, resource_name="1", **FORBIDDEN)
 
 
 async def _fill_groups(ask):
@@ -173,6 +178,8 @@ async def observe(port, login_port):
 async def _observe_groups(ask):
     listed = await ask(ApiKey.LIST_GROUPS)
     seen = {"groups": sorted([each.group_id, each.group_type] for each in listed.groups)}
+    if all(kind == "classic" for _, kind in seen["groups"]):  # data of Kafka 3.9
+        return seen
     for key, name in (
         (ApiKey.CONSUMER_GROUP_DESCRIBE, "consumers"),
         (ApiKey.SHARE_GROUP_DESCRIBE, "workers"),

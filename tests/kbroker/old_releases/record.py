@@ -1,8 +1,11 @@
-"""Records the data directories of a release: `python -m tests.kbroker.old_releases.record COMMIT`.
+"""Records the data directories of a release, with a clean install of its commit.
 
-COMMIT.tar.xz gets `killed/`, as a crash leaves it, `stopped/`, after a clean stop, and `seen.json`,
-which is what a stock client saw of that release. From a967a02 on, `more.json` has what
-more_state.py observes.
+    python -m tests.kbroker.old_releases.record COMMIT [KAFKA_RELEASE]
+
+COMMIT.tar.xz, or COMMIT-as-KAFKA_RELEASE.tar.xz, gets `killed/`, as a crash leaves it, `stopped/`,
+after a clean stop, and `seen.json`, which is what a stock client saw of that release. From a967a02
+on, `more.json` has what more_state.py observes, and from a59a9a0 on, `later.json` has what
+later_state.py does.
 """
 
 import json
@@ -14,6 +17,7 @@ import sys
 import tarfile
 import tempfile
 import time
+from functools import partial
 from pathlib import Path
 
 import trio
@@ -23,7 +27,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource
 from kbroker.registry import REGISTRY_URL_VARIABLE
 from tests.kit.ports import free_ports
 
-from . import more_state
+from . import later_state, more_state
 
 TIMEOUT_S = 120
 SETTINGS = {
@@ -40,6 +44,7 @@ TOPICS = ("orders:2:retention.ms=-1", "latest:1:cleanup.policy=compact")
 PARTITIONS = (("orders", 0), ("orders", 1), ("latest", 0))
 WITHOUT_TRANSACTIONS = ("987d2f2",)
 WITHOUT_MORE_STATE = ("987d2f2", "845df91")
+WITHOUT_LATER_STATE = (*WITHOUT_MORE_STATE, "a967a02")
 
 
 def observe(bootstrap):
@@ -93,29 +98,49 @@ def fill(bootstrap, commit):
             end(TIMEOUT_S)
 
 
-def record(commit, source, output):
+def install(commit, source):
+    """Install a commit into a new environment, and return the path of its `kbroker`."""
     archive = subprocess.check_output(["git", "archive", commit])
     subprocess.run(["tar", "-xC", source], input=archive, check=True)
+    subprocess.run([sys.executable, "-m", "venv", f"{source}/.venv"], check=True)
+    pip = [f"{source}/.venv/bin/pip", "install", "--quiet", f"{source}[registry,security]"]
+    subprocess.run(pip, check=True)
+    return f"{source}/.venv/bin/kbroker"
+
+
+def record_more(commit, release, ports, url, output):
+    trio.run(partial(more_state.fill, *ports, has_new_groups=release != "3.9"))
+    more_state.fill_registry(url)
+    if commit in WITHOUT_LATER_STATE:
+        trio.run(more_state.store_forbidden_value, ports[0])
+    else:
+        registered = later_state.register_schemas(url)
+        schemas = later_state.observe_schemas(url, registered)
+        later = [trio.run(later_state.fill, ports[0]), registered, schemas]
+        Path(output, "later.json").write_text(json.dumps(later))
+    more = [trio.run(more_state.observe, *ports), more_state.observe_registry(url)]
+    Path(output, "more.json").write_text(json.dumps(more))
+
+
+def record(program, output, commit, release=None):
     has_more, ports = commit not in WITHOUT_MORE_STATE, free_ports(2)
     settings, topics, option = SETTINGS, TOPICS, "--listen=127.0.0.1:0"
     if has_more:
         settings, topics = settings | more_state.settings(*ports), topics + more_state.TOPICS
         option = "--registry=127.0.0.1:0"
-    words = ["serve", option, f"--data={output}/stopped"]
+    if commit not in WITHOUT_LATER_STATE:
+        topics += later_state.TOPICS
+    words = ["serve", option, f"--data={output}/stopped", *([f"--as={release}"] if release else [])]
     words += [f"--topic={each}" for each in topics]
     words += [f"--set={key}={value}" for key, value in settings.items()]
-    command = [sys.executable, "-m", "kbroker", *words]
-    with subprocess.Popen(command, cwd=source, stdout=subprocess.PIPE, text=True) as broker:
+    with subprocess.Popen([program, *words], stdout=subprocess.PIPE, text=True) as broker:
         try:
             if has_more:
                 url = broker.stdout.readline().strip().removeprefix(f"{REGISTRY_URL_VARIABLE}=")
             bootstrap = broker.stdout.readline().split()[-1].split(",")[0]
             fill(bootstrap, commit)
             if has_more:
-                trio.run(more_state.fill, *ports)
-                more_state.fill_registry(url)
-                more = [trio.run(more_state.observe, *ports), more_state.observe_registry(url)]
-                Path(output, "more.json").write_text(json.dumps(more))
+                record_more(commit, release, ports, url, output)
             Path(output, "seen.json").write_text(json.dumps(observe(bootstrap)))
             time.sleep(2)  # for the checkpoints
             broker.send_signal(signal.SIGSTOP)
@@ -123,11 +148,12 @@ def record(commit, source, output):
         finally:
             broker.send_signal(signal.SIGCONT)
             broker.terminate()
-    with tarfile.open(Path(__file__).with_name(f"{commit}.tar.xz"), "w:xz") as tar:
+    archive = f"{commit}-as-{release}" if release else commit
+    with tarfile.open(Path(__file__).with_name(f"{archive}.tar.xz"), "w:xz") as tar:
         for name in sorted(os.listdir(output)):
             tar.add(f"{output}/{name}", name)
 
 
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as source, tempfile.TemporaryDirectory() as output:
-        record(sys.argv[1], source, output)
+        record(install(sys.argv[1], source), output, *sys.argv[1:])

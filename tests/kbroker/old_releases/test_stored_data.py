@@ -3,17 +3,21 @@
 import json
 import re
 import tarfile
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 import trio
 from confluent_kafka import Producer
 
+from kbroker.storage.producer_snapshot import decode_snapshot
 from kbroker.testing import broker
 from tests.kit.ports import free_ports
 
-from . import more_state
+from . import later_state, more_state
 from .record import SETTINGS, TIMEOUT_S, observe
+
+GROUP_TYPES = {"classic", "consumer", "share", "streams"}
 
 
 def unpack(release, folder):
@@ -47,23 +51,57 @@ def test_data_of_an_old_release_reads_back_unchanged_and_accepts_new_records(
         assert_records_are_whole(kafka.bootstrap, tmp_path)
 
 
+@contextmanager
+def opened(folder, ending, release=None):
+    """Start a broker and check the recorded state. Yield it, the port and the registry's URL."""
+    state, schemas = json.loads((folder / "more.json").read_text())
+    ports = free_ports(2)
+    settings = {**SETTINGS, **more_state.settings(*ports), "log.dirs": str(folder / ending)}
+    with broker(settings=settings, registry=True, release=release) as kafka:
+        assert_records_are_whole(f"127.0.0.1:{ports[0]}", folder)
+        assert trio.run(more_state.observe, *ports) == state
+        for now, then in zip(more_state.observe_registry(kafka.registry_url), schemas, strict=True):
+            assert then.items() <= now.items()
+        yield state, ports[0], kafka.registry_url
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("ending", ["stopped", "killed"])
 def test_users_acls_quotas_tokens_groups_and_schemas_of_a967a02_open_whole(
     tmp_path, caplog, ending
 ):
     unpack("a967a02", tmp_path)
-    state, schemas = json.loads((tmp_path / "more.json").read_text())
-    assert {kind for _, kind in state["groups"]} == {"classic", "consumer", "share", "streams"}
-    ports = free_ports(2)
-    settings = {**SETTINGS, **more_state.settings(*ports), "log.dirs": str(tmp_path / ending)}
-
-    with broker(settings=settings, registry=True) as kafka:
-        assert_records_are_whole(f"127.0.0.1:{ports[0]}", tmp_path)
-        assert trio.run(more_state.observe, *ports) == state
-        for now, then in zip(more_state.observe_registry(kafka.registry_url), schemas, strict=True):
-            assert then.items() <= now.items()
+    with opened(tmp_path, ending) as (state, _, _):
+        assert {kind for _, kind in state["groups"]} == GROUP_TYPES
 
     # The stored dynamic value of kbroker.scram.users has created no user.
     assert state["users"] == ["alice"]
     assert re.search(r"dynamic values .* are ignored.*: kbroker\.scram\.users", caplog.text)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("ending", ["stopped", "killed"])
+@pytest.mark.parametrize(
+    ("archive", "release", "group_types"),
+    [
+        ("a59a9a0", "4.4", GROUP_TYPES),
+        ("a59a9a0-as-3.9", "3.9", {"classic"}),
+        ("a59a9a0-as-3.9", "4.4", {"classic"}),
+    ],
+)
+def test_data_of_a59a9a0_opens_whole_with_its_producers_and_schema_guids(
+    tmp_path, archive, release, group_types, ending
+):
+    unpack(archive, tmp_path)
+    producer_id, registered, schemas = json.loads((tmp_path / "later.json").read_text())
+    (snapshot,) = tmp_path.glob(f"stopped/{later_state.TOPIC}-0/*.snapshot")
+    assert len(decode_snapshot(snapshot.read_bytes(), snapshot.name)) == later_state.BATCHES
+
+    with opened(tmp_path, ending, release) as (state, port, url):
+        assert {kind for _, kind in state["groups"]} == group_types
+        for now, then in zip(later_state.observe_schemas(url, registered), schemas, strict=True):
+            assert then.items() <= now.items()
+        assert later_state.register_schemas(url) == registered
+        # Any of the five batches may be unacknowledged. A retry gets its old offset.
+        sequences = list(range(later_state.BATCHES + 1))
+        assert trio.run(later_state.produce, port, producer_id, sequences) == sequences
