@@ -7,8 +7,7 @@ a header, a byte of 1 and a 16-byte GUID. For Protobuf, the indexes of the messa
 from __future__ import annotations
 
 import json
-from contextlib import closing
-from functools import lru_cache
+from contextlib import closing, contextmanager
 from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from typing import TYPE_CHECKING, Final
@@ -19,16 +18,18 @@ import trio
 
 from kbroker.local.inputs import UserError
 
+from .budget import Budget, TooCostly, within
+from .cache import SizedCache
 from .errors import RegistryError
-from .formats import CACHED_MAX, parse
+from .formats import parse_source, source_of
 from .login import LOGIN_VARIABLE, basic_credentials, configured_login
 from .schema import SCHEMA_BYTES_MAX, compact_json, schema_from
 from .subjects import context_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Iterator
 
-    from .formats.parsed import Parsed
+    from .formats import Source
     from .schema import Reference, Schema
     from .state import State
     from .store import Store
@@ -37,6 +38,8 @@ ID_BYTES: Final = 5
 GUID_BYTES: Final = 17
 TIMEOUT_S: Final = 30.0
 RESPONSE_BYTES_MAX: Final = 8 * SCHEMA_BYTES_MAX
+FETCHED_BYTES_MAX: Final = 32 << 20
+_ENTRY_BYTES: Final = 1024
 
 
 class Unreachable(ValueError):
@@ -45,17 +48,21 @@ class Unreachable(ValueError):
 
 async def decode_stored(store: Store, content: bytes, header: bytes | None = None) -> str | None:
     """Decode like `Decoder.decode`, with the registry of this process."""
+    if not _is_framed(content, header):
+        return None
+    schema_id, payload = _split(content, header)
 
-    def decode(state: State) -> str:
-        def find(schema_id: int | str) -> Parsed:
-            return parse(state.using(schema_id)[0].resolvable(), state.resolve)
-
-        return _decode(content, header, find)
+    def find(state: State) -> Source:
+        with _explained(schema_id):
+            return source_of(state.using(schema_id)[0].resolvable(), state.resolve)
 
     try:
-        return await store.read(decode) if _is_framed(content, header) else None
+        source = await store.read(find)
     except RegistryError as error:
         raise ValueError(str(error)) from error
+    # Not in `read`, where the registry's requests would wait for it.
+    with _explained(schema_id):
+        return await trio.to_thread.run_sync(_decode, source, payload, abandon_on_cancel=True)
 
 
 class Decoder:
@@ -77,20 +84,25 @@ class Decoder:
         self._url = parts._replace(netloc=address)  # messages show it
         login = unquote_to_bytes(given) or configured_login()
         self._headers = {"Authorization": f"Basic {basic_credentials(login)}"} if login else {}
-        self._find = lru_cache(CACHED_MAX)(self._fetch)
+        self._sources = SizedCache(self._fetch, FETCHED_BYTES_MAX)
 
     def decode(self, content: bytes, header: bytes | None = None) -> str | None:
         """Return JSON text, or None if there is no schema id. Blocks. Raises ValueError."""
-        return _decode(content, header, self._find) if _is_framed(content, header) else None
+        if not _is_framed(content, header):
+            return None
+        schema_id, payload = _split(content, header)
+        with _explained(schema_id):
+            return _decode(self._sources.get(schema_id), payload)
 
     async def decode_in_thread(self, content: bytes, header: bytes | None = None) -> str | None:
         if not _is_framed(content, header):
             return None
         return await trio.to_thread.run_sync(self.decode, content, header, abandon_on_cancel=True)
 
-    def _fetch(self, schema_id: int | str) -> Parsed:
+    def _fetch(self, schema_id: int | str) -> tuple[Source, int]:
         kind = "guids" if isinstance(schema_id, str) else "ids"
-        return parse(self._get(f"/schemas/{kind}/{schema_id}"), self._resolve)
+        source = source_of(self._get(f"/schemas/{kind}/{schema_id}"), self._resolve)
+        return source, _ENTRY_BYTES + source.size
 
     def _resolve(self, reference: Reference) -> Schema:
         subject = quote(reference.subject, safe="")
@@ -130,8 +142,9 @@ def _is_framed(content: bytes, header: bytes | None) -> bool:
     return len(content) >= ID_BYTES and content[0] == 0 and any(content[1:ID_BYTES])
 
 
-def _split(framed: bytes, available: int) -> tuple[int | str, bytes]:
-    """Separate the id, which must be within the first `available` bytes, from what follows."""
+def _split(content: bytes, header: bytes | None) -> tuple[int | str, bytes]:
+    """Separate the id, which must be within the header if there is one, from the payload."""
+    framed, available = (header or b"") + content, len(content if header is None else header)
     if available >= ID_BYTES and framed[0] == 0:
         return int.from_bytes(framed[1:ID_BYTES]), framed[ID_BYTES:]
     if available >= GUID_BYTES and framed[0] == 1:
@@ -139,15 +152,20 @@ def _split(framed: bytes, available: int) -> tuple[int | str, bytes]:
     raise ValueError("Cannot decode: the header has neither a schema id nor a GUID.")
 
 
-def _decode(content: bytes, header: bytes | None, find: Callable[[int | str], Parsed]) -> str:
-    schema_id, payload = _split(
-        (header or b"") + content, len(content if header is None else header)
-    )
+def _decode(source: Source, payload: bytes) -> str:
+    parsed = parse_source(source)
+    with within(Budget(len(payload))):
+        text = compact_json(parsed.decode(payload))
+    return text.encode(errors="backslashreplace").decode()  # JSON allows unpaired surrogates
+
+
+@contextmanager
+def _explained(schema_id: int | str) -> Iterator[None]:
+    """Turn the failure to decode one record into a ValueError that names the schema."""
     try:
-        text = compact_json(find(schema_id).decode(payload))
+        yield
     except Unreachable:
         raise
     except (ValueError, RecursionError, RegistryError) as error:
-        reason = str(error).rstrip(".")
+        reason = (error.reason if isinstance(error, TooCostly) else str(error)).rstrip(".")
         raise ValueError(f"Cannot decode with schema {schema_id}: {reason:.300}.") from error
-    return text.encode(errors="backslashreplace").decode()  # JSON allows unpaired surrogates

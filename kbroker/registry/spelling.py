@@ -56,9 +56,9 @@ def avro_structure(schema: Schema, resolve: Resolve) -> str:
 
 
 def _flattened(node: Any, namespace: str, definitions: Fields) -> Any:
-    """Replace each named Avro type with its full name, and move it to `definitions`."""
+    """Replace each named Avro type with its `_key`, and move it to `definitions`."""
     if isinstance(node, str):
-        return node if node in _PRIMITIVES or "." in node else f"{namespace}.{node}"
+        return node if node in _PRIMITIVES else _key(node, namespace)
     if isinstance(node, list):
         return [_flattened(each, namespace, definitions) for each in node]
     if len(node) == 1:
@@ -70,8 +70,7 @@ def _flattened(node: Any, namespace: str, definitions: Fields) -> Any:
     if kind not in _NAMED:
         return node
     own, name = node.pop("namespace", None), node.pop("name")
-    if "." not in name:
-        name = f"{namespace if own is None else own}.{name}"
+    name = _key(name, namespace if own is None else _digest(str(own)))
     if kind in ("record", "error"):
         inner = name.rpartition(".")[0]
         node["fields"] = [
@@ -79,3 +78,13 @@ def _flattened(node: Any, namespace: str, definitions: Fields) -> Any:
         ]
     definitions[name] = node
     return name
+
+
+def _key(name: str, namespace_digest: str) -> str:
+    """Return a full name with the digest of its namespace, which may be long, in its place."""
+    own, dot, simple = name.rpartition(".")
+    return f"{_digest(own) if dot else namespace_digest}.{simple}"
+
+
+def _digest(namespace: str) -> str:
+    return namespace and hashlib.sha256(namespace.encode(errors="surrogatepass")).hexdigest()

@@ -5,10 +5,11 @@ The state changes only in `replay`.
 
 from __future__ import annotations
 
+import json
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from .errors import Code, InvalidSchema, RegistryError
-from .schema import LATEST, Fields, Reference, Schema, schema_from
+from .schema import LATEST, Fields, Reference, Schema, compact_json, schema_from
 from .spelling import outline
 from .subjects import DEFAULT_CONTEXT, GLOBAL_CONTEXT, context_of, in_context, is_within
 
@@ -22,6 +23,15 @@ DEFAULTS: Final[dict[str, Fields]] = {
     MODE: {"mode": "READWRITE"},
 }
 GLOBAL_SCOPE: Final = in_context(GLOBAL_CONTEXT, "")
+# Replaying a malformed record raises one of these.
+REPLAY_ERRORS: Final = (
+    ValueError,
+    LookupError,
+    TypeError,
+    AttributeError,
+    RecursionError,
+    RegistryError,
+)
 
 
 class Version(NamedTuple):
@@ -72,6 +82,17 @@ def writer_record(writer: str | None, last_ids: dict[str, int]) -> Record:
     return {"keytype": "NOOP", "magic": 0}, value
 
 
+def check_readable(records: list[Record]) -> None:
+    """Raise RegistryError unless each record, once stored, would be replayed and not skipped."""
+    scratch = State()
+    try:
+        for record in records:
+            scratch.replay(*json.loads(compact_json(record).encode()))
+    except REPLAY_ERRORS as error:
+        message = f"The change was not stored, because it could not be read back: {error}"
+        raise RegistryError(Code.STORE_FAILED, message) from error
+
+
 def _scope(key: Any) -> str | None:
     """Return the subject of a key. Confluent's registry may leave it out if it is null."""
     subject = key.get("subject")
@@ -95,12 +116,14 @@ class State:
         self.writer: str | None = None
 
     def replay(self, key: object, value: Fields | None, timestamp_ms: int | None = None) -> None:
-        """Apply a record. Raises ValueError or RegistryError if it is not a registry's."""
+        """Apply a record. Raises one of REPLAY_ERRORS if it is not a registry's."""
         match key, value:
             case {"keytype": "SCHEMA", "subject": str(subject), "version": int(number)}, None:
                 self._remove(subject, number)
             case {"keytype": "SCHEMA"}, {"subject": str(), "version": int(), "id": int()}:
                 assert value is not None
+                # A client has this id even if the schema turns out to be unreadable.
+                self._count_id(context_of(value["subject"]), value["id"])
                 place = value["subject"], value["version"], value["id"]
                 flags = bool(value.get("deleted")), bool(value.get("canonical"))
                 self._add(Version(*place, schema_from(value), *flags, timestamp_ms))
@@ -211,7 +234,6 @@ class State:
         for index, key in indexes:
             index.setdefault(key, {})[version.subject, version.number] = version
         self.contexts.add(version.context)
-        self._count_id(version.context, version.id)
 
     def _remove(self, subject: str, number: int) -> None:
         version = self.subjects.get(subject, {}).pop(number, None)

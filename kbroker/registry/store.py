@@ -28,9 +28,10 @@ from kbroker.wire.messages.describe_configs import (
     DescribeConfigsResponse,
 )
 
+from .budget import Budget, within
 from .errors import Code, RegistryError
 from .schema import compact_json
-from .state import Record, State, writer_record
+from .state import REPLAY_ERRORS, Record, State, check_readable, writer_record
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable
@@ -82,6 +83,7 @@ class Store:
                 result, records = await self._call(decide)
                 if not records:
                     return result
+                await trio.to_thread.run_sync(check_readable, records)
                 async with self._connected() as cluster:
                     await self._synchronize(cluster)
                     if basis == (self._source, self._position):
@@ -91,7 +93,8 @@ class Store:
 
     async def _call(self, function: Callable[[State], T]) -> T:
         async with self._state_lock:
-            return await trio.to_thread.run_sync(function, self._state)
+            with within(Budget()):  # the thread inherits it
+                return await trio.to_thread.run_sync(function, self._state)
 
     async def _load(self) -> None:
         if self._loaded_at != self._hub.resets:
@@ -172,7 +175,7 @@ class Store:
             is_fenced = writer is not None and self._state.writer not in (None, writer.decode())
             if not is_fenced or key["keytype"] == "NOOP":
                 self._state.replay(key, value, record.timestamp_ms)
-        except (ValueError, LookupError, TypeError, RecursionError, RegistryError) as error:
+        except REPLAY_ERRORS as error:
             logger.warning(
                 "Skipping the record at offset %d of %s: %s", record.offset, TOPIC, error
             )

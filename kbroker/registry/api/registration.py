@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.registry import contracts
+from kbroker.registry.budget import TooCostly
 from kbroker.registry.contracts import VERSION_PROPERTY, property_of
 from kbroker.registry.errors import Code, InvalidSchema, RegistryError, unsupported
 from kbroker.registry.formats import incompatibilities, parse
@@ -122,9 +123,16 @@ def _given_schema(call: Call, subject: str, fallback: Version | None = None) -> 
 
 def _canonical(call: Call, schema: Schema, subject: str) -> Schema:
     """Return a schema as it would be stored. This does not check it as a new one."""
-    parsed = parse(schema.in_context(context_of(subject)), call.state.resolve)
+    try:
+        parsed = parse(schema.in_context(context_of(subject)), call.state.resolve)
+    except TooCostly:
+        if schema.guid() in call.state.guids:  # an earlier release stored this very text
+            return schema
+        raise
     normalizes = call.flag("normalize") or call.config.get("normalize")
     text = parsed.normalized() if normalizes else parsed.text
+    if not text.strip():
+        raise InvalidSchema("it declares nothing, so its canonical text would be empty.")
     check_size(text)
     return schema._replace(text=text)
 

@@ -8,12 +8,13 @@ import struct
 import warnings
 from datetime import date, time
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
 from avro.errors import AvroException, IgnoredLogicalType
 from avro.io import BinaryDecoder, DatumReader
-from avro.schema import Schema, make_avsc_object
+from avro.schema import EnumSchema, RecordSchema, Schema, UnionSchema, make_avsc_object
 
+from kbroker.registry.budget import Budget, spend, within
 from kbroker.registry.schema import compact_json, load_json
 
 from .avro_compatibility import Comparison
@@ -22,11 +23,13 @@ from .avro_text import Printer
 from .parsed import Mode
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
+    from decimal import Decimal
 
     from .parsed import Imports
 
-VALUES_MAX: Final = 200_000  # in a record: a few bytes can announce an endless array of nulls
+T = TypeVar("T")
+
 # The library lets Python's own errors through when its input has an unexpected shape.
 _ERRORS: Final = (AvroException, TypeError, AttributeError, LookupError, ArithmeticError)
 
@@ -35,6 +38,7 @@ class AvroSchema:
     """See `Parsed`."""
 
     def __init__(self, text: str, imports: Imports, mode: Mode) -> None:
+        self._input_bytes = len(text) + sum(len(each) for _, each in imports)
         try:
             self._parse(Parser(), text, imports, mode)
         except ValueError:
@@ -65,14 +69,16 @@ class AvroSchema:
     def _schema(self) -> Schema:
         # Unknown logical types are valid, but a test's filters can turn the warning into an error.
         warnings.simplefilter("ignore", IgnoredLogicalType)
-        return make_avsc_object(_for_decoding(self._root, {}), validate_enum_symbols=False)
+        with within(Budget(self._input_bytes)):  # the first record costs no more than the others
+            described = _for_decoding(self._root, {})
+        return make_avsc_object(described, validate_enum_symbols=False)
 
     def decode(self, payload: bytes) -> object:
         if self._root.kind == "bytes":  # serializers write these without a length
             return _json_value(payload)
         stream = io.BytesIO(payload)
         try:
-            value = _BoundedReader(self._schema).read(BinaryDecoder(stream))
+            value = _BoundedReader(self._schema).read(_BoundedDecoder(stream))
         except (*_ERRORS, struct.error) as error:
             raise ValueError(str(error)) from error
         if stream.read(1):
@@ -93,6 +99,7 @@ def _for_decoding(node: Type, names: dict[Type, str]) -> Any:
     if node.name:
         found["name"] = names[node] = f"T{len(names)}"
     if node.kind == "record":
+        spend(len(node.fields) ** 2 // 256)  # the library compares each name with the others
         found["fields"] = [
             {"name": each.name, "type": _for_decoding(each.type, names)} for each in node.fields
         ]
@@ -105,17 +112,44 @@ def _for_decoding(node: Type, names: dict[Type, str]) -> Any:
     return found
 
 
+class _BoundedDecoder(BinaryDecoder):
+    def read_decimal_from_fixed(self, precision: int, scale: int, size: int) -> Decimal:
+        spend(size * size // 1024)  # converting it takes quadratic time
+        return super().read_decimal_from_fixed(precision, scale, size)
+
+
 class _BoundedReader(DatumReader):
-    _count = 0
+    """Counts values, since four bytes announce a million nulls, and names, which are printed."""
+
+    def read_enum(
+        self, writers_schema: EnumSchema, readers_schema: EnumSchema, decoder: BinaryDecoder
+    ) -> str:
+        # The library would also search the reader's symbols, which are the same.
+        symbol = _chosen(writers_schema.symbols, decoder)
+        spend(0, len(symbol))
+        return symbol
+
+    def read_union(
+        self, writers_schema: UnionSchema, readers_schema: UnionSchema, decoder: BinaryDecoder
+    ) -> object:
+        # The library's error for a wrong index would print the schemas.
+        branch = _chosen(writers_schema.schemas, decoder)
+        return self.read_data(branch, branch, decoder)
 
     def read_data(
         self, writers_schema: Schema, readers_schema: Schema, decoder: BinaryDecoder
     ) -> object:
-        self._count += 1
-        if self._count > VALUES_MAX:
-            raise ValueError(f"it has more than {VALUES_MAX} values")
+        if isinstance(writers_schema, RecordSchema):
+            spend(0, sum(len(each.name) for each in writers_schema.fields))
+        spend(3)
         # Without schema resolution, which could pick another branch of a union.
         return super().read_data(writers_schema, writers_schema, decoder)
+
+
+def _chosen(choices: Sequence[T], decoder: BinaryDecoder) -> T:
+    if not 0 <= (index := decoder.read_long()) < len(choices):
+        raise ValueError(f"an enum or a union has no index {index}")
+    return choices[index]
 
 
 def _json_value(value: object) -> object:

@@ -5,13 +5,14 @@ from __future__ import annotations
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
-from .avro_model import ELEMENT_KEYS, NO_DEFAULT, STEPS_MAX, Type
+from kbroker.registry.budget import spend
+
+from .avro_model import ELEMENT_KEYS, NO_DEFAULT, Type
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
 CONFLICTS_MAX: Final = 10
-FIELD_PAIRS_PER_STEP: Final = 200
 _ALSO_READS: Final = {
     "long": ("int",),
     "float": ("int", "long"),
@@ -22,24 +23,21 @@ _ALSO_READS: Final = {
 
 
 class Comparison:
-    """One comparison. Raises RecursionError if it is too deep or takes too many steps."""
+    """One comparison. Raises TooCostly, or RecursionError if it is too deep."""
 
     def __init__(self) -> None:
-        self._steps = 0
         self._known: dict[tuple[Type, Type], list[str]] = {}
 
     def check(self, reader: Type, writer: Type, path: str = "") -> list[str]:
         """List the first conflicts, each with Avro's name for its kind."""
-        self._step(1)
+        spend(3)
         if (pair := (reader, writer)) not in self._known:
             self._known[pair] = []  # a recursive type is compatible where it meets itself
+            names = len(reader.aliases) + len(reader.symbols) + len(writer.symbols)
+            spend(names // 8 + (len(reader.name) + len(writer.name) + len(path)) // 512)
             self._known[pair] = list(islice(self._conflicts(reader, writer, path), CONFLICTS_MAX))
+            spend(0, sum(map(len, self._known[pair])))
         return self._known[pair]
-
-    def _step(self, count: int) -> None:
-        self._steps += count
-        if self._steps > STEPS_MAX:
-            raise RecursionError
 
     def _conflicts(self, reader: Type, writer: Type, path: str) -> Iterator[str]:
         at, written = f"at {path or '/'}", writer.name or writer.kind
@@ -65,9 +63,10 @@ class Comparison:
             yield f"MISSING_ENUM_SYMBOLS {at}: the reader lacks {', '.join(sorted(lost))}"
 
     def _fields(self, reader: Type, writer: Type, path: str) -> Iterator[str]:
-        self._step(len(reader.fields) * len(writer.fields) // FIELD_PAIRS_PER_STEP)
+        spend(len(writer.fields) // 8)
         written = {each.name: each for each in writer.fields}
         for index, field in enumerate(reader.fields):
+            spend(1 + len(field.aliases) // 8)
             where = f"{path}/fields/{index}"
             sources = [written[name] for name in (field.name, *field.aliases) if name in written]
             if len(sources) > 1:

@@ -10,6 +10,7 @@ import re
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from kbroker.registry.budget import spend
 from kbroker.registry.schema import Fields, load_json
 
 from .parsed import Mode
@@ -17,7 +18,6 @@ from .parsed import Mode
 PRIMITIVES: Final = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
 NAMED: Final = ("record", "error", "enum", "fixed")
 ELEMENT_KEYS: Final = {"array": "items", "map": "values"}
-STEPS_MAX: Final = 200_000
 NO_DEFAULT: Final = object()
 # Other keys are properties. These are dropped from a type that has no use for them.
 _COMMON_KEYS: Final = {"type", "name", "doc", "aliases"}
@@ -62,7 +62,7 @@ class Parser:
         self.named: dict[str, Type] = {}
         self._mode = Mode.STORED
         self._defaulted: list[Field] = []
-        self._steps = 0
+        self._valid_namespaces: set[str] = set()
 
     def parse(self, text: str, mode: Mode) -> Type:
         """Return a schema's type. Raises ValueError if the mode does not accept it."""
@@ -70,6 +70,7 @@ class Parser:
         bare = _STRING_OR_COMMENT.sub(lambda m: m[1] or ("/*" if m[2] == "" else " "), text)
         self._require(bare.rstrip()[-1:] == text.rstrip()[-1:], "there is a comment after its end.")
         root = self._type(load_json(bare), "")
+        spend(len(self.named) // 16)
         for name, each in self.named.items():
             if not each.kind:
                 raise ValueError(f"the type '{name}' is not defined.")
@@ -124,8 +125,12 @@ class Parser:
         own = _text(node, "namespace")
         name = _full_name(_get(node, "name", str), outer if own is None else own)
         namespace, _, simple = name.rpartition(".")
-        for part in name.split(".") if self._mode is Mode.NEW else [simple]:
-            self._check_name(part)
+        if self._mode is Mode.NEW and namespace not in self._valid_namespaces:
+            spend(2 * name.count(".") + len(name) // 64)
+            for part in name.split("."):
+                self._check_name(part)
+            self._valid_namespaces.add(namespace)
+        self._check_name(simple)
         if name in PRIMITIVES:
             raise ValueError(f"a type may not be named '{name}'.")
         known = self.named.setdefault(name, Type("", name))
@@ -189,9 +194,7 @@ class Parser:
         return list(dict.fromkeys(aliases)) if is_valid else []
 
     def _fits(self, value: Any, expected: Type) -> bool:
-        self._steps += 1
-        if self._steps > STEPS_MAX:
-            raise ValueError(f"checking its defaults takes more than {STEPS_MAX} steps.")
+        spend(2)
         match expected.kind:
             case "union":
                 return any(self._fits(value, each) for each in expected.members)
@@ -233,6 +236,7 @@ def _without(node: Fields, keys: set[str]) -> Fields:
 
 
 def _full_name(name: str, namespace: str) -> str:
+    spend(0, len(name) + len(namespace))
     return (name if "." in name else f"{namespace}.{name}").removeprefix(".")
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from kbroker.registry.budget import spend
+
 from .avro_model import ELEMENT_KEYS, NAMED, NO_DEFAULT, PRIMITIVES, Field, Type
 from .json_text import print_json, sorted_keys
 
@@ -38,6 +40,8 @@ class Printer:
     def _type(self, node: Type, namespace: str) -> Any:
         if node.kind == "union":
             return [self._type(each, namespace) for each in node.members]
+        if node.name:
+            spend(len(namespace) // 512, len(node.name))
         if node.name in self._defined:
             is_hidden = "." not in node.name and f"{namespace}.{node.name}" in self._defined
             return f".{node.name}" if is_hidden else _relative(node.name, namespace)
@@ -121,6 +125,7 @@ def _typed(value: Any, node: Type) -> Any:
         case "map", dict():
             return {key: _typed(each, node.members[0]) for key, each in value.items()}
         case "record", dict():
+            spend(len(node.fields) // 16)
             given = (each for each in node.fields if each.name in value)
             return value | {each.name: _typed(value[each.name], each.type) for each in given}
     return value

@@ -8,21 +8,23 @@ writer's schema and "new" the reader's.
 from __future__ import annotations
 
 import re
+from decimal import Decimal
 from itertools import islice
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 import re2
+
+from kbroker.registry.budget import spend
 
 from .json_model import COMBINED, Node, value_key
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Iterator
 
     from kbroker.registry.schema import Fields
 
 Conflict: TypeAlias = tuple[str, str]  # its kind, and its path below the compared schemas
 
-STEPS_MAX: Final = 200_000
 CONFLICTS_MAX: Final = 10
 _ANYTHING: Final = ("true", "empty")
 _TRUE: Final = Node("true")
@@ -45,11 +47,13 @@ _BOUNDS: Final = {
 
 
 class Comparison:
-    """One comparison. Raises RecursionError if it is too deep or takes too many steps."""
+    """One comparison. Raises TooCostly, or RecursionError if it is too deep."""
 
     def __init__(self, *, is_lenient: bool) -> None:
         self._tolerated = _TOLERATED if is_lenient else ()
-        self._steps = 0
+        self._identities: dict[Node, tuple[str, str]] = {}
+        self._value_keys: dict[Node, set[str]] = {}
+        self._patterns: dict[str, Any] = {}
         self._known: dict[tuple[Node, Node], list[Conflict]] = {}
         self._assumed: list[tuple[Node, Node]] = []
 
@@ -64,16 +68,27 @@ class Comparison:
                 return ["compatibility cannot be decided for a pattern in patternProperties"]
             if conflicts or not any(self._known[pair] for pair in self._assumed):
                 return [f"{kind} at #{path or '/'}" for kind, path in conflicts]
+            spend(len(self._known) // 8)
             self._known = {pair: found for pair, found in self._known.items() if found}
             self._assumed.clear()
 
-    def _step(self, count: int = 1) -> None:
-        self._steps += count
-        if self._steps > STEPS_MAX:
-            raise RecursionError
+    def _identity(self, node: Node) -> tuple[str, str]:
+        """Identify a node among the members of a combination, where duplicates count once."""
+        if node not in self._identities:
+            self._identities[node] = node.kind, value_key(node.source)
+        return self._identities[node]
+
+    def _matches(self, pattern: str, name: str) -> bool:
+        if (compiled := self._patterns.get(pattern)) is None:
+            spend(len(pattern))
+            compiled = self._patterns[pattern] = re2.compile(pattern)
+            re2.purge()  # its own cache would keep 128 programs of up to 8 MB
+            spend(20 + compiled.programsize, 64 * compiled.programsize)
+        spend(3 + len(name) * compiled.programsize // 128)
+        return compiled.search(name) is not None
 
     def _check(self, old: Node, new: Node, path: str = "") -> list[Conflict]:
-        self._step()
+        spend(3)
         pair = _target(old), _target(new)
         if pair not in self._known:
             self._known[pair] = []
@@ -81,6 +96,7 @@ class Comparison:
             self._known[pair] = list(islice(found, CONFLICTS_MAX))
         elif not self._known[pair]:
             self._assumed.append(pair)
+        spend(0, sum(len(path) + len(below) for _, below in self._known[pair]))
         return [(kind, path + below) for kind, below in self._known[pair]]
 
     def _conflicts(self, old: Node, new: Node) -> Iterator[Conflict]:
@@ -90,7 +106,7 @@ class Comparison:
             if not self._may_change_kind(old, new):
                 yield "TYPE_CHANGED", ""
         elif old.kind in ("enum", "const"):
-            yield from _values(old, new)
+            yield from self._values(old, new)
         elif old.kind == "not":
             if self._check(new.members[0], old.members[0]):
                 yield "NOT_TYPE_EXTENDED", "/not"
@@ -103,6 +119,16 @@ class Comparison:
             elif old.kind == "array":
                 yield from self._items(old.keywords, new.keywords)
                 yield from self._remainder(old.keywords, new.keywords, "Items")
+
+    def _values(self, old: Node, new: Node) -> Iterator[Conflict]:
+        for each in (old, new):
+            if each not in self._value_keys:
+                values = each.source if each.kind == "enum" else [each.source]
+                self._value_keys[each] = set(map(value_key, values))
+        before, after = self._value_keys[old], self._value_keys[new]
+        spend(min(len(before), len(after)) // 16)
+        if not before <= after:
+            yield f"ENUM_ARRAY_{'NARROWED' if after < before else 'CHANGED'}", f"/{old.kind}"
 
     def _may_change_kind(self, old: Node, new: Node) -> bool:
         if old.kind == "false" or new.kind in _ANYTHING or (old.is_bytes and new.is_bytes):
@@ -121,7 +147,10 @@ class Comparison:
         ):
             yield "COMBINED_TYPE_CHANGED", ""
             return
-        before, after = ({m.identity: m for m in each.members}.values() for each in (old, new))
+        spend((len(old.members) + len(new.members)) // 4)
+        before, after = (
+            {self._identity(m): m for m in each.members}.values() for each in (old, new)
+        )
         if len(after) > len(before) and new.kind == "allOf":
             yield "PRODUCT_TYPE_EXTENDED", ""
         if len(after) < len(before) and old.kind != "allOf":
@@ -131,8 +160,9 @@ class Comparison:
         partners: dict[Node, Node] = {}
 
         def pair_off(member: Node, tried: set[Node]) -> bool:
+            spend(len(candidates[member]) // 8)
             for each in sorted(candidates[member], key=partners.__contains__):
-                self._step()
+                spend(1)
                 if each not in tried:
                     tried.add(each)
                     if each not in partners or pair_off(partners[each], tried):
@@ -145,8 +175,9 @@ class Comparison:
 
     def _properties(self, old: Fields, new: Fields) -> Iterator[Conflict]:
         before, after = (side.get("properties", {}) for side in (old, new))
+        spend((len(before) + len(after)) // 16)
         for name in before | after:
-            self._step()
+            spend(1 + len(name) // 512)
             path = f"/properties/{name}"
             is_required = name in new.get("required", ())
             lacks_default = is_required and name in after and not after[name].has_default
@@ -169,8 +200,7 @@ class Comparison:
         """Return the schema for a property that is not listed, as `_rest` does."""
         patterns = keywords.get("patternProperties", {})
         for pattern, schema in patterns.items():
-            self._step()
-            if re2.search(pattern, name):
+            if self._matches(pattern, name):
                 return schema  # type: ignore[no-any-return]
         rest = _rest(keywords, "Properties")
         return None if patterns and rest is _TRUE else rest
@@ -192,7 +222,7 @@ class Comparison:
         for key in ("dependencies", "dependentRequired", "dependentSchemas"):
             # Names and schemas are compared apart, under the keyword of either draft.
             for name, after in new.get(key, {}).items():
-                self._step()
+                spend(2 + len(name) // 512 + (len(after) // 16 if isinstance(after, set) else 0))
                 path, is_schema = f"/dependencies/{name}", isinstance(after, Node)
                 modern = "dependentSchemas" if is_schema else "dependentRequired"
                 before = (old.get("dependencies") or old.get(modern, {})).get(name)
@@ -211,6 +241,7 @@ class Comparison:
             yield "SCHEMA_ADDED", "/items"
         before, after = (side.get("prefixItems", []) for side in (old, new))
         for index in range(max(len(before), len(after))):
+            spend(1)
             path = f"/items/{index}"
             if index >= len(after):
                 yield from self._removed("ITEM", before[index], _rest(new, "Items"), path)
@@ -254,15 +285,6 @@ def _rest(keywords: Fields, what: str) -> Node | None:
     return None if rest.kind == "false" else rest
 
 
-def _values(old: Node, new: Node) -> Iterable[Conflict]:
-    before, after = (
-        set(map(value_key, each.source if each.kind == "enum" else [each.source]))
-        for each in (old, new)
-    )
-    if not before <= after:
-        yield f"ENUM_ARRAY_{'NARROWED' if after < before else 'CHANGED'}", f"/{old.kind}"
-
-
 def _constraints(kind: str, old: Fields, new: Fields) -> Iterator[Conflict]:
     """Compare the keywords that hold no schemas."""
     for key in (*_BOUNDS.get(kind, ()), "pattern", "multipleOf"):
@@ -278,6 +300,7 @@ def _tightening(key: str, old: Fields, new: Fields) -> str | None:
     if key not in old:
         return "ADDED"
     before, after = old[key], new[key]
+    spend(_digits(before) // 8 + _digits(after) // 8)
     if before == after:
         return None
     if key == "pattern":
@@ -293,6 +316,13 @@ def _tightening(key: str, old: Fields, new: Fields) -> str | None:
     if "min" in key.lower():
         return "INCREASED" if after > before else None
     return "DECREASED" if after < before else None
+
+
+def _digits(value: object) -> int:
+    """Estimate the length of a number, which takes time to convert for a comparison."""
+    if isinstance(value, int):
+        return value.bit_length() // 3
+    return len(str(value)) if isinstance(value, Decimal) else 0
 
 
 def _constant(keyword: str) -> str:

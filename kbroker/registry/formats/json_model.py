@@ -10,8 +10,9 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass, field
 from decimal import Decimal
-from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
+
+from kbroker.registry.budget import spend
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -73,15 +74,12 @@ class Node:
     has_default: bool = False
     is_bytes: bool = False  # for Kafka Connect
 
-    @cached_property
-    def identity(self) -> tuple[str, str]:
-        """Identify the node among the members of a combination, where duplicates count once."""
-        return self.kind, value_key(self.source)
-
 
 def value_key(value: Any) -> str:
     """Return a key that is equal for equal JSON values. As in Java, 1 differs from 1.0."""
-    return json.dumps(value, sort_keys=True, default=float)
+    key = json.dumps(value, sort_keys=True, default=float)
+    spend(3 + len(key) // 16, len(key))
+    return key
 
 
 class Loader:
@@ -160,6 +158,7 @@ class Loader:
                 members = [child(each) for each in source[key]]
                 if self._draft >= MODERN:
                     members = [m for e in members for m in (e.members if _is_group(e) else [e])]
+                spend(len(members) // 16)
                 parts.append(Node(key, source[key], members=members))
         if self._has(source, "not"):
             parts.append(Node("not", source["not"], members=[child(source["not"])]))

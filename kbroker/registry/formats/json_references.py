@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urljoin
 
@@ -11,6 +11,8 @@ from jsonschema.validators import SPECIFICATIONS
 from referencing import Specification
 from referencing.exceptions import Unresolvable
 from referencing.jsonschema import DRAFT4, DRAFT6, DRAFT7, DRAFT201909, DRAFT202012
+
+from kbroker.registry.budget import spend
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -38,21 +40,31 @@ class Scope:
 
     resolver: Any
     draft: int
+    uri_length: int  # no URI in the schema or its references is longer
 
     def enter(self, child: Any) -> Scope:
         """Return the scope of a subschema, which may have an id of its own."""
         resolver = self.resolver.in_subresource(_SPECIFICATIONS[self.draft].create_resource(child))
-        return self if resolver is self.resolver else Scope(resolver, self.draft)
+        if resolver is self.resolver:
+            return self
+        _spend_on_uri(self.uri_length)
+        return replace(self, resolver=resolver)
 
     def resolve(self, reference: str) -> tuple[Any, Scope] | None:
         """Return the target and its scope, or None if there is none."""
+        segments = reference.partition("#")[2].count("/")
+        spend(8 + segments * (2 + segments // 8 + self.uri_length // 32))
+        if not reference.startswith("#"):
+            _spend_on_uri(self.uri_length)
+        if not segments:  # a dynamic anchor is searched in each scope that led here
+            spend(2 * sum(1 for _ in self.resolver.dynamic_scope()))
         # Confluent lets `$defs` stand for `definitions`.
         for each in (reference, reference.replace("#/$defs/", "#/definitions/")):
             try:
                 found = self.resolver.lookup(each)
             except (Unresolvable, *_MALFORMED):
                 continue
-            return found.contents, Scope(found.resolver, self.draft)
+            return found.contents, replace(self, resolver=found.resolver)
         return None
 
 
@@ -63,12 +75,34 @@ def root_scope(document: Any, imports: dict[str, Any]) -> Scope:
     def resource(each: Any) -> Resource[Any]:
         return _SPECIFICATIONS[draft_of(each, draft)].create_resource(each)
 
+    ids: list[int] = []
+    own_length = _measure_ids(document, 0, ids)
+    lengths = [_measure_ids(each, own_length + len(name), ids) for name, each in imports.items()]
+    for length in (*ids, *lengths):
+        _spend_on_uri(length)
     root = resource(document)
     base = root.id() or ""
     resources = [(name, resource(each)) for name, each in imports.items()]
     resources += [(urljoin(base, name), each) for name, each in resources]
     registry = SPECIFICATIONS.with_resources([*resources, (base, root)]).crawl()
-    return Scope(registry.resolver(base), draft)
+    return Scope(registry.resolver(base), draft, max([own_length, *lengths]))
+
+
+def _measure_ids(node: Any, base_length: int, ids: list[int]) -> int:
+    """Add to `ids` how long each id can get when joined to those around it. Return the most."""
+    if isinstance(node, dict):
+        if given := [node[key] for key in ("$id", "id") if isinstance(node.get(key), str)]:
+            base_length += max(map(len, given))
+            ids.append(base_length)
+        node = list(node.values())
+    children = (
+        (each for each in node if isinstance(each, dict | list)) if type(node) is list else ()
+    )
+    return max((_measure_ids(each, base_length, ids) for each in children), default=base_length)
+
+
+def _spend_on_uri(length: int) -> None:
+    spend(8 + length // 32, length)
 
 
 def _tolerant(dialect: Specification[Any]) -> Specification[Any]:

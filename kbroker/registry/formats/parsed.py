@@ -21,7 +21,10 @@ class Mode(Enum):
 
 
 class Parsed(Protocol):
-    """A valid schema. Constructors take a text, its Imports and a Mode, and raise ValueError."""
+    """A valid schema. Constructors take a text, its Imports and a Mode, and raise ValueError.
+
+    Constructors and methods spend from the caller's budget, and may raise TooCostly.
+    """
 
     # Confluent's canonical text, which is stored, returned and compared in lookups.
     # It does not depend on the mode.

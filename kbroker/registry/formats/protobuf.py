@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Final, Self
 
 from google.protobuf.message import DecodeError
 
+from kbroker.registry.budget import Budget, within
+
 from .parsed import Mode
 from .protobuf_built_in import built_in_files, descriptor_class
 from .protobuf_compatibility import Comparison
@@ -36,6 +38,7 @@ class ProtobufSchema:
     """See `Parsed`."""
 
     def __init__(self, text: str, imports: Imports, mode: Mode) -> None:
+        self._input_bytes = len(text) + sum(len(each) for _, each in imports)
         is_stored = mode is Mode.STORED
         self._file = _read(text, is_stored=is_stored)
         self._files = dict(built_in_files(is_stored=is_stored))
@@ -74,7 +77,8 @@ class ProtobufSchema:
 
     @cached_property
     def _decoder(self) -> Decoder:
-        return Decoder(self._files, self._names, _OWN_PATH, counts_entries=self._counts_entries)
+        with within(Budget(self._input_bytes)):  # the first record costs no more than the others
+            return Decoder(self._files, self._names, _OWN_PATH, counts_entries=self._counts_entries)
 
 
 def _read(text: str, *, is_stored: bool) -> Block:

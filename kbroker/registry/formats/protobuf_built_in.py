@@ -11,6 +11,8 @@ from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message_factory import GetMessageClass
 
+from kbroker.registry.budget import within
+
 from .protobuf_from_descriptor import file_tree
 from .protobuf_parser import parse_file
 from .protobuf_to_descriptor import Builder
@@ -62,6 +64,7 @@ _CONFLUENT: Final = {
 
 
 @cache
+@within(None)  # the first schema costs no more than the others
 def built_in_files(*, is_stored: bool) -> dict[str, Block]:
     """Return the files by path. Callers must not change them."""
     stems = [f"google/{group}/{name}" for group, names in _GOOGLE.items() for name in names.split()]
@@ -73,6 +76,7 @@ def built_in_files(*, is_stored: bool) -> dict[str, Block]:
 
 
 @cache
+@within(None)
 def descriptor_class() -> Any:
     """Return a FileDescriptorProto class that knows Confluent's options, and no others."""
     files, pool = built_in_files(is_stored=False), DescriptorPool()

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from kbroker.registry.budget import spend
+
 from .protobuf_tree import SCALAR_KINDS, Field, qualified
 
 if TYPE_CHECKING:
@@ -41,6 +43,8 @@ class Comparison:
             yield _reason("PACKAGE_CHANGED", "")
         self._pairs.append((new_file, new_file.name, old_file, old_file.name, ""))
         for new, new_scope, old, old_scope, path in self._pairs:
+            parts = (new, old, *new.children("oneof"), *old.children("oneof"))
+            spend(8 + sum(len(each.fields) + len(each.blocks) for each in parts))
             yield from _compare_presence(new, old, path)
             before = _by_number(old)
             for number, (oneof, field) in sorted(_by_number(new).items()):
@@ -59,6 +63,7 @@ class Comparison:
                     yield _reason("MESSAGE_REMOVED", path, name)
 
     def _add(self, new: Block, new_scope: str, old: Block, old_scope: str, path: str) -> None:
+        spend(0, len(new_scope) + len(old_scope) + len(path))
         if (id(new), id(old)) not in self._seen:
             self._seen.add((id(new), id(old)))
             self._pairs.append((new, new_scope, old, old_scope, path))
@@ -125,6 +130,7 @@ def _scalar_kind(field: Field, found: Definition | None) -> str | None:
 
 
 def _local_name(found: Definition) -> str:
+    spend(len(found.name) // 512)
     return found.name.removeprefix(f"{found.package}.")
 
 

@@ -12,8 +12,8 @@ from google.protobuf import json_format
 from google.protobuf.descriptor_pb2 import FileDescriptorProto
 from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message import DecodeError
-from google.protobuf.message_factory import GetMessageClass
 
+from .protobuf_cost import MessageParser
 from .protobuf_to_descriptor import Builder
 from .protobuf_tree import qualified
 
@@ -29,6 +29,7 @@ class Decoder:
     ) -> None:
         self._files, self._names, self._counts_entries = files, names, counts_entries
         self._pool: Any = DescriptorPool()
+        self._parser = MessageParser(self._pool)
         self._started: set[str] = set()
         try:
             self._file = self._load(path)
@@ -39,14 +40,14 @@ class Decoder:
         stream = io.BytesIO(payload)
         try:
             descriptor = self._pool.FindMessageTypeByName(self._read_message_name(stream))
-            message = GetMessageClass(descriptor).FromString(stream.read())
+            message = self._parser.parse(descriptor, stream.read())
             return json_format.MessageToDict(
                 message,
                 always_print_fields_with_no_presence=True,
                 preserving_proto_field_name=True,
                 descriptor_pool=self._pool,
             )
-        except (DecodeError, json_format.Error, AvroException, TypeError) as error:
+        except (DecodeError, json_format.Error, AvroException, TypeError, KeyError) as error:
             raise ValueError(str(error)) from error
 
     def _load(self, path: str) -> Any:

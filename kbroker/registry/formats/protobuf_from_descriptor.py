@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING, Any, Final
 from google.protobuf import text_encoding
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto
 
+from kbroker.registry.budget import spend
+
 from .protobuf_tree import Block, Field, Method, Option, Word
 
 if TYPE_CHECKING:
@@ -103,6 +105,7 @@ def _span(span: Any, past_end: int) -> Span:
 
 
 def _options(element: Any) -> list[Option]:
+    spend(8)  # two bytes of a descriptor make an element
     first = _FIRST.get(element.options.DESCRIPTOR.name, ())
     options = []
     for field, value in element.options.ListFields():

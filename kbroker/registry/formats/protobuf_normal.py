@@ -13,6 +13,8 @@ from itertools import groupby
 from operator import attrgetter
 from typing import TYPE_CHECKING
 
+from kbroker.registry.budget import spend
+
 from .protobuf_tree import SCALAR_KINDS, Block, Option, Word, check_map_key, qualified
 
 if TYPE_CHECKING:
@@ -36,7 +38,8 @@ class _Scope:
         fields = [self._field(each) for each in block.fields]
         fields.sort(key=lambda each: (each.number, each.name if block.kind == "enum" else ""))
         reserved = sorted((s for spans in block.reserved for s in spans), key=_span_order)
-        extensions = [(s, options) for spans, options in block.extensions for s in spans]
+        ranges = [(spans, self._options(options)) for spans, options in block.extensions]
+        extensions = [(s, options) for spans, options in ranges for s in spans]
         extensions.sort(key=lambda each: _span_order(each[0]))
         return replace(
             block,
@@ -44,7 +47,7 @@ class _Scope:
             fields=fields,
             blocks=self._children(block),
             reserved=[[_shortest(each)] for each in reserved],
-            extensions=[([_shortest(s)], self._options(options)) for s, options in extensions],
+            extensions=[([_shortest(s)], options) for s, options in extensions],
             methods=[
                 replace(m, types=[*map(self._type, m.types)], options=self._options(m.options))
                 for m in block.methods
@@ -83,6 +86,7 @@ class _Scope:
         found = self._names.find_type(name, self._scope)
         if found is None:
             raise ValueError(f"the type '{name:.200}' is not defined.")
+        spend(0, len(found.name))
         return f".{found.name}"
 
     def _options(self, options: list[Option]) -> list[Option]:
@@ -101,6 +105,7 @@ class _Scope:
         name = self._names.find_extension(option.name, self._scope) if option.is_custom else None
         if name is None:
             return option
+        spend(0, len(name))
         value = option.value
         for key in reversed(option.path):
             value = {key.replace("(", "[").replace(")", "]"): value}
@@ -117,6 +122,7 @@ class _Scope:
 
     def _key(self, key: str) -> str:
         name = self._names.find_extension(key[1:-1], self._scope) if key[0] == "[" else None
+        spend(0, len(name or ""))
         return key if name is None else f"[{name}]"
 
 

@@ -9,6 +9,8 @@ import re
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, NoReturn
 
+from kbroker.registry.budget import spend
+
 from .protobuf_tree import NUMBER_MAX, Block, Field, Method, Option, Word, check_map_key, qualified
 
 if TYPE_CHECKING:
@@ -80,6 +82,7 @@ class _Parser:
         self._expect("{")
         outer, self._scope = self._scope, qualified(self._scope, block.name)
         self._check_name(self._scope)
+        spend(len(self._scope) // 512)
         messages = 0
         with self._nested():
             while not self._accept("}"):
@@ -267,6 +270,7 @@ class _Parser:
         return self._take()
 
     def _take(self) -> str:
+        spend(1)
         taken = self._next
         self._match = next(self._tokens)
         self._next = self._match[1]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from kbroker.registry.budget import spend
 from kbroker.registry.schema import SCHEMA_BYTES_MAX
 
 from .protobuf_tree import NUMBER_MAX, Word
@@ -42,10 +43,13 @@ def file_text(file: Block) -> str:
 
 
 def value_text(value: Value) -> str:
+    spend(1)
     if isinstance(value, dict):
+        spend(0, sum(map(len, value)))
         return "{\n" + _listed([f"{key}: {value_text(each)}" for key, each in value.items()]) + "}"
     if isinstance(value, list):
         return "[\n" + _listed([value_text(each) for each in value]) + "]"
+    spend(len(value) // 16, len(value))
     return value if isinstance(value, Word) else _quoted(value)
 
 
@@ -104,6 +108,7 @@ def _option_lines(options: list[Option]) -> list[str]:
 
 def _option(option: Option) -> str:
     name = ".".join((f"({option.name})" if option.is_custom else option.name, *option.path))
+    spend(1 + len(option.path) // 16, len(name))
     if isinstance(option.value, list) and len(option.value) == 1:
         return f"{name} = [{value_text(option.value[0])}]"
     return f"{name} = {value_text(option.value)}"
@@ -124,6 +129,8 @@ def _lines(items: Iterable[str], indent: str = "  ") -> str:
     text = "\n".join(items)
     if len(text) > PRINTED_LENGTH_MAX:
         raise ValueError(f"its canonical text exceeds {PRINTED_LENGTH_MAX} characters.")
+    lines = text.count("\n")
+    spend(2 + lines // 32 + len(text) // 256, lines * len(indent))
     return indent + text.replace("\n", f"\n{indent}") + "\n"
 
 

@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf import text_encoding, text_format
 
+from kbroker.registry.budget import spend
+
 from .protobuf_text import value_text
 from .protobuf_tree import SCALAR_KINDS, Block, Field, Option, Word, qualified
 
@@ -71,6 +73,7 @@ class Builder:
                 self._options(value, each.options, scope)
         for block in parent.children("extend"):
             extendee = self._full_name(block.name, scope)
+            spend(0, len(extendee) * len(block.fields))
             for each in block.fields:
                 self._field(target.extension.add(extendee=extendee), each, scope)
 
@@ -129,10 +132,12 @@ class Builder:
     def _full_name(self, name: str, scope: str) -> str:
         if (found := self._names.find_type(name, scope)) is None:
             return name
+        spend(len(found.name) // 32, len(found.name))
         self.used_paths.add(found.path)
         return f".{found.name}"
 
     def _options(self, target: Any, options: list[Option], scope: str) -> None:
+        spend(0, len(scope))  # a descriptor pool keeps the full name of each element
         for name, value, is_custom, path in options:
             steps = name.split(".")
             if is_custom:
@@ -140,10 +145,12 @@ class Builder:
             nested = value
             for step in reversed(steps[1:]):
                 nested = {step: nested}
+            text = f"{steps[0]}: {value_text(nested)}"
+            spend(16 + 4 * text.count("\n"), len(text))
             parsed = type(target.options)()
             # A valid schema may have options that do not exist, or values of the wrong type.
             with suppress(text_format.ParseError):
-                text_format.Merge(f"{steps[0]}: {value_text(nested)}", parsed)
+                text_format.Merge(text, parsed)
                 target.options.MergeFrom(parsed)
 
 

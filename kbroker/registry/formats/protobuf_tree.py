@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
+from kbroker.registry.budget import spend
+
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Iterator
 
@@ -111,9 +113,11 @@ class Names:
             for scope, parent in scopes:
                 for block in parent.blocks:
                     if block.kind == "extend":
+                        spend(0, len(scope) * len(block.fields))
                         self.extensions |= {qualified(scope, f.name): f for f in block.fields}
                     elif block.kind in ("message", "enum"):
                         name = qualified(scope, block.name)
+                        spend(0, len(name))
                         members = {each.name: each for _, each in block.members()}
                         self.types[name] = Definition(
                             name, block, file.name, path, members, block.is_map_entry()
@@ -136,7 +140,9 @@ class Names:
             return None
         if not found.members.keys() >= {"key", "value"}:
             raise ValueError(f"the map entry '{found.name}' needs the fields key and value.")
-        return found.members["key"].type, found.members["value"].type
+        types = found.members["key"].type, found.members["value"].type
+        spend(0, sum(map(len, types)))
+        return types
 
 
 def qualified(scope: str, name: str) -> str:
@@ -151,6 +157,7 @@ def check_map_key(key_type: str) -> None:
 def _resolve(name: str, scope: str, known: Container[str]) -> str | None:
     if name.startswith("."):
         name, scope = name[1:], ""
+    spend((scope.count(".") + 2) * (64 + len(scope) + len(name)) // 256)
     while (candidate := qualified(scope, name)) not in known:
         if not scope:
             return None

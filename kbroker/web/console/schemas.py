@@ -1,5 +1,6 @@
 """Lists, compares, checks and registers schemas, through the REST API of any schema registry."""
 
+import io
 import json
 import re
 from collections.abc import Callable
@@ -18,6 +19,7 @@ from kbroker.control.schema import About
 from .context import Page, Search, matches, paged
 
 DIFF_LINES_MAX: Final = 5000  # of each version; comparing takes quadratic time at worst
+INDENTED_LENGTH_MAX: Final = 4 << 20  # deep nesting makes a schema a hundred times as long
 # Contexts, whose settings apply to many subjects, and path segments that a proxy would resolve.
 _NOT_A_SUBJECT: Final = re.compile(r"\.\.?|:[.*][^:]*:?")
 _STRING_OR_FLOAT: Final = re.compile(r'"(?:[^"\\]|\\.)*"|(?<![0-9])([0-9]+)\.0')
@@ -79,9 +81,11 @@ async def describe(
     versions = await registry.ask("GET", path, kind=list)
     found = await registry.ask("GET", f"{path}/{version or 'latest'}")
     against = against or max((v for v in versions if v < found.get("version", 0)), default=None)
-    text, differences, warnings = _text(found), None, []
+    text, differences, warnings = await trio.to_thread.run_sync(_text, found), None, []
     if against is not None:
-        old, new = _lines(await registry.ask("GET", f"{path}/{against}")), _lines(found)
+        earlier = await registry.ask("GET", f"{path}/{against}")
+        old = _lines(await trio.to_thread.run_sync(_text, earlier), earlier)
+        new = _lines(text, found)
         if max(len(old), len(new)) > DIFF_LINES_MAX:
             warnings.append(f"Schemas of more than {DIFF_LINES_MAX} lines are not compared.")
         else:
@@ -152,16 +156,20 @@ def _text(found: Fields) -> str:
         numbers.append(digits)
         return float(len(numbers) - 1)
 
+    encoder, indented = json.JSONEncoder(indent=2, ensure_ascii=False), io.StringIO()
     try:
-        indented = json.dumps(json.loads(text, parse_float=set_aside), indent=2, ensure_ascii=False)
+        for piece in encoder.iterencode(json.loads(text, parse_float=set_aside)):
+            indented.write(piece)
+            if indented.tell() > INDENTED_LENGTH_MAX:
+                return text
     except (ValueError, RecursionError):
         return text
-    return _STRING_OR_FLOAT.sub(lambda m: numbers[int(m[1])] if m[1] else m[0], indented)
+    return _STRING_OR_FLOAT.sub(lambda m: numbers[int(m[1])] if m[1] else m[0], indented.getvalue())
 
 
-def _lines(found: Fields) -> list[str]:
+def _lines(text: str, found: Fields) -> list[str]:
     references = [f"reference: {json.dumps(each)}" for each in found.get("references") or ()]
-    return [*_text(found).splitlines(), *references]
+    return [*text.splitlines(), *references]
 
 
 def _diff(old: list[str], new: list[str]) -> list[str]:

@@ -8,8 +8,9 @@ from starlette.datastructures import QueryParams
 
 from kbroker.registry.api.app import find_route
 from kbroker.registry.api.call import Call
+from kbroker.registry.budget import Budget, within
 from kbroker.registry.errors import RegistryError
-from kbroker.registry.state import State
+from kbroker.registry.state import State, check_readable
 
 
 def record(name="R", **types):
@@ -52,7 +53,9 @@ class Direct(Client):
         try:
             methods, parameters = find_route(path)
             call = Call(self.state, parameters, QueryParams(query), content)
-            result = methods[method](call)
+            with within(Budget()):
+                result = methods[method](call)
+            check_readable(call.records)
         except RegistryError as error:
             return {"error_code": error.code, "message": str(error)}
         for key, value in call.records:

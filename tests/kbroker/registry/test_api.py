@@ -118,9 +118,9 @@ def test_an_unknown_logical_type_is_valid(api):
 
 @pytest.mark.slow
 def test_a_compatibility_check_that_would_take_too_long_is_refused(api):
-    fields = {f"f{number}": "int" for number in range(6500)}
-    api.register("s", record(last="int", **fields))
-    assert api.register("s", record(**fields)) == 40901
+    branches = [record(f"R{number}") for number in range(1000)]
+    api.register("s", branches)
+    assert api.register("s", [*branches, "int"]) == 40901
     assert "cannot be decided" in api.message
 
 

@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from kbroker.registry.formats import avro_model
 from kbroker.registry.formats.avro import AvroSchema
 from kbroker.registry.formats.parsed import Mode
 from tests.kbroker.registry.clients import record
@@ -98,12 +97,6 @@ def test_a_default_must_fit_its_type_only_in_the_strictest_mode(kind, good, bad)
 )
 def test_each_mode_accepts_all_that_a_stricter_one_does(schema, mode_count):
     assert accepting_modes(schema) == list(Mode)[3 - mode_count :]
-
-
-def test_defaults_that_take_too_many_steps_to_check_are_refused(monkeypatch):
-    monkeypatch.setattr(avro_model, "STEPS_MAX", 10)
-    with pytest.raises(ValueError, match="more than 10 steps"):
-        parse(record(a=(array("int"), [0] * 10)))
 
 
 def test_canonical_text_has_the_key_order_names_and_numbers_of_java():

@@ -4,7 +4,6 @@ import json
 
 import pytest
 
-from kbroker.registry.formats import json_compatibility
 from kbroker.registry.formats.json_schema import JsonSchema
 from kbroker.registry.formats.parsed import Mode
 from tests.kbroker.registry.clients import reference
@@ -163,7 +162,7 @@ def test_a_conflict_is_found_behind_a_cycle_that_was_first_assumed_to_be_compati
 
 
 def test_a_json_comparison_that_takes_too_many_steps_is_refused(api, monkeypatch):
-    monkeypatch.setattr(json_compatibility, "STEPS_MAX", 50)
+    monkeypatch.setattr("kbroker.registry.budget.STEPS_BASE", 50)
     versions = ({"anyOf": [{"const": n} for n in range(count)]} for count in (9, 10))
     assert [api.register("s", each, "JSON") for each in versions] == [1, 40901]
     assert "cannot be decided" in api.message
