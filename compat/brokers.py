@@ -22,6 +22,7 @@ from compat import apache
 from compat.checking import CHECKS, OPTIONS
 from compat.programs import IMPORT_ROOT
 from compat.raw import RawClient
+from kbroker.local.cluster.layout import Ports, node_keys
 from tests.kit.ports import free_ports
 
 if TYPE_CHECKING:
@@ -117,8 +118,7 @@ class BrokerProcess(Broker):
         assert not self.running, "already running"
         self._prepare()
         started = time.monotonic()
-        with self.log.open("ab") as log:
-            self._process = self._spawn(log.fileno())
+        self._launch()
         try:
             self._await_ready(started + START_TIMEOUT_S)
         except BaseException:
@@ -166,6 +166,10 @@ class BrokerProcess(Broker):
     def _prepare(self) -> None:
         """Prepare what the process needs. This does not count toward its start time."""
 
+    def _launch(self) -> None:
+        with self.log.open("ab") as log:
+            self._process = self._spawn(log.fileno())
+
     def _spawn(self, log: int) -> subprocess.Popen[bytes]:
         raise NotImplementedError
 
@@ -196,6 +200,22 @@ class BrokerProcess(Broker):
 API_VERSIONS_V0 = b"\x00\x12\x00\x00\x00\x00\x00\x01\x00\x06compat"
 
 
+def kbroker_command(python: str, subcommand: str, release: Release) -> list[str]:
+    """Return the start of a command line that runs kbroker as `release`."""
+    return [python, "-m", "kbroker", subcommand, "--as", release.name]
+
+
+def format_with_kbroker(python: str, release: Release, *options: str) -> None:
+    """Run `kbroker format`. Raises CalledProcessError if it fails."""
+    command = [*kbroker_command(python, "format", release), *options]
+    subprocess.run(command, cwd=REPOSITORY, check=True, stdout=subprocess.DEVNULL)
+
+
+def write_properties(path: Path, config: Mapping[str, object]) -> None:
+    """Write a configuration file. Nothing is escaped, so that a test can write its own escapes."""
+    path.write_text("".join(f"{key}={value}\n" for key, value in config.items()))
+
+
 class Kbroker(BrokerProcess):
     """`kbroker serve` from this checkout, as `release` or else as the chosen release."""
 
@@ -220,9 +240,7 @@ class Kbroker(BrokerProcess):
         """Make the data directory. The options are those of `kbroker format`, which are also those
         of `kafka-storage format`.
         """
-        command = [self._python, "-m", "kbroker", "format", "--as", self._release.name]
-        command += ["--data", str(self.data), *options]
-        subprocess.run(command, cwd=IMPORT_ROOT, check=True, stdout=subprocess.DEVNULL)
+        format_with_kbroker(self._python, self._release, "--data", str(self.data), *options)
 
     def start(self) -> None:
         super().start()
@@ -243,9 +261,8 @@ class Kbroker(BrokerProcess):
             (self.port,) = free_ports(1)
 
     def _spawn(self, log: int) -> subprocess.Popen[bytes]:
-        command = [self._python, "-m", "kbroker", "serve", *(OPTIONS if CHECKS.is_on else ())]
-        command += self._options
-        command += ["--as", self._release.name]
+        command = kbroker_command(self._python, "serve", self._release)
+        command += [*(OPTIONS if CHECKS.is_on else ()), *self._options]
         if "listeners" not in self.settings:
             command += ["--listen", f"{self.host}:{self.port}"]
         if "log.dirs" not in self.settings:
@@ -314,15 +331,11 @@ class ApacheKafka(BrokerProcess):
         if not self.port:
             self.port, self._controller_port = free_ports(2)
         properties = self.folder / "server.properties"
-        node_id = self.settings.get("node.id", "1")
+        node_id = int(self.settings.get("node.id", "1"))
+        advertised = f"PLAINTEXT://{HOST}:{self.port}"
+        ports = Ports(self.port, self._controller_port, HOST, node_id, advertised=advertised)
         config = {
-            "process.roles": "broker,controller",
-            "node.id": node_id,
-            "controller.quorum.voters": f"{node_id}@{HOST}:{self._controller_port}",
-            "listeners": f"PLAINTEXT://{HOST}:{self.port},CONTROLLER://{HOST}:{self._controller_port}",
-            "advertised.listeners": f"PLAINTEXT://{HOST}:{self.port}",
-            "controller.listener.names": "CONTROLLER",
-            "log.dirs": str(self.data),
+            **node_keys(node_id, [ports], str(self.data)),
             "offsets.topic.replication.factor": "1",
             "transaction.state.log.replication.factor": "1",
             "transaction.state.log.min.isr": "1",
@@ -330,7 +343,7 @@ class ApacheKafka(BrokerProcess):
             "share.coordinator.state.topic.min.isr": "1",
             **self.settings,
         }
-        properties.write_text("".join(f"{key}={value}\n" for key, value in config.items()))
+        write_properties(properties, config)
         if not (self.data / "meta.properties").exists():
             cluster_id = secrets.token_urlsafe(16).replace("-", "a").replace("_", "b")
             options = ["-t", cluster_id, "-c", str(properties), *self._format_options]

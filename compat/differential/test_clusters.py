@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from compat.quorum.nodes import BOTH, BROKER, CONTROLLER, nodes
+from compat.quorum.nodes import BOTH, BROKER, CONTROLLER, nodes, start_together
 
 from .recording import SETTINGS
 from .report import as_text
@@ -52,10 +52,7 @@ def pair(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[tuple[Node,
     every = [node for cluster in clusters for node in cluster]
     try:
         for cluster in clusters:
-            for node in cluster[1:]:  # they elect one of themselves
-                node.begin()
-            for node in cluster[1:]:
-                node.ready()
+            start_together(cluster[1:])  # they elect one of themselves
             cluster[0].begin()
             cluster[0].ready()
         yield clusters[0][0], clusters[1][0]

@@ -28,7 +28,7 @@ import trio
 
 from compat import apache, hosts
 from compat.brokers import BrokerError
-from compat.quorum.nodes import Node, nodes
+from compat.quorum.nodes import Node, nodes, started
 from kbroker.client import cluster_state
 from kbroker.client.cluster import connect
 from kbroker.client.connection import Connection
@@ -214,18 +214,11 @@ def main() -> int:
         hosts.hosts(NODES if can_cut else 0) as on,
     ):
         cluster = nodes(Path(folder), ours=ours, count=NODES, on=on)
-        try:
-            for node in cluster:
-                node.begin()
-            for node in cluster:
-                node.ready()
+        with started(cluster):
             taken, wrong = trio.run(run, cluster, arguments.times, ways)
             for node in cluster:
                 node.stop()
             differing = disagreement(cluster)
-        finally:
-            for node in cluster:
-                node.kill()
     for way, seconds in taken.items():
         print(
             f"{way:10}{len(seconds):4} times, no new topic for "

@@ -1,5 +1,7 @@
-"""Nodes of one cluster, some of them kbroker's and some Apache Kafka's, on the same kind of
-configuration file.
+"""The launcher of the test clusters that `kbroker.testing` cannot start.
+
+Their nodes may be Apache Kafka's, have a single role, join a dynamic quorum, or run on separate
+hosts. kbroker and Apache Kafka get the same kind of configuration file.
 """
 
 from __future__ import annotations
@@ -8,15 +10,25 @@ import re
 import subprocess
 import sys
 import time
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from compat import apache
-from compat.brokers import HOST, REPOSITORY, START_TIMEOUT_S, STOP_TIMEOUT_S, BrokerProcess
+from compat.brokers import (
+    HOST,
+    REPOSITORY,
+    START_TIMEOUT_S,
+    STOP_TIMEOUT_S,
+    BrokerProcess,
+    format_with_kbroker,
+    kbroker_command,
+    write_properties,
+)
 from tests.kit.ports import free_ports
 
 if TYPE_CHECKING:
     import signal
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterator, Mapping, Sequence
     from pathlib import Path
 
     from compat.hosts import Host
@@ -29,7 +41,7 @@ BOTH = f"{BROKER},{CONTROLLER}"
 class Node(BrokerProcess):
     """A kbroker (`is_ours`) or Apache Kafka node with the given `roles`.
 
-    `start` waits until it serves, which needs a majority. So call `begin` on all nodes first.
+    `start` waits until it serves, which needs a majority. So use `start_together` for several.
     """
 
     def __init__(
@@ -71,7 +83,7 @@ class Node(BrokerProcess):
         }
         self._format_options = format_options
         self.properties = folder / "server.properties"
-        self.properties.write_text("".join(f"{key}={value}\n" for key, value in config.items()))
+        write_properties(self.properties, config)
 
     @property
     def metadata_log(self) -> bytes:
@@ -83,8 +95,7 @@ class Node(BrokerProcess):
 
     def begin(self) -> None:
         self._prepare()
-        with self.log.open("ab") as log:
-            self._process = self._spawn(log.fileno())
+        self._launch()
 
     def ready(self) -> None:
         self._await_answer(time.monotonic() + START_TIMEOUT_S)
@@ -104,14 +115,14 @@ class Node(BrokerProcess):
         options = ["--cluster-id", CLUSTER_ID, "--config", str(self.properties)]
         options += self._format_options
         if self.is_ours:
-            command = [*_kbroker(self.python, "format"), *options]
-            subprocess.run(command, cwd=REPOSITORY, check=True, stdout=subprocess.DEVNULL)
+            format_with_kbroker(self.python, apache.chosen(), *options)
         else:
             apache.run_tool("storage", "format", *options)
 
     def _spawn(self, log: int) -> subprocess.Popen[bytes]:
         if self.is_ours:
-            command = [*_kbroker(self.python, "serve"), "--config", str(self.properties)]
+            command = kbroker_command(self.python, "serve", apache.chosen())
+            command += ["--config", str(self.properties)]
         else:
             command = apache.tool_command("broker", str(self.properties))
         if self.on is not None:
@@ -122,8 +133,23 @@ class Node(BrokerProcess):
         self._await_answer(deadline)
 
 
-def _kbroker(python: str, subcommand: str) -> list[str]:
-    return [python, "-m", "kbroker", subcommand, "--as", apache.chosen().name]
+def start_together(cluster: Sequence[Node]) -> None:
+    """Start all the nodes, and then wait until each of them serves."""
+    for node in cluster:
+        node.begin()
+    for node in cluster:
+        node.ready()
+
+
+@contextmanager
+def started(cluster: Sequence[Node]) -> Iterator[None]:
+    """Start the nodes together, and kill them at the end of the block."""
+    try:
+        start_together(cluster)
+        yield
+    finally:
+        for node in cluster:
+            node.kill()
 
 
 def nodes(

@@ -9,7 +9,7 @@ import pytest
 
 from compat import apache
 from compat.quorum.node_requests import TURNS_MAX, create, leader, names
-from compat.quorum.nodes import Node, nodes
+from compat.quorum.nodes import Node, nodes, started
 from tests.kit.waiting import read_until
 
 if TYPE_CHECKING:
@@ -21,15 +21,8 @@ if TYPE_CHECKING:
 def cluster(tmp_path: Path) -> Iterator[list[Node]]:
     """Start one kbroker node and two Apache Kafka nodes."""
     found = nodes(tmp_path, ours=frozenset({1}))
-    try:
-        for node in found:
-            node.begin()
-        for node in found:
-            node.ready()
+    with started(found):
         yield found
-    finally:
-        for node in found:
-            node.kill()
 
 
 @pytest.mark.full

@@ -11,7 +11,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from compat.brokers import HOST, REPOSITORY
-from compat.quorum.nodes import nodes
+from compat.quorum.nodes import nodes, start_together
 from compat.replication import cluster_admin
 from kbroker.config.properties import load_properties, properties_text
 from tests.kit.ports import free_ports
@@ -50,13 +50,6 @@ def stop_together(cluster):
         assert node.wait() == 0 or not node.is_ours
 
 
-def start(cluster):
-    for node in cluster:
-        node.begin()
-    for node in cluster:
-        node.ready()
-
-
 async def unbalanced(client):
     partitions = (await client.topic("t")).partitions
     return ", ".join(str(each) for each in partitions if each.leader != each.replicas[0])
@@ -73,7 +66,7 @@ def test_a_node_restarted_with_an_empty_disk_loses_no_record_and_leaders_rebalan
         for group in [cluster] if together else [[node] for node in cluster]:
             stop_together(group)
         shutil.rmtree(cluster[-1].data)
-        start(cluster)
+        start_together(cluster)
         cluster_admin.in_sync(cluster)
         cluster_admin.await_state(cluster, unbalanced)
         assert_all_records(cluster)
@@ -86,12 +79,12 @@ def test_apache_kafka_takes_over_a_node_of_a_cluster_that_stopped_together(tmp_p
     with ExitStack() as stack:
         for node in cluster:
             stack.callback(node.kill)
-        start(cluster)
+        start_together(cluster)
         cluster_admin.create(cluster, "t", 3)
         write(cluster)
         stop_together(cluster)
         cluster[2].is_ours = False  # the only controller
-        start(cluster)
+        start_together(cluster)
         cluster_admin.in_sync(cluster)
         assert_all_records(cluster)
 
@@ -173,13 +166,13 @@ def test_a_broker_with_a_full_metadata_disk_is_fenced_until_there_is_space(tmp_p
         brokers = cluster[:3]
         with brokers[0].properties.open("a") as file:
             file.write(f"metadata.log.dir={disk}/metadata\n")
-        start(cluster)
+        start_together(cluster)
         cluster_admin.create(brokers, "t", 3)
         cluster_admin.create(brokers, "padding", 100)  # its changes overflow the log's last page
         with suppress(OSError):
             (disk / "filler").write_bytes(bytes(64 << 20))
         brokers[1].kill()
-        start([brokers[1]])
+        start_together([brokers[1]])
 
         async def not_fenced(client):
             partitions = (await client.topic("t")).partitions

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
 
-from compat.quorum.nodes import nodes
+from compat.quorum.nodes import nodes, started
 from kbroker.client import cluster_state, topics
 from kbroker.client.cluster import connect
 from kbroker.client.cluster_state import ElectionType
@@ -52,16 +52,10 @@ def running(
     """Run a cluster whose topics have three replicas and min.insync.replicas=2."""
     settings = SETTINGS | dict(settings or {})
     cluster = nodes(folder, ours=ours, count=count, settings=settings, on=on)
-    try:
-        for node in cluster:
-            node.python = python
-            node.begin()
-        for node in cluster:
-            node.ready()
+    for node in cluster:
+        node.python = python
+    with started(cluster):
         yield cluster
-    finally:
-        for node in cluster:
-            node.kill()
 
 
 def bootstrap(cluster: Sequence[Node]) -> str:

@@ -29,6 +29,7 @@ from typing import TYPE_CHECKING, Final
 from compat import apache, hosts
 from compat.brokers import BrokerError
 from compat.chance import seeded
+from compat.quorum.nodes import start_together
 from compat.replication import cluster_admin, count
 from compat.replication.load import Load
 
@@ -99,10 +100,7 @@ class Storm:
         for node in sorted(self._cluster, key=lambda node: node in hanging):
             node.send(signal.SIGCONT)
             _check_status(node, node.wait())
-        for node in self._cluster:
-            node.begin()
-        for node in self._cluster:
-            node.ready()
+        start_together(self._cluster)
 
     def pause(self) -> None:
         node = self._rng.choice(self._cluster)

@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from compat.quorum.nodes import BROKER, CONTROLLER, nodes
+from compat.quorum.nodes import BROKER, CONTROLLER, nodes, started
 from compat.replication import cluster_admin
 from compat.replication.cluster_admin import PATIENCE_S
 
@@ -29,15 +29,8 @@ FETCHES_S = 2
 def brokers(tmp_path):
     roles = {1: BROKER, 2: BROKER, 3: BROKER, 4: CONTROLLER}
     cluster = nodes(tmp_path, ours=frozenset(roles), count=4, roles=roles, settings=SETTINGS)
-    try:
-        for node in reversed(cluster):
-            node.begin()
-        for node in cluster:
-            node.ready()
+    with started(cluster[::-1]):
         yield cluster[:3]
-    finally:
-        for node in cluster:
-            node.kill()
 
 
 def write(producer, index, value):

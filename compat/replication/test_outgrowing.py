@@ -10,7 +10,13 @@ import pytest
 from confluent_kafka import Producer
 
 from compat import apache
-from compat.quorum.nodes import added_brokers, added_nodes, controller_in_place_of, directory_id
+from compat.quorum.nodes import (
+    added_brokers,
+    added_nodes,
+    controller_in_place_of,
+    directory_id,
+    start_together,
+)
 from compat.replication import cluster_admin, count
 from compat.replication.load import Load
 from compat.replication.moving import move
@@ -112,10 +118,7 @@ def test_apache_kafka_takes_the_partitions_and_then_the_places_of_the_static_vot
         with Load(old, TOPIC, PARTITIONS, java_classes, rate=300) as load:
             load.goes_on()
             try:
-                for node in brokers:
-                    node.begin()
-                for node in brokers:
-                    node.ready()
+                start_together(brokers)
                 common = ["--bootstrap-server", cluster_admin.bootstrap(brokers)]
                 topics = tools.run("topics", *common, "--list").split()
                 assert {"__consumer_offsets", "__transaction_state"} <= set(topics)

@@ -7,7 +7,7 @@ from contextlib import ExitStack, closing, suppress
 import pytest
 from confluent_kafka import Consumer, ShareConsumer, TopicPartition
 
-from compat.brokers import ApacheKafka
+from compat.brokers import ApacheKafka, write_properties
 from kbroker.local.cluster.layout import FreePorts, node_keys
 from tests.kbroker.web.serving import KBROKER, SMALL, fetch, started
 from tests.kit.ports import free_ports
@@ -87,7 +87,7 @@ def test_separately_started_nodes_serve_the_console_and_metrics(tmp_path):
         keys["controller.quorum.voters"] = keys["controller.quorum.voters"].split(",")[0]
         keys["offsets.topic.replication.factor"] = "1"
         path = tmp_path / f"{node_id}.properties"
-        path.write_text("".join(f"{key}={value}\n" for key, value in keys.items()))
+        write_properties(path, keys)
         cluster_id = "--cluster-id=EBlPIE5zSa2M0r0QaC-l1g"
         subprocess.run([*KBROKER, "format", f"--config={path}", cluster_id], check=True)
         return ["serve", f"--config={path}", SMALL]
