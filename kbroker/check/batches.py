@@ -34,10 +34,10 @@ class Digest(NamedTuple):
 
 
 class Batch:
-    """A batch that cannot be decoded has only the records before the damage."""
+    """A record batch. If it is damaged, only the records before the damage are seen."""
 
     def __init__(self, content: bytes) -> None:
-        """`content` must reach as far as the magic."""
+        """Wrap a batch. `content` may be truncated, but must include the magic byte."""
         if is_legacy(content):
             content = _converted(content)
         self._content = memoryview(content.ljust(HEADER, b"\0"))

@@ -38,7 +38,7 @@ class Outcome(NamedTuple):
 
 
 class _Tally:
-    """Findings, of which those of one kind are counted as one."""
+    """Collects findings, and merges those of the same kind into one with a count."""
 
     def __init__(self, allowances: Sequence[Allowance]) -> None:
         self.by_level: dict[str, dict[object, Finding]] = {level: {} for level in LEVELS}
@@ -47,7 +47,7 @@ class _Tally:
         self._allowances = allowances
 
     def add(self, finding: Finding) -> bool:
-        """Return True if it is the first of its kind, and is kept."""
+        """Count a finding. Return True if it is the first of its kind and is kept."""
         if any(a.covers(finding.rule, finding.topic, finding.group) for a in self._allowances):
             self.allowed += finding.count
             return False
@@ -67,7 +67,11 @@ class _Tally:
 
 
 class Checker:
-    """Its driver feeds it events, and answers its `questions` with calls of `add`."""
+    """Runs the rules.
+
+    The caller passes events to `feed`, looks up `questions` in the logs, and passes the resulting
+    findings to `add`.
+    """
 
     def __init__(
         self,
@@ -79,7 +83,8 @@ class Checker:
         self._on_new = on_new
         self._tally = _Tally(allowances)
         self._unchecked: dict[str, None] = {}
-        self._reasons_off: dict[str, str] = {}  # by rule; `clear` switches none on again
+        # Why each rule was switched off. `clear` does not switch them on again.
+        self._reasons_off: dict[str, str] = {}
         self._use([kind() for kind in RULES])
 
     def feed(self, event: Event) -> None:
@@ -125,7 +130,7 @@ class Checker:
         self._use([rule.successor() for rule in self._rules])
 
     def note_gap(self) -> None:
-        """Restart the rules that would take a request that was not seen for one not made."""
+        """Restart the rules that would mistake a lost event for a request that was never sent."""
         self._use([rule.successor() if rule.NEEDS_ALL_BROKERS else rule for rule in self._rules])
 
     def limit_to_one_broker(self) -> None:
@@ -134,7 +139,7 @@ class Checker:
         self._switch_off(rules, "The cluster has brokers that were started separately")
 
     def do_without(self, kinds: Collection[str], reason: str) -> None:
-        """Switch off the rules that take events of these kinds, which no longer all come."""
+        """Switch off the rules that need events of these kinds, because some are now missing."""
         needy = [
             rule
             for kind, handlers in self._handlers.items()

@@ -1,4 +1,4 @@
-"""The base of rules that judge one commit, which does no harm if its transaction is aborted."""
+"""The base of rules about a single commit. A commit in an aborted transaction is not reported."""
 
 from __future__ import annotations
 

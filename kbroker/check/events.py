@@ -152,7 +152,8 @@ class Dropped(Event):
     """A client was told that it is no longer a member of its group."""
 
     group: str
-    membership: str  # its member id and generation, which all refusals after one loss share
+    # The member id and generation, which identify repeated errors for the same eviction.
+    membership: str
 
 
 @dataclass

@@ -14,7 +14,7 @@ DELETED: Final = "deleted"  # a broker's answer about a topic that is gone
 
 
 class Span(NamedTuple):
-    """Offsets of a log, without `end_offset`."""
+    """A range of offsets in a partition. `end_offset` is exclusive."""
 
     place: Place
     start_offset: int
@@ -31,7 +31,7 @@ class LogBatch(NamedTuple):
 
 
 class LogPart(NamedTuple):
-    """The first batches in a span, of the aborted ones and of the others."""
+    """The first few readable batches in a span, and the first aborted one."""
 
     log_end_offset: int
     batches: list[LogBatch]

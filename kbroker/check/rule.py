@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from .findings import Level
 
 ENTRIES_MAX: Final = 10_000
-GRACE_S: Final = 10.0  # a client has so long to show that a suspicion is wrong
+GRACE_S: Final = 10.0  # the time that a client has to disprove a suspicion
 
 Claim: TypeAlias = Finding | Question
 K = TypeVar("K")
@@ -60,7 +60,8 @@ class Rule:
     """
 
     NAME: ClassVar[str]
-    # Whether it concludes from a request that did not come, which another broker may have got.
+    # Whether the rule draws conclusions from a missing request, which may have gone to another
+    # broker.
     NEEDS_ALL_BROKERS: ClassVar[bool] = True
     # Whether its tables describe what clients remember, which a reset does not change.
     KEEPS_TABLES: ClassVar[bool] = False
@@ -71,7 +72,7 @@ class Rule:
         self._suspicions: Table[Hashable, tuple[float, Claim]] = self.table("suspicions")
 
     def successor(self) -> Rule:
-        """Return the rule that goes on after a reset, or after events were lost."""
+        """Return the instance to use after a reset, or after events were lost."""
         if not self.KEEPS_TABLES:
             return type(self)()
         self._suspicions.clear()

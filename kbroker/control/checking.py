@@ -173,7 +173,10 @@ class Checking:
         return 2 * sum(each["state"] == "running" for each in statuses) <= len(self._hub.nodes)
 
     async def _answer(self, questions: list[Question]) -> tuple[list[Finding], list[Question]]:
-        """Return what the questions lead to, and those about partitions without a leader."""
+        """Look up the questions' spans in the leaders' logs.
+
+        Returns the findings, and the questions to ask again because a partition has no leader.
+        """
         spans = [(tuple(s.place), s.start_offset, s.end_offset) for q in questions for s in q.spans]
         cut_off = {each.id for each in self._hub.cut_off()}
         answers = await self._ask_all(Calls.look_up, spans=spans)
@@ -208,7 +211,7 @@ class Checking:
 
 
 def _part(answers: tuple[Any, ...]) -> LogPart | None:
-    """Return the answer of the leader, unless there is none or there are two."""
+    """Return the leader's result, or None unless exactly one node has responded as the leader."""
     given = [each for each in answers if isinstance(each, tuple)]
     if len(given) != 1:
         return None

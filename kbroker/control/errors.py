@@ -37,7 +37,7 @@ def unknown(kind: str, name: str, known: Collection[str]) -> InvalidArgument:
 
 
 def suggestion(name: str, known: Collection[str]) -> str:
-    """Return a sentence, after a space, that suggests some of `known`. It may be empty."""
+    """Return a suggestion from `known` to append to an error message, or an empty string."""
     from difflib import get_close_matches
 
     by_letters = {_letters(each): each for each in known}

@@ -170,7 +170,7 @@ async def _freeze(hub: Hub, node_id: int) -> None:
     """Save the journal of a node whose process is about to be ended or suspended."""
     node = hub.nodes.get(node_id)
     if node is None:
-        return  # it has not come as far as to join
+        return  # the node has not joined the hub yet
     with trio.move_on_after(HAND_OVER_S), suppress(LinkClosed):
         for entry in await node.ask(Calls.hand_over_requests):
             hub.journal.add(entry)

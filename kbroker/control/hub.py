@@ -1,4 +1,4 @@
-"""What the operations work on: the nodes, the fault rules, the clock and the snapshots."""
+"""The state that operations work on: the nodes, the fault rules, the clock and the snapshots."""
 
 from __future__ import annotations
 
@@ -41,7 +41,8 @@ if TYPE_CHECKING:
 
 CALL_TIMEOUT_S: Final = 60.0
 SETTLE_S: Final = 30.0  # for a change to reach all nodes
-LOOK_S: Final = 3.0  # the first look at a condition may take so long, whatever the timeout
+# The time allowed for the first check of a condition, even with a shorter timeout.
+LOOK_S: Final = 3.0
 POLL_MIN_S: Final = 0.002
 POLL_MAX_S: Final = 0.05
 
@@ -95,10 +96,10 @@ class Modes(NamedTuple):
 
 
 class Hub:
-    """One for a broker or a cluster."""
+    """Holds the test state of one broker or cluster, and calls the agents of its nodes."""
 
     def __init__(self, *, has_tap: bool = True, has_metrics: bool = False) -> None:
-        """Without the tap, nodes spend no CPU on the journal, and ignore fault rules."""
+        """Create a hub. Without `has_tap`, nodes keep no journal and ignore fault rules."""
         self._hooks = {"has_tap": has_tap, "has_metrics": has_metrics}
         # Reaches the brokers of the cluster that are not under this hub.
         self.connect_other: Connect | None = None
@@ -226,7 +227,7 @@ class Hub:
         return found
 
     async def lost_majority(self) -> str | None:
-        """Return a sentence if too few nodes run to elect a controller."""
+        """Return an error message if too few nodes run to elect a controller, or else None."""
         away = [
             f"node {node.id} is {each['state']}"
             for node, each in (await self.statuses()).items()
@@ -343,7 +344,7 @@ async def ask_all(
 
 
 async def wait_until(missing: Callable[[], Awaitable[str | None]], limit_s: float) -> None:
-    """Poll until `missing` returns None. Raises WaitTimeout with the last thing that it said."""
+    """Poll until `missing` returns None. Raises WaitTimeout with the last reason it returned."""
     deadline = trio.current_time() + limit_s
     pause_s = POLL_MIN_S
     reason: str | None = "no leader or coordinator has responded"

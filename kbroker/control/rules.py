@@ -111,7 +111,7 @@ class CountedRule:
         return True
 
     def hit_now(self) -> None:
-        """Count a hit on the request that follows those which the rule was to skip."""
+        """Count a hit now, as if the rule had already skipped its `skip` requests."""
         self._skipped = self._skip
         self.take()
 
@@ -122,7 +122,7 @@ class CountedRule:
         self._release = trio.Event()
 
     async def wait_released(self, hit: int) -> None:
-        """Wait until the request may go on that was the rule's hit with this number."""
+        """Wait until the held request with this hit number is released."""
         while self._released < hit:
             await self._release.wait()
 

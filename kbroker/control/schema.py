@@ -1,4 +1,4 @@
-"""Derives from the signature of an operation what all ways in need: checks, help and OpenAPI.
+"""Derives an operation's argument checks, help text and OpenAPI description from its signature.
 
 Each parameter is `Annotated[TYPE, About(...)]`, where TYPE is str, int, float, bool, a Literal of
 strings, a list, or a dict with strings as keys, perhaps with `| None`. The operation itself checks

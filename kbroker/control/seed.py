@@ -56,13 +56,13 @@ Entry: TypeAlias = GivenRecord | Gap | Transaction
 
 @dataclass(frozen=True, slots=True)
 class Seed:
-    """If a topic is listed twice, its first entry counts."""
+    """The topics and records to start with. If a topic is listed twice, its first entry counts."""
 
     topics: Sequence[TopicArgument] = ()
     records: dict[str, list[Entry]] = field(default_factory=dict)
 
     def after(self, topics: Sequence[TopicArgument]) -> Seed:
-        """Return the seed with other topics before its own."""
+        """Return a copy of the seed with `topics` listed before its own."""
         return replace(self, topics=[*topics, *self.topics])
 
 

@@ -36,7 +36,7 @@ _LISTS: Final = {
     }.items()
     for name in names
 }
-# The kinds of entry that can be one of several things.
+# Kinds of entry whose name may be that of either of these things.
 _NAMED_BY: Final = {"resource": {"topic", "group"}, "key": {"group", "transactional_id"}}
 
 

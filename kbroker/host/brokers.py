@@ -53,7 +53,7 @@ class _Logs(logging.Handler):
 
     def emit(self, record: logging.LogRecord) -> None:
         lines = getattr(self._current, "lines", None)
-        if lines is not None:  # else it is of a spare that no test has used
+        if lines is not None:  # else the record comes from a spare that no test has used
             lines.append(self.format(record))
 
 
@@ -158,7 +158,7 @@ class Brokers:
             raise _not_running(broker) from None
 
     def _prepare(self, plan: Plan) -> None:
-        """Begin a spare, in the guess that the next test is like this one."""
+        """Start a spare broker, assuming that the next test asks for the same plan."""
         with self._preparing:
             self._spares.prepare(plan, surroundings())
 

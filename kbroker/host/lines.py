@@ -71,7 +71,8 @@ class Conversation:
             self._refuse(line, "A request must be an object with a whole number as its id.")
         elif self._places.acquire(blocking=False):
             threading.Thread(target=self._answer, args=(request,), daemon=True).start()
-        elif request.get("method") == "stop":  # which ends waits, and so frees places
+        # Serve a stop even at the limit: it ends waits, which frees their places.
+        elif request.get("method") == "stop":
             self.write(self._response(request))
         else:
             busy = ControlError(f"{REQUESTS_MAX} requests are in progress already.")

@@ -13,7 +13,7 @@ class Parent:
 
     def __init__(self) -> None:
         self._pid: int | None = os.getppid()
-        # If the parent ended while Python started, the system has found us another. A true parent
+        # If the parent ended while Python started, this process was reparented. The real parent
         # is in our session, unless it gave us a new one.
         session = os.getsid(0)
         try:

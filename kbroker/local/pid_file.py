@@ -47,7 +47,7 @@ def hold_pid_file(directory: str) -> Iterator[None]:
         yield
     finally:
         if os.getpid() == pid:  # the forked nodes of a cluster pass through here too
-            with suppress(OSError):  # without the lock, a file that stays means nothing
+            with suppress(OSError):  # a leftover file is harmless once it is unlocked
                 os.unlink(path)
         os.close(fd)
 

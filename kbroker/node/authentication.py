@@ -47,7 +47,7 @@ log = logging.getLogger("kbroker.authentication")
 
 
 class NodeAuthentication:
-    """Exists only in a node that has or uses a listener that is not PLAINTEXT."""
+    """The TLS and SASL state of a node. A node that uses only PLAINTEXT has none."""
 
     def __init__(
         self,
@@ -135,7 +135,7 @@ class NodeAuthentication:
                     log.info("reloaded the certificates of listener %s", name)
 
     def _with_store_keys(self, names: list[str]) -> list[str]:
-        """Return the listeners that have a key of their stores among `names`."""
+        """Return the listeners for which `names` has a config key of a key store or trust store."""
         return [
             listener
             for listener in self._protocols

@@ -17,7 +17,10 @@ if TYPE_CHECKING:
 def with_authorizer(
     apis: tuple[Api, ...], config: BrokerConfig, controller: Controller
 ) -> tuple[tuple[Api, ...], Authorizer | None]:
-    """Return rows that enforce their rules and the authorizer, or the same rows and None."""
+    """Return the API table with authorization added, and the authorizer.
+
+    Without a configured authorizer, returns the table unchanged and None.
+    """
     settings = authorizer_settings(config)
     if settings is None:
         return apis, None

@@ -248,7 +248,10 @@ class Broker:
             raise StartupError(f"{error}.") from error
 
     def _leave_pid(self, stack: contextlib.ExitStack) -> None:
-        """Write the pid file, late enough that a second broker started by mistake never does."""
+        """Write the pid file.
+
+        This comes late in the start, so that a second broker started by mistake fails before it.
+        """
         path = self._config.kbroker_pid_file
         if path is not None:
             try:

@@ -105,7 +105,7 @@ class ControllerRegistrar:
             controller = self._controller
             image, me = controller.image, controller.own_image
             if (
-                controller.is_active  # it has written its record itself
+                controller.is_active  # the active controller registers itself directly
                 or image.metadata_version < CONTROLLER_REGISTRATION_SINCE
                 or image.controllers.get(me.controller_id) == me
             ):

@@ -56,7 +56,7 @@ class LeaderNews:
         self._removed.append(partition)
 
     def tell(self, image: MetadataImage) -> None:
-        """Log what was noted since the last time."""
+        """Log the leader changes and removals recorded since the last call."""
         if self._removed:
             log.info("moved to other brokers: %s", _names(self._removed))
             self._removed = []

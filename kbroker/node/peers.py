@@ -224,7 +224,8 @@ class Peers:
                 and message.pre_vote
                 and connection.version(ApiKey.VOTE) < PRE_VOTE_SINCE
             ):
-                # An older voter cannot be asked, and must not keep this one from ever standing.
+                # An older voter has no pre-vote. Count it as granted, or this node might never
+                # become a candidate.
                 return VoteReply(Known(message.epoch), Refusal.NONE, granted=True)
             answer = await connection.ask(request, response)
         except ClientError:

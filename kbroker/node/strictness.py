@@ -1,4 +1,4 @@
-"""With `kbroker.strict`, clients meet the errors with which Apache Kafka begins.
+"""With `kbroker.strict`, returns the transient errors that Apache Kafka gives on first use.
 
 A new topic is unknown at first, and coordinators are first missing and then loading. Each of these
 errors is returned once, so that they cost a retry and no waiting. kbroker's own clients are spared.
@@ -49,7 +49,7 @@ _TO_GROUP_COORDINATORS: Final = (
 
 
 def with_first_errors(apis: tuple[Api, ...]) -> tuple[Api, ...]:
-    """Return the rows of one broker, with handlers that begin as Apache Kafka's do."""
+    """Return one broker's API table, with handlers that first return those transient errors."""
     errors = _FirstErrors()
     hooks: dict[ApiKey, Hook] = {
         ApiKey.CREATE_TOPICS: errors.create_topics,

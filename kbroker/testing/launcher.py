@@ -69,9 +69,10 @@ def gone(words: str) -> BrokerFailed:
 
 
 def prepare(*, is_forked: bool = False) -> None:
-    """Start the template before the first broker is asked for, to have it ready by then.
+    """Start the template now, so that it is ready when the first broker is asked for.
 
-    A fork saves a start of Python. It is only for a process of our own without threads or patches.
+    `is_forked` forks it from this process, which saves starting Python. That is safe only in a
+    process of kbroker's own, without threads or patches.
     """
     if why_unsupported() is None:
         with _LOCK:
@@ -204,7 +205,8 @@ class _Template:
             with suppress(ChildProcessError):  # other code may reap all children
                 _System.waitpid(self._pid, 0)
         self._control.close()
-        # Its brokers may outlive it and ask for last words, when the number means another file.
+        # Brokers may outlive the template and still try to read its output. By then the
+        # descriptor's number could belong to another file.
         words, self._words = self._words, -1
         _System.close(words)
 

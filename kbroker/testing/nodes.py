@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
 
 class _Running(Protocol):
-    """BrokerProcess or BrokerThread."""
+    """A node's broker: a BrokerProcess or a BrokerThread."""
 
     def begin(self) -> None: ...
     def wait(self) -> Started: ...
@@ -50,7 +50,7 @@ class _Running(Protocol):
 
 
 class _Directory(Protocol):
-    """OwnDirectory or KeptDirectory."""
+    """A cluster's directory and hub: an OwnDirectory or a KeptDirectory."""
 
     path: str
     cluster_id: str

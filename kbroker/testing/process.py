@@ -57,7 +57,7 @@ class Processes:
     """Creates the processes of one broker or cluster."""
 
     def __init__(self, ahead: Surroundings | None = None) -> None:
-        """With `ahead`, they start before their test, and have those surroundings until `adopt`."""
+        """Pass `ahead` to start them before their test, with those surroundings until `adopt`."""
         self._ahead = ahead
         self._brokers: list[BrokerProcess] = []  # that were started ahead
         self.is_exit_awaited = True

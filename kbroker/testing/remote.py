@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class Remote:
-    """The way to one hub."""
+    """A blocking client of one hub."""
 
     def __init__(self, address: HubAddress) -> None:
         self.address = address

@@ -44,7 +44,7 @@ class Spares:
     """
 
     def __init__(self) -> None:
-        self._spare: dict[int, _Begun] = {}  # by owner, since a fork must not use its parent's
+        self._spare: dict[int, _Begun] = {}  # by process id: a fork must not use its parent's spare
 
     def prepare(self, plan: Plan, expected: Surroundings) -> None:
         """Begin a spare for `plan`, unless there is one or the plan is not self-contained."""
@@ -109,6 +109,7 @@ def _fits(spare: _Begun, plan: Plan, where: Surroundings) -> bool:
 
 def _discard(spare: _Begun) -> None:
     spare.processes.let_go()
-    spare.processes.is_log_wanted = False  # it would be taken for that of the next test's broker
+    # Its log would be mistaken for that of the next test's broker.
+    spare.processes.is_log_wanted = False
     with suppress(BrokerFailed):  # no test has used it
         spare.start.discard()

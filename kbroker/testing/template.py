@@ -44,7 +44,7 @@ WATCHDOG_STATUS = 1  # faulthandler's
 
 @dataclass(frozen=True, slots=True)
 class _Copy:
-    """A forked broker process: the template's handle, and the fork's own job."""
+    """The socket, request and directory of one forked broker process."""
 
     socket: socket.socket
     request: Fields
@@ -105,7 +105,7 @@ class _Template:
                 data, descriptors, _, _ = socket.recv_fds(self._control, 1, 1)
                 if not data:
                     break
-                if sys.platform == "darwin":  # the launcher waits for this there
+                if sys.platform == "darwin":  # on macOS, the launcher waits for an acknowledgement
                     with suppress(OSError):  # the test has gone, which the next read tells
                         self._control.send(b"\0")
                 for descriptor in descriptors:
@@ -203,7 +203,8 @@ class _Template:
             copy.socket.settimeout(REPORT_TIMEOUT_S)
             with suppress(OSError):
                 copy.socket.sendall(encode(message))
-        # Also after a clean exit: a thread may have written while the copy removed it.
+        # Also after a clean exit: a thread may have written a file while the fork removed the
+        # directory.
         copy.directory.remove()
         copy.socket.close()
 

@@ -26,7 +26,7 @@ class CheckFailed(AssertionError):
 
 
 class Verdict:
-    """What a broker or cluster with `check` or `chaos` has to tell. Each finding is told once."""
+    """Reports the findings and the chaos of one broker or cluster. Each finding appears once."""
 
     def __init__(self, remote: Remote, *, has_check: bool, has_chaos: bool) -> None:
         self._remote = remote
@@ -61,7 +61,7 @@ class Verdict:
         return str(result["report"]) if new or has_new_gaps else ""
 
     def explain(self) -> str:
-        """Return what may explain a failure that the checker did not cause, or ""."""
+        """Return the findings and the chaos as text, for a test that has failed by itself."""
         try:
             return "\n".join(filter(None, [self.judge(), *self._chaos()]))
         except CheckFailed as error:
@@ -70,7 +70,7 @@ class Verdict:
             return f"The findings are not known. {error}"
 
     def preview(self) -> str:
-        """Return what `explain` would, but leave the findings to be told and judged again."""
+        """Return the text of `explain` without marking the findings as reported."""
         other = Verdict(self._remote, has_check=self._has_check, has_chaos=self._has_chaos)
         return other.explain()
 
@@ -79,7 +79,7 @@ class Verdict:
 
 
 def verdicts(remote: Remote | None = None) -> list[Verdict]:
-    """Return those of the brokers and clusters that run, or only that of `remote`."""
+    """Return the verdicts of all running brokers and clusters, or only that of `remote`."""
     return [each for each in list(_running) if remote in (None, each._remote)]
 
 

@@ -19,7 +19,8 @@ if TYPE_CHECKING:
     from kbroker.check.rule import Table
 
 RANGES_MAX: Final = 5000
-TOOLS: Final = ("console-consumer", "kcat", "kafkacat")  # in the client ids of those who only look
+# Parts of the client ids of tools that only display records.
+TOOLS: Final = ("console-consumer", "kcat", "kafkacat")
 
 
 @dataclass(slots=True)
@@ -28,7 +29,8 @@ class _Range:
 
     by: Origin
     start_offset: int
-    end_offset: int  # a response has at least its first record; the next fetch shows the rest
+    # Only a response's first record is known to be read. The next fetch shows the rest.
+    end_offset: int
     served_end_offset: int
 
 

@@ -62,7 +62,7 @@ class CommitGoesBack(Rule):
     def on_resumed(self, resumed: Resumed) -> None:
         partition = self._partitions.get(resumed.place)
         progress = partition.groups.get(resumed.group) if partition else None
-        # The fetch that follows is the harm, and no seek.
+        # The next fetch reads records again because of the commit, so it must not count as a seek.
         if progress is not None and progress.offset == resumed.offset:
             self.confirm((resumed.group, resumed.place))
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from kbroker.check.rule import Table
 
 ROUNDS_MIN: Final = 2  # a single one looks like a crash before the last record
-ROUNDS_MAX: Final = 16  # of one group: more would prove no more
+ROUNDS_MAX: Final = 16  # kept for each group; more would add no evidence
 GROUPS_MAX: Final = 1000
 
 

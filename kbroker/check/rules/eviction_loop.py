@@ -54,7 +54,8 @@ class EvictionLoop(Rule):
         self._due: Table[tuple[str, str], float] = self.table("members")
         self._late: Table[tuple[str, str], None] = self.table("members")
         self._dropped: Table[tuple[str, str], None] = self.table("members")
-        # Whoever has left is no member until it resumes, and being told so is no further loss.
+        # Members that have left and not resumed. An error that tells them so is not another
+        # eviction.
         self._gone: Table[tuple[str, str], None] = self.table("members")
         self._resuming: Table[tuple[Place, str], str] = self.table("partitions")
 

@@ -22,7 +22,7 @@ WRITERS_MAX: Final = 1000
 # Decoding every record would halve the throughput, so a busy topic is only sampled.
 RECORDS_IN_FULL: Final = 100_000
 SAMPLED_BATCHES: Final = 16
-SAMPLES_MAX: Final = 16  # the keys from which a writer's hash is told
+SAMPLES_MAX: Final = 16  # keys kept to identify a writer's hash function
 SAMPLES_ENOUGH: Final = 8  # to believe that a writer has another hash than its library's default
 SAMPLE_BYTES_MAX: Final = 1000
 # Kafka Streams writes a task's state to the task's own partition, whatever the key.
@@ -121,7 +121,10 @@ class KeyInTwoPartitions(Rule):
             self._judge(write, topic, writer, *moved)
 
     def _topic_of(self, write: Written) -> _Topic | None:
-        """Start afresh when a topic has grown. Return None if the broker had yet to learn that."""
+        """Return the state of a write's topic, which starts anew when partitions are added.
+
+        Returns None if the write's broker still had the old partition count.
+        """
         topic = self._topics.get(write.place.topic_id)
         if topic is None or topic.partition_count < write.partition_count:
             grown = _Topic(write.partition_count, has_grown=topic is not None)
@@ -173,7 +176,7 @@ class KeyInTwoPartitions(Rule):
 
 
 def _is_stale(key: bytes, first: int, second: int, count: int) -> bool:
-    """Return True if one hash gives both partitions, to a writer that knew of fewer at one time."""
+    """Return True if an outdated partition count explains the key's two partitions."""
     for value in (function(key) for function in _HASHES.values()):
         earlier = {value % fewer for fewer in range(1, count + 1)}
         if value % count in (first, second) and {first, second} <= earlier:

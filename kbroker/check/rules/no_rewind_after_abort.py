@@ -29,7 +29,7 @@ class _Transaction:
 @dataclass(slots=True)
 class _Producer:
     open: _Transaction = field(default_factory=_Transaction)
-    aborted: _Transaction | None = None  # until it is made up for
+    aborted: _Transaction | None = None  # kept until its input is processed again
 
 
 class NoRewindAfterAbort(Rule):

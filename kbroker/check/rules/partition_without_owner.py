@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 class _Told(NamedTuple):
     """The partition counts of a topic that a client id was told. Clients can share an id."""
 
-    fewest: int = 0  # while the topic existed: a leader may still believe in those
+    # The lowest count while the topic existed. The group's leader may still use it.
+    fewest: int = 0
     latest: int = 0
     was_missing: bool = False
 
@@ -80,7 +81,7 @@ class PartitionWithoutOwner(Rule):
         told = self._told.get((client_id, topic))
         if told is None:
             return 0 if client_id in self._has_listed_all else count, True
-        # A leader that gives out a partition of a topic does not take the topic for missing.
+        # A leader that assigns a partition of the topic must know that the topic exists.
         if not told.was_missing or topic in given:
             return told.fewest, True
         return min(told.fewest, told.latest), False

@@ -87,7 +87,9 @@ class ResetSkipsRecords(Rule):
         key = (fetch.place, fetch.by.client_id)
         reset = self._resets.get(key)
         if fetch.offset < self._skipped_to.get(key, 0):
-            self.dismiss(key)  # it reads them after all, or that was another client with its id
+            # The client reads the skipped records after all, or the reset was by another client
+            # with the same id.
+            self.dismiss(key)
         if reset is None or not reset.why:
             return
         behind = reset.behind

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 RETRY_S: Final = 300.0  # librdkafka's delivery timeout, the longest of the stock clients
 FAILURES_MAX: Final = 100  # of one client in one partition
 PARTITIONS_MAX: Final = 1000
-CONNECTIONS_MAX: Final = 16  # on which later batches of one failed batch are noted
+CONNECTIONS_MAX: Final = 16  # connections whose later batches are tracked for one failed batch
 
 
 class _Passing(NamedTuple):
@@ -96,7 +96,7 @@ class RetryOvertaken(Rule):
 
 
 def _note_passing(failed: _Failure, write: Written, sent_s: float, keys: set[int | None]) -> None:
-    # The timestamp tells of an earlier batch whose first attempt no broker has seen.
+    # An older timestamp marks an earlier batch whose first attempt reached no broker.
     if sent_s <= failed.sent_s or write.batch.header.base_timestamp < failed.timestamp:
         return
     has_same_key = not failed.keys.isdisjoint(keys)

@@ -23,7 +23,7 @@ PARTITIONS_MAX: Final = 1000
 
 
 class _Doubt:
-    """A batch that was stored although its client cannot know. Its content is not kept."""
+    """A batch that was stored but not acknowledged. Only hashes of its records are kept."""
 
     def __init__(self, write: Written) -> None:
         self.by = write.by
@@ -110,7 +110,7 @@ class StoredTwice(Rule):
         if doubt.leader_epoch != write.leader_epoch:
             self.claims.append(Question(spans, judge))
         elif write.has_followers and (write.failure is not None or write.acks != -1):
-            # The leader may be about to lose its place, and both copies with it.
+            # The leader may be about to be replaced, and then both copies may be truncated.
             self.suspect((write.place, *copies), write.by.time_s, Question(spans, judge))
         else:
             self.claims.append(finding)

@@ -32,7 +32,8 @@ class WriteAbandoned(Rule):
 
     def __init__(self) -> None:
         super().__init__()
-        # By topic, key and value: an application that sends a record anew changes all else.
+        # Keyed by topic, key and value, since the other fields may change when a record is sent
+        # again.
         self._missing: Table[tuple[str, int], _Failure] = self.table("failed records", RECORDS_MAX)
         # The records of stored batches that have failed, whose retries may fail without harm.
         self._stored: Table[tuple[str, int], None] = self.table("failed records", RECORDS_MAX)

@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from .decoders import Decoder
 
 PROBLEMS_MAX = 1000  # per file
-TABLE_ROWS = 1000  # then the headings repeat: a file may have millions of rows
+TABLE_ROWS = 1000  # rows per table, since a file may have millions
 _LOG = re.compile(r"\d{20}\.log(\.deleted|\.cleaned|\.swap)?|aside-\d+-\d{20}\.log-\d+")
 _METADATA_SNAPSHOT = re.compile(r"(\d{20}-\d{10}|bootstrap)\.checkpoint")
 _OFFSET_CHECKPOINTS = (

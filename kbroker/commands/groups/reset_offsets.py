@@ -150,7 +150,7 @@ async def _reset(
         await say_what_is_missing(cluster, CONSUMER_OFFSETS, "Groups")
         existing = {each.group_id: each for each in await list_groups(cluster)}
         names = [n for n, listing in existing.items() if listing.type in DESCRIBED_TYPES]
-        # A reset erases a share group's acknowledgements, so it has to be named.
+        # --all-groups skips share groups, because a reset erases their acknowledgements.
         names = [name for name in names if existing[name].type != SHARE_TYPE]
     for name in dict.fromkeys(arguments.groups):
         try:

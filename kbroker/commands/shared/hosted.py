@@ -48,10 +48,13 @@ if TYPE_CHECKING:
 
 
 class Hosted:
-    """See `Companions`."""
+    """The hub and the HTTP services that `Companions` runs if an option asks for them."""
 
     def __init__(self, arguments: argparse.Namespace, environment: dict[str, str]) -> None:
-        """`environment` gets the services' variables when they are bound. Raises UserError."""
+        """Read the seed. Raises UserError.
+
+        The services add their variables to `environment` once they are bound.
+        """
         self._arguments = arguments
         self._environment = environment
         self._seed = read_seed(arguments.seed)

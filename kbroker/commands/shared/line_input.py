@@ -69,7 +69,7 @@ class Source:
 
 
 class LineSplitter:
-    """From what a read gives to whole lines; keeps the beginning of a line for the next read."""
+    """Splits chunks of input into lines, and keeps an incomplete line for the next chunk."""
 
     def __init__(self, arguments: argparse.Namespace) -> None:
         self._transcoder = None if arguments.binary else Transcoder(arguments.encoding)

@@ -139,7 +139,7 @@ async def compact(parts: Parts, topic: str) -> None:
 
 
 async def _wait_replicated(parts: Parts) -> None:
-    """Give followers a moment to learn the high watermark: nothing above it is removed."""
+    """Wait briefly for high watermarks to reach the log ends: only records below are removed."""
     ends = [(each, each.log.log_end_offset) for each in parts.table if not each.offline]
     patience_s = 2 * parts.services.config.replica_fetch_wait_max_ms / 1000
     await _until(lambda: all(each.high_watermark >= end for each, end in ends), patience_s)

@@ -56,7 +56,7 @@ def _live_brokers(parts: Parts) -> set[int]:
 
 
 class _Run:
-    """One life of the broker."""
+    """One run of the broker, from its start to its stop."""
 
     def __init__(self, broker: Broker) -> None:
         self.broker = broker
@@ -70,7 +70,10 @@ class Agent(Calls):
     """Controls one broker for its hub. `Calls` documents the methods that the hub calls."""
 
     def __init__(self, settings: BrokerSettings, call_hub: Call, *, is_temporary: bool) -> None:
-        """`is_temporary`: the data will be deleted, even though the settings name a directory."""
+        """Create the agent without starting the broker.
+
+        Pass `is_temporary` if the data will be deleted even though the settings name a directory.
+        """
         self.addresses: list[tuple[str, int]] = []
         self._settings = settings
         self._node_id = settings.config.node_id
@@ -134,7 +137,7 @@ class Agent(Calls):
         return await getattr(self, name)(**arguments)
 
     def _find_directories(self, stack: ExitStack) -> bool:
-        """Return True if the settings name none, so that a temporary one was made."""
+        """Find the log directories. Return True if a temporary one had to be made."""
         paths = log_paths(self._settings.config, self._settings.data_dir)
         is_own = paths is None
         if paths is None:
@@ -215,7 +218,8 @@ class Agent(Calls):
     async def begin(self) -> None:
         if self._run is None:
             settings = self._settings
-            if self.addresses:  # the first run has written its dynamic configs into that object
+            # Start from the static config: the last run has added its dynamic values.
+            if self.addresses:
                 settings = replace(settings, config=BrokerConfig(settings.config.static))
             broker = Broker(
                 settings, disk=self._disk, network=self._network, on_assembled=self._on_assembled

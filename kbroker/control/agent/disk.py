@@ -23,7 +23,7 @@ class ControlledDisk(OsDisk):
     def __init__(self, *, is_temporary: bool) -> None:
         self.is_temporary = is_temporary
         self.is_full = False
-        self.can_fill = True  # if not, appends are spared the check
+        self.can_fill = True  # if False, appends skip the check of `is_full`
         self._locks: list[OsDirectoryLock] = []
 
     def open(self, path: str, *, create: bool = False) -> OsFile:
@@ -61,7 +61,7 @@ class _File(OsFile):
         self._disk = disk
 
     def append(self, chunk: ReadableBuffer) -> int:
-        # The metadata log is spared, as if on its own disk, so that the quorum stays out of it.
+        # The metadata log stays writable, as if on its own disk, so that the quorum is unaffected.
         if (
             self._disk.is_full
             and self.path.endswith(names.LOG)

@@ -26,7 +26,7 @@ def was_used(log_dir: str) -> bool:
     """Return whether a broker has begun a metadata log in the directory."""
     try:
         return any(name.endswith(LOG) for name in os.listdir(f"{log_dir}/{CLUSTER_METADATA}-0"))
-    except OSError:  # it is new, or the broker will say what is wrong with it
+    except OSError:  # the directory is new, or the broker will report the error
         return False
 
 

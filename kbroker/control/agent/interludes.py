@@ -19,7 +19,8 @@ if TYPE_CHECKING:
     from kbroker.requests.services import RequestContext
     from kbroker.wire.message import Message
 
-OPERATION_S_MAX: Final = 20.0  # then the request goes on, before its client gives up after 30 s
+# The longest that a request waits for the effect. Clients give up after 30 s.
+OPERATION_S_MAX: Final = 20.0
 
 log = logging.getLogger("kbroker.control")
 

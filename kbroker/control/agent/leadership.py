@@ -16,7 +16,11 @@ if TYPE_CHECKING:
 def why_unsettled(
     controller: Controller, away: Collection[int], running: Collection[int]
 ) -> str | None:
-    """Return a phrase about an election that is still to come, or None."""
+    """Return why leadership is still changing, or None if it has settled.
+
+    It has settled when no `running` node is fenced, no node that is `away` leads a partition, and
+    this node has applied all the metadata that it has.
+    """
     image = controller.image
     for node_id in running:
         if node_id not in image.brokers or image.brokers[node_id].fenced:

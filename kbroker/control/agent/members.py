@@ -77,16 +77,20 @@ class Members:
         for key, each in self._assigned.items():
             if self.is_alive(services, *key) is False:
                 found[key] = None
-            elif each.epoch == _epoch(services, key[0]):  # else another node may know a later one
+            # Else the coordinator has moved, and another node may know a later assignment.
+            elif each.epoch == _epoch(services, key[0]):
                 found[key] = (each.time_s, each.size)
         return found
 
     def disturb(self, connection: ConnectionInfo) -> None:
-        """Note that a fault hit a connection, whose end then says nothing about its client."""
+        """Forget a connection that a fault has hit: if it closes, its member may still be alive."""
         self._heard = {key: each for key, each in self._heard.items() if each[0] is not connection}
 
     def is_alive(self, services: Services, group_id: str, member_id: str) -> bool | None:
-        """Return None if only its next heartbeat can tell, as after a restart or a fault."""
+        """Return whether a member is still connected.
+
+        Returns None if only its next heartbeat can tell, as after a restart or a fault.
+        """
         if (group_id, member_id) not in self._heard:
             return None
         connection, epoch = self._heard[group_id, member_id]

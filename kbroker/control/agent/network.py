@@ -37,7 +37,7 @@ class ControlledNetwork:
         return [listeners[0].address[1] for listeners in self._bound]
 
     def begin_run(self) -> None:
-        """Hand out the same addresses again, to a broker that starts."""
+        """Prepare for a start of the broker, which gets the addresses of its previous run."""
         self._handed_out = 0
 
     def close(self) -> None:
@@ -88,7 +88,7 @@ class ControlledNetwork:
 
 
 class _Listener:
-    """While it does not listen, it stays bound: clients are refused, and the port is not lost."""
+    """A listener that stays bound while it refuses clients, so that its port is not lost."""
 
     def __init__(self, bound: Listener, inner: Network, network: ControlledNetwork) -> None:
         self.address = bound.address

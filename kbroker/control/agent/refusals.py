@@ -62,13 +62,13 @@ class Refusals:
         self.served = self._all_targets() or [Target()]
 
     def add(self, targets: list[Target], code: ErrorCode, *, is_by_topic: bool) -> None:
-        """Refuse parts. `is_by_topic`: the rule names a topic or a partition."""
+        """Refuse `targets` with `code`. Set `is_by_topic` if a rule names a topic or partition."""
         self._errors |= dict.fromkeys(targets, code)
         self._is_by_topic |= is_by_topic
         self.served = [each for each in self.served if each not in self._errors]
 
     async def carry_out(self, targets: list[Target], proceed: Handler) -> None:
-        """Serve parts and drop their response. Raises what the handler raises."""
+        """Serve `targets` and discard the response. Raises what the handler raises."""
         await completed(proceed(select(self._request, set(targets), self._topic_name), self._ctx))
 
     async def respond(self, api: Api, proceed: Handler) -> Message | None:

@@ -46,7 +46,7 @@ GONE_POLL_S: Final = 0.5
 
 
 class Tap:
-    """One for all runs of a broker."""
+    """Intercepts one broker's requests. It lasts across restarts of the broker."""
 
     def __init__(self, network: ControlledNetwork, call_hub: Call) -> None:
         self.journal = Journal()

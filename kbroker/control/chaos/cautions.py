@@ -1,4 +1,4 @@
-"""Forbids the provocations that a correct application would not survive, or Kafka not do."""
+"""Rules out faults that a correct application would not survive, or that Kafka never causes."""
 
 from __future__ import annotations
 
@@ -28,7 +28,8 @@ class Cautions:
     def __init__(self) -> None:
         self._weak_topics: set[str] = set()  # written without acks=all
         self._blind_clients: set[str] = set()  # that write with acks=0
-        self._latest: dict[str, set[tuple[str, int]]] = {}  # what each client id has asked for
+        # The partitions whose latest offset each client id has asked for.
+        self._latest: dict[str, set[tuple[str, int]]] = {}
         self._clients: dict[str, set[str]] = {}  # by group
         self._evicted_at: dict[str, Offsets | None] = {}  # a group's commits at its last eviction
         self._transactional_groups: set[str] = set()
@@ -98,7 +99,7 @@ class Cautions:
             # When librdkafka loses its last connection it bootstraps again, and from then on its
             # `send_offsets_to_transaction` hangs. EndTxn has a connection of its own.
             return False
-        return facts.client_id not in self._blind_clients  # whose writes a disconnect loses
+        return facts.client_id not in self._blind_clients  # a disconnect loses writes with acks=0
 
     def _allows_eviction(self, facts: Facts) -> bool:
         committed = facts.committed

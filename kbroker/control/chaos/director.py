@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 
 SERIES_MAX: Final = 10_000  # later topics and groups are left alone
 IN_A_ROW_MAX: Final = 2  # hits on one client's requests of an API; sarama retries only three times
-OPENING_REQUESTS_MAX: Final = 20  # an opening that no request has allowed by then is dropped
+# A series gives up an opening provocation that none of its first requests has allowed.
+OPENING_REQUESTS_MAX: Final = 20
 # The most requests that pass before the next hit. At least half as many do.
 GAP_FIRST: Final = 12
 GAP_GROWTH: Final = 2

@@ -14,7 +14,7 @@ class Facts(NamedTuple):
     client_id: str
     topics: list[str]
     groups: list[str]
-    has_other_nodes: bool = False  # and none of them is fenced
+    has_other_nodes: bool = False  # the cluster has other nodes, and none is fenced
     is_leaving: bool = False
     transactional_id: str | None = None
     commits_transaction: bool = False
@@ -24,4 +24,5 @@ class Facts(NamedTuple):
     has_first_batch: bool = False  # of an idempotent producer in a partition
     asks_latest: tuple[tuple[str, int], ...] = ()
     offered: Offsets | None = None  # by a commit
-    committed: Offsets | None = None  # by the group; None unless the sender could be evicted
+    # The group's committed offsets. None unless the sender could be evicted.
+    committed: Offsets | None = None

@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 
 from kbroker.control.rules import Effect
 
-# A refused batch waits so long, so that later ones are on their way and can overtake its retry.
+# The delay of a refusal, which gives later batches time to be sent and to overtake the retry.
 REFUSAL_DELAY_S: Final = 0.1
 
 

@@ -209,13 +209,16 @@ async def _owners(
 
 
 def _taken_over_s(member: GroupMember, time_s: float, size: int | None) -> float:
-    """Return infinity while a member has acknowledged less than the coordinator has given it."""
+    """Return when a member took over its assignment, or infinity if it has taken only a part."""
     given = member.active_tasks if isinstance(member, StreamsMember) else member.partitions
     return math.inf if size is not None and size < len(given) else time_s
 
 
 def _has_fetch_for_each(assigned_s: Sequence[float], fetched_s: Sequence[float]) -> bool:
-    """Pair owners with fetches. One from before an assignment may be the previous owner's."""
+    """Return True if each assignment can be paired with a fetch that came after it.
+
+    An earlier fetch does not count, because it may be the previous owner's.
+    """
     pairs = zip(sorted(assigned_s, reverse=True), sorted(fetched_s, reverse=True), strict=False)
     return sum(assigned <= fetched for assigned, fetched in pairs) == len(assigned_s)
 
@@ -228,7 +231,10 @@ async def _readings(hub: Hub, topics: list[str]) -> list[Reading]:
 async def _lag_beyond(
     hub: Source, cluster: Cluster, group: GroupDescription, lag: int
 ) -> str | None:
-    """Check the lag over all partitions of the topics that the group reads or has offsets for."""
+    """Return why the group is more than `lag` records behind, or None if it is not.
+
+    The lag covers all partitions of the topics that the group reads or has offsets for.
+    """
     topics = dict.fromkeys(each.topic for each in group.partitions)
     if not topics:
         return f"{group.group_id} has neither assigned partitions nor committed offsets"
@@ -286,7 +292,10 @@ async def _why_skipped(
 
 
 async def _has_more_than(reader: Reader, count: int) -> bool:
-    """Count the records ahead. Markers and aborted records have offsets that nobody commits."""
+    """Return True if more than `count` records are left to read.
+
+    Offsets cannot tell, because markers and aborted records have offsets that nobody commits.
+    """
     before = None
     while before != reader.positions:
         before = dict(reader.positions)

@@ -34,7 +34,8 @@ from .parameters import Group
 
 async def describe(hub: Hub) -> Fields:
     """Describe all consumer groups as `groups`, with their members, offsets and lag."""
-    await hub.check_majority()  # or the metadata would list dead coordinators for good
+    # Without a majority, the metadata would keep listing dead coordinators.
+    await hub.check_majority()
     async with hub.client() as cluster:
         listed = [each for each in await list_groups(cluster) if each.type in DESCRIBED_TYPES]
         return {"groups": [asdict(await describe_group(cluster, each)) for each in listed]}

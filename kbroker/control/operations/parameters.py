@@ -30,7 +30,7 @@ def check_filter(hub: Hub, wanted: Filter) -> None:
     hub.select(wanted.node)
     if wanted.api is None:
         return
-    from kbroker.apis import APIS  # here, because the commands do without all the handlers
+    from kbroker.apis import APIS  # imported late: commands do not need the handlers
 
     apis = {each.name: each for each in APIS}
     if wanted.api not in apis:
@@ -39,7 +39,7 @@ def check_filter(hub: Hub, wanted: Filter) -> None:
         raise InvalidArgument("Logins pass neither the fault rules nor the journal.")
     named = named_kinds(apis[wanted.api].request)
     if wanted.api == "Metadata":
-        named.add("partition")  # its response has them
+        named.add("partition")  # only the response names partitions
     for kind in Target._fields:
         if getattr(wanted, kind) is not None and kind not in named:
             raise InvalidArgument(f"{wanted.api} requests name no {kind}, so none would match.")

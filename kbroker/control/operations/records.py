@@ -30,7 +30,7 @@ from .topics import create_all, similar_name, warning
 
 MARKERS_WAIT_S: Final = 5.0
 READ_BYTES_MAX: Final = 256 << 20
-RECORD_BYTES: Final = 256  # what a record counts for besides its key and value
+RECORD_BYTES: Final = 256  # the overhead counted for each record, besides its key and value
 
 
 async def produce(
@@ -116,7 +116,10 @@ async def partitions_of(cluster: Cluster, topic: str, only: int | None) -> list[
 
 
 async def why_undecided(cluster: Cluster, partitions: Iterable[TopicPartition]) -> str | None:
-    """Find a transaction that has ended for its producer, but may still hide records here."""
+    """Return a reason to wait if an ended transaction still lacks its markers, or else None.
+
+    Until they are written, it may hide records of these partitions from read_committed consumers.
+    """
     wanted = dict.fromkeys(partitions, END)
     stable = await offsets_for(cluster, wanted, Isolation.READ_COMMITTED)
     if stable != await offsets_for(cluster, wanted):
@@ -128,7 +131,8 @@ async def why_undecided(cluster: Cluster, partitions: Iterable[TopicPartition]) 
 async def _wait_for_markers(hub: Hub, topic: str, partition: int | None) -> None:
     """Give the markers of ended transactions time to arrive. A fault may keep them away."""
     with suppress(WaitTimeout):
-        async with hub.client() as cluster:  # of its own, since a timeout interrupts a request
+        # A separate client, because a timeout interrupts a request.
+        async with hub.client() as cluster:
             partitions = await partitions_of(cluster, topic, partition)
             await wait_until(lambda: why_undecided(cluster, partitions), MARKERS_WAIT_S)
 
@@ -144,7 +148,8 @@ async def _check_new_partitions(cluster: Cluster, topic: str, records: Sequence[
         try:
             planned = await create_topic(cluster, topic, None, None, {}, validate_only=True)
         except BrokerError as error:
-            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:  # a client may have been first
+            # A client may have just created it.
+            if error.code is not ErrorCode.TOPIC_ALREADY_EXISTS:
                 raise
         else:
             _check_partition(topic, highest, planned.partitions)

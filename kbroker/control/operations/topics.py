@@ -54,7 +54,7 @@ async def create_all(hub: Hub, wanted: Sequence[TopicArgument]) -> None:
 
 
 def warning(sentences: Iterable[str]) -> Fields:
-    """Return the result of an operation that has nothing to say but these warnings, if any."""
+    """Return an operation's result with these `warnings`, or an empty one if there are none."""
     listed = list(sentences)
     return {"warnings": listed} if listed else {}
 
@@ -76,7 +76,11 @@ def similar_name(name: str, others: Iterable[str]) -> str | None:
 
 
 def _check_together(wanted: Sequence[TopicArgument], known: Collection[str]) -> None:
-    """Find the mistakes that the controller misses in topics that exist, or do not exist yet."""
+    """Raise InvalidArgument for unknown config keys and for names that collide.
+
+    The controller does not check the configs of an existing topic, nor new names against each
+    other.
+    """
     names: dict[str, str] = {}
     for name, _, configs in wanted:
         for key in configs:

@@ -27,7 +27,7 @@ TIMEOUT_S: Final = 30.0
 
 
 class Source(Protocol):
-    """A hub, or any other way to a Kafka: most waits need no more than a client."""
+    """A provider of Kafka clients, such as a hub. Most waits need nothing else."""
 
     def client(self) -> AbstractAsyncContextManager[Cluster]: ...
 

@@ -34,7 +34,7 @@ def show_command(words: Sequence[str]) -> None:
     if not 0 < begin < arguments_end == environment < end:
         return  # the kernel hides the addresses
     for name, value in os.environ.items():
-        os.putenv(name, value)  # gives C a copy elsewhere
+        os.putenv(name, value)  # moves C's copy out of the memory overwritten below
     text = os.fsencode(" ".join(words))[: end - begin - 1]
     ctypes.memset(begin, 0, end - begin)
     ctypes.memset(arguments_end - 1, ord(" "), 1)

@@ -49,7 +49,7 @@ async def is_served_by(node: NodeProcess) -> bool:
     try:
         connect = connect_with(node.files.command_config)
         await (await _open(address, connect)).close()
-    except (ClientError, UserError):  # the latter if someone has removed the secrets
+    except (ClientError, UserError):  # UserError if the login's files were removed
         return False
     return True
 

@@ -106,7 +106,7 @@ class CommitWatch(Watch[Commit]):
 def _others_own(
     shard: GroupShard, request: Commit, places: list[Place]
 ) -> Iterable[tuple[str, list[Place]]]:
-    """Yield the client id of each other member, and which of the sender's foreign places it has."""
+    """Yield each other member's client id, and its `places` that the sender does not own."""
     classic = shard.groups.get(request.group_id)
     modern = shard.modern.groups.get(request.group_id)
     members: Mapping[str, Any]
@@ -226,7 +226,7 @@ def _owned_before(subscription: bytes) -> list[tuple[str, int]]:
 
 
 def _note_errors(watch: Watch[Any], codes: Iterable[int]) -> None:
-    """Tell a member that was dropped for its own slowness from one that a fault rule hit."""
+    """Add Disturbed if a fault rule hit the request, else Dropped if its member was rejected."""
     if watch.faults:
         watch.observer.add(Disturbed(watch.origin(), watch.request.group_id))
     elif any(code in _NO_MEMBER for code in codes):

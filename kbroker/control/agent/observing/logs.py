@@ -16,12 +16,16 @@ if TYPE_CHECKING:
     from kbroker.storage.batch import BatchHeader
     from kbroker.storage.log import Log
 
-HEADERS_MAX: Final = 10_000  # that are read in the search for a batch
+HEADERS_MAX: Final = 10_000  # batch headers read for one span
 READABLE_MAX: Final = 2  # no rule needs more to know that there are several
 
 
 def look_up(services: Services, place: Place, start: int, end: int) -> Any:
-    """Return a `LogPart` in built-in types, DELETED, or None unless this broker can read it."""
+    """Return the fields of a `LogPart` for a range of offsets, as built-in types.
+
+    Returns DELETED if the topic is gone, and None if this broker does not lead the partition or
+    cannot read it.
+    """
     if place.topic_id not in services.image.topics_by_id:
         return DELETED
     partition = services.partitions.get(place.topic, place.partition)

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from .watch import Watch
 
 BYTES_MAX: Final = 128 << 20  # of the events that wait for the hub
-EVENT_BYTES: Final = 512  # about, without the records
+EVENT_BYTES: Final = 512  # the estimated size of an event without its records
 _OWN_CLIENTS: Final = (CLIENT_ID, LAUNCHER_CLIENT_ID, NODE_CLIENT_ID)
 _WATCHES: Final[dict[str, type[Watch[Any]]]] = {
     "Produce": records.ProduceWatch,
@@ -61,10 +61,10 @@ log = logging.getLogger("kbroker.check")
 
 
 class Observer:
-    """One for all runs of a broker."""
+    """Turns one broker's requests into events. It lasts across restarts of the broker."""
 
     def __init__(self, journal: Journal, is_connected: Callable[[ConnectionInfo], bool]) -> None:
-        """`journal` tells which fault rules hit a request."""
+        """Create an observer, which learns from `journal` which fault rules hit a request."""
         self.is_connected = is_connected
         self._journal = journal
         self._parts: Parts | None = None

@@ -34,7 +34,8 @@ if TYPE_CHECKING:
 LATEST: Final = -1  # as the timestamp of ListOffsets
 READ_COMMITTED: Final = 1
 FORMAT_2_VERSION: Final = 3  # of Produce
-# Only after so long a request is it worth a system call to see if the client has given up.
+# Checking whether the client has disconnected costs a system call, so only requests that took
+# longer than this are checked.
 SLOW_S: Final = 0.02
 
 
@@ -70,7 +71,7 @@ class ProduceWatch(Watch[ProduceRequest]):
         return self._note_converted if self.ctx.api_version < FORMAT_2_VERSION else None
 
     def _note_converted(self, response: Any, failure: str | None) -> None:
-        """Take the offsets of old records that were appended after the handler had returned."""
+        """Take offsets from the response: old formats are appended after the handler returns."""
         offsets = {
             (entry.name, each.index): each.base_offset
             for entry in (response.responses if response else ())
@@ -83,7 +84,7 @@ class ProduceWatch(Watch[ProduceRequest]):
                 write.has_followers = len(partition.replicas) > 1
 
     def handled(self) -> None:
-        """Tell by the logs what was appended: a response with an error has no offset."""
+        """Find the appended offsets from the logs, because a response with an error has none."""
         for write, partition, end_offset in self._ends:
             write.is_compacted = partition.log.config.compacts
             if partition.log.log_end_offset > end_offset:

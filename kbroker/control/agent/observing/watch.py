@@ -29,9 +29,9 @@ Ended: TypeAlias = "Callable[[Any, str | None], None]"
 
 
 class Watch(Generic[RequestT]):
-    """Sees a request twice: `serving` what the broker does, and `ended` what the client is told.
+    """Observes one request: `serving` sees what the broker does, `ended` what the client is told.
 
-    Fault rules lie between the two. They can have a part of the request served, or none.
+    The two can differ, because a fault rule may let only a part of the request be served, or none.
     """
 
     EVENTS: ClassVar[tuple[type[Event], ...]]  # all kinds that it adds
@@ -46,14 +46,17 @@ class Watch(Generic[RequestT]):
         """Look at the request, which the broker may change afterwards."""
 
     def serving(self, request: RequestT) -> Ended | None:
-        """Look at the broker just before its handler runs. Return what takes the response."""
+        """Look at the broker just before its handler runs.
+
+        May return a callback, which gets the handler's response.
+        """
         return None
 
     def handled(self) -> None:
         """Look at the broker as soon as the handler returns, which may be before it responds."""
 
     def ended(self, response: Any, failure: str | None) -> None:
-        """See `Ended`."""
+        """Look at the response that the client gets, or at the failure (see `Ended`)."""
 
     def origin(self) -> Origin:
         connection = self.ctx.connection
