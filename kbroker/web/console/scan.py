@@ -29,6 +29,7 @@ WINDOW_MIN: Final = 8
 WINDOW_MAX: Final = 16_384
 WINDOW_GROWTH: Final = 8
 WINDOW_BYTES: Final = 4 << 20
+WINDOW_S: Final = 2.0  # after that, a window is given up: even small records can be slow to decode
 
 
 class Range(NamedTuple):
@@ -114,7 +115,11 @@ class _Cursor:
         self.windows_read += 1
         if self._scan.is_backward:
             start = max(self.start, self.end - self._window)
-            await self._read(start, self.end)
+            if await self._read(start, self.end) < self.end:
+                # It was given up before its newest records, which must come first.
+                self.rows.clear()
+                start = self.end - 1
+                await self._read(start, self.end)
             self.end = self.rows[-1]["offset"] if self._is_full else start
         else:
             self.start = await self._read(self.start, min(self.end, self.start + self._window))
@@ -129,20 +134,22 @@ class _Cursor:
         reader = Reader(scan.cluster, {where: start}, scan.isolation)
         add = self.rows.appendleft if scan.is_backward else self.rows.append
         size = 1
+        deadline, is_late = trio.current_time() + WINDOW_S, False
         next_offset = None
         while next_offset is None:
             position = reader.positions[where]
             for record in (each for batch in await reader.read(0) for each in batch):
-                if record.offset >= end or (self._is_full and not scan.is_backward):
+                if record.offset >= end or is_late or (self._is_full and not scan.is_backward):
                     next_offset = record.offset
                     break
                 size += len(record.key or b"") + len(record.value or b"")
                 if (row := await scan.select(record)) is not None:
                     add(row)
+                is_late = trio.current_time() >= deadline
             else:
                 # If the position has not moved, compaction has removed the last batches.
                 if not position < reader.positions[where] < end:
                     next_offset = max(end, reader.positions[where])
         wanted = int(self._window * min(WINDOW_GROWTH, WINDOW_BYTES / size))
-        self._window = min(max(wanted, WINDOW_MIN), WINDOW_MAX)
+        self._window = WINDOW_MIN if is_late else min(max(wanted, WINDOW_MIN), WINDOW_MAX)
         return next_offset

@@ -82,6 +82,15 @@ def test_paging_loses_no_record_when_a_scan_hits_its_limits(call, monkeypatch, s
     assert sorted(read_all(call, start=start)) == sorted(f"n{n}" for n in range(COUNT))
 
 
+@pytest.mark.parametrize(("start", "first"), [("oldest", 1), ("newest", range(1, COUNT, 7)[-1])])
+def test_a_window_that_takes_too_long_ends_after_one_record(call, monkeypatch, start, first):
+    monkeypatch.setattr(scan, "SCAN_S", 0)
+    monkeypatch.setattr(scan, "WINDOW_S", 0)
+    assert values(call("records", topic="numbers", start=start, partition=1)) == [f"n{first}"]
+    found = read_all(call, start=start, partition=1)
+    assert sorted(found) == sorted(f"n{n}" for n in range(1, COUNT, 7))
+
+
 def test_paging_loses_no_record_when_a_scan_window_is_larger_than_a_page(call, monkeypatch):
     monkeypatch.setattr(scan, "WINDOW_MIN", 100)
     assert read_all(call, partition=2) == [f"n{n}" for n in range(COUNT)[::-1] if n % 7 >= 2]
