@@ -140,7 +140,9 @@ def _canonical(call: Call, schema: Schema, subject: str) -> Schema:
 def _check_new(call: Call, given: Schema) -> None:
     schema = given.in_context(context_of(call.subject))
     is_strict = call.config.get("validateNewSchemas", call.validates_new_schemas)
-    parse(schema, call.state.resolve, Mode.NEW if is_strict else Mode.NEW_WITH_ANY_DEFAULTS)
+    mode = Mode.NEW if is_strict else Mode.NEW_WITH_ANY_DEFAULTS
+    if reason := parse(schema, call.state.resolve, mode).tolerated:
+        call.tolerance.admit(InvalidSchema(reason))
     for name, target, number in schema.references:
         if is_strict and call.state.subjects[target][number].is_deleted:
             raise InvalidSchema(f"reference '{name}' is to a deleted version.")

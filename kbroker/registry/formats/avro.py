@@ -37,6 +37,8 @@ _ERRORS: Final = (AvroException, TypeError, AttributeError, LookupError, Arithme
 class AvroSchema:
     """See `Parsed`."""
 
+    tolerated = ""
+
     def __init__(self, text: str, imports: Imports, mode: Mode) -> None:
         self._input_bytes = len(text) + sum(len(each) for _, each in imports)
         try:

@@ -131,7 +131,7 @@ class Parser:
                 self._check_name(part)
             self._valid_namespaces.add(namespace)
         self._check_name(simple)
-        if name in PRIMITIVES:
+        if not name or name in PRIMITIVES:
             raise ValueError(f"a type may not be named '{name}'.")
         known = self.named.setdefault(name, Type("", name))
         found = Type("", name) if known.kind else known

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 class JsonSchema:
     """See `Parsed`."""
 
+    tolerated = ""
+
     def __init__(self, text: str, imports: Imports, mode: Mode) -> None:
         self._document = _load(text)
         self.text = self.serialized = print_json(self._document)

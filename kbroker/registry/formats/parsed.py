@@ -30,6 +30,7 @@ class Parsed(Protocol):
     # It does not depend on the mode.
     text: str
     serialized: str  # as `format=serialized` returns it
+    tolerated: str  # why Confluent's registry would refuse the text, or empty
 
     def normalized(self) -> str:
         """Return the text that takes the place of `text` with `normalize`."""

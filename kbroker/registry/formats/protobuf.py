@@ -41,6 +41,7 @@ class ProtobufSchema:
         self._input_bytes = len(text) + sum(len(each) for _, each in imports)
         is_stored = mode is Mode.STORED
         self._file = _read(text, is_stored=is_stored)
+        self.tolerated = self._file.tolerated
         self._files = dict(built_in_files(is_stored=is_stored))
         for path, imported in imports:
             self._files[path] = _read(imported, is_stored=True)

@@ -30,6 +30,10 @@ _ESCAPE: Final = re.compile(r"\\(?:[xX]([0-9a-fA-F]{1,2})|([0-7]{1,3})|(.))", re
 _CONTROLS: Final = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True))
 # These look like options, but are parts of a field, and are printed after its options.
 _LAST: Final = {("default", False): 1, ("json_name", False): 2}
+_MIXED_OPTION_NAME: Final = (
+    "an option's name has an extension after a field, as in (x).y.(z). "
+    "Write (x) = { y { [z]: ... } }."
+)
 _NESTED: Final = {
     "file": ("message", "enum", "extend", "service"),
     "message": ("message", "enum", "extend", "oneof"),
@@ -198,6 +202,8 @@ class _Parser:
                 word = self._take()
                 path += filter(None, word.split("."))
                 if word.endswith("."):
+                    if word != ".":
+                        self._file.tolerated = _MIXED_OPTION_NAME
                     self._expect("(")
                     path.append(f"({self._word()})")
                     self._expect(")")

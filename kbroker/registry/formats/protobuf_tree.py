@@ -77,6 +77,7 @@ class Block:
     methods: list[Method] = field(default_factory=list)
     label: str = ""  # of a group
     number: int = 0  # of a group
+    tolerated: str = ""  # of a file: see `Parsed`
 
     def children(self, kind: str) -> list[Block]:
         return [each for each in self.blocks if each.kind == kind]

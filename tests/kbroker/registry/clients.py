@@ -8,6 +8,7 @@ from starlette.datastructures import QueryParams
 
 from kbroker.registry.api.app import find_route
 from kbroker.registry.api.call import Call
+from kbroker.registry.api.tolerance import Tolerance
 from kbroker.registry.budget import Budget, within
 from kbroker.registry.errors import RegistryError
 from kbroker.registry.state import State, check_readable
@@ -45,6 +46,7 @@ class Client:
 
 class Direct(Client):
     def __init__(self):
+        self.tolerance = Tolerance()
         self.state = State()
         self.state.writer = "test"
 
@@ -52,7 +54,9 @@ class Direct(Client):
         path, _, query = target.partition("?")
         try:
             methods, parameters = find_route(path)
-            call = Call(self.state, parameters, QueryParams(query), content)
+            call = Call(
+                self.state, parameters, QueryParams(query), content, tolerance=self.tolerance
+            )
             with within(Budget()):
                 result = methods[method](call)
             check_readable(call.records)

@@ -172,3 +172,8 @@ def test_a_record_with_bytes_after_its_value_is_not_decoded():
     assert schema.decode(b"\2") == 1
     with pytest.raises(ValueError, match="bytes after the end"):
         schema.decode(b"\2\2")
+
+
+def test_a_type_whose_name_is_only_a_dot_is_refused_in_a_subject_with_versions(api):
+    api.register("s", record())
+    assert api.register("s", record(a=fixed(1) | {"name": "."})) == 42201

@@ -7,6 +7,7 @@ import pytest
 from hypothesis import Phase, given, reject, settings
 from hypothesis import strategies as st
 
+from kbroker.registry.api.tolerance import Tolerance
 from kbroker.registry.formats.parsed import Mode
 from tests.kbroker.registry.clients import reference
 
@@ -420,3 +421,14 @@ def test_every_accepted_schema_can_be_parsed_again_from_its_stored_text(text):
     assert new(schema.text).text == stored(schema.text).text == schema.text
     assert not list(stored(schema.text).compare(schema))
     assert stored(schema.normalized()).normalized() == schema.normalized()
+
+
+def test_an_extension_after_a_field_in_an_options_name_is_refused_only_if_strict(api, caplog):
+    mixed = "option (x).y.(z) = 1;"
+    assert api.register("s", mixed, "PROTOBUF") == 1
+    assert "(x).y.(z)" in caplog.text
+    api.tolerance = Tolerance(is_strict=True)
+    assert api.register("s", mixed, "PROTOBUF") == 1
+    assert api.register("t", mixed, "PROTOBUF") == 42201
+    assert api.register("t", "option (x).(z).y = 1;", "PROTOBUF") == 2
+    assert api.register("t", "option (x) = { y { [z]: 1 } };", "PROTOBUF") == 3
