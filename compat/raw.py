@@ -138,11 +138,11 @@ class RawClient:
         from tests.kit.frames import body_position
 
         request = self._sent.pop(correlation_id, None)
-        RawClient.latest = request and (request, version, None)
+        RawClient.latest = None if request is None else (request, version, None)
         frame = self.read_frame()
         position = body_position(response.API_KEY or 0, version, frame, correlation_id)
         decoded = self.screened(decode(response, version, frame, position))
-        RawClient.latest = request and (request, version, decoded)
+        RawClient.latest = None if request is None else (request, version, decoded)
         return decoded
 
     def exchange(self, frame: bytes) -> bytes:

@@ -2,13 +2,24 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING, Any
+
 from kbroker.clock import SystemClock
 from kbroker.storage.builder import NewRecord, build_batch
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
 
 NO_PRODUCER = (-1, -1, -1)
 
 
-def batch(*values, key=b"k", timestamps=None, producer=NO_PRODUCER, **options):
+def batch(
+    *values: bytes | None,
+    key: bytes | None = b"k",
+    timestamps: Sequence[int] | None = None,
+    producer: tuple[int, int, int] = NO_PRODUCER,
+    **options: Any,
+) -> bytes:
     """Return a batch with one record for each value.
 
     `timestamps` has one entry for each value; without it, the records are stamped now.
