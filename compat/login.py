@@ -12,7 +12,7 @@ import time
 from contextlib import chdir
 from functools import cache
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 if TYPE_CHECKING:
     import socket
@@ -54,7 +54,11 @@ class Login:
     def wrap(self, plain: socket.socket, host: str) -> socket.socket:
         """Return the socket, with TLS if the file asks for it."""
         tls = self._security.tls
-        return plain if tls is None else tls.wrap_socket(plain, server_hostname=host)
+        if tls is None:
+            return plain
+        from compat.tls_socket import RawTlsSocket
+
+        return cast("socket.socket", RawTlsSocket(plain, tls.connect(host)))
 
     def authenticate(self, raw: RawClient) -> float:
         """Log in with SASL, if the file asks for it. Raises LoginFailed.
@@ -105,8 +109,10 @@ class Login:
     def for_python(self, provider: type, *, is_async: bool) -> dict[str, Any]:
         """Return the options of kafka-python or aiokafka, given its class of token providers."""
         options: dict[str, Any] = {"security_protocol": self.protocol}
-        if self._security.tls:
-            options["ssl_context"] = self._security.tls
+        if tls := self._security.tls:
+            from compat.tls_socket import stock_context
+
+            options["ssl_context"] = stock_context(self._pem, check_hostname=tls.check_hostname)
         if (sasl := self._security.sasl) is None:
             return options
         options["sasl_mechanism"] = sasl.mechanism

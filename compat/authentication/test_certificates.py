@@ -13,6 +13,7 @@ from kbroker.config import ConfigError
 from kbroker.security.authentication.settings import SecuritySettings
 from kbroker.security.authentication.tls.contexts import client_context
 from kbroker.security.authentication.tls.server import TlsServer
+from kbroker.security.authentication.tls.session import TlsSocket
 from tests.kbroker.security.authentication import certificates as matrix
 
 VERSIONS = ["TLSv1.2", "TLSv1.3"]
@@ -20,7 +21,8 @@ SAMPLE = (
     *("an intermediate", "SHA-1 with RSA", "an RSA-1024 leaf", "an expired root"),
     *("a leaf with its CA's subject", "the second of two CAs of one name", "a DSA-1024 root"),
     *("a forged root that is sent", "an expired leaf", "a trusted leaf as an issuer"),
-    "another host",
+    *("another host", "localhost outside constraints", "the less specific of two common names"),
+    "a missing policy that a CA requires",
 )
 
 
@@ -59,11 +61,11 @@ def against_java(java, version, host, server, client):
         plain, _ = listener.accept()
     plain.settimeout(30)
     plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    side = {"server_side": True} if is_server else {"server_hostname": host}
+    session = context.accept() if is_server else context.connect(host)
     try:
-        with plain, context.wrap_socket(plain, **side) as secured:
+        with plain, TlsSocket(plain, session) as secured:
             secured.sendall(b"\1")
-            ours = "ok" if secured.recv(1) == b"\1" else "closed"
+            ours = "ok" if secured.read(1) == b"\1" else "closed"
     except OSError as error:
         ours = str(error)
     theirs = java.stdout.readline().strip()

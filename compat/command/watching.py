@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from compat.leftovers import FAILURES, ONE_LISTING, Asker
 from compat.login import LoginFailed
 from compat.raw import ConnectionClosed
+from kbroker.network.tls import TlsError
 from kbroker.wire.messages.metadata import MetadataRequest
 
 if TYPE_CHECKING:
@@ -31,8 +32,8 @@ def describe_failure(error: BaseException) -> str:
         return "refuses connections"
     if isinstance(error, ConnectionClosed | ConnectionResetError):
         return "closes connections without a response"
-    if isinstance(error, ssl.SSLError):
-        return f"fails the TLS handshake: {error.reason or error}"
+    if isinstance(error, ssl.SSLError | TlsError):
+        return f"fails the TLS handshake: {getattr(error, 'reason', None) or error}"
     if isinstance(error, OSError):
         return f"cannot be reached: {error.strerror or error}"
     return f"sends responses that cannot be used: {error}"

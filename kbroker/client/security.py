@@ -6,13 +6,12 @@ plain TCP.
 
 from __future__ import annotations
 
-import ssl
 from math import inf
 from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.network.tls import PIECE_BYTES, describe_tls_error
+from kbroker.network.tls import PIECE_BYTES, RECORD_BYTES, TlsError
 from kbroker.security.authentication.errors import AuthenticationError
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.sasl_authenticate import (
@@ -27,6 +26,7 @@ from .errors import AuthenticationFailed, error_code
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.network.tls import TlsSession
     from kbroker.network.transport import Stream
     from kbroker.security.authentication.sasl.clients import SaslClient
     from kbroker.security.authentication.sides import ClientSecurity
@@ -37,7 +37,6 @@ if TYPE_CHECKING:
 
 # The share of a session's lifetime after which it is renewed, as in Java's client.
 RENEWAL_SHARE: Final = 0.85
-_RECORD_BYTES: Final = 16 * 1024
 
 
 def secured(
@@ -56,7 +55,7 @@ def secured(
 
         stream, sasl = await connect(host, port), security.sasl
         if security.tls is not None:
-            stream = _TlsStream(stream, security.tls, host, failure)
+            stream = _TlsStream(stream, security.tls.connect(host), failure)
         if sasl is not None:
             stream = LoginStream(stream, lambda ask: log_in(sasl, ask, failure))
         return stream
@@ -95,54 +94,57 @@ class _TlsStream:
     Unlike `trio.SSLStream`, it does not spend a pass of the event loop on each TLS record.
     """
 
-    def __init__(self, inner: Stream, context: ssl.SSLContext, host: str, failure: Failure) -> None:
+    def __init__(self, inner: Stream, session: TlsSession, failure: Failure) -> None:
         self._inner = inner
         self._failure = failure
-        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
-        # An empty host name would turn its verification off.
-        name = host or "localhost"
-        self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=name)
+        self._tls = session
+        self._is_established = False
+        self._record = memoryview(bytearray(RECORD_BYTES))
 
     async def send_all(self, data: bytes) -> None:
         rest = memoryview(data)
-        while rest:
-            try:
+        try:
+            await self._establish()
+            while rest:
                 rest = rest[self._tls.write(rest[:PIECE_BYTES]) :]
-            except ssl.SSLWantReadError:  # the first write does the handshake
                 await self._flush()
-                await self._fill()
-            except ssl.SSLError as error:
-                raise self._translated(error) from error
-            await self._flush()
+        except (TlsError, ConnectionResetError) as error:
+            raise self._translated(error) from error
 
     async def receive_some(self) -> bytes:
         parts = []
-        while True:
-            try:
-                while part := self._tls.read(_RECORD_BYTES):
-                    parts.append(part)
-            except ssl.SSLWantReadError:
-                if not parts:
-                    await self._fill()
-                    continue
-            except ssl.SSLError as error:
-                raise self._translated(error) from error
-            return b"".join(parts)
+        try:
+            await self._establish()
+            while True:
+                while count := self._tls.read_into(self._record):
+                    parts.append(bytes(self._record[:count]))
+                if parts or count == 0:
+                    return b"".join(parts)
+                await self._fill()
+        except (TlsError, ConnectionResetError) as error:
+            raise self._translated(error) from error
 
     async def aclose(self) -> None:
         await self._inner.aclose()
 
+    async def _establish(self) -> None:
+        while not self._is_established:
+            self._is_established = self._tls.shake_hands()
+            await self._flush()
+            if not self._is_established:
+                await self._fill()
+
     async def _flush(self) -> None:
-        if self._outgoing.pending:
-            await self._inner.send_all(self._outgoing.read())
+        if output := self._tls.take_output():
+            await self._inner.send_all(output)
 
     async def _fill(self) -> None:
         received = await self._inner.receive_some()
         if not received:
             raise trio.BrokenResourceError
-        self._incoming.write(received)
+        self._tls.feed(received)
 
-    def _translated(self, error: ssl.SSLError) -> Exception:
-        if isinstance(error, ssl.SSLZeroReturnError | ssl.SSLEOFError):
-            return trio.BrokenResourceError()
-        return self._failure(f"TLS failed: {describe_tls_error(error)}")
+    def _translated(self, error: OSError) -> Exception:
+        if isinstance(error, TlsError):
+            return self._failure(f"TLS failed: {error}")
+        return trio.BrokenResourceError()

@@ -9,9 +9,8 @@ It differs from a socket in two ways:
 
 from __future__ import annotations
 
-import ssl
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Protocol
 
 import trio
 
@@ -25,42 +24,56 @@ if TYPE_CHECKING:
 # Encrypted or received at a time. OpenSSL's memory buffers never shrink, so this bounds what a
 # connection keeps.
 PIECE_BYTES: Final = 64 * 1024
+RECORD_BYTES: Final = 16 * 1024
 # In one call, so that other connections get their turn.
 PIECES_MAX: Final = 4
 _NOTHING: Final = memoryview(b"")
-_LARGER_KEY: Final = "create a key with RSA-2048 or P-256"
-_STRONGER_DIGEST: Final = "sign the certificate with SHA-256"
-# By OpenSSL's verification code or reason.
-_FIXES: Final[dict[object, str]] = {
-    7: "add the CA that signed it to the trust store, with key identifiers if two share a name",
-    10: "renew it, or the CA that has expired",
-    18: "add it to the trust store, or give it another subject than its CA has",
-    20: "add its CA to the trust store",
-    26: "its key usage must allow signatures, and its extended key usage this side of TLS",
-    66: _LARGER_KEY,
-    67: _LARGER_KEY,
-    68: _STRONGER_DIGEST,
-    76: "TLS 1.3 has no DSA, so have a CA with an RSA or EC key sign it",
-    79: "its issuer needs basicConstraints with CA:TRUE",
-    "EE_KEY_TOO_SMALL": _LARGER_KEY,
-    "CA_KEY_TOO_SMALL": _LARGER_KEY,
-    "NO_SUITABLE_SIGNATURE_ALGORITHM": "use an RSA or EC certificate that is signed with SHA-256",
-    "CA_MD_TOO_WEAK": _STRONGER_DIGEST,
-}
+
+
+class TlsError(OSError):
+    """A handshake or a record is refused, by either side. The message gives the cause."""
+
+
+class TlsSession(Protocol):
+    """One side of TLS, without I/O. Its implementation needs the extra `security`.
+
+    Methods raise TlsError if TLS fails, and ConnectionResetError if the peer has left.
+    """
+
+    def feed(self, ciphertext: bytes | memoryview) -> None:
+        """Take bytes from the peer. No bytes mean the end of its stream."""
+
+    def take_output(self) -> bytes:
+        """Return the ciphertext that is to be sent to the peer."""
+
+    def shake_hands(self) -> bool:
+        """Continue the handshake. Return True if it is done, and False if it needs input."""
+
+    def peer_certificate(self) -> bytes | None:
+        """Return the verified certificate of the peer in DER, if it sent one."""
+
+    def read_into(self, buffer: memoryview) -> int | None:
+        """Decrypt up to one record. Return its size, 0 at the end, or None if input is needed."""
+
+    def write(self, plaintext: bytes | memoryview) -> int:
+        """Encrypt bytes for `take_output`, and return their number."""
+
+    def close(self) -> None:
+        """Queue close_notify."""
 
 
 class TlsTransport:
     """An accepted connection with TLS. Await `handshake` before any other use."""
 
-    def __init__(self, inner: Transport, context: ssl.SSLContext, scratch: memoryview) -> None:
+    def __init__(self, inner: Transport, session: TlsSession, scratch: memoryview) -> None:
         """`scratch` holds ciphertext within one call, so the transports of a server share it."""
         self.local_address = inner.local_address
         self.peer_address = inner.peer_address
         self.has_buffered = True  # a request may arrive together with the end of the handshake
         self._inner = inner
         self._scratch = scratch
-        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
-        self._tls = context.wrap_bio(self._incoming, self._outgoing, server_side=True)
+        self._tls = session
+        self._replies = b""  # ciphertext that reading has caused, such as a key update
         self._peeked = b""
         self._unsent = _NOTHING  # ciphertext
         self._unreported_bytes = 0  # of the plaintext that `_unsent` belongs to
@@ -75,14 +88,13 @@ class TlsTransport:
         while not is_done:
             await self._inner.wait_readable()
             async with turn:
-                with suppress(BlockingIOError, ssl.SSLWantReadError):
+                with suppress(BlockingIOError):
                     self._fill()
-                    self._tls.do_handshake()
-                    is_done = True
-            self._unsent = memoryview(self._outgoing.read())
+                    is_done = self._tls.shake_hands()
+            self._unsent = self._take_output()
             while not self._flush(False):
                 await self._inner.wait_writable()
-        return self._tls.getpeercert(binary_form=True)
+        return self._tls.peer_certificate()
 
     def receive_nowait(self, buffer: memoryview) -> int:
         filled, size, pieces = len(self._peeked), len(buffer), PIECES_MAX
@@ -95,18 +107,19 @@ class TlsTransport:
                         break
                     pieces = pieces - 1 if self._fill() == len(self._scratch) else 0
                     self.has_buffered = True
-                count: int = self._tls.read(size - filled, buffer[filled:])  # type: ignore[assignment]
-            except ssl.SSLWantReadError:
-                self.has_buffered = False
-                continue
+                count = self._tls.read_into(buffer[filled:])
             except BlockingIOError:
                 break
-            except (ssl.SSLEOFError, ConnectionResetError):
-                count = 0  # requests have sizes, so an end without close_notify hides nothing
+            except ConnectionResetError:
+                count = 0
+            if count is None:
+                self.has_buffered = False
+                continue
             if not count:
                 return filled
             filled += count
-        if self._outgoing.pending > PIECE_BYTES:
+        self._replies += self._tls.take_output()
+        if len(self._replies) > PIECE_BYTES:
             raise ConnectionAbortedError("the client provokes TLS alerts without sending requests")
         if not filled:
             raise BlockingIOError
@@ -128,7 +141,7 @@ class TlsTransport:
         while sent < len(view):
             if not self._unreported_bytes:
                 self._unreported_bytes = self._tls.write(view[sent : sent + PIECE_BYTES])
-                self._unsent = memoryview(self._outgoing.read())
+                self._unsent = self._take_output()
             if not self._flush(more):
                 if sent:
                     break
@@ -164,27 +177,27 @@ class TlsTransport:
 
     def send_alert(self) -> bool:
         """Send the alert that TLS has queued, if that takes no wait. Return True if it was sent."""
-        if self._unsent or not self._outgoing.pending:
+        if self._unsent:
             return False
-        self._unsent = memoryview(self._outgoing.read())
+        self._unsent = self._take_output()
         try:
-            return self._flush(False)
+            return bool(self._unsent) and self._flush(False)
         except (OSError, trio.ClosedResourceError):
             return False
 
     def close(self) -> None:
-        with suppress(ssl.SSLError):  # it queues close_notify, and would wait for the client's
-            self._tls.unwrap()
+        self._tls.close()
         self.send_alert()
         self._inner.close()
 
     def _fill(self) -> int:
         count = self._inner.receive_nowait(self._scratch)
-        if count:
-            self._incoming.write(self._scratch[:count])
-        else:
-            self._incoming.write_eof()
+        self._tls.feed(self._scratch[:count])
         return count
+
+    def _take_output(self) -> memoryview:
+        output, self._replies = self._replies + self._tls.take_output(), b""
+        return memoryview(output)
 
     def _flush(self, more: bool) -> bool:
         """Pass on ciphertext. Return True if none is left."""
@@ -195,18 +208,3 @@ class TlsTransport:
             return False
         self._unsent = _NOTHING
         return True
-
-
-def describe_tls_error(error: OSError) -> str:
-    """Return OpenSSL's reason in words, without error numbers, and the fix if one is known."""
-    fix = _FIXES.get(getattr(error, "verify_code", None) or getattr(error, "reason", None))
-    return f"{_reason_text(error)}; {fix}" if fix else _reason_text(error)
-
-
-def _reason_text(error: OSError) -> str:
-    if isinstance(error, ssl.SSLCertVerificationError):
-        return f"the certificate is not trusted ({error.verify_message.rstrip('.')})"
-    reason: str | None = getattr(error, "reason", None)
-    if reason == "WRONG_VERSION_NUMBER":
-        return "the other side does not use TLS"
-    return reason.lower().replace("_", " ") if reason else error.strerror or str(error)

@@ -33,7 +33,6 @@ from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType
 from .errors import StartupError
 
 if TYPE_CHECKING:
-    import ssl
     from collections.abc import Callable, Mapping
 
     from kbroker.client.connection import Connect
@@ -42,6 +41,7 @@ if TYPE_CHECKING:
     from kbroker.controller.delta import ImageDelta
     from kbroker.controller.image import MetadataImage
     from kbroker.security.authentication.tls.server import TlsServer
+    from kbroker.security.authentication.tls.session import Context
 
 log = logging.getLogger("kbroker.authentication")
 
@@ -144,7 +144,7 @@ class NodeAuthentication:
 
     def _load_stores(
         self, config: BrokerConfig, name: str
-    ) -> tuple[TlsServer | None, ssl.SSLContext | None]:
+    ) -> tuple[TlsServer | None, Context | None]:
         settings, protocol = SecuritySettings.of_listener(config, name), self._protocols[name]
         server = server_tls(settings, protocol) if name in self.listeners else None
         client = client_tls(settings, protocol) if name in self._clients else None

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-import ssl
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.network.tls import PIECE_BYTES, TlsTransport, describe_tls_error
+from kbroker.network.tls import PIECE_BYTES, TlsError, TlsTransport
 from kbroker.security.authentication.errors import AuthenticationError
 
 from .readiness import read_and_send
 
 if TYPE_CHECKING:
     from kbroker.network.transport import Transport
+    from kbroker.security.authentication.tls.session import Context
 
     from .readiness import Reader, ReadinessSource, Send
 
@@ -32,25 +32,20 @@ class Handshakes:
         self._turn = trio.Lock()
         self._scratch = memoryview(bytearray(PIECE_BYTES))
 
-    async def accept(
-        self, inner: Transport, context: ssl.SSLContext
-    ) -> tuple[TlsTransport, bytes | None]:
+    async def accept(self, inner: Transport, context: Context) -> tuple[TlsTransport, bytes | None]:
         """Return the encrypted transport and the client's certificate, if it sent one.
 
         Raises AuthenticationError if the handshake fails, and OSError if the client goes away.
         """
         with trio.move_on_after(HANDSHAKE_TIMEOUT_S):
             await inner.wait_readable()  # a silent client costs no TLS state
-            transport = TlsTransport(inner, context, self._scratch)
+            transport = TlsTransport(inner, context.accept(), self._scratch)
             try:
                 return transport, await transport.handshake(self._turn)
-            except ssl.SSLEOFError:
-                raise  # a health check, or a node that looks whether this one still listens
-            except ssl.SSLError as error:
+            except TlsError as error:
                 if transport.send_alert():
                     await self._linger(inner)
-                reason = describe_tls_error(error)
-                raise AuthenticationError(f"the TLS handshake failed: {reason}") from None
+                raise AuthenticationError(f"the TLS handshake failed: {error}") from None
         raise AuthenticationError(f"the TLS handshake took over {HANDSHAKE_TIMEOUT_S:g} s")
 
     async def _linger(self, inner: Transport) -> None:

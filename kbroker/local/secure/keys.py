@@ -34,7 +34,7 @@ def secure_keys(given: Mapping[str, str]) -> dict[str, str]:
 
     Raises UserError or ConfigError if the given keys are invalid or set up TLS or SASL themselves.
     """
-    require_extra("A secure broker", "cryptography")
+    require_extra("A secure broker", "cryptography", "OpenSSL")
     keys = dict(given)
     directory = os.path.abspath(keys.pop(SECURE_DIR))
     for name in filter(_CONFLICTING.search, keys):

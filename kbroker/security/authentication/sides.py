@@ -14,7 +14,6 @@ from .sasl.modules import CLIENT_SECTIONS, check_mechanism
 from .settings import SecuritySettings, require_extra
 
 if TYPE_CHECKING:
-    import ssl
     from collections.abc import Mapping
 
     from kbroker.clock import Clock
@@ -22,6 +21,7 @@ if TYPE_CHECKING:
     from .sasl.clients import SaslClient
     from .sasl.servers import SaslServer
     from .tls.server import TlsServer
+    from .tls.session import Context
 
 _PROTOCOL: Final = Key("security.protocol", STRING, "PLAINTEXT", one_of_any_case(*PROTOCOLS))
 _MECHANISM: Final = Key("sasl.mechanism", STRING, "GSSAPI")
@@ -39,7 +39,7 @@ class ListenerSecurity:
 class ClientSecurity:
     """How a client connects. A node replaces `tls` when its stores are reloaded."""
 
-    tls: ssl.SSLContext | None
+    tls: Context | None
     sasl: SaslClient | None
 
 
@@ -51,17 +51,17 @@ def server_tls(settings: SecuritySettings, protocol: str) -> TlsServer | None:
     """Load a listener's stores, if its protocol has TLS. Raises ConfigError if that fails."""
     if not protocol.endswith("SSL"):
         return None
-    require_extra("TLS", "cryptography")
+    require_extra("TLS", "cryptography", "OpenSSL")
     from .tls.server import TlsServer
 
     return TlsServer(settings, protocol)
 
 
-def client_tls(settings: SecuritySettings, protocol: str) -> ssl.SSLContext | None:
+def client_tls(settings: SecuritySettings, protocol: str) -> Context | None:
     """Load a client's stores, if its protocol has TLS. Raises ConfigError if that fails."""
     if not protocol.endswith("SSL"):
         return None
-    require_extra("TLS", "cryptography")
+    require_extra("TLS", "cryptography", "OpenSSL")
     from .tls.contexts import client_context
 
     return client_context(settings)

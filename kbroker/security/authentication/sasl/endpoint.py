@@ -7,6 +7,7 @@ was read (CVE-2025-27817).
 from __future__ import annotations
 
 import http.client
+from contextlib import ExitStack
 from typing import TYPE_CHECKING, Final
 from urllib.parse import unquote, urlsplit
 
@@ -21,10 +22,10 @@ from kbroker.security.authentication.settings import (
 )
 
 if TYPE_CHECKING:
-    import ssl
     from collections.abc import Mapping
 
     from kbroker.config.key import Key
+    from kbroker.security.authentication.tls.session import Context
 
 TIMEOUT_S: Final = 10.0
 
@@ -59,9 +60,9 @@ class Endpoint:
             )
         self.key_name = settings.name(key)
         self.is_file = self._url.scheme == "file"
-        self._context: ssl.SSLContext | None = None
+        self._context: Context | None = None
         if self._url.scheme == "https":
-            require_extra("TLS", "cryptography")
+            require_extra("TLS", "cryptography", "OpenSSL")
             from kbroker.security.authentication.tls.contexts import client_context
 
             self._context = client_context(SecuritySettings(jaas_options))
@@ -87,17 +88,20 @@ class Endpoint:
         url = self._url
         if self.is_file:
             return read_file(unquote(url.path))
-        connection = (
-            http.client.HTTPConnection(url.netloc, timeout=TIMEOUT_S)
-            if self._context is None
-            else http.client.HTTPSConnection(url.netloc, timeout=TIMEOUT_S, context=self._context)
-        )
-        try:
+        connection = http.client.HTTPConnection(url.netloc, timeout=TIMEOUT_S)
+        with ExitStack() as stack:
+            stack.callback(connection.close)
+            if self._context is not None:
+                from kbroker.security.authentication.tls.session import TlsSocket
+
+                connection.default_port = http.client.HTTPS_PORT
+                connection.port = url.port or http.client.HTTPS_PORT
+                connection.connect()
+                plain = stack.enter_context(connection.sock)
+                connection.sock = TlsSocket(plain, self._context.connect(connection.host))
             target = (url.path or "/") + (f"?{url.query}" if url.query else "")
             connection.request("GET" if body is None else "POST", target, body, dict(headers))
             with connection.getresponse() as response:
                 if response.status != http.client.OK:
                     raise EndpointError(f"the URL responded with HTTP status {response.status}")
                 return response.read(FILE_BYTES_MAX)
-        finally:
-            connection.close()

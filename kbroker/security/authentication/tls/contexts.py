@@ -1,37 +1,26 @@
-"""Builds `ssl` contexts from Kafka's `ssl.*` keys. Every failure is a ConfigError.
-
-With a trust store, peers are verified by Java's rules (`trust`). Without one, or where `openssl`
-cannot extend a context, OpenSSL's rules hold, though not the strict ones of Python's defaults.
-"""
+"""Builds TLS contexts from Kafka's `ssl.*` keys. Every failure is a ConfigError."""
 
 from __future__ import annotations
 
 import logging
 import os
 import re
-import secrets
 import ssl
 import tempfile
-from contextlib import contextmanager
-from functools import partial
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final
 
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives.serialization import (
-    BestAvailableEncryption,
-    Encoding,
-    PrivateFormat,
-)
+from cryptography.hazmat.primitives.serialization import Encoding
+from OpenSSL import SSL, crypto
 
-from kbroker.clock import SystemClock
 from kbroker.config import BrokerConfig as Keys
-from kbroker.network.tls import describe_tls_error
 
-from . import strength
-from .openssl import Context
+from . import der, strength
+from .session import Context, describe, verify
 from .stores import load_identities, load_trusted
-from .trust import Reason, TrustStore, Untrusted, check_purpose, has_constraints
+from .trust import CHAIN_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -41,7 +30,7 @@ if TYPE_CHECKING:
 
     from .stores import Identity
 
-_VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
+_VERSIONS: Final = {"TLSv1.2": SSL.TLS1_2_VERSION, "TLSv1.3": SSL.TLS1_3_VERSION}
 # Old files still list these. Java accepts the names, and never negotiates them.
 _DISABLED_VERSIONS: Final = ("TLSv1.1", "TLSv1", "SSLv3", "SSLv2Hello")
 _TLS_1_3_SUITES: Final = (
@@ -49,11 +38,14 @@ _TLS_1_3_SUITES: Final = (
     "TLS_AES_256_GCM_SHA384",
     "TLS_CHACHA20_POLY1305_SHA256",
 )
+# Spelled out, because at a low security level OpenSSL's own default has weak suites.
+_TLS_1_2_SUITES: Final = "ECDHE+AESGCM:ECDHE+CHACHA20:ECDHE+AES:DHE+AES:!aNULL:!aDSS:!SHA1:!AESCCM"
 _CLIENT_AUTH: Final = {
-    "none": ssl.CERT_NONE,
-    "requested": ssl.CERT_OPTIONAL,
-    "required": ssl.CERT_REQUIRED,
+    "none": SSL.VERIFY_NONE,
+    "requested": SSL.VERIFY_PEER,
+    "required": SSL.VERIFY_PEER | SSL.VERIFY_FAIL_IF_NO_PEER_CERT,
 }
+_MODE_PARTIAL_WRITE: Final = 1  # SSL_MODE_ENABLE_PARTIAL_WRITE, which stops after each record
 # Java's clients refuse a handshake message of over 32 KiB.
 AUTHORITY_BYTES_MAX: Final = 30_000
 _UNREADABLE: Final = (
@@ -67,50 +59,73 @@ log = logging.getLogger("kbroker.authentication")
 
 def server_context(
     settings: SecuritySettings, identities: list[Identity], client_auth: str
-) -> ssl.SSLContext:
+) -> Context:
     """Return the context of a listener. `client_auth` is a value of `ssl.client.auth`."""
     if all(strength.has_dsa_key(each.chain[0]) for each in identities):
         reason = "a listener cannot use a DSA key; create one with RSA-2048 or P-256"
         raise settings.error(_key_source(settings), reason)
-    context = Context(ssl.PROTOCOL_TLS_SERVER)
-    context.verify_mode = _CLIENT_AUTH[client_auth]
-    context.num_tickets = 0  # connections live long, so tickets cost more than they save
-    _configure(context, settings, identities)
-    return context
+    openssl, trusted = SSL.Context(SSL.TLS_SERVER_METHOD), load_trusted(settings)
+    _configure(openssl, settings, identities, trusted, _CLIENT_AUTH[client_auth])
+    if client_auth != "none":
+        _name_authorities(openssl, settings, trusted)
+    return Context(openssl=openssl, trusted=frozenset(trusted))
 
 
-def client_context(settings: SecuritySettings) -> ssl.SSLContext:
+def client_context(settings: SecuritySettings) -> Context:
     """Return the context of a client, which always verifies the server's certificate."""
     key = Keys.ssl_endpoint_identification_algorithm
     if settings[key].lower() not in ("https", ""):
         raise settings.error(key, "it must be https, or empty to skip the check of host names")
-    context = Context(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname = bool(settings[key])
-    _configure(context, settings, load_identities(settings))
-    return context
+    openssl, identities = SSL.Context(SSL.TLS_CLIENT_METHOD), load_identities(settings)
+    trusted = load_trusted(settings)
+    _configure(openssl, settings, identities, trusted, SSL.VERIFY_PEER)
+    return Context(
+        openssl=openssl,
+        trusted=frozenset(trusted),
+        check_hostname=bool(settings[key]),
+        enciphers=any(
+            each.startswith("TLS_RSA_") for each in settings[Keys.ssl_cipher_suites] or ()
+        ),
+    )
 
 
-def _configure(context: Context, settings: SecuritySettings, identities: list[Identity]) -> None:
+def _configure(
+    context: SSL.Context,
+    settings: SecuritySettings,
+    identities: list[Identity],
+    trusted: list[x509.Certificate],
+    verify_mode: int,
+) -> None:
     settings.class_name(Keys.ssl_engine_factory_class, _DEFAULT_ENGINE)
-    context.options |= ssl.OP_NO_RENEGOTIATION
-    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # Java trusts more than roots
-    versions = _set_suites(context, settings, _enabled_versions(settings))
-    context.minimum_version, context.maximum_version = min(versions), max(versions)
-    if trusted := load_trusted(settings):
-        _trust(context, settings, trusted)
-    elif context.verify_mode != ssl.CERT_NONE:
-        context.set_default_verify_paths()
-    # OpenSSL completes a chain from the trust store, so it may send those certificates too.
-    sent = (each for identity in identities for each in (*identity.chain, *trusted))
-    if context.is_extended and any(map(strength.is_weak, sent)):
-        context.allow_weak_own_certificates()
+    context.clear_mode(_MODE_PARTIAL_WRITE)
+    # No session is resumed, so each peer is verified. Connections live long, so little is lost.
+    context.set_session_cache_mode(SSL.SESS_CACHE_OFF)
+    context.set_session_id(b"kbroker")
+    context.set_options(
+        SSL.OP_NO_TICKET | SSL.OP_NO_RENEGOTIATION | SSL.OP_CIPHER_SERVER_PREFERENCE
+    )
+    # OpenSSL completes a lone certificate from the trust store, so it may send those too.
+    sent = [each.chain if each.chain[1:] else each.chain + trusted for each in identities]
+    level = min(map(strength.security_level, sent), default=2)
+    versions = _set_suites(context, settings, _enabled_versions(settings), level)
+    context.set_min_proto_version(min(versions))
+    context.set_max_proto_version(max(versions))
+    context.set_verify(verify_mode, verify)
+    context.set_verify_depth(CHAIN_MAX)
+    store = context.get_cert_store()
+    assert store is not None
+    store.set_flags(crypto.X509StoreFlags.PARTIAL_CHAIN)  # Java trusts more than roots
+    for each in trusted:
+        store.add_cert(crypto.X509.from_cryptography(each))
+    if not trusted and verify_mode != SSL.VERIFY_NONE:
+        _trust_the_system(context)
     # OpenSSL keeps the last key of each algorithm, and the first of the store is to win.
     for identity in reversed(identities):
         try:
             _check_strength(identity.chain)
             _use_identity(context, identity)
-        except (OSError, *_UNREADABLE) as error:
-            reason = describe_tls_error(error) if isinstance(error, OSError) else error
+        except (OSError, SSL.Error, TypeError, *_UNREADABLE) as error:
+            reason = describe(error) if isinstance(error, SSL.Error) else error
             sentence = f"the key and certificate cannot be used: {reason}"
             raise settings.error(_key_source(settings), sentence) from error
 
@@ -120,54 +135,27 @@ def _key_source(settings: SecuritySettings) -> Key[str | None]:
     return inline if settings[inline] else Keys.ssl_keystore_location
 
 
-def _trust(context: Context, settings: SecuritySettings, trusted: list[x509.Certificate]) -> None:
-    encoded = [each.public_bytes(Encoding.DER) for each in trusted]
-    context.load_verify_locations(cadata=b"".join(encoded))
-    if not context.is_extended or context.verify_mode == ssl.CERT_NONE:
-        return
-    is_server = context.protocol == ssl.PROTOCOL_TLS_CLIENT  # the peer is
-    may_encipher = is_server and any(each["kea"] == "kx-rsa" for each in context.get_ciphers())
-    try:
-        store = TrustStore(trusted)
-    except _UNREADABLE:
-        log.warning("A trusted certificate has a malformed name, so OpenSSL's rules apply.")
-        return
-    context.verify_with(partial(_verify, store, is_server=is_server, may_encipher=may_encipher))
-    if is_server:
-        return
-    named = {each.subject.public_bytes(): der for each, der in zip(trusted, encoded, strict=True)}
+def _trust_the_system(context: SSL.Context) -> None:
+    paths = ssl.get_default_verify_paths()  # each is None unless it exists
+    if paths.cafile or paths.capath:
+        with suppress(SSL.Error):  # a file without certificates adds no trust
+            context.load_verify_locations(paths.cafile, paths.capath)
+    else:  # a Python from another system, as in the standalone archive
+        context.set_default_verify_paths()
+
+
+def _name_authorities(
+    context: SSL.Context, settings: SecuritySettings, trusted: list[x509.Certificate]
+) -> None:
+    named = {der.subject(each): each for each in trusted}
     if sum(len(name) + 2 for name in named) <= AUTHORITY_BYTES_MAX:
-        context.name_authorities(named.values())
+        for each in named.values():
+            context.add_client_ca(each)
     else:
         log.warning(
             "%s has too many CAs to name them, so a client with several keys may pick a wrong one.",
             settings.name(Keys.ssl_truststore_location),
         )
-
-
-def _verify(
-    store: TrustStore, encoded: list[bytes], version: int, *, is_server: bool, may_encipher: bool
-) -> bool:
-    """Return True if a peer's chain is trusted, or False if OpenSSL must decide.
-
-    Raises Untrusted if Java would refuse it.
-    """
-    now_s = SystemClock().wall_ms() / 1000  # as for OpenSSL, not a clock that a test has moved
-    try:
-        chain = list(map(x509.load_der_x509_certificate, encoded))
-        path = store.find_path(chain, now_s)
-        if len(path) > 1:  # Java takes a certificate of the trust store for any purpose
-            check_purpose(chain[0], is_server=is_server, may_encipher=may_encipher)
-        if version != ssl.TLSVersion.TLSv1_2 and any(map(strength.has_dsa_key, path[1:])):
-            raise Untrusted(Reason.UNSUPPORTED_SIGNATURE)
-        if has_constraints(path):
-            return False
-        strength.warn_if_weak(path)
-        if now_s > path[-1].not_valid_after_utc.timestamp():
-            strength.warn_once(path[-1], "is in the trust store and has expired")
-    except _UNREADABLE:  # `cryptography` is stricter about encodings than Java and OpenSSL
-        return False
-    return True
 
 
 def _check_strength(chain: list[x509.Certificate]) -> None:
@@ -180,7 +168,7 @@ def _check_strength(chain: list[x509.Certificate]) -> None:
     strength.warn_if_weak(chain)
 
 
-def _enabled_versions(settings: SecuritySettings) -> list[ssl.TLSVersion]:
+def _enabled_versions(settings: SecuritySettings) -> list[int]:
     names = settings[Keys.ssl_enabled_protocols] or tuple(_VERSIONS)
     names = tuple(name for name in names if name not in _DISABLED_VERSIONS)
     if not names or any(name not in _VERSIONS for name in names):
@@ -189,29 +177,29 @@ def _enabled_versions(settings: SecuritySettings) -> list[ssl.TLSVersion]:
 
 
 def _set_suites(
-    context: ssl.SSLContext, settings: SecuritySettings, versions: list[ssl.TLSVersion]
-) -> list[ssl.TLSVersion]:
+    context: SSL.Context, settings: SecuritySettings, versions: list[int], level: int
+) -> list[int]:
     """Apply `ssl.cipher.suites`, and return those of `versions` for which it lists a suite."""
     key = Keys.ssl_cipher_suites
-    if not settings[key]:
-        return versions
-    newer = [name for name in settings[key] if name in _TLS_1_3_SUITES]
-    older = [name for name in settings[key] if name not in _TLS_1_3_SUITES]
+    listed = settings[key] or ()
+    newer = [name for name in listed if name in _TLS_1_3_SUITES]
+    older = [name for name in listed if name not in _TLS_1_3_SUITES]
     if older:
-        context.set_ciphers("DEFAULT")
-        available = {each["name"] for each in context.get_ciphers()}
+        probe = SSL.Context(SSL.TLS_METHOD)
+        probe.set_cipher_list(b"DEFAULT")
+        available = SSL.Connection(probe).get_cipher_list()
         for name in older:
             if _openssl_name(name) not in available:
                 raise settings.error(key, f"the cipher suite {name} is not supported")
-        context.set_ciphers(":".join(map(_openssl_name, older)))
-    versions = [each for each in versions if (newer if each is ssl.TLSVersion.TLSv1_3 else older)]
+    # Below level 1 nothing would limit the size of a server's group for DHE.
+    suites = ":".join(map(_openssl_name, older)) or _TLS_1_2_SUITES + ("" if level else ":!DHE")
+    context.set_cipher_list(f"{suites}:@SECLEVEL={level}".encode())
+    if newer:
+        context.set_tls13_ciphersuites(":".join(newer).encode())
+    if listed:
+        versions = [each for each in versions if (newer if each == SSL.TLS1_3_VERSION else older)]
     if not versions:
         raise settings.error(key, "no suite belongs to a protocol in ssl.enabled.protocols")
-    if ssl.TLSVersion.TLSv1_3 in versions and len(newer) < len(_TLS_1_3_SUITES):
-        log.warning(
-            "%s: Python cannot restrict the suites of TLS 1.3, so these are all enabled: %s",
-            *(settings.name(key), ", ".join(_TLS_1_3_SUITES)),
-        )
     return versions
 
 
@@ -221,24 +209,22 @@ def _openssl_name(suite: str) -> str:
     return shortened.replace("_", "-")
 
 
-def _use_identity(context: ssl.SSLContext, identity: Identity) -> None:
-    """Load a key, which `ssl` does only from a path. The file's password never leaves memory."""
-    password = secrets.token_hex(32).encode()
-    encryption = BestAvailableEncryption(password)
-    content = identity.key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, encryption)
-    content += b"".join(each.public_bytes(Encoding.PEM) for each in identity.chain)
+def _use_identity(context: SSL.Context, identity: Identity) -> None:
+    # Only from a file does pyOpenSSL load a chain that belongs to one key of several.
     with _temporary_path() as path:
         with open(path, "wb") as file:
-            file.write(content)
-        context.load_cert_chain(path, password=password)
+            file.writelines(each.public_bytes(Encoding.PEM) for each in identity.chain)
+        context.use_certificate_chain_file(path)
+    context.use_privatekey(identity.key)  # type: ignore[arg-type]
+    context.check_privatekey()
 
 
 @contextmanager
 def _temporary_path() -> Iterator[str]:
     # A file in memory also works in a container whose file systems are read-only.
     if hasattr(os, "memfd_create") and os.path.isdir("/proc/self/fd"):
-        with open(os.memfd_create("kbroker-key"), "rb") as memory:
+        with open(os.memfd_create("kbroker-chain"), "rb") as memory:
             yield f"/proc/self/fd/{memory.fileno()}"
     else:
-        with tempfile.NamedTemporaryFile(prefix="kbroker-key-") as file:
+        with tempfile.NamedTemporaryFile(prefix="kbroker-chain-") as file:
             yield file.name

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import ssl
-from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from cryptography import x509
 
 from kbroker.config import BrokerConfig as Keys
-from kbroker.network.tls import describe_tls_error
+from kbroker.network.tls import TlsError
 from kbroker.security.authentication.errors import AuthenticationError
 from kbroker.security.model.principal import ANONYMOUS, Principal
 
@@ -19,6 +18,8 @@ from .stores import load_identities
 
 if TYPE_CHECKING:
     from kbroker.security.authentication.settings import SecuritySettings
+
+    from .session import Context
 
 _HANDSHAKE_ROUNDS: Final = 4  # enough for TLS 1.2 and 1.3
 
@@ -56,7 +57,10 @@ class TlsServer:
         try:
             name = distinguished_name(x509.load_der_x509_certificate(certificate).subject)
         except (ValueError, TypeError, KeyError, x509.InvalidVersion) as error:
-            raise AuthenticationError("the client's certificate is malformed") from error
+            raise AuthenticationError(
+                "the subject of the client's certificate cannot be read, such as a T61String "
+                "that is not ASCII; issue it with UTF8String"
+            ) from error
         return Principal(self._rules.apply(name))
 
     def check_replacement(self, new: TlsServer) -> None:
@@ -76,22 +80,19 @@ class TlsServer:
                     f"the new certificate {what}, and {waiver.name} is false",
                 )
 
-    def check_client(self, client: ssl.SSLContext) -> None:
+    def check_client(self, client: Context) -> None:
         """Raise ConfigError unless a client with this context can complete a handshake."""
-        up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
         # Only the chain can be verified here, since other brokers have other host names.
-        checks_hostname, client.check_hostname = client.check_hostname, False
-        ends = client.wrap_bio(down, up), self.context.wrap_bio(up, down, server_side=True)
-        client.check_hostname = checks_hostname
+        ends = replace(client, check_hostname=False).connect(""), self.context.accept()
         try:
-            for end in ends * _HANDSHAKE_ROUNDS:
-                with suppress(ssl.SSLWantReadError):
-                    end.do_handshake()
-        except ssl.SSLError as error:
+            for end, other in (ends, ends[::-1]) * _HANDSHAKE_ROUNDS:
+                end.shake_hands()
+                if output := end.take_output():
+                    other.feed(output)
+        except TlsError as error:
             raise self._settings.error(
                 Keys.ssl_truststore_location,
-                "brokers with these key and trust stores cannot connect to each other: "
-                + describe_tls_error(error),
+                f"brokers with these key and trust stores cannot connect to each other: {error}",
             ) from error
 
 

@@ -1,227 +1,226 @@
-"""Decides whether a peer's certificate is trusted, by the default rules of Java 17.
+"""Adjusts OpenSSL's verdict on a peer's certificate to that of Java 17.
 
-They differ from OpenSSL's in both directions. Java accepts SHA-1 and RSA-1024, does not look at the
-dates of a trusted certificate, and finds an issuer by its signature rather than by its name alone.
-It refuses some key usages that OpenSSL accepts. Host names are checked in `openssl`.
+OpenSSL builds and verifies the path. `Verification` waives a fixed list of its complaints, which
+Java does not make of stores that are in common use, and then adds the checks that only Java makes.
+Every other complaint, and every exception, refuses the peer.
 
-Source: RFC 5280, and the JDK's PKIXValidator and EndEntityChecker.
+Source: the JDK's PKIXValidator, EndEntityChecker and NameConstraintsExtension.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
-from enum import IntEnum
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
-from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519, padding, rsa
+from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, ExtensionOID
+from OpenSSL.SSL import X509VerificationCodes as Code
 
-from . import der
-from .strength import has_broken_key, has_broken_signature, has_dsa_key
+from kbroker.clock import SystemClock
+
+from . import der, hosts, strength
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    Name = tuple[frozenset[tuple[x509.ObjectIdentifier, str | bytes]], ...]
-
-E = TypeVar("E", bound=x509.ExtensionType)
+    from collections.abc import Collection, Sequence
 
 CHAIN_MAX: Final = 10  # certificates from a peer, as jdk.tls.maxCertificateChainLength
-SIGNATURES_MAX: Final = 32  # verified for one peer
 _NETSCAPE_TYPE: Final = x509.ObjectIdentifier("2.16.840.1.113730.1.1")
 _NETSCAPE_CLIENT, _NETSCAPE_SERVER = 0x80, 0x40
-_CONSTRAINTS: Final = (ExtensionOID.NAME_CONSTRAINTS, ExtensionOID.POLICY_CONSTRAINTS)
+_ANY_POLICY: Final = bytes.fromhex("0604551d2000")
 _MAY_BE_CRITICAL: Final = (
-    *_CONSTRAINTS,
+    *(ExtensionOID.NAME_CONSTRAINTS, ExtensionOID.POLICY_CONSTRAINTS),
     *(ExtensionOID.BASIC_CONSTRAINTS, ExtensionOID.KEY_USAGE, ExtensionOID.EXTENDED_KEY_USAGE),
     *(ExtensionOID.SUBJECT_ALTERNATIVE_NAME, ExtensionOID.CERTIFICATE_POLICIES),
     *(ExtensionOID.POLICY_MAPPINGS, ExtensionOID.INHIBIT_ANY_POLICY),
 )
-
-
-class Reason(IntEnum):
-    """Why a certificate is refused, as OpenSSL's X509_V_ERR. It decides the alert and the text."""
-
-    UNSPECIFIED = 1
-    BAD_SIGNATURE = 7
-    NOT_YET_VALID = 9
-    EXPIRED = 10
-    UNKNOWN_ISSUER = 20
-    CHAIN_TOO_LONG = 22
-    PATH_LENGTH_EXCEEDED = 25
-    WRONG_PURPOSE = 26
-    NO_CERTIFICATE_SIGNING = 32
-    UNKNOWN_CRITICAL_EXTENSION = 34
-    HOST_MISMATCH = 62
-    ADDRESS_MISMATCH = 64
-    KEY_TOO_SMALL = 66
-    CA_KEY_TOO_SMALL = 67
-    DIGEST_TOO_WEAK = 68
-    UNSUPPORTED_SIGNATURE = 76
-    NOT_A_CA = 79
+_DATES: Final = (Code.ERR_CERT_HAS_EXPIRED, Code.ERR_CERT_NOT_YET_VALID)
+# Without key identifiers, OpenSSL picks the first certificate that has the issuer's name.
+_WRONG_ISSUER: Final = (
+    Code.ERR_CERT_SIGNATURE_FAILURE,
+    Code.ERR_DEPTH_ZERO_SELF_SIGNED_CERT,
+    Code.ERR_SELF_SIGNED_CERT_IN_CHAIN,
+)
+_WEAK: Final = (66, 67, 68)  # X509_V_ERR_EE_KEY_TOO_SMALL, CA_KEY_TOO_SMALL and CA_MD_TOO_WEAK
+_UNKNOWN_CA: Final = "its CA is unknown; add it to the trust store"
+_NOT_A_CA: Final = "its issuer needs basicConstraints with CA:TRUE, and the key usage keyCertSign"
+_TOO_LONG: Final = f"the chain has more than {CHAIN_MAX} certificates"
+_OUTSIDE: Final = "a name is outside the name constraints of a CA"
+_CAUSES: Final = {
+    Code.ERR_CERT_SIGNATURE_FAILURE: "its CA did not sign it; add the CA that signed it to the "
+    "trust store, with key identifiers if two share a name",
+    Code.ERR_CERT_NOT_YET_VALID: "it or a CA is not yet valid; check the clocks",
+    Code.ERR_CERT_HAS_EXPIRED: "it or a CA has expired; renew it",
+    Code.ERR_DEPTH_ZERO_SELF_SIGNED_CERT: "it is its own issuer; add it to the trust store, or "
+    "give it another subject than its CA has",
+    Code.ERR_SELF_SIGNED_CERT_IN_CHAIN: _UNKNOWN_CA,
+    Code.ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY: _UNKNOWN_CA,
+    Code.ERR_CERT_CHAIN_TOO_LONG: _TOO_LONG,
+    Code.ERR_PERMITTED_VIOLATION: _OUTSIDE,
+    Code.ERR_EXCLUDED_VIOLATION: _OUTSIDE,
+    Code.ERR_INVALID_CA: _NOT_A_CA,
+    Code.ERR_KEYUSAGE_NO_CERTSIGN: _NOT_A_CA,
+}
 
 
 class Untrusted(Exception):
-    """A peer's certificate is refused."""
-
-    def __init__(self, reason: Reason) -> None:
-        super().__init__(reason.name)
-        self.reason = reason
+    """A peer's certificate is refused. The message gives the cause."""
 
 
-class TrustStore:
-    """The certificates that one side of a connection trusts."""
+class Verification:
+    """The verification of one peer. `trusted` is empty if the system's CAs are trusted."""
 
-    def __init__(self, certificates: Iterable[x509.Certificate]) -> None:
-        self._by_subject: dict[Name, list[x509.Certificate]] = defaultdict(list)
-        for each in certificates:
-            self._by_subject[_canonical(each.subject)].append(each)
-
-    def find_path(self, chain: Sequence[x509.Certificate], now_s: float) -> list[x509.Certificate]:
-        """Return a valid path from `chain[0]` to a trusted certificate. Raises Untrusted.
-
-        The rest of `chain` may be in any order. The caller must still check the purpose, and the
-        constraints if the path `has_constraints`.
-        """
-        if len(chain) > CHAIN_MAX:
-            raise Untrusted(Reason.CHAIN_TOO_LONG)
-        leaf = chain[0]
-        if has_broken_key(leaf):
-            raise Untrusted(Reason.KEY_TOO_SMALL)
-        if leaf in self._by_subject.get(_canonical(leaf.subject), ()):
-            return [leaf]
-        return self._extend([leaf], chain[1:], now_s, list(range(SIGNATURES_MAX)))
-
-    def _extend(
+    def __init__(
         self,
-        path: list[x509.Certificate],
-        offered: Sequence[x509.Certificate],
-        now_s: float,
-        budget: list[int],
-    ) -> list[x509.Certificate]:
-        last, name = path[-1], _canonical(path[-1].issuer)
-        _check_issued(last, now_s)
-        anchors = self._by_subject.get(name, [])
-        others = [each for each in offered if each not in path and _canonical(each.subject) == name]
-        refusal = None
-        for position, issuer in enumerate(anchors + others):
-            if not budget:
-                raise Untrusted(Reason.CHAIN_TOO_LONG)
-            budget.pop()
-            try:
-                if position >= len(anchors):
-                    # From the top down: a stranger could send keys that are very slow to use.
-                    found = self._extend([*path, issuer], offered, now_s, budget)
-                    _check_intermediate(issuer, path)
-                    if _is_signed_by(last, issuer):
-                        return found
-                elif _is_signed_by(last, issuer):
-                    _check_anchor(issuer)
-                    return [*path, issuer]
-            except Untrusted as error:
-                refusal = refusal or error
-        raise refusal or Untrusted(Reason.BAD_SIGNATURE if anchors else Reason.UNKNOWN_ISSUER)
+        trusted: Collection[x509.Certificate],
+        *,
+        is_server: bool,
+        host: str | None = None,
+        may_encipher: bool = False,
+    ) -> None:
+        """`is_server` is the peer's role. Unless `host` is None, the certificate must name it.
+
+        `may_encipher` says that a suite is enabled in which the peer's key only decrypts.
+        """
+        self.is_accepted = False
+        self._trusted = trusted
+        self._is_server = is_server
+        self._host = host
+        self._may_encipher = may_encipher
+        self._path: dict[int, x509.Certificate] = {}  # by depth, where the peer's own has 0
+        self._namesakes: dict[int, x509.Certificate] = {}  # issuers that replace OpenSSL's choice
+
+    def waive(self, certificate: x509.Certificate, code: int, depth: int) -> None:
+        """Return if Java would not make this complaint of OpenSSL. Raises Untrusted otherwise."""
+        if code in _WEAK:
+            _check_strength(certificate, is_trusted=certificate in self._trusted)
+        elif code == Code.ERR_INVALID_PURPOSE and (self._trusted or depth == 0):
+            if depth == 0:  # Java ignores the extended key usage of a CA
+                self._check_purpose(certificate)
+        elif certificate in self._trusted and (
+            code in (*_DATES, *_WRONG_ISSUER, Code.ERR_PATH_LENGTH_EXCEEDED)
+        ):
+            return
+        elif code in _WRONG_ISSUER and (issuer := self._trusted_issuer(certificate)):
+            self._namesakes[depth + 1] = issuer
+        else:
+            names = (name for name, value in vars(Code).items() if value == code)
+            raise Untrusted(_CAUSES.get(code) or f"OpenSSL reports {next(names, code)}")
+
+    def confirm(self, certificate: x509.Certificate, depth: int, version: str) -> None:
+        """Take a certificate that OpenSSL has passed; the peer's own is last. Raises Untrusted."""
+        self._path[depth] = certificate
+        if depth:
+            return
+        path = []
+        for _, each in sorted((self._path | self._namesakes).items()):
+            path.append(each)
+            if each in self._trusted:
+                break
+        if self._trusted and path[-1] not in self._trusted:
+            raise Untrusted(_UNKNOWN_CA)
+        _check_path(path)
+        self._check_purpose(certificate)
+        if version != "TLSv1.2" and any(map(strength.has_dsa_key, path[1:])):
+            raise Untrusted("TLS 1.3 has no DSA, so have a CA with an RSA or EC key sign it")
+        if not self._trusted and any(map(strength.flaws, path)):
+            raise Untrusted("only a CA of a trust store may use SHA-1 or a key under 2,048 bits")
+        if self._host is not None and not hosts.is_named(certificate, self._host):
+            raise Untrusted(f"host name mismatch: it is not valid for {self._host!r}")
+        strength.warn_if_weak(path)
+        # As for OpenSSL, the time is not that of a clock which a test has moved.
+        if SystemClock().wall_ms() / 1000 > path[-1].not_valid_after_utc.timestamp():
+            strength.warn_once(path[-1], "is in the trust store and has expired")
+        self.is_accepted = True
+
+    def _trusted_issuer(self, certificate: x509.Certificate) -> x509.Certificate | None:
+        """Return the trusted signer, unless it has name constraints: nothing would apply them."""
+        name = der.issuer(certificate)
+        for each in self._trusted:
+            if der.subject(each) == name and _is_signed_by(certificate, each):
+                return None if hosts.extension(each, x509.NameConstraints) else each
+        return None
+
+    def _check_purpose(self, leaf: x509.Certificate) -> None:
+        if leaf in self._trusted:  # Java takes it for any purpose
+            return
+        usage = hosts.extension(leaf, x509.KeyUsage)
+        may_encipher = usage and usage.key_encipherment and self._may_encipher
+        if usage and not (usage.digital_signature or may_encipher):
+            raise Untrusted("its key usage must allow digitalSignature")
+        needed, bit, role = ExtendedKeyUsageOID.CLIENT_AUTH, _NETSCAPE_CLIENT, "client"
+        if self._is_server:
+            needed, bit, role = ExtendedKeyUsageOID.SERVER_AUTH, _NETSCAPE_SERVER, "server"
+        purposes = hosts.extension(leaf, x509.ExtendedKeyUsage)
+        enough = {needed, ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE}
+        if purposes is not None and enough.isdisjoint(purposes):
+            raise Untrusted(f"its extended key usage must allow {role}Auth")
+        for each in leaf.extensions:
+            is_type = each.oid == _NETSCAPE_TYPE
+            if is_type and not int.from_bytes(der.content(each.value.public_bytes())[1:2]) & bit:
+                raise Untrusted(f"its Netscape certificate type must allow an SSL {role}")
 
 
-def check_purpose(leaf: x509.Certificate, *, is_server: bool, may_encipher: bool) -> None:
-    """Raise Untrusted unless a server, or else a client, may use this certificate.
-
-    `may_encipher` says that a suite is enabled in which the server's key decrypts and never signs.
-    """
-    usage = _extension(leaf, x509.KeyUsage)
-    if usage and not (usage.digital_signature or (may_encipher and usage.key_encipherment)):
-        raise Untrusted(Reason.WRONG_PURPOSE)
-    purposes = _extension(leaf, x509.ExtendedKeyUsage)
-    needed = ExtendedKeyUsageOID.SERVER_AUTH if is_server else ExtendedKeyUsageOID.CLIENT_AUTH
-    enough = {needed, ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE}
-    if purposes is not None and enough.isdisjoint(purposes):
-        raise Untrusted(Reason.WRONG_PURPOSE)
-    for each in leaf.extensions:
-        if each.oid == _NETSCAPE_TYPE:
-            bits = int.from_bytes(der.content(each.value.public_bytes())[1:2])
-            if not bits & (_NETSCAPE_SERVER if is_server else _NETSCAPE_CLIENT):
-                raise Untrusted(Reason.WRONG_PURPOSE)
+def check_sent(chain: Sequence[x509.Certificate]) -> None:
+    """Raise Untrusted or ValueError if Java might not read all that a peer sent, used or not."""
+    if len(chain) > CHAIN_MAX:
+        raise Untrusted(_TOO_LONG)
+    for each in chain:
+        list(each.extensions)
 
 
-def has_constraints(path: Sequence[x509.Certificate]) -> bool:
-    """Return whether a CA of the path restricts the names or policies below it."""
-    return any(each.oid in _CONSTRAINTS for issuer in path[1:] for each in issuer.extensions)
+def _check_path(path: Sequence[x509.Certificate]) -> None:
+    """Make the checks that OpenSSL lacks, on a path that ends with a trusted certificate."""
+    *issued, anchor = path
+    _check_strength(anchor, is_trusted=True)
+    if issued and anchor.version is not x509.Version.v1:  # which has no extensions
+        # OpenSSL lets a trusted certificate sign without CA:TRUE if its key usage says so.
+        basic = hosts.extension(anchor, x509.BasicConstraints)
+        usage = hosts.extension(anchor, x509.KeyUsage)
+        if not (basic and basic.ca) or (usage and not usage.key_cert_sign):
+            raise Untrusted(_NOT_A_CA)
+    for depth, each in enumerate(issued):
+        _check_strength(each, is_trusted=False)
+        for extension in each.extensions:
+            _check_extension(extension)
+        limits = hosts.extension(each, x509.NameConstraints)
+        if limits and not all(hosts.is_common_name_within(one, limits) for one in issued[:depth]):
+            raise Untrusted(_OUTSIDE)
 
 
-def _check_issued(certificate: x509.Certificate, now_s: float) -> None:
-    """Check a certificate that is not itself trusted."""
-    if now_s < certificate.not_valid_before_utc.timestamp():
-        raise Untrusted(Reason.NOT_YET_VALID)
-    if now_s > certificate.not_valid_after_utc.timestamp():
-        raise Untrusted(Reason.EXPIRED)
-    if has_broken_signature(certificate):
-        raise Untrusted(Reason.DIGEST_TOO_WEAK)
-    if any(each.critical and each.oid not in _MAY_BE_CRITICAL for each in certificate.extensions):
-        raise Untrusted(Reason.UNKNOWN_CRITICAL_EXTENSION)
-    for each in certificate.extensions:
-        is_binding = each.critical and isinstance(each.value, x509.CertificatePolicies)
-        if is_binding and any(policy.policy_qualifiers for policy in each.value):
-            raise Untrusted(Reason.UNKNOWN_CRITICAL_EXTENSION)
+def _check_strength(certificate: x509.Certificate, *, is_trusted: bool) -> None:
+    if strength.has_broken_key(certificate):
+        raise Untrusted("a key is unusual or too small; create one with RSA-2048 or P-256")
+    if not is_trusted and strength.has_broken_signature(certificate):
+        raise Untrusted("a signature's digest is too weak or unknown; sign it with SHA-256")
 
 
-def _check_anchor(anchor: x509.Certificate) -> None:
-    if has_broken_key(anchor):
-        raise Untrusted(Reason.CA_KEY_TOO_SMALL)
-    if anchor.version is not x509.Version.v1:  # which has no extensions
-        _check_authority(anchor)
-
-
-def _check_intermediate(issuer: x509.Certificate, path: Sequence[x509.Certificate]) -> None:
-    if has_broken_key(issuer):
-        raise Untrusted(Reason.CA_KEY_TOO_SMALL)
-    length_max = _check_authority(issuer).path_length
-    below = sum(_canonical(each.subject) != _canonical(each.issuer) for each in path[1:])
-    if length_max is not None and below > length_max:
-        raise Untrusted(Reason.PATH_LENGTH_EXCEEDED)
-
-
-def _check_authority(issuer: x509.Certificate) -> x509.BasicConstraints:
-    constraints = _extension(issuer, x509.BasicConstraints)
-    if constraints is None or not constraints.ca:
-        raise Untrusted(Reason.NOT_A_CA)
-    usage = _extension(issuer, x509.KeyUsage)
-    if usage and not usage.key_cert_sign:
-        raise Untrusted(Reason.NO_CERTIFICATE_SIGNING)
-    return constraints
+def _check_extension(extension: x509.Extension[x509.ExtensionType]) -> None:
+    value = extension.value
+    if extension.critical and extension.oid not in _MAY_BE_CRITICAL:
+        raise Untrusted(f"the critical extension {extension.oid.dotted_string} is not supported")
+    # OpenSSL is not asked to check policies, so a chain whose validity depends on them is refused.
+    if isinstance(value, x509.CertificatePolicies):
+        if extension.critical and any(policy.policy_qualifiers for policy in value):
+            raise Untrusted("a critical policy has qualifiers")
+    elif isinstance(value, x509.PolicyConstraints):
+        if value.require_explicit_policy is not None:
+            raise Untrusted("a CA requires an explicit policy; add that CA to the trust store")
+    elif extension.oid == ExtensionOID.POLICY_MAPPINGS and _ANY_POLICY in value.public_bytes():
+        raise Untrusted("a CA maps anyPolicy")
 
 
 def _is_signed_by(certificate: x509.Certificate, issuer: x509.Certificate) -> bool:
     """Verify a signature. `Certificate.verify_directly_issued_by` does not support SHA-1."""
     key, digest = issuer.public_key(), certificate.signature_hash_algorithm
     scheme = certificate.signature_algorithm_parameters
-    signed = certificate.signature, certificate.tbs_certificate_bytes
+    arguments: tuple[object, ...] = (digest,) if digest else ()  # DSA, or else EdDSA
+    if isinstance(key, rsa.RSAPublicKey):
+        arguments = (scheme if isinstance(scheme, padding.PSS) else padding.PKCS1v15(), digest)
+    elif isinstance(key, ec.EllipticCurvePublicKey) and digest:
+        arguments = (ec.ECDSA(digest),)
     try:
-        if isinstance(key, rsa.RSAPublicKey) and digest:
-            is_pss = isinstance(scheme, padding.PSS)
-            key.verify(*signed, scheme if is_pss else padding.PKCS1v15(), digest)  # type: ignore[arg-type]
-        elif isinstance(key, ec.EllipticCurvePublicKey) and digest:
-            key.verify(*signed, ec.ECDSA(digest))
-        elif has_dsa_key(issuer) and digest:
-            key.verify(*signed, digest)  # type: ignore[call-arg, union-attr, arg-type]
-        elif isinstance(key, ed25519.Ed25519PublicKey | ed448.Ed448PublicKey):
-            key.verify(*signed)
-        else:
-            return False
-    except InvalidSignature:
+        key.verify(certificate.signature, certificate.tbs_certificate_bytes, *arguments)  # type: ignore[union-attr, arg-type]
+    except (InvalidSignature, TypeError):  # the latter if the signature is for another kind of key
         return False
     return True
-
-
-def _extension(certificate: x509.Certificate, kind: type[E]) -> E | None:
-    return next((e.value for e in certificate.extensions if isinstance(e.value, kind)), None)
-
-
-def _canonical(name: x509.Name) -> Name:
-    """Return a form in which names are equal if they differ only in case and spacing."""
-    return tuple(frozenset((each.oid, _folded(each.value)) for each in part) for part in name.rdns)
-
-
-def _folded(value: str | bytes) -> str | bytes:
-    return " ".join(value.lower().split()) if isinstance(value, str) else value

@@ -75,6 +75,7 @@ class Issued:
         v1=False,
         ids=False,
         issuer_name=None,
+        respelled=None,
     ):
         self.key = key or ec.generate_private_key(ec.SECP256R1())
         self.name = x509.Name.from_rfc4514_string(f"CN={name}")
@@ -98,11 +99,11 @@ class Issued:
         digest = None if isinstance(by.key, ed25519.Ed25519PrivateKey) else hashes.SHA256()
         pss = padding.PSS(padding.MGF1(digest), 32) if algorithm == "pss" else None
         self.certificate = builder.sign(by.key, digest, rsa_padding=pss)
-        if v1 or algorithm in OLD_ALGORITHMS:
-            self._sign_again(by.key, algorithm, v1)
+        if v1 or respelled or algorithm in OLD_ALGORITHMS:
+            self._sign_again(by.key, algorithm, v1, respelled or (b"", b""))
 
-    def _sign_again(self, key, algorithm, v1):
-        fields = der.children(self.certificate.tbs_certificate_bytes)
+    def _sign_again(self, key, algorithm, v1, respelled):
+        fields = der.children(self.certificate.tbs_certificate_bytes.replace(*respelled))
         digest = hashes.SHA256()
         if algorithm:
             fields[2] = bytes.fromhex(OLD_ALGORITHMS[algorithm])
@@ -188,6 +189,37 @@ def constrained(permitted, *, on_root=False):
     return Case([leaf(middle, extensions=[names]), middle], [root])
 
 
+def limited(name, permitted=(), excluded=(), host=HOST):
+    """Return a case in which a CA with name constraints signs a leaf with only a common name."""
+    limit = x509.NameConstraints(permitted or None, excluded or None)
+    middle = ca("Sub", root := ca(), critical=[limit])
+    return Case([leaf(middle, name), middle], [root], host)
+
+
+def appended(case, *others):
+    return Case([*case.chain, *others], case.trusted)
+
+
+def unreadable():
+    return leaf(None, "Unrelated", extensions=[NOT_DER])
+
+
+def for_encipherment(*extensions):
+    return direct(key=rsa_key(2048), extensions=[usage("key_encipherment"), *extensions])
+
+
+def namesakes(make_case):
+    """Add a CA of the same name on either side of the trusted one."""
+    case = make_case()
+    name = case.trusted[0].name.rfc4514_string().removeprefix("CN=")
+    return Case(case.chain, [ca(name), *case.trusted, ca(name)])
+
+
+def one_of_two_pinned():
+    case = pinned()
+    return Case(case.chain, [leaf(None), *case.trusted, leaf(None)])
+
+
 def shuffled():
     case = below(sub("A"), sub("B"))
     own, second, first = case.chain
@@ -234,6 +266,10 @@ def rsa_ca(bits=2048, **options):
 LOOPBACK = x509.IPAddress(ipaddress.ip_address(ADDRESS))
 NETSCAPE_TYPE = "2.16.840.1.113730.1.1"
 NOT_DER = unknown("2.5.29.19", bytes.fromhex("3003010100"))  # spells out CA:FALSE
+EXAMPLE = [x509.DNSName("example.test")]
+ELSEWHERE = [x509.DNSName("example.org")]
+EXPLICIT_POLICY = x509.PolicyConstraints(0, None)
+ANY_POLICY_MAPPED = unknown("2.5.29.33", bytes.fromhex("300c300a0604551d200006022a03"))
 ACCEPTED = {
     "an ordinary chain": direct,
     "an intermediate": lambda: below(sub()),
@@ -261,8 +297,14 @@ ACCEPTED = {
     "a trusted self-signed leaf": pinned,
     "a trusted leaf without its CA": lambda: pinned(by=ca()),
     "a trusted leaf for e-mail": lambda: pinned(extensions=[purposes(Purpose.EMAIL_PROTECTION)]),
-    "a leaf that is not DER": lambda: direct(extensions=[NOT_DER]),
-    "a leaf that is not DER below a v1 root": lambda: direct(ca(v1=True), extensions=[NOT_DER]),
+    "one of several trusted leaves of one name": one_of_two_pinned,
+    "a SHA-1 leaf with its expired CA's subject": lambda: direct(
+        rsa_ca(1024, name=HOST, years=PAST), key=rsa_key(1024), algorithm="rsa sha1"
+    ),
+    "an intermediate below one of three CAs of one name": lambda: namesakes(lambda: below(sub())),
+    "an expired one of three CAs of one name": lambda: namesakes(lambda: direct(ca(years=PAST))),
+    "a common name within constraints": lambda: limited(HOST, EXAMPLE),
+    "the most specific of two common names": lambda: direct(name=f"{HOST},CN=other"),
     "a critical policy": lambda: direct(critical=[policy()]),
     "a policy with a qualifier": lambda: direct(extensions=[policy("https://example.test")]),
     "a P-384 root": lambda: direct(ca(key=ec.generate_private_key(ec.SECP384R1()))),
@@ -323,9 +365,36 @@ REFUSED = {
     "an intermediate that may not sign": lambda: below(sub(extensions=[usage("crl_sign")])),
     "a path that is too long": lambda: below(sub("A", length=0), sub("B")),
     "a chain of 11": lambda: chain_of(11),
-    "a key only for encipherment": lambda: direct(
-        key=rsa_key(2048), extensions=[usage("key_encipherment")]
+    "a key only for encipherment": for_encipherment,
+    "a key only for encipherment that is not DER": lambda: for_encipherment(NOT_DER),
+    "a key only for encipherment before an unreadable certificate": lambda: appended(
+        for_encipherment(), unreadable()
     ),
+    "a short chain among 11 certificates": lambda: appended(
+        direct(), *(ca(f"Unrelated {number}") for number in range(9))
+    ),
+    "a forged leaf with its CA's subject": lambda: Case(direct(ca(HOST)).chain, [ca(HOST)]),
+    "an expired leaf with its CA's subject": lambda: direct(ca(HOST), years=PAST),
+    "a leaf with the subject of a trusted leaf that signed it": lambda: direct(leaf(None)),
+    "an expired leaf of one of three CAs": lambda: namesakes(lambda: direct(years=PAST)),
+    "a trusted leaf as an issuer among CAs": lambda: namesakes(signed_by_a_trusted_leaf),
+    "a forged intermediate below one of three CAs": lambda: namesakes(
+        lambda: Case([leaf(ca("Sub")), ca("Sub", root := ca())], [root])
+    ),
+    "localhost outside constraints": lambda: limited("localhost", ELSEWHERE, host="localhost"),
+    "an excluded localhost": lambda: limited(
+        "localhost", excluded=[x509.DNSName("localhost")], host="localhost"
+    ),
+    "a common name outside constraints": lambda: limited(HOST, ELSEWHERE),
+    "an address as the common name outside constraints": lambda: limited(
+        ADDRESS, [x509.IPAddress(ipaddress.ip_network("10.0.0.0/8"))]
+    ),
+    "a CA's common name outside constraints": lambda: below(
+        sub("A", critical=[x509.NameConstraints(EXAMPLE, None)]), sub("B")
+    ),
+    "a missing policy that a CA requires": lambda: below(sub(critical=[EXPLICIT_POLICY])),
+    "a mapping of any policy": lambda: below(sub(extensions=[policy(), ANY_POLICY_MAPPED])),
+    "a critical extension that only OpenSSL knows": lambda: direct(critical=[x509.OCSPNoCheck()]),
     "a key only for agreement": lambda: direct(extensions=[usage("key_agreement")]),
     "a leaf for e-mail": lambda: direct(extensions=[purposes(Purpose.EMAIL_PROTECTION)]),
     "an unknown critical extension": lambda: direct(critical=[unknown()]),
@@ -342,12 +411,30 @@ ONLY_FOR_CLIENTS = {
     "another host": lambda: direct(name="other"),
     "a trusted leaf of another host": lambda: pinned(name="other"),
     "a common name beside another name": lambda: named(x509.DNSName("other"), name=HOST),
+    "the less specific of two common names": lambda: direct(name=f"other,CN={HOST}"),
+    "a wildcard for two labels": lambda: named(x509.DNSName("*.test")),
     "another address": lambda: named(LOOPBACK, host="127.0.0.2"),
     "an address as the common name": lambda: named(x509.DNSName("x"), name=ADDRESS, host=ADDRESS),
 }
 # Java accepts these, and docs/differences.md says that kbroker does not.
 STRICTER = {
     "a name outside the root's constraints": lambda: constrained("x.test", on_root=True),
+    "a leaf that is not DER": lambda: direct(extensions=[NOT_DER]),
+    "an unreadable certificate behind the chain": lambda: appended(direct(), unreadable()),
+    "a leaf with the subject of its intermediate": lambda: below(sub(HOST)),
+    "a leaf with the subject of its constrained root": lambda: direct(
+        ca(HOST, critical=[x509.NameConstraints(ELSEWHERE, None)])
+    ),
+    "a policy that a CA requires": lambda: Case(
+        [
+            leaf(
+                middle := ca("Sub", root := ca(), critical=[EXPLICIT_POLICY, policy()]),
+                extensions=[policy()],
+            ),
+            middle,
+        ],
+        [root],
+    ),
 }
 ONLY_WITH_TLS_1_2 = {"a DSA-1024 root": lambda: direct(ca(key=dsa.generate_private_key(1024)))}
 CASES = ACCEPTED | ONLY_WITH_TLS_1_2 | REFUSED | ONLY_FOR_SERVERS | ONLY_FOR_CLIENTS | STRICTER

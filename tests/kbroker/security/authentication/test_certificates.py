@@ -2,31 +2,29 @@
 
 from __future__ import annotations
 
-import gc
+import _ssl
 import shutil
 import socket
 import ssl
 import subprocess
+import sys
 from contextlib import nullcontext, suppress
 
 import pytest
+from cryptography.hazmat.primitives.serialization import Encoding
 
 from kbroker.config import ConfigError
-from kbroker.network.tls import describe_tls_error
+from kbroker.network.tls import TlsError
+from kbroker.security.authentication.errors import AuthenticationError
 from kbroker.security.authentication.settings import SecuritySettings
-from kbroker.security.authentication.tls import contexts, openssl, trust
+from kbroker.security.authentication.tls import contexts, hosts, session
 from kbroker.security.authentication.tls.server import TlsServer
 
 from . import certificates as matrix
 from .certificates import CASES, HOST, Case, ca, direct, leaf, rsa_key
 
-pytestmark = [
-    pytest.mark.filterwarnings("ignore:DSA is deprecated"),
-    pytest.mark.skipif(
-        not openssl.Context(ssl.PROTOCOL_TLS_CLIENT).is_extended,
-        reason="this Python is not linked dynamically with OpenSSL 3",
-    ),
-]
+pytestmark = pytest.mark.filterwarnings("ignore:DSA is deprecated")
+T61_NAME = (b"\x0c\x06Muller", b"\x14\x06M\xfcller")
 
 
 def server(chain, trusted=(), version=None, **more):
@@ -41,21 +39,37 @@ def client(chain, trusted, version=None, **more):
     )
 
 
-def shake(server_context, client_context, host=HOST):
-    """Return None, or the error of the side that refuses first."""
-    up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
-    ends = (
-        client_context.wrap_bio(down, up, server_hostname=host),
-        server_context.wrap_bio(up, down, server_side=True),
-    )
+def shake(server_context, client_context, host=HOST, step=1 << 20):
+    """Return None, or the error of the side that refuses first. Bytes arrive `step` at a time."""
+    ends, done = (client_context.connect(host), server_context.accept()), set()
     try:
-        for end in ends * 4:
-            with suppress(ssl.SSLWantReadError):
-                end.do_handshake()
-    except ssl.SSLError as error:
-        return describe_tls_error(error)
-    assert all(end.cipher() for end in ends)
+        ends[0].shake_hands()
+        for sender, receiver in (ends, ends[::-1]) * 3:
+            output = sender.take_output()
+            for start in range(0, len(output), step):
+                receiver.feed(output[start : start + step])
+                if receiver not in done and receiver.shake_hands():
+                    done.add(receiver)
+    except TlsError as error:
+        return str(error)
+    assert len(done) == 2
+    assert [end.read_into(memoryview(bytearray(1))) for end in ends] == [None, None]
     return None
+
+
+def is_served(context, stock_client):
+    """Return whether a client of Python's `ssl` completes a handshake."""
+    up, down, listener = ssl.MemoryBIO(), ssl.MemoryBIO(), context.accept()
+    dialler = stock_client.wrap_bio(down, up)
+    with suppress(TlsError):
+        for _ in range(3):
+            with suppress(ssl.SSLWantReadError):
+                dialler.do_handshake()
+            listener.feed(up.read())
+            if listener.shake_hands():
+                return True
+            down.write(listener.take_output())
+    return False
 
 
 def refusal(case, role="server", version=None):
@@ -75,18 +89,30 @@ def sending_anything(monkeypatch):
 def test_a_chain_gets_the_verdict_of_java(sending_anything, name, role):
     problem = refusal(CASES[name](), role, "TLSv1.2")
     assert (problem is None) == matrix.is_accepted(name, role, "TLSv1.2"), problem
-    assert problem is None or "unspecified" not in problem
+    assert (
+        problem is None
+        or "cannot be checked" not in problem
+        or "DER" in name
+        or "unreadable" in name
+    )
 
 
 @pytest.mark.parametrize(
     ("name", "expected"),
     [
-        ("an unknown CA", "add its CA to the trust store"),
-        ("a third CA of the same name", "signature failure); add the CA that signed it"),
-        ("an expired intermediate", "has expired); renew it"),
+        ("an unknown CA", "its CA is unknown; add it to the trust store"),
+        ("a third CA of the same name", "add the CA that signed it"),
+        ("an expired intermediate", "has expired; renew it"),
         ("a root without basicConstraints", "needs basicConstraints"),
-        ("a client's purpose", "extended key usage"),
-        ("an RSA-512 root", "CA certificate key too weak); create a key"),
+        ("a client's purpose", "extended key usage must allow serverAuth"),
+        ("an RSA-512 root", "too small; create one with RSA-2048"),
+        ("a path that is too long", "PATH_LENGTH_EXCEEDED"),
+        ("a policy that a CA requires", "requires an explicit policy"),
+        ("a leaf with the subject of its intermediate", "another subject than its CA"),
+        ("a leaf that is not DER", "cannot be checked: ValueError"),
+        ("a key only for encipherment before an unreadable certificate", "key usage"),
+        ("localhost outside constraints", "outside the name constraints"),
+        ("the less specific of two common names", f"not valid for '{HOST}'"),
         ("another host", f"not valid for '{HOST}'"),
         ("another address", "not valid for '127.0.0.2'"),
     ],
@@ -148,10 +174,9 @@ def test_an_own_weak_certificate_is_warned_of_at_the_start(caplog):
 
 
 @pytest.mark.filterwarnings("ignore:ssl.TLSVersion.TLSv1")
-def test_a_weak_certificate_enables_no_weak_protocol_or_suite():
-    weak = server(direct(key=rsa_key(1024)).chain)
-    assert weak.security_level == ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).security_level
-    assert weak.get_ciphers() == server(direct().chain).get_ciphers()
+@pytest.mark.parametrize("algorithm", [None, "ec sha1"])
+def test_a_weak_certificate_enables_no_weak_protocol_or_suite(algorithm):
+    weak = server(direct(key=rsa_key(1024), algorithm=algorithm).chain)
     for version, suites, is_accepted in [
         (ssl.TLSVersion.TLSv1_2, "ALL", True),
         (ssl.TLSVersion.TLSv1_1, "ALL", False),
@@ -161,15 +186,15 @@ def test_a_weak_certificate_enables_no_weak_protocol_or_suite():
         old.check_hostname, old.verify_mode = False, ssl.CERT_NONE
         old.set_ciphers(f"{suites}:@SECLEVEL=0")
         old.minimum_version = old.maximum_version = version
-        assert (shake(weak, old) is None) == is_accepted
+        assert is_served(weak, old) == is_accepted
 
 
 @pytest.mark.slow
 @pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl is not installed")
 @pytest.mark.parametrize("digest", ["SHA256", "SHA1"])
-def test_a_weak_certificate_enables_no_sha_1_signature_in_the_handshake(digest):
+def test_a_small_key_enables_no_sha_1_signature_in_the_handshake(digest):
     weak = server(direct(key=rsa_key(1024)).chain)
-    refused = pytest.raises(ssl.SSLError, match="NO_SHARED_SIGNATURE_ALGORITHMS")
+    refused = pytest.raises(TlsError, match="no shared signature algorithms")
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.settimeout(60)
         command = f"openssl s_client -tls1_2 -cipher ALL:@SECLEVEL=0 -sigalgs RSA+{digest}"
@@ -177,16 +202,38 @@ def test_a_weak_certificate_enables_no_sha_1_signature_in_the_handshake(digest):
         with (
             subprocess.Popen([*command.split(), "-connect", address], stdin=subprocess.DEVNULL),
             refused if digest == "SHA1" else nullcontext(),
-            weak.wrap_socket(listener.accept()[0], server_side=True) as secured,
+            listener.accept()[0] as plain,
         ):
-            assert secured.version() == "TLSv1.2"
+            assert session.TlsSocket(plain, weak.accept()).readable()
 
 
-def test_a_weak_own_certificate_does_not_weaken_what_openssl_accepts_of_a_peer():
-    own, peer = direct(key=rsa_key(1024)), direct(algorithm="ec sha1")
-    context = client(own.chain, [])
-    context.load_verify_locations(cadata=matrix.pem(peer.trusted))  # as if the system trusted it
-    assert "digest algorithm too weak" in shake(server(peer.chain), context)
+@pytest.mark.parametrize("own", [{}, {"key": rsa_key(1024), "algorithm": "ec sha1"}])
+def test_a_ca_of_the_system_may_not_sign_with_sha_1(monkeypatch, tmp_path, own):
+    root = ca()
+    (tmp_path / "system.pem").write_text(matrix.pem([root]))
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "system.pem"))
+    context = client(direct(**own).chain, [])
+    assert shake(server(direct(root).chain), context) is None
+    assert "SHA-1" in shake(server(direct(root, algorithm="ec sha1").chain), context)
+    assert "key usage" in shake(
+        server(direct(root, extensions=[matrix.usage("key_agreement")]).chain), context
+    )
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [*matrix.REFUSED, "SHA-1 with RSA", "an RSA-1024 root"])
+def test_a_weak_own_certificate_changes_no_verdict(sending_anything, name):
+    case, own = CASES[name](), direct(algorithm="ec sha1")
+    problem = shake(server(own.chain, case.trusted), client(case.chain, own.trusted))
+    assert (problem is None) == (name in matrix.ACCEPTED), problem
+
+
+def test_only_the_listed_suites_of_tls_1_3_are_enabled():
+    case = direct()
+    small, large = ({"ssl.cipher.suites": each} for each in contexts._TLS_1_3_SUITES[:2])
+    listener = server(case.chain, **small)
+    assert shake(listener, client([], case.trusted, **small)) is None
+    assert "no shared cipher" in shake(listener, client([], case.trusted, **large))
 
 
 def test_a_key_for_encipherment_is_accepted_if_a_suite_uses_it():
@@ -197,14 +244,11 @@ def test_a_key_for_encipherment_is_accepted_if_a_suite_uses_it():
 
 def certificate_request(context):
     """Return what a TLS 1.2 listener sends first, which is not encrypted."""
-    up, down = ssl.MemoryBIO(), ssl.MemoryBIO()
-    for end in (
-        client([], [ca()]).wrap_bio(down, up, server_hostname=HOST),
-        context.wrap_bio(up, down, server_side=True),
-    ):
-        with suppress(ssl.SSLWantReadError):
-            end.do_handshake()
-    return down.read()
+    dialler, listener = client([], [ca()]).connect(HOST), context.accept()
+    dialler.shake_hands()
+    listener.feed(dialler.take_output())
+    listener.shake_hands()
+    return listener.take_output()
 
 
 def test_a_listener_names_each_trusted_subject_once():
@@ -220,43 +264,61 @@ def test_a_listener_names_no_subject_if_they_are_too_many(monkeypatch, caplog):
     assert "too many CAs" in caplog.text
 
 
-def test_the_search_for_a_path_is_bounded():
-    roots = [ca() for _ in range(trust.SIGNATURES_MAX + 1)]
-    assert refusal(Case([leaf(roots[-2])], roots)) is None
-    assert "chain too long" in refusal(Case([leaf(roots[-1])], roots))
-
-
-def test_a_key_that_no_trusted_ca_has_certified_verifies_no_signature(monkeypatch):
-    used, verify = [], trust._is_signed_by
-    monkeypatch.setattr(
-        trust, "_is_signed_by", lambda own, issuer: used.append(issuer) or verify(own, issuer)
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("SHA-1 with ECDSA", "an RSA-1024 leaf", "an expired root"),
+        *("a leaf with its CA's subject", "the second of two CAs of one name"),
+    ],
+)
+def test_a_store_in_common_use_is_accepted_when_the_handshake_arrives_in_pieces(name):
+    case = CASES[name]()
+    assert (
+        shake(server(case.chain, case.trusted), client(case.chain, case.trusted), step=50) is None
     )
-    root = ca()
-    assert "not trusted" in refusal(Case(matrix.chain_of(4).chain, [root]), "client")
-    assert used == [root.certificate]
 
 
-def test_a_certificate_that_cryptography_cannot_read_is_judged_by_openssl():
-    odd = [matrix.NOT_DER]
-    assert refusal(direct(extensions=odd)) is None
-    assert "not trusted" in refusal(Case(direct(extensions=odd).chain, [ca()]))
+def test_a_trusted_client_cannot_issue_itself_another_name_on_a_static_python(monkeypatch):
+    monkeypatch.delattr(_ssl, "__file__", raising=False)
+    assert "CA:TRUE" in refusal(matrix.signed_by_a_trusted_leaf(name="admin"), "client")
+    assert refusal(direct(algorithm="ec sha1"), "client") is None
 
 
-def test_a_failure_of_the_verification_itself_refuses_the_peer(caplog):
-    case, context = direct(), openssl.Context(ssl.PROTOCOL_TLS_CLIENT)
-    context.load_verify_locations(cadata=matrix.pem(case.trusted))
-    context.verify_with(lambda chain, version: 1 / 0)
-    gc.collect(0)
-    assert "not trusted" in shake(server(case.chain), context)
-    assert "ZeroDivisionError" in caplog.text
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
+@pytest.mark.parametrize("make", [direct, CASES["an unknown CA"]])
+@pytest.mark.parametrize("function", ["wrapper", "verify", "to_cryptography"])
+@pytest.mark.parametrize("error", [TimeoutError, SystemExit])
+def test_a_signal_handler_that_raises_in_the_callback_refuses_the_peer(make, function, error):
+    case = make()
+    ends = server(case.chain), client([], case.trusted)
+
+    def interrupt(frame, event, _):  # "wrapper" is pyOpenSSL's, the first frame below OpenSSL
+        is_in_library = "OpenSSL" in frame.f_code.co_filename or function == "verify"
+        if event == "call" and frame.f_code.co_name == function and is_in_library:
+            raise error
+
+    sys.setprofile(interrupt)
+    try:
+        problem = shake(*ends)
+    finally:
+        sys.setprofile(None)
+    assert "not trusted" in problem or "certificate verify failed" in problem
 
 
-def test_without_access_to_openssl_its_rules_apply_and_errors_name_the_fix(monkeypatch):
-    weak = server(direct(root := ca(), algorithm="ec sha1").chain)
-    monkeypatch.setattr(openssl, "_library", lambda: None)
-    assert refusal(direct(), "client") is None
-    assert "not trusted" in refusal(CASES["an unknown CA"](), "client")
-    assert "another subject than its CA" in refusal(direct(ca(HOST)))
-    assert "sign the certificate with SHA-256" in shake(weak, client([], [root]))
-    with pytest.raises(ConfigError, match="key too small; create a key with RSA-2048"):
-        server(direct(key=rsa_key(1024)).chain)
+def test_an_error_in_a_check_refuses_the_peer_and_is_named(monkeypatch):
+    monkeypatch.setattr(hosts, "is_named", lambda *_: 1 / 0)
+    assert "not trusted: it cannot be checked: ZeroDivisionError" in refusal(direct())
+
+
+def test_a_client_whose_subject_is_a_t61_string_with_an_umlaut_is_told_the_cause():
+    own = leaf(None, "Muller", respelled=T61_NAME)
+    listener = TlsServer(SecuritySettings(matrix.settings(direct().chain, [own])), "SSL")
+    with pytest.raises(AuthenticationError, match="T61String that is not ASCII; issue it with"):
+        listener.principal(own.certificate.public_bytes(Encoding.DER))
+
+
+@pytest.mark.parametrize("role", ["server", "client"])
+def test_a_ca_whose_subject_is_a_t61_string_with_an_umlaut_is_trusted(role):
+    root = ca("Muller", respelled=T61_NAME)
+    assert refusal(direct(root, respelled=T61_NAME), role) is None
+    assert "CA:TRUE" in refusal(Case([leaf(other := leaf(None, "peer"))], [root, other]), role)

@@ -292,7 +292,7 @@ async def test_the_subject_claim_and_the_clock_skew_are_configurable(tmp_path):
 
 @pytest.mark.parametrize(
     ("host", "is_trusted", "problem"),
-    [("127.0.0.1", True, None), ("127.0.0.1", False, "verify failed"), ("other", True, "mismatch")],
+    [("127.0.0.1", True, None), ("127.0.0.1", False, "CA is unknown"), ("other", True, "mismatch")],
 )
 async def test_jwks_is_fetched_over_https_only_from_a_verified_host(
     tmp_path, host, is_trusted, problem

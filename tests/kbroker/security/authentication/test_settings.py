@@ -90,8 +90,9 @@ async def test_incomplete_security_settings_fail_the_start(settings, expected):
     assert expected in await start_error(settings)
 
 
-async def test_without_the_cryptography_package_the_error_gives_the_install_command(monkeypatch):
-    monkeypatch.setitem(sys.modules, "cryptography", None)
+@pytest.mark.parametrize("module", ["cryptography", "OpenSSL"])
+async def test_without_a_library_for_tls_the_error_gives_the_install_command(monkeypatch, module):
+    monkeypatch.setitem(sys.modules, module, None)
     assert "needs the extra security. Install it: " in await start_error({})
 
 
