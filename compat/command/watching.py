@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from compat.leftovers import FAILURES, ONE_LISTING, Asker
 from compat.login import LoginFailed
 from compat.raw import ConnectionClosed
-from kbroker.network.tls import TlsError
+from kbroker.security.authentication.errors import TlsError
 from kbroker.wire.messages.metadata import MetadataRequest
 
 if TYPE_CHECKING:

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.network.tls import PIECE_BYTES, RECORD_BYTES, TlsError
-from kbroker.security.authentication.errors import AuthenticationError
+from kbroker.security.authentication.errors import AuthenticationError, TlsError
+from kbroker.security.authentication.tls import PIECE_BYTES, RECORD_BYTES
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.sasl_authenticate import (
     SaslAuthenticateRequest,
@@ -26,10 +26,10 @@ from .errors import AuthenticationFailed, error_code
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.network.tls import TlsSession
     from kbroker.network.transport import Stream
     from kbroker.security.authentication.sasl.clients import SaslClient
     from kbroker.security.authentication.sides import ClientSecurity
+    from kbroker.security.authentication.tls.session import Session
 
     from .connection import Ask, Connect
 
@@ -94,7 +94,7 @@ class _TlsStream:
     Unlike `trio.SSLStream`, it does not spend a pass of the event loop on each TLS record.
     """
 
-    def __init__(self, inner: Stream, session: TlsSession, failure: Failure) -> None:
+    def __init__(self, inner: Stream, session: Session, failure: Failure) -> None:
         self._inner = inner
         self._failure = failure
         self._tls = session
@@ -108,8 +108,8 @@ class _TlsStream:
             while rest:
                 rest = rest[self._tls.write(rest[:PIECE_BYTES]) :]
                 await self._flush()
-        except (TlsError, ConnectionResetError) as error:
-            raise self._translated(error) from error
+        except TlsError as error:
+            raise self._failure(f"TLS failed: {error}") from error
 
     async def receive_some(self) -> bytes:
         parts = []
@@ -121,15 +121,18 @@ class _TlsStream:
                 if parts or count == 0:
                     return b"".join(parts)
                 await self._fill()
-        except (TlsError, ConnectionResetError) as error:
-            raise self._translated(error) from error
+        except TlsError as error:
+            raise self._failure(f"TLS failed: {error}") from error
 
     async def aclose(self) -> None:
         await self._inner.aclose()
 
     async def _establish(self) -> None:
         while not self._is_established:
-            self._is_established = self._tls.shake_hands()
+            try:
+                self._is_established = self._tls.shake_hands()
+            except ConnectionResetError as error:
+                raise trio.BrokenResourceError from error
             await self._flush()
             if not self._is_established:
                 await self._fill()
@@ -143,8 +146,3 @@ class _TlsStream:
         if not received:
             raise trio.BrokenResourceError
         self._tls.feed(received)
-
-    def _translated(self, error: OSError) -> Exception:
-        if isinstance(error, TlsError):
-            return self._failure(f"TLS failed: {error}")
-        return trio.BrokenResourceError()

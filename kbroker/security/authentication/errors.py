@@ -1,4 +1,4 @@
-"""The error of a failed login."""
+"""The errors of a failed login or TLS handshake."""
 
 from __future__ import annotations
 
@@ -9,3 +9,7 @@ class AuthenticationError(Exception):
 
 class PublicAuthenticationError(AuthenticationError):
     """A login failed, and the client is sent the text too. It is Kafka's text."""
+
+
+class TlsError(OSError):
+    """A TLS handshake or record is refused, by either side. The message gives the cause."""

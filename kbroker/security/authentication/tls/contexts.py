@@ -20,7 +20,7 @@ from kbroker.config import BrokerConfig as Keys
 from . import der, strength
 from .session import Context, describe, verify
 from .stores import load_identities, load_trusted
-from .trust import CHAIN_MAX
+from .trust import CHAIN_MAX, check_strength
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -122,7 +122,9 @@ def _configure(
     # OpenSSL keeps the last key of each algorithm, and the first of the store is to win.
     for identity in reversed(identities):
         try:
-            _check_strength(identity.chain)
+            leaf = identity.chain[0]
+            check_strength(leaf, is_trusted=der.subject(leaf) == der.issuer(leaf))
+            strength.warn_if_weak(identity.chain)
             _use_identity(context, identity)
         except (OSError, SSL.Error, TypeError, *_UNREADABLE) as error:
             reason = describe(error) if isinstance(error, SSL.Error) else error
@@ -156,16 +158,6 @@ def _name_authorities(
             "%s has too many CAs to name them, so a client with several keys may pick a wrong one.",
             settings.name(Keys.ssl_truststore_location),
         )
-
-
-def _check_strength(chain: list[x509.Certificate]) -> None:
-    """Raise ValueError for a chain of our own that no peer should accept. Warn of a weak one."""
-    leaf = chain[0]
-    if strength.has_broken_key(leaf):
-        raise ValueError("the key is unusual or too small; create one with RSA-2048 or P-256")
-    if strength.has_broken_signature(leaf) and leaf.subject != leaf.issuer:
-        raise ValueError("the signature's digest is too weak or unknown; sign it with SHA-256")
-    strength.warn_if_weak(chain)
 
 
 def _enabled_versions(settings: SecuritySettings) -> list[int]:

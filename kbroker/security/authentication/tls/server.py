@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Final
 from cryptography import x509
 
 from kbroker.config import BrokerConfig as Keys
-from kbroker.network.tls import TlsError
-from kbroker.security.authentication.errors import AuthenticationError
+from kbroker.security.authentication.errors import AuthenticationError, TlsError
 from kbroker.security.model.principal import ANONYMOUS, Principal
 
 from .contexts import server_context
+from .hosts import extension
 from .names import PrincipalRules, distinguished_name
 from .stores import load_identities
 
@@ -47,16 +47,16 @@ class TlsServer:
         except ValueError as error:
             raise settings.error(Keys.ssl_principal_mapping_rules, error) from error
 
-    def principal(self, certificate: bytes | None) -> Principal:
-        """Return the principal of a client's verified certificate, which is in DER.
+    def principal(self, certificate: x509.Certificate | None) -> Principal:
+        """Return the principal of a client's verified certificate.
 
         Raises AuthenticationError if its subject is malformed or matches no rule.
         """
         if certificate is None:
             return ANONYMOUS
         try:
-            name = distinguished_name(x509.load_der_x509_certificate(certificate).subject)
-        except (ValueError, TypeError, KeyError, x509.InvalidVersion) as error:
+            name = distinguished_name(certificate.subject)
+        except (ValueError, TypeError, KeyError) as error:
             raise AuthenticationError(
                 "the subject of the client's certificate cannot be read, such as a T61String "
                 "that is not ASCII; issue it with UTF8String"
@@ -97,9 +97,4 @@ class TlsServer:
 
 
 def _alternative_names(certificate: x509.Certificate) -> set[x509.GeneralName]:
-    return {
-        name
-        for extension in certificate.extensions
-        if isinstance(extension.value, x509.SubjectAlternativeName)
-        for name in extension.value
-    }
+    return set(extension(certificate, x509.SubjectAlternativeName) or ())

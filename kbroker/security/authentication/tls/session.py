@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Final
 import trio
 from OpenSSL import SSL, crypto
 
-from kbroker.network.tls import PIECE_BYTES, RECORD_BYTES, TlsError
+from kbroker.security.authentication.errors import TlsError
 
-from . import hosts
+from . import PIECE_BYTES, RECORD_BYTES, hosts
 from .trust import Untrusted, Verification, check_sent
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ class Context:
         """Return a session for a client that has connected."""
         connection = SSL.Connection(self.openssl)
         connection.set_accept_state()
-        return Session(connection, Verification(self.trusted, is_server=False))
+        return Session(connection, Verification(self.trusted))
 
     def connect(self, host: str) -> Session:
         """Return a session with the server at `host`."""
@@ -55,53 +55,51 @@ class Context:
         if host and not hosts.address_of(host):
             connection.set_tlsext_host_name(host.encode("idna"))
         expected = (host or "localhost") if self.check_hostname else None
-        return Session(
-            connection,
-            Verification(self.trusted, is_server=True, host=expected, may_encipher=self.enciphers),
-        )
+        return Session(connection, Verification(self.trusted, expected, self.enciphers))
 
 
 class Session:
-    """Implements `network.tls.TlsSession`, which describes the methods."""
+    """Its methods raise TlsError if TLS fails, and ConnectionResetError if the peer has left."""
 
     def __init__(self, connection: SSL.Connection, verification: Verification) -> None:
         self._connection = connection
         self._verification = verification
-        self._refusals: list[Exception] = []
-        connection.set_app_data((verification, self._refusals))
+        self.peer_certificate: x509.Certificate | None = None  # once it is verified
+        connection.set_app_data(verification)
 
     def feed(self, ciphertext: bytes | memoryview) -> None:
+        """Take bytes from the peer. No bytes mean the end of its stream."""
         if ciphertext:
             self._connection.bio_write(ciphertext)
         else:
             self._connection.bio_shutdown()
 
     def take_output(self) -> bytes:
+        """Return the ciphertext that is to be sent to the peer."""
         output = b""
-        try:
+        with suppress(SSL.WantReadError):
             while not len(output) % _CIPHERTEXT_BYTES:
                 output += self._connection.bio_read(_CIPHERTEXT_BYTES)
-        except SSL.WantReadError:
-            pass
         return output
 
     @trio.lowlevel.enable_ki_protection  # Ctrl-C inside the callback would be lost
     def shake_hands(self) -> bool:
+        """Continue the handshake. Return True if it is done, and False if it needs input."""
         connection = self._connection
         try:
             connection.do_handshake()
-            leaf = connection.get_peer_certificate(as_cryptography=True)
-            if leaf is not None:
+            if leaf := connection.get_peer_certificate(as_cryptography=True):
                 if not self._verification.is_accepted:
                     raise Untrusted("it was not verified")
                 sent = connection.get_peer_cert_chain(as_cryptography=True) or []
                 check_sent(
                     sent if sent[:1] == [leaf] else [leaf, *sent]
                 )  # a server's list lacks it
+                self.peer_certificate = leaf
         except SSL.WantReadError:
             return False
         except Exception as error:
-            raise _translated(self._refusals[0] if self._refusals else error) from error
+            raise _translated(self._verification.refusal or error) from error
         finally:
             # A waived complaint stays in the thread's error queue, where OpenSSL 3 would take it
             # for the failure of a later call. pyOpenSSL empties the queue only when it raises.
@@ -109,11 +107,8 @@ class Session:
                 crypto.load_certificate(crypto.FILETYPE_ASN1, b"\0")
         return True
 
-    def peer_certificate(self) -> bytes | None:
-        found = self._connection.get_peer_certificate()
-        return None if found is None else crypto.dump_certificate(crypto.FILETYPE_ASN1, found)
-
     def read_into(self, buffer: memoryview) -> int | None:
+        """Decrypt up to one record. Return its size, 0 at the end, or None if input is needed."""
         try:
             return self._connection.recv_into(buffer, RECORD_BYTES)
         except SSL.WantReadError:
@@ -143,11 +138,9 @@ class TlsSocket(io.RawIOBase):
         try:
             while not session.shake_hands():
                 self._exchange()
-        except TlsError:
-            with suppress(OSError):
-                plain.sendall(session.take_output())  # the alert
-            raise
-        plain.sendall(session.take_output())
+        finally:
+            with suppress(OSError):  # the next read reports it
+                plain.sendall(session.take_output())  # the last message, or an alert
 
     def sendall(self, plaintext: bytes) -> None:
         rest = memoryview(plaintext)
@@ -175,7 +168,7 @@ class TlsSocket(io.RawIOBase):
 
 def verify(connection: SSL.Connection, found: crypto.X509, code: int, depth: int, ok: int) -> bool:
     """Be OpenSSL's verify callback. If an exception gets past this, pyOpenSSL refuses the peer."""
-    verification, refusals = connection.get_app_data()
+    verification: Verification = connection.get_app_data()
     try:
         certificate = found.to_cryptography()
         if ok:
@@ -183,7 +176,7 @@ def verify(connection: SSL.Connection, found: crypto.X509, code: int, depth: int
         else:
             verification.waive(certificate, code, depth)
     except Exception as error:
-        refusals.append(error)
+        verification.refusal = error
         return False
     return True
 

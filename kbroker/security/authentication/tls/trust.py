@@ -9,6 +9,7 @@ Source: the JDK's PKIXValidator, EndEntityChecker and NameConstraintsExtension.
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
 from cryptography import x509
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
 
 CHAIN_MAX: Final = 10  # certificates from a peer, as jdk.tls.maxCertificateChainLength
 _NETSCAPE_TYPE: Final = x509.ObjectIdentifier("2.16.840.1.113730.1.1")
-_NETSCAPE_CLIENT, _NETSCAPE_SERVER = 0x80, 0x40
 _ANY_POLICY: Final = bytes.fromhex("0604551d2000")
 _MAY_BE_CRITICAL: Final = (
     *(ExtensionOID.NAME_CONSTRAINTS, ExtensionOID.POLICY_CONSTRAINTS),
@@ -34,16 +34,20 @@ _MAY_BE_CRITICAL: Final = (
     *(ExtensionOID.SUBJECT_ALTERNATIVE_NAME, ExtensionOID.CERTIFICATE_POLICIES),
     *(ExtensionOID.POLICY_MAPPINGS, ExtensionOID.INHIBIT_ANY_POLICY),
 )
-_DATES: Final = (Code.ERR_CERT_HAS_EXPIRED, Code.ERR_CERT_NOT_YET_VALID)
 # Without key identifiers, OpenSSL picks the first certificate that has the issuer's name.
 _WRONG_ISSUER: Final = (
     Code.ERR_CERT_SIGNATURE_FAILURE,
     Code.ERR_DEPTH_ZERO_SELF_SIGNED_CERT,
     Code.ERR_SELF_SIGNED_CERT_IN_CHAIN,
 )
+_WAIVED_IF_TRUSTED: Final = (
+    *(Code.ERR_CERT_HAS_EXPIRED, Code.ERR_CERT_NOT_YET_VALID, Code.ERR_INVALID_PURPOSE),
+    *(Code.ERR_PATH_LENGTH_EXCEEDED, *_WRONG_ISSUER),
+)
 _WEAK: Final = (66, 67, 68)  # X509_V_ERR_EE_KEY_TOO_SMALL, CA_KEY_TOO_SMALL and CA_MD_TOO_WEAK
 _UNKNOWN_CA: Final = "its CA is unknown; add it to the trust store"
 _NOT_A_CA: Final = "its issuer needs basicConstraints with CA:TRUE, and the key usage keyCertSign"
+_PURPOSE: Final = "its key usage must allow signatures, and its extended key usage this side of TLS"
 _TOO_LONG: Final = f"the chain has more than {CHAIN_MAX} certificates"
 _OUTSIDE: Final = "a name is outside the name constraints of a CA"
 _CAUSES: Final = {
@@ -63,45 +67,33 @@ _CAUSES: Final = {
 }
 
 
-class Untrusted(Exception):
+class Untrusted(ValueError):
     """A peer's certificate is refused. The message gives the cause."""
 
 
+@dataclass(slots=True)
 class Verification:
-    """The verification of one peer. `trusted` is empty if the system's CAs are trusted."""
+    """The verification of one peer. Certificates are numbered by depth, and its own has 0."""
 
-    def __init__(
-        self,
-        trusted: Collection[x509.Certificate],
-        *,
-        is_server: bool,
-        host: str | None = None,
-        may_encipher: bool = False,
-    ) -> None:
-        """`is_server` is the peer's role. Unless `host` is None, the certificate must name it.
-
-        `may_encipher` says that a suite is enabled in which the peer's key only decrypts.
-        """
-        self.is_accepted = False
-        self._trusted = trusted
-        self._is_server = is_server
-        self._host = host
-        self._may_encipher = may_encipher
-        self._path: dict[int, x509.Certificate] = {}  # by depth, where the peer's own has 0
-        self._namesakes: dict[int, x509.Certificate] = {}  # issuers that replace OpenSSL's choice
+    trusted: Collection[x509.Certificate]  # empty if the system's CAs are trusted
+    host: str | None = None  # which the certificate must name
+    may_encipher: bool = False  # a suite is enabled in which the peer's key only decrypts
+    is_accepted: bool = False
+    refusal: Exception | None = None
+    _path: dict[int, x509.Certificate] = field(default_factory=dict)
+    _namesakes: dict[int, x509.Certificate] = field(default_factory=dict)  # see _WRONG_ISSUER
 
     def waive(self, certificate: x509.Certificate, code: int, depth: int) -> None:
         """Return if Java would not make this complaint of OpenSSL. Raises Untrusted otherwise."""
+        is_trusted = certificate in self.trusted
         if code in _WEAK:
-            _check_strength(certificate, is_trusted=certificate in self._trusted)
-        elif code == Code.ERR_INVALID_PURPOSE and (self._trusted or depth == 0):
-            if depth == 0:  # Java ignores the extended key usage of a CA
-                self._check_purpose(certificate)
-        elif certificate in self._trusted and (
-            code in (*_DATES, *_WRONG_ISSUER, Code.ERR_PATH_LENGTH_EXCEEDED)
-        ):
+            check_strength(certificate, is_trusted=is_trusted)
+        elif is_trusted and code in _WAIVED_IF_TRUSTED:
             return
-        elif code in _WRONG_ISSUER and (issuer := self._trusted_issuer(certificate)):
+        elif code == Code.ERR_INVALID_PURPOSE:  # Java ignores the extended key usage of a CA
+            if not (self.trusted if depth else _is_for_any_purpose(certificate)):
+                raise Untrusted(_PURPOSE)
+        elif code in _WRONG_ISSUER and (issuer := self._signer(certificate)):
             self._namesakes[depth + 1] = issuer
         else:
             names = (name for name, value in vars(Code).items() if value == code)
@@ -115,54 +107,37 @@ class Verification:
         path = []
         for _, each in sorted((self._path | self._namesakes).items()):
             path.append(each)
-            if each in self._trusted:
+            if each in self.trusted:
                 break
-        if self._trusted and path[-1] not in self._trusted:
+        if self.trusted and path[-1] not in self.trusted:
             raise Untrusted(_UNKNOWN_CA)
         _check_path(path)
-        self._check_purpose(certificate)
+        use = hosts.extension(certificate, x509.KeyUsage) if path[1:] else None
+        if use and not (use.digital_signature or (use.key_encipherment and self.may_encipher)):
+            raise Untrusted(_PURPOSE)
         if version != "TLSv1.2" and any(map(strength.has_dsa_key, path[1:])):
             raise Untrusted("TLS 1.3 has no DSA, so have a CA with an RSA or EC key sign it")
-        if not self._trusted and any(map(strength.flaws, path)):
+        if not self.trusted and any(map(strength.flaws, path)):
             raise Untrusted("only a CA of a trust store may use SHA-1 or a key under 2,048 bits")
-        if self._host is not None and not hosts.is_named(certificate, self._host):
-            raise Untrusted(f"host name mismatch: it is not valid for {self._host!r}")
+        if self.host is not None and not hosts.is_named(certificate, self.host):
+            raise Untrusted(f"host name mismatch: it is not valid for {self.host!r}")
         strength.warn_if_weak(path)
         # As for OpenSSL, the time is not that of a clock which a test has moved.
         if SystemClock().wall_ms() / 1000 > path[-1].not_valid_after_utc.timestamp():
             strength.warn_once(path[-1], "is in the trust store and has expired")
         self.is_accepted = True
 
-    def _trusted_issuer(self, certificate: x509.Certificate) -> x509.Certificate | None:
+    def _signer(self, certificate: x509.Certificate) -> x509.Certificate | None:
         """Return the trusted signer, unless it has name constraints: nothing would apply them."""
         name = der.issuer(certificate)
-        for each in self._trusted:
+        for each in self.trusted:
             if der.subject(each) == name and _is_signed_by(certificate, each):
                 return None if hosts.extension(each, x509.NameConstraints) else each
         return None
 
-    def _check_purpose(self, leaf: x509.Certificate) -> None:
-        if leaf in self._trusted:  # Java takes it for any purpose
-            return
-        usage = hosts.extension(leaf, x509.KeyUsage)
-        may_encipher = usage and usage.key_encipherment and self._may_encipher
-        if usage and not (usage.digital_signature or may_encipher):
-            raise Untrusted("its key usage must allow digitalSignature")
-        needed, bit, role = ExtendedKeyUsageOID.CLIENT_AUTH, _NETSCAPE_CLIENT, "client"
-        if self._is_server:
-            needed, bit, role = ExtendedKeyUsageOID.SERVER_AUTH, _NETSCAPE_SERVER, "server"
-        purposes = hosts.extension(leaf, x509.ExtendedKeyUsage)
-        enough = {needed, ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE}
-        if purposes is not None and enough.isdisjoint(purposes):
-            raise Untrusted(f"its extended key usage must allow {role}Auth")
-        for each in leaf.extensions:
-            is_type = each.oid == _NETSCAPE_TYPE
-            if is_type and not int.from_bytes(der.content(each.value.public_bytes())[1:2]) & bit:
-                raise Untrusted(f"its Netscape certificate type must allow an SSL {role}")
-
 
 def check_sent(chain: Sequence[x509.Certificate]) -> None:
-    """Raise Untrusted or ValueError if Java might not read all that a peer sent, used or not."""
+    """Raise ValueError if Java might not read all that a peer sent, used or not."""
     if len(chain) > CHAIN_MAX:
         raise Untrusted(_TOO_LONG)
     for each in chain:
@@ -172,7 +147,7 @@ def check_sent(chain: Sequence[x509.Certificate]) -> None:
 def _check_path(path: Sequence[x509.Certificate]) -> None:
     """Make the checks that OpenSSL lacks, on a path that ends with a trusted certificate."""
     *issued, anchor = path
-    _check_strength(anchor, is_trusted=True)
+    check_strength(anchor, is_trusted=True)
     if issued and anchor.version is not x509.Version.v1:  # which has no extensions
         # OpenSSL lets a trusted certificate sign without CA:TRUE if its key usage says so.
         basic = hosts.extension(anchor, x509.BasicConstraints)
@@ -180,7 +155,7 @@ def _check_path(path: Sequence[x509.Certificate]) -> None:
         if not (basic and basic.ca) or (usage and not usage.key_cert_sign):
             raise Untrusted(_NOT_A_CA)
     for depth, each in enumerate(issued):
-        _check_strength(each, is_trusted=False)
+        check_strength(each, is_trusted=False)
         for extension in each.extensions:
             _check_extension(extension)
         limits = hosts.extension(each, x509.NameConstraints)
@@ -188,11 +163,18 @@ def _check_path(path: Sequence[x509.Certificate]) -> None:
             raise Untrusted(_OUTSIDE)
 
 
-def _check_strength(certificate: x509.Certificate, *, is_trusted: bool) -> None:
+def check_strength(certificate: x509.Certificate, *, is_trusted: bool) -> None:
+    """Raise Untrusted for a key that Java refuses, or such a signature unless `is_trusted`."""
     if strength.has_broken_key(certificate):
         raise Untrusted("a key is unusual or too small; create one with RSA-2048 or P-256")
     if not is_trusted and strength.has_broken_signature(certificate):
         raise Untrusted("a signature's digest is too weak or unknown; sign it with SHA-256")
+
+
+def _is_for_any_purpose(leaf: x509.Certificate) -> bool:
+    purposes = hosts.extension(leaf, x509.ExtendedKeyUsage) or ()
+    has_type = any(each.oid == _NETSCAPE_TYPE for each in leaf.extensions)
+    return ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE in purposes and not has_type
 
 
 def _check_extension(extension: x509.Extension[x509.ExtensionType]) -> None:

@@ -11,11 +11,9 @@ import sys
 from contextlib import nullcontext, suppress
 
 import pytest
-from cryptography.hazmat.primitives.serialization import Encoding
 
 from kbroker.config import ConfigError
-from kbroker.network.tls import TlsError
-from kbroker.security.authentication.errors import AuthenticationError
+from kbroker.security.authentication.errors import AuthenticationError, TlsError
 from kbroker.security.authentication.settings import SecuritySettings
 from kbroker.security.authentication.tls import contexts, hosts, session
 from kbroker.security.authentication.tls.server import TlsServer
@@ -80,7 +78,7 @@ def refusal(case, role="server", version=None):
 @pytest.fixture
 def sending_anything(monkeypatch):
     """Let the presenting side load what kbroker refuses at a start, so that its peer must judge."""
-    monkeypatch.setattr(contexts, "_check_strength", lambda chain: None)
+    monkeypatch.setattr(contexts, "check_strength", lambda *_, **__: None)
 
 
 @pytest.mark.slow
@@ -104,7 +102,7 @@ def test_a_chain_gets_the_verdict_of_java(sending_anything, name, role):
         ("a third CA of the same name", "add the CA that signed it"),
         ("an expired intermediate", "has expired; renew it"),
         ("a root without basicConstraints", "needs basicConstraints"),
-        ("a client's purpose", "extended key usage must allow serverAuth"),
+        ("a client's purpose", "extended key usage"),
         ("an RSA-512 root", "too small; create one with RSA-2048"),
         ("a path that is too long", "PATH_LENGTH_EXCEEDED"),
         ("a policy that a CA requires", "requires an explicit policy"),
@@ -305,6 +303,21 @@ def test_a_signal_handler_that_raises_in_the_callback_refuses_the_peer(make, fun
     assert "not trusted" in problem or "certificate verify failed" in problem
 
 
+def test_a_peer_that_leaves_without_close_notify_is_no_tls_error():
+    case = direct()
+    ends = client([], case.trusted).connect(HOST), (listener := server(case.chain)).accept()
+    for end, other in (ends, ends[::-1]) * 2:
+        end.shake_hands()
+        if output := end.take_output():
+            other.feed(output)
+    ends[1].feed(b"")
+    assert ends[1].read_into(memoryview(bytearray(1))) == 0
+    health_check = listener.accept()
+    health_check.feed(b"")
+    with pytest.raises(ConnectionResetError):
+        health_check.shake_hands()
+
+
 def test_an_error_in_a_check_refuses_the_peer_and_is_named(monkeypatch):
     monkeypatch.setattr(hosts, "is_named", lambda *_: 1 / 0)
     assert "not trusted: it cannot be checked: ZeroDivisionError" in refusal(direct())
@@ -314,7 +327,7 @@ def test_a_client_whose_subject_is_a_t61_string_with_an_umlaut_is_told_the_cause
     own = leaf(None, "Muller", respelled=T61_NAME)
     listener = TlsServer(SecuritySettings(matrix.settings(direct().chain, [own])), "SSL")
     with pytest.raises(AuthenticationError, match="T61String that is not ASCII; issue it with"):
-        listener.principal(own.certificate.public_bytes(Encoding.DER))
+        listener.principal(own.certificate)
 
 
 @pytest.mark.parametrize("role", ["server", "client"])
