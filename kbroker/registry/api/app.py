@@ -108,12 +108,11 @@ def registry_app(
     tolerance = Tolerance(is_strict=is_strict)
 
     async def respond(request: Request) -> Response:
-        media_type = media_types.DEFAULT
+        accept = ",".join(request.headers.getlist("accept"))
+        media_type = media_types.response_type(accept)
         try:
             handle, path = _find_handler(request)
-            media_types.check_content_type(request.headers.get("content-type"), tolerance)
-            accept = ",".join(request.headers.getlist("accept"))
-            media_type = media_types.response_type(accept, tolerance)
+            media_types.check(request.headers.get("content-type"), accept, tolerance)
             text = await serve(request, handle, path)
         except RegistryError as error:
             content = json.dumps({"error_code": error.code, "message": str(error)})

@@ -131,6 +131,7 @@ async def test_results_and_errors_have_the_media_type_that_the_client_prefers(ac
     registry = Registry(is_strict=True)
     assert (await registry.send("GET /subjects", accept=accept))[:2] == (200, chosen)
     assert (await registry.send("GET /schemas/ids/1", accept=accept))[:2] == (404, chosen)
+    assert (await registry.send(REGISTER, accept=accept, content_type=FORM))[:2] == (415, chosen)
 
 
 @pytest.mark.parametrize("version", ["LATEST", "Latest", "%20latest%09", "+1", "01", "1%20"])
