@@ -23,6 +23,11 @@ theme:
       scheme: slate
 extra_css: [site.css]
 
+plugins:
+  - search:
+      # Punctuation ends a word, but the dots inside a configuration key do not.
+      separator: '[\s\-,:;=()\[\]"]+|\.(?!\w)'
+
 markdown_extensions:
   - tables
   - pymdownx.highlight
