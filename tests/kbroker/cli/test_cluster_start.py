@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from tests.kbroker.testing.inner import processes, wait_until_ended
+from tests.kbroker.testing.inner import wait_until_ended
+from tests.kit.processes import processes
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -6,7 +6,6 @@ import signal
 import socket
 import subprocess
 import urllib.request
-from pathlib import Path
 
 import jsonschema
 import pytest
@@ -18,6 +17,7 @@ from kbroker.control.operations import OPERATIONS
 from kbroker.host.brokers import BROKERS_MAX, METHODS
 from kbroker.host.lines import LINE_MAX, REQUESTS_MAX
 from tests.kbroker.host.caller import KBROKER, Caller, HostError
+from tests.kit.processes import processes
 from tests.kit.waiting import until
 
 pytestmark = pytest.mark.slow
@@ -299,7 +299,7 @@ def test_stop_fails_if_the_broker_has_crashed(host, tmp_path):
     broker = host.ask("start", settings={"kbroker.pid.file": str(pid_file)})["broker"]
     pid = int(pid_file.read_text())
     os.kill(pid, signal.SIGKILL)
-    until(lambda: not Path(f"/proc/{pid}").exists())
+    until(lambda: all(each.pid != pid for each in processes()))
     with pytest.raises(HostError, match=r"BrokerFailed: .*SIGKILL"):
         host.ask("stop", broker=broker)
 

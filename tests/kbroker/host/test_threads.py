@@ -5,13 +5,14 @@ import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from pathlib import Path
 
 import pytest
 
 from kbroker.testing import launcher
 from tests.kbroker.host.caller import Caller
-from tests.kit.waiting import comes_to, until
+from tests.kbroker.testing.inner import wait_until_ended
+from tests.kit.processes import processes
+from tests.kit.waiting import comes_to
 
 pytestmark = pytest.mark.slow
 
@@ -34,10 +35,9 @@ def start_at_once(host):
 
 
 def test_parallel_starts_after_the_template_was_killed_share_one_new_template(host):
-    pid = host.process.pid
-    (template,) = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
-    os.kill(int(template), signal.SIGKILL)
-    until(lambda: ") Z " in Path(f"/proc/{template}/stat").read_text())
+    (template,) = [each.pid for each in processes() if each.parent == host.process.pid]
+    os.kill(template, signal.SIGKILL)
+    wait_until_ended([template])
 
     for broker in start_at_once(host):
         assert host.call(broker, "status")["nodes"]

@@ -6,6 +6,7 @@ import errno
 import gc
 import socket
 import struct
+import sys
 from contextlib import closing, suppress
 from ipaddress import IPv6Address
 from pathlib import Path
@@ -36,6 +37,9 @@ def means(monkeypatch: pytest.MonkeyPatch) -> Callable[..., None]:
     genuine = socket.getaddrinfo
 
     def mean(*addresses: str) -> None:
+        if HERE_TOO in addresses and sys.platform == "darwin":
+            pytest.skip("macOS has only one IPv4 loopback address")
+
         def look_up(host: str | None, *args: object, **kwargs: object) -> list[object]:
             hosts = addresses if host == "several" else (host,)
             return [one for each in hosts for one in genuine(each, *args, **kwargs)]  # type: ignore[arg-type]

@@ -6,8 +6,9 @@ import os
 import socket
 import subprocess
 import sys
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
+from tests.kit.processes import processes
 from tests.kit.waiting import comes_to, until
 
 if TYPE_CHECKING:
@@ -60,24 +61,6 @@ class Session:
 
     def data_directories(self) -> list[str]:
         return sorted(each.name for each in self.temporary.glob("kbroker-*"))
-
-
-class Process(NamedTuple):
-    pid: int
-    parent: int
-    state: str
-    command: str
-
-
-def processes() -> list[Process]:
-    out = subprocess.run(
-        ["ps", "-A", "-ww", "-o", "pid=,ppid=,stat=,args="],
-        capture_output=True,
-        text=True,
-        check=True,
-    ).stdout
-    found = (line.split(maxsplit=3) for line in out.splitlines())
-    return [Process(int(f[0]), int(f[1]), f[2], f[3]) for f in found if len(f) == 4]
 
 
 def templates_of(pid: int) -> list[int]:
