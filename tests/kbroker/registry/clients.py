@@ -27,6 +27,13 @@ def reference(name, subject, version=1):
     return [{"name": name, "subject": subject, "version": version}]
 
 
+def store(api, subject, version, schema_id, text, **more):
+    """Replay a version as an earlier release or another registry stored it."""
+    place = {"subject": subject, "version": version}
+    value = {**place, "id": schema_id, "schema": text, "deleted": False, **more}
+    api.state.replay({"keytype": "SCHEMA", **place, "magic": 1}, value)
+
+
 class Client:
     """Returns the JSON of a response, or the code of an error, whose message it keeps."""
 

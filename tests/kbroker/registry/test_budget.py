@@ -13,9 +13,8 @@ from kbroker.registry.schema import Schema
 from kbroker.registry.state import REPLAY_ERRORS, Version, check_readable
 from kbroker.web.console.schemas import _text
 from tests.kbroker.registry import costly
-from tests.kbroker.registry.clients import record
+from tests.kbroker.registry.clients import record, store
 from tests.kbroker.registry.costly import delimited, text_of
-from tests.kbroker.registry.test_stored_records import store
 
 KINDS = ("AVRO", "JSON", "PROTOBUF")
 

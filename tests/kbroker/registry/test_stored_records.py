@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.registry.formats import parse
 from kbroker.registry.state import State, writer_record
-from tests.kbroker.registry.clients import record
+from tests.kbroker.registry.clients import record, store
 
 # The format, what a client sent, what 0.3.0 stored, a payload and its value.
 OF_0_3_0 = [
@@ -32,12 +32,6 @@ OF_0_3_0 = [
         marks=pytest.mark.slow,
     ),
 ]
-
-
-def store(api, subject, version, schema_id, text, **more):
-    place = {"subject": subject, "version": version}
-    value = {**place, "id": schema_id, "schema": text, "deleted": False, **more}
-    api.state.replay({"keytype": "SCHEMA", **place, "magic": 1}, value)
 
 
 @pytest.mark.parametrize(("kind", "sent", "stored", "payload", "value"), OF_0_3_0)
