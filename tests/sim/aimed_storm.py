@@ -22,7 +22,8 @@ from kbroker.wire.messages.create_topics import (
 )
 
 from .aimed_faults import CONTROLLER, Moments, aimed_faults_of, strike
-from .clients import Producer, Scene
+from .clients import Scene
+from .producer import Producer
 from .record_storm import PARTITIONS, TRANSFERS, RecordStorm
 
 if TYPE_CHECKING:

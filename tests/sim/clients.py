@@ -27,10 +27,6 @@ from kbroker.wire.messages.list_offsets import (
     ListOffsetsResponse,
 )
 from kbroker.wire.messages.metadata import MetadataResponse
-from kbroker.wire.messages.produce import (
-    ProduceRequest,
-    ProduceResponse,
-)
 from tests.kit import request_for
 
 from .broker import Caller, ConnectionEnded
@@ -51,9 +47,7 @@ if TYPE_CHECKING:
 
 ANSWER_S = 10.0  # the request timeout
 AGAIN_S = 0.1
-IN_FLIGHT_MAX = 5
-REFUSED_MAX = 20  # consecutive out-of-order errors for the oldest pending batch
-PRODUCE, FETCH = 12, 12
+FETCH = 12
 
 
 class TryAgain(Exception):
@@ -119,7 +113,12 @@ class Scene:
 
     @asynccontextmanager
     async def leader(self, where: Where, follower: Random | None = None) -> AsyncIterator[Caller]:
-        """Connect to a partition's leader, or to a replica chosen with `follower`.
+        """Connect to the replica that `address_of` finds. Raises one of MAY_PASS."""
+        async with self.caller(*await self.address_of(where, follower)) as caller:
+            yield caller
+
+    async def address_of(self, where: Where, follower: Random | None = None) -> tuple[str, int]:
+        """Look up a partition's leader, or a replica chosen with `follower`.
 
         Leaders older than one already seen are not used (KIP-320). Raises TryAgain or
         ConnectionEnded.
@@ -144,8 +143,7 @@ class Scene:
         if asked not in addresses or partition.leader_epoch < self._epochs.get(where, 0):
             raise TryAgain
         self._epochs[where] = partition.leader_epoch
-        async with self.caller(*addresses[asked]) as caller:
-            yield caller
+        return addresses[asked]
 
     def any_node(self) -> AbstractAsyncContextManager[Caller]:
         """Connect to one of the nodes. Raises ConnectionEnded."""
@@ -175,83 +173,6 @@ async def new_producer(broker: Caller) -> tuple[int, int]:
     if given.error_code:
         raise TryAgain
     return given.producer_id, given.producer_epoch
-
-
-class Producer:
-    """An idempotent producer for one partition, with several batches in flight."""
-
-    def __init__(self, scene: Scene, where: Where, name: str, rng: Random, pause_s: float) -> None:
-        self._scene = scene
-        self._where = where
-        self._name = name
-        self._rng = rng
-        self._pause_s = pause_s
-        self._producer: tuple[int, int] | None = None
-        self._sequence = 0
-        self._count = 0
-        self._waiting: list[tuple[int, list[bytes]]] = []  # first sequence, values
-        self._refused = 0
-
-    async def run(self) -> None:
-        while self._waiting or not self._scene.finish.is_set():
-            try:
-                async with self._scene.leader(self._where) as leader:
-                    await self._write(leader)
-            except MAY_PASS:
-                await self._scene.pause(AGAIN_S)
-
-    async def _write(self, leader: Caller) -> None:
-        if self._producer is None:
-            self._producer = await new_producer(leader)
-        while self._waiting or not self._scene.finish.is_set():
-            if not self._scene.finish.is_set():
-                for _ in range(self._rng.randint(1, IN_FLIGHT_MAX) - len(self._waiting)):
-                    self._add()
-            sent = self._waiting[:IN_FLIGHT_MAX]
-            with trio.fail_after(ANSWER_S):
-                for sequence, values in sent:
-                    await leader.send(self._request(sequence, values), PRODUCE)
-                for batch in sent:
-                    response = await leader.receive(
-                        ProduceRequest.API_KEY, ProduceResponse, PRODUCE
-                    )
-                    self._answered(batch, response)
-            await self._scene.pause(self._rng.uniform(0, 2 * self._pause_s))
-
-    def _add(self) -> None:
-        values = [b"%s:%d" % (self._name.encode(), self._count + i) for i in range(3)]
-        values = values[: self._rng.randint(1, 3)]
-        self._waiting.append((self._sequence, values))
-        self._sequence += len(values)
-        self._count += len(values)
-
-    def _request(self, sequence: int, values: list[bytes]) -> ProduceRequest:
-        assert self._producer is not None
-        batch = build_batch(
-            [NewRecord(BEGAN_MS, None, value) for value in values],
-            producer_id=self._producer[0],
-            producer_epoch=self._producer[1],
-            base_sequence=sequence,
-        )
-        return request_for.produce(
-            self._where[0], batch, partition=self._where[1], timeout_ms=int(ANSWER_S * 1000)
-        )
-
-    def _answered(self, batch: tuple[int, list[bytes]], response: ProduceResponse) -> None:
-        answer = response.responses[0].partition_responses[0]
-        code = ErrorCode(answer.error_code)
-        if code is ErrorCode.NONE and batch is self._waiting[0]:
-            self._refused = 0
-            del self._waiting[0]
-            self._scene.model.acknowledged_at(self._where, answer.base_offset, batch[1])
-            return
-        if code is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
-            self._refused += batch is self._waiting[0]
-            if self._refused == REFUSED_MAX:
-                raise Violation(f"{self._name}: sequence {batch[0]} is refused as out of order")
-        elif not (code.retriable or code is ErrorCode.NONE):
-            raise Violation(f"{self._name}: sequence {batch[0]} is refused: {code.name}")
-        raise TryAgain  # resend all pending batches, in order
 
 
 async def write_carelessly(scene: Scene, where: Where, name: str, rng: Random) -> None:

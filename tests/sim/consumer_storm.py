@@ -29,9 +29,10 @@ from kbroker.wire.messages.offset_commit import (
     OffsetCommitRequestTopic,
 )
 
-from .clients import AGAIN_S, MAY_PASS, Producer, Scene, TryAgain
+from .clients import AGAIN_S, MAY_PASS, Scene, TryAgain
 from .group_storm import RETENTION, GroupScene, GroupStorm, call
 from .model import Violation
+from .producer import Producer
 
 if TYPE_CHECKING:
     from random import Random

@@ -48,6 +48,7 @@ DISK_KINDS = ("full disk", "slow disk")
 FATAL_KINDS = ("full disk", "failed sync")  # a node may end, or fail to start, and says why
 SHARED_KINDS = ("flipped byte",)  # of nodes that fetch from each other
 CLUSTER_STOP_SHARE = 0.3  # of the seeds with several nodes
+OVERLOAD_SHARE = 0.4  # likewise
 
 
 def faults_of(seed: int, nodes: int = 1, last_s: float = STORM_S) -> Iterator[Fault]:
@@ -77,6 +78,21 @@ def cluster_stops_of(seed: int, nodes: int) -> Iterator[Fault]:
     rng = Random(f"{seed} cluster stops")
     if nodes > 1 and rng.random() < CLUSTER_STOP_SHARE:
         yield Fault(round(rng.uniform(0, STORM_S), 3), "stop all", round(rng.uniform(0, 1), 3))
+
+
+def overloads_of(seed: int, nodes: int) -> Iterator[Fault]:
+    """Yield, for some seeds, the faults of a node that becomes slow and then freezes.
+
+    Other faults seldom outlast a broker's session, so a silent leader would rarely be replaced.
+    """
+    rng = Random(f"{seed} overloads")
+    if nodes > 1 and rng.random() < OVERLOAD_SHARE:
+        node, at_s = rng.randint(1, nodes), round(rng.uniform(0, STORM_S / 2), 3)
+        slow_s = round(rng.uniform(0, STORM_S / 2), 3)
+        yield Fault(at_s, "slow", slow_s, node)
+        yield Fault(
+            round(at_s + slow_s, 3), "pause", round(rng.uniform(0.5, 1.2) * STORM_S, 3), node
+        )
 
 
 class Losses:

@@ -211,9 +211,15 @@ class Socket:
         self._is_closed = False
         self._on_way_bytes = 0  # sent, and not yet known to be read
         self._read_bytes = 0  # read, and not yet reported to the peer
+        self._sent_total = self._read_total = 0
         self._readable = _Waiter()
         self._writable = _Waiter()
         host.sockets[self] = None
+
+    @property
+    def has_unread_bytes(self) -> bool:
+        """Whether the peer has sent bytes that were not read here, even if they never arrive."""
+        return self._peer is not None and self._peer._sent_total > self._read_total
 
     # Transport
 
@@ -228,6 +234,7 @@ class Socket:
         buffer[:size] = content[:size]
         del content[:size]
         self._read_bytes += size
+        self._read_total += size
         if self._read_bytes >= WINDOW_BYTES // 4:
             room, self._read_bytes = self._read_bytes, 0
             assert self._peer is not None
@@ -245,6 +252,7 @@ class Socket:
             raise BlockingIOError
         content = bytes(data[:room])
         self._on_way_bytes += len(content)
+        self._sent_total += len(content)
         assert self._peer is not None
         peer = self._peer
         if self._host.wires.tapped is not None:

@@ -27,6 +27,8 @@ class Violation(AssertionError):
 class _Partition:
     seen: dict[int, bytes] = field(default_factory=dict)  # by offset
     offsets: dict[bytes, int] = field(default_factory=dict)  # by value, which is written once
+    repeatable: set[bytes] = field(default_factory=set)  # see `may_repeat`
+    stored: list[bytes] = field(default_factory=list)  # at offsets that no producer was told
     acknowledged_end: int = 0
     end: int = 0  # the highest that any client has seen
 
@@ -55,7 +57,7 @@ class Model:
         if before != value:
             raise Violation(f"{who}: {_at(where, offset)} is {value!r}, and was {before!r}")
         first = partition.offsets.setdefault(value, offset)
-        if first != offset:
+        if first != offset and value not in partition.repeatable:
             raise Violation(f"{who}: {value!r} is at {_at(where, offset)}, and at {first}")
 
     def acknowledged_at(self, where: Where, base_offset: int, values: Sequence[bytes]) -> None:
@@ -66,6 +68,16 @@ class Model:
         partition = self._of(where)
         partition.acknowledged_end = max(partition.acknowledged_end, base_offset + len(values))
         self.acknowledged += len(values)
+
+    def stored(self, where: Where, values: Sequence[bytes]) -> None:
+        """Record that a batch has expired but must be stored, as a later one was acknowledged."""
+        self._remark(f"expired: {values[0]!r} +{len(values) - 1}")
+        self._of(where).stored += values
+
+    def may_repeat(self, where: Where, values: Sequence[bytes]) -> None:
+        """Allow duplicates of records that are sent in a new epoch after responses were lost."""
+        self._remark(f"may repeat: {values[0]!r} +{len(values) - 1}")
+        self._of(where).repeatable.update(values)
 
     def acknowledged_offsets(self, where: Where) -> range:
         """Return the offsets up to the last acknowledged one."""
@@ -105,6 +117,9 @@ class Model:
             raise Violation(
                 f"{_at(where, end)} is the end, and {partition.acknowledged_end} acknowledged"
             )
+        for value in partition.stored:
+            if value not in partition.offsets:
+                raise Violation(f"{value!r} is missing, and a later batch was acknowledged")
 
     # Groups
 

@@ -20,7 +20,6 @@ from kbroker.releases.release import RELEASES
 from . import table
 from .clients import (
     AGAIN_S,
-    Producer,
     Scene,
     commit_alone,
     consume,
@@ -37,11 +36,13 @@ from .faults import (
     cluster_stops_of,
     faults_of,
     min_isr,
+    overloads_of,
     started,
     syncs,
 )
 from .lulls import Lulls
 from .model import Violation
+from .producer import Producer
 from .replicas import Replicas
 from .storm import Storm
 from .topic_clients import change_topics, look_at_topics, move_replicas, renew_topics
@@ -102,7 +103,8 @@ class RecordStorm(Storm):
         return kind in self.clients and self.nodes >= NODES_MIN.get(kind, 1)
 
     def _own_faults(self) -> tuple[Fault, ...]:
-        return (*faults_of(self.seed, self.nodes), *cluster_stops_of(self.seed, self.nodes))
+        sources = (faults_of, cluster_stops_of, overloads_of)
+        return tuple(fault for source in sources for fault in source(self.seed, self.nodes))
 
     def settings_of(self, node_id: int) -> dict[str, str]:
         settings = {

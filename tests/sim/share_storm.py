@@ -29,10 +29,11 @@ from kbroker.wire.messages.share_group_heartbeat import (
 )
 from tests.kit import request_for
 
-from .clients import ANSWER_S, MAY_PASS, Producer, Scene, TryAgain
+from .clients import ANSWER_S, MAY_PASS, Scene, TryAgain
 from .cluster import BEGAN_MS
 from .group_storm import RETENTION, GroupScene, GroupStorm, call
 from .model import Violation
+from .producer import Producer
 from .replicas import segments_of
 from .share_session import ACCEPT, REJECT, RELEASE, RENEW, ShareSession
 

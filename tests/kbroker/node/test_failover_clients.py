@@ -9,9 +9,10 @@ import trio
 
 from kbroker.client.cluster_state import ElectionType
 from kbroker.wire.errors import ErrorCode
-from tests.sim.clients import Producer, Scene, read
+from tests.sim.clients import Scene, read
 from tests.sim.cluster import simulate
 from tests.sim.model import Model
+from tests.sim.producer import Producer
 
 from .replicated import (
     CONTROLLER,

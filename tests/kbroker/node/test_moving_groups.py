@@ -34,9 +34,10 @@ from kbroker.wire.messages.sync_group import (
     SyncGroupResponse,
 )
 from tests.kit import request_for
-from tests.sim.clients import Producer, Scene, commit_alone, consume
+from tests.sim.clients import Scene, commit_alone, consume
 from tests.sim.cluster import simulate
 from tests.sim.model import Model
+from tests.sim.producer import Producer
 
 from .replicated import TOPIC, ask, create, others
 from .several import NODES, settings
