@@ -94,6 +94,7 @@ KEPT = {
     "a deposed coordinator acknowledged a commit": RecordStorm.of(6036, nodes=3),
     "a reader without a leader epoch was out of range at a follower": RecordStorm.of(6099, nodes=3),
     "the storm allowed a power loss, and two kills before it came": RecordStorm.of(643, nodes=3),
+    "batches stored behind an unacknowledged one made it expire": RecordStorm.of(7, nodes=3),
     "a killed node waited for a thread that the simulator had ended": RecordStorm.of(5368, nodes=5),
 }
 
@@ -238,6 +239,7 @@ T = ("t", 0)
         ([("read_from", T, 0, [(0, b"a"), (1, b"b")], 1)], "above the end"),
         ([("told_end", T, 4, 5, "latest")], "was 5 before"),
         ([("acknowledged_at", T, 0, [b"a", b"b"]), ("read_whole", T, 1)], "2 acknowledged"),
+        ([("stored", T, [b"a"]), ("read_whole", T, 0)], "b'a' is missing"),
         ([("joined", "g", 1, "m", {T: 3}, {T: 4})], "was committed"),
         ([("joined", "g", 1, "m", {T: 3}, {}), ("joined", "g", 1, "n", {T: 3}, {})], "m and n"),
         ([("topic_is", "t", True), ("listed", [], {"t": True})], "topic t is gone"),
