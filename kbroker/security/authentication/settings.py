@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import os
 import stat
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.config import ConfigError
 from kbroker.config.broker import is_broker_key
-from kbroker.extras import why_missing
+from kbroker.extras import needs_extra, why_missing
 from kbroker.releases.release import DEFAULT
 
 if TYPE_CHECKING:
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from kbroker.releases.behaviour import Behaviour
 
 FILE_BYTES_MAX: Final = 4 << 20
+_PYOPENSSL_MIN: Final = (26, 5)  # as in pyproject.toml
 
 
 class SecuritySettings:
@@ -105,6 +107,12 @@ def require_extra(feature: str, *modules: str) -> None:
     """Raise ConfigError with the install command unless the modules are installed."""
     if (sentence := why_missing(feature, "security", *modules)) is not None:
         raise ConfigError(sentence)
+    if "OpenSSL" in modules:  # another package may have brought an old one, which fails on import
+        from importlib.metadata import PackageNotFoundError, version
+
+        with suppress(PackageNotFoundError):  # a bundled application may have no metadata
+            if tuple(map(int, version("pyOpenSSL").split(".")[:2])) < _PYOPENSSL_MIN:
+                raise ConfigError(needs_extra(feature, "security"))
 
 
 def _counts(config: BrokerConfig, name: str) -> bool:

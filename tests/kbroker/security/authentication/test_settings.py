@@ -96,6 +96,11 @@ async def test_without_a_library_for_tls_the_error_gives_the_install_command(mon
     assert "needs the extra security. Install it: " in await start_error({})
 
 
+async def test_with_an_old_pyopenssl_the_error_gives_the_install_command(monkeypatch):
+    monkeypatch.setattr("importlib.metadata.version", lambda _: "24.3.0")
+    assert "needs the extra security. Install it: " in await start_error({})
+
+
 async def test_an_encrypted_pem_key_on_one_line_is_accepted():
     settings = {
         "ssl.keystore.key": " ".join(ENCRYPTED.split()),
