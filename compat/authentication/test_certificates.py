@@ -22,7 +22,7 @@ SAMPLE = (
     *("a leaf with its CA's subject", "the second of two CAs of one name", "a DSA-1024 root"),
     *("a forged root that is sent", "an expired leaf", "a trusted leaf as an issuer"),
     *("another host", "localhost outside constraints", "the less specific of two common names"),
-    "a missing policy that a CA requires",
+    *("a missing policy that a CA requires", "a signing leaf with its CA's subject as an issuer"),
 )
 
 

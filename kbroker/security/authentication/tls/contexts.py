@@ -20,7 +20,7 @@ from kbroker.config import BrokerConfig as Keys
 from . import der, strength
 from .session import Context, describe, verify
 from .stores import load_identities, load_trusted
-from .trust import CHAIN_MAX, check_strength
+from .trust import check_strength
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -33,11 +33,6 @@ if TYPE_CHECKING:
 _VERSIONS: Final = {"TLSv1.2": SSL.TLS1_2_VERSION, "TLSv1.3": SSL.TLS1_3_VERSION}
 # Old files still list these. Java accepts the names, and never negotiates them.
 _DISABLED_VERSIONS: Final = ("TLSv1.1", "TLSv1", "SSLv3", "SSLv2Hello")
-_TLS_1_3_SUITES: Final = (
-    "TLS_AES_128_GCM_SHA256",
-    "TLS_AES_256_GCM_SHA384",
-    "TLS_CHACHA20_POLY1305_SHA256",
-)
 # Spelled out, because at a low security level OpenSSL's own default has weak suites.
 _TLS_1_2_SUITES: Final = "ECDHE+AESGCM:ECDHE+CHACHA20:ECDHE+AES:DHE+AES:!aNULL:!aDSS:!SHA1:!AESCCM"
 _CLIENT_AUTH: Final = {
@@ -79,14 +74,7 @@ def client_context(settings: SecuritySettings) -> Context:
     openssl, identities = SSL.Context(SSL.TLS_CLIENT_METHOD), load_identities(settings)
     trusted = load_trusted(settings)
     _configure(openssl, settings, identities, trusted, SSL.VERIFY_PEER)
-    return Context(
-        openssl=openssl,
-        trusted=frozenset(trusted),
-        check_hostname=bool(settings[key]),
-        enciphers=any(
-            each.startswith("TLS_RSA_") for each in settings[Keys.ssl_cipher_suites] or ()
-        ),
-    )
+    return Context(openssl=openssl, trusted=frozenset(trusted), check_hostname=bool(settings[key]))
 
 
 def _configure(
@@ -111,7 +99,6 @@ def _configure(
     context.set_min_proto_version(min(versions))
     context.set_max_proto_version(max(versions))
     context.set_verify(verify_mode, verify)
-    context.set_verify_depth(CHAIN_MAX)
     store = context.get_cert_store()
     assert store is not None
     store.set_flags(crypto.X509StoreFlags.PARTIAL_CHAIN)  # Java trusts more than roots
@@ -174,15 +161,15 @@ def _set_suites(
     """Apply `ssl.cipher.suites`, and return those of `versions` for which it lists a suite."""
     key = Keys.ssl_cipher_suites
     listed = settings[key] or ()
-    newer = [name for name in listed if name in _TLS_1_3_SUITES]
-    older = [name for name in listed if name not in _TLS_1_3_SUITES]
-    if older:
+    if listed:
         probe = SSL.Context(SSL.TLS_METHOD)
         probe.set_cipher_list(b"DEFAULT")
         available = SSL.Connection(probe).get_cipher_list()
-        for name in older:
-            if _openssl_name(name) not in available:
+        for name in listed:
+            if name not in available and _openssl_name(name) not in available:
                 raise settings.error(key, f"the cipher suite {name} is not supported")
+    newer = [name for name in listed if name.startswith(("TLS_AES_", "TLS_CHACHA20_"))]
+    older = [name for name in listed if name not in newer]
     # Below level 1 nothing would limit the size of a server's group for DHE.
     suites = ":".join(map(_openssl_name, older)) or _TLS_1_2_SUITES + ("" if level else ":!DHE")
     context.set_cipher_list(f"{suites}:@SECLEVEL={level}".encode())

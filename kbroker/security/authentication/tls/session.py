@@ -17,7 +17,7 @@ from OpenSSL import SSL, crypto
 from kbroker.security.authentication.errors import TlsError
 
 from . import PIECE_BYTES, RECORD_BYTES, hosts
-from .trust import Untrusted, Verification, check_sent
+from .trust import Untrusted, Verification
 
 if TYPE_CHECKING:
     import socket
@@ -40,7 +40,6 @@ class Context:
     openssl: SSL.Context
     trusted: frozenset[x509.Certificate]
     check_hostname: bool = False
-    enciphers: bool = False  # a suite with RSA key exchange is enabled
 
     def accept(self) -> Session:
         """Return a session for a client that has connected."""
@@ -55,7 +54,7 @@ class Context:
         if host and not hosts.address_of(host):
             connection.set_tlsext_host_name(host.encode("idna"))
         expected = (host or "localhost") if self.check_hostname else None
-        return Session(connection, Verification(self.trusted, expected, self.enciphers))
+        return Session(connection, Verification(self.trusted, is_server=True, host=expected))
 
 
 class Session:
@@ -89,12 +88,8 @@ class Session:
         try:
             connection.do_handshake()
             if leaf := connection.get_peer_certificate(as_cryptography=True):
-                if not self._verification.is_accepted:
-                    raise Untrusted("it was not verified")
                 sent = connection.get_peer_cert_chain(as_cryptography=True) or []
-                check_sent(
-                    sent if sent[:1] == [leaf] else [leaf, *sent]
-                )  # a server's list lacks it
+                self._verification.finish(sent, connection.get_cipher_name() or "")
                 self.peer_certificate = leaf
         except SSL.WantReadError:
             return False

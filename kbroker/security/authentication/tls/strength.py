@@ -44,13 +44,9 @@ def has_dsa_key(certificate: x509.Certificate) -> bool:
     return certificate.public_key_algorithm_oid == PublicKeyAlgorithmOID.DSA
 
 
-def has_broken_signature(certificate: x509.Certificate) -> bool:
-    return _digest_name(certificate) in ("md5", "unknown")
-
-
 def flaws(certificate: x509.Certificate, *, is_leaf: bool = False) -> list[str]:
     """Describe what is weak in a certificate. The signature of a root protects nothing."""
-    bits, digest = _modulus_bits(certificate), _digest_name(certificate)
+    bits, digest = _modulus_bits(certificate), digest_name(certificate)
     found = [f"a key of only {bits} bits"] if 0 < bits < _MODULUS_BITS_STRONG else []
     if digest in _WEAK_DIGESTS and (is_leaf or der.subject(certificate) != der.issuer(certificate)):
         found.append(_WEAK_DIGESTS[digest])
@@ -91,7 +87,7 @@ def _modulus_bits(certificate: x509.Certificate) -> int:
     return int(getattr(key, "key_size", 0)) if has_modulus else 0
 
 
-def _digest_name(certificate: x509.Certificate) -> str | None:
+def digest_name(certificate: x509.Certificate) -> str | None:
     try:
         digest = certificate.signature_hash_algorithm
     except UnsupportedAlgorithm:  # such as MD2

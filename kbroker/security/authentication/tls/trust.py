@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
 CHAIN_MAX: Final = 10  # certificates from a peer, as jdk.tls.maxCertificateChainLength
 _NETSCAPE_TYPE: Final = x509.ObjectIdentifier("2.16.840.1.113730.1.1")
+_DIGESTS: Final = (None, "sha1", "sha224", "sha256", "sha384", "sha512")  # EdDSA has none
 _ANY_POLICY: Final = bytes.fromhex("0604551d2000")
 _MAY_BE_CRITICAL: Final = (
     *(ExtensionOID.NAME_CONSTRAINTS, ExtensionOID.POLICY_CONSTRAINTS),
@@ -48,7 +49,6 @@ _WEAK: Final = (66, 67, 68)  # X509_V_ERR_EE_KEY_TOO_SMALL, CA_KEY_TOO_SMALL and
 _UNKNOWN_CA: Final = "its CA is unknown; add it to the trust store"
 _NOT_A_CA: Final = "its issuer needs basicConstraints with CA:TRUE, and the key usage keyCertSign"
 _PURPOSE: Final = "its key usage must allow signatures, and its extended key usage this side of TLS"
-_TOO_LONG: Final = f"the chain has more than {CHAIN_MAX} certificates"
 _OUTSIDE: Final = "a name is outside the name constraints of a CA"
 _CAUSES: Final = {
     Code.ERR_CERT_SIGNATURE_FAILURE: "its CA did not sign it; add the CA that signed it to the "
@@ -59,7 +59,6 @@ _CAUSES: Final = {
     "give it another subject than its CA has",
     Code.ERR_SELF_SIGNED_CERT_IN_CHAIN: _UNKNOWN_CA,
     Code.ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY: _UNKNOWN_CA,
-    Code.ERR_CERT_CHAIN_TOO_LONG: _TOO_LONG,
     Code.ERR_PERMITTED_VIOLATION: _OUTSIDE,
     Code.ERR_EXCLUDED_VIOLATION: _OUTSIDE,
     Code.ERR_INVALID_CA: _NOT_A_CA,
@@ -76,21 +75,18 @@ class Verification:
     """The verification of one peer. Certificates are numbered by depth, and its own has 0."""
 
     trusted: Collection[x509.Certificate]  # empty if the system's CAs are trusted
+    is_server: bool = False  # the peer
     host: str | None = None  # which the certificate must name
-    may_encipher: bool = False  # a suite is enabled in which the peer's key only decrypts
-    is_accepted: bool = False
     refusal: Exception | None = None
+    _is_confirmed: bool = False
     _path: dict[int, x509.Certificate] = field(default_factory=dict)
     _namesakes: dict[int, x509.Certificate] = field(default_factory=dict)  # see _WRONG_ISSUER
 
     def waive(self, certificate: x509.Certificate, code: int, depth: int) -> None:
         """Return if Java would not make this complaint of OpenSSL. Raises Untrusted otherwise."""
-        is_trusted = certificate in self.trusted
-        if code in _WEAK:
-            check_strength(certificate, is_trusted=is_trusted)
-        elif is_trusted and code in _WAIVED_IF_TRUSTED:
-            return
-        elif code == Code.ERR_INVALID_PURPOSE:  # Java ignores the extended key usage of a CA
+        if code in _WEAK or (code in _WAIVED_IF_TRUSTED and certificate in self.trusted):
+            return  # `confirm` judges the strength
+        if code == Code.ERR_INVALID_PURPOSE:  # Java ignores the extended key usage of a CA
             if not (self.trusted if depth else _is_for_any_purpose(certificate)):
                 raise Untrusted(_PURPOSE)
         elif code in _WRONG_ISSUER and (issuer := self._signer(certificate)):
@@ -111,12 +107,7 @@ class Verification:
                 break
         if self.trusted and path[-1] not in self.trusted:
             raise Untrusted(_UNKNOWN_CA)
-        _check_path(path)
-        use = hosts.extension(certificate, x509.KeyUsage) if path[1:] else None
-        if use and not (use.digital_signature or (use.key_encipherment and self.may_encipher)):
-            raise Untrusted(_PURPOSE)
-        if version != "TLSv1.2" and any(map(strength.has_dsa_key, path[1:])):
-            raise Untrusted("TLS 1.3 has no DSA, so have a CA with an RSA or EC key sign it")
+        _check_path(path, version)
         if not self.trusted and any(map(strength.flaws, path)):
             raise Untrusted("only a CA of a trust store may use SHA-1 or a key under 2,048 bits")
         if self.host is not None and not hosts.is_named(certificate, self.host):
@@ -125,7 +116,21 @@ class Verification:
         # As for OpenSSL, the time is not that of a clock which a test has moved.
         if SystemClock().wall_ms() / 1000 > path[-1].not_valid_after_utc.timestamp():
             strength.warn_once(path[-1], "is in the trust store and has expired")
-        self.is_accepted = True
+        self._is_confirmed = True
+
+    def finish(self, sent: Sequence[x509.Certificate], suite: str) -> None:
+        """Judge all that the peer sent, used or not, after the handshake. Raises ValueError."""
+        if not self._is_confirmed:
+            raise Untrusted("it was not verified")
+        own = self._path[0]
+        use = None if own in self.trusted else hosts.extension(own, x509.KeyUsage)
+        only_decrypts = self.is_server and suite.startswith("AES")  # RSA key exchange
+        if use and not (use.key_encipherment if only_decrypts else use.digital_signature):
+            raise Untrusted(_PURPOSE)
+        if len(sent) + (not self.is_server) > CHAIN_MAX:  # OpenSSL omits a client's own
+            raise Untrusted(f"the chain has more than {CHAIN_MAX} certificates")
+        for each in sent:
+            list(each.extensions)  # raises for one that Java might not read
 
     def _signer(self, certificate: x509.Certificate) -> x509.Certificate | None:
         """Return the trusted signer, unless it has name constraints: nothing would apply them."""
@@ -136,26 +141,24 @@ class Verification:
         return None
 
 
-def check_sent(chain: Sequence[x509.Certificate]) -> None:
-    """Raise ValueError if Java might not read all that a peer sent, used or not."""
-    if len(chain) > CHAIN_MAX:
-        raise Untrusted(_TOO_LONG)
-    for each in chain:
-        list(each.extensions)
-
-
-def _check_path(path: Sequence[x509.Certificate]) -> None:
+def _check_path(path: Sequence[x509.Certificate], version: str) -> None:
     """Make the checks that OpenSSL lacks, on a path that ends with a trusted certificate."""
     *issued, anchor = path
     check_strength(anchor, is_trusted=True)
-    if issued and anchor.version is not x509.Version.v1:  # which has no extensions
-        # OpenSSL lets a trusted certificate sign without CA:TRUE if its key usage says so.
-        basic = hosts.extension(anchor, x509.BasicConstraints)
-        usage = hosts.extension(anchor, x509.KeyUsage)
-        if not (basic and basic.ca) or (usage and not usage.key_cert_sign):
+    # OpenSSL lets the last certificate of its own path sign without CA:TRUE. That one may come
+    # from the peer, if it has the subject of the trusted CA that signed it.
+    for each in path[1:]:
+        basic = hosts.extension(each, x509.BasicConstraints)
+        usage = hosts.extension(each, x509.KeyUsage)
+        is_ca = basic.ca if basic else each is anchor and each.version is x509.Version.v1
+        if not is_ca or (usage and not usage.key_cert_sign):
             raise Untrusted(_NOT_A_CA)
     for depth, each in enumerate(issued):
         check_strength(each, is_trusted=False)
+        digest = strength.digest_name(each)
+        is_old = digest == "sha224" or strength.has_dsa_key(path[depth + 1])
+        if digest not in _DIGESTS or (is_old and version != "TLSv1.2"):
+            raise Untrusted(f"{version} does not allow its signature; use RSA or EC with SHA-256")
         for extension in each.extensions:
             _check_extension(extension)
         limits = hosts.extension(each, x509.NameConstraints)
@@ -167,7 +170,7 @@ def check_strength(certificate: x509.Certificate, *, is_trusted: bool) -> None:
     """Raise Untrusted for a key that Java refuses, or such a signature unless `is_trusted`."""
     if strength.has_broken_key(certificate):
         raise Untrusted("a key is unusual or too small; create one with RSA-2048 or P-256")
-    if not is_trusted and strength.has_broken_signature(certificate):
+    if not is_trusted and strength.digest_name(certificate) in ("md5", "unknown"):
         raise Untrusted("a signature's digest is too weak or unknown; sign it with SHA-256")
 
 

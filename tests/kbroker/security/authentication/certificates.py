@@ -24,6 +24,7 @@ OLD_ALGORITHMS = {
     "rsa md5": "300d06092a864886f70d0101040500",
     "ec sha1": "300906072a8648ce3d0401",
 }
+OTHER_DIGESTS = {"sha224": hashes.SHA224(), "sha3": hashes.SHA3_256()}
 
 
 @cache
@@ -97,6 +98,7 @@ class Issued:
         for each in (*extensions, *critical):
             builder = builder.add_extension(each, critical=each in critical)
         digest = None if isinstance(by.key, ed25519.Ed25519PrivateKey) else hashes.SHA256()
+        digest = OTHER_DIGESTS.get(algorithm, digest)
         pss = padding.PSS(padding.MGF1(digest), 32) if algorithm == "pss" else None
         self.certificate = builder.sign(by.key, digest, rsa_padding=pss)
         if v1 or respelled or algorithm in OLD_ALGORITHMS:
@@ -250,6 +252,15 @@ def signed_by_a_trusted_leaf(**options):
     return Case([leaf(trusted, **options), trusted], [trusted])
 
 
+def signed_by_a_leaf_with_its_cas_subject(**options):
+    """Return a case whose forged leaf names its issuer by serial number, so not the root."""
+    root = ca()
+    holder = leaf(root, "CA", **options)
+    serial = holder.certificate.serial_number
+    pointer = x509.AuthorityKeyIdentifier(None, [x509.DirectoryName(root.name)], serial)
+    return Case([leaf(holder, extensions=[pointer]), holder], [root])
+
+
 def policy(*qualifiers):
     identifier = x509.ObjectIdentifier("1.2.3")
     return x509.CertificatePolicies([x509.PolicyInformation(identifier, qualifiers or None)])
@@ -265,6 +276,7 @@ def rsa_ca(bits=2048, **options):
 
 LOOPBACK = x509.IPAddress(ipaddress.ip_address(ADDRESS))
 NETSCAPE_TYPE = "2.16.840.1.113730.1.1"
+NETSCAPE_CA = unknown(NETSCAPE_TYPE, b"\x03\x02\x02\x04")
 NOT_DER = unknown("2.5.29.19", bytes.fromhex("3003010100"))  # spells out CA:FALSE
 EXAMPLE = [x509.DNSName("example.test")]
 ELSEWHERE = [x509.DNSName("example.org")]
@@ -340,6 +352,13 @@ REFUSED = {
     "a missing intermediate": without_intermediate,
     "an MD5 leaf": lambda: direct(rsa_ca(), algorithm="rsa md5"),
     "an MD5 intermediate": lambda: below(sub(algorithm="rsa md5"), root=rsa_ca()),
+    "a SHA-3 leaf": lambda: direct(algorithm="sha3"),
+    "any purpose but a Netscape type for e-mail": lambda: direct(
+        extensions=[
+            purposes(Purpose.ANY_EXTENDED_KEY_USAGE),
+            unknown(NETSCAPE_TYPE, b"\x03\x02\x05\x20"),
+        ]
+    ),
     "an RSA-512 leaf": lambda: direct(key=rsa_key(512)),
     "an RSA-512 intermediate": lambda: below(sub(key=rsa_key(512))),
     "an RSA-512 root": lambda: direct(rsa_ca(512)),
@@ -356,6 +375,13 @@ REFUSED = {
     "a trusted leaf as an issuer": signed_by_a_trusted_leaf,
     "a trusted leaf as the issuer of one that is not DER": lambda: signed_by_a_trusted_leaf(
         extensions=[NOT_DER]
+    ),
+    "a leaf with its CA's subject as an issuer": signed_by_a_leaf_with_its_cas_subject,
+    "a Netscape CA with its CA's subject as an issuer": lambda: (
+        signed_by_a_leaf_with_its_cas_subject(extensions=[NETSCAPE_CA])
+    ),
+    "a signing leaf with its CA's subject as an issuer": lambda: (
+        signed_by_a_leaf_with_its_cas_subject(extensions=[usage("key_cert_sign")])
     ),
     "a forged intermediate": lambda: Case([leaf(ca("Sub")), ca("Sub", root := ca())], [root]),
     "a secp256k1 root": lambda: direct(ca(key=ec.generate_private_key(ec.SECP256K1()))),
@@ -413,12 +439,18 @@ ONLY_FOR_CLIENTS = {
     "a common name beside another name": lambda: named(x509.DNSName("other"), name=HOST),
     "the less specific of two common names": lambda: direct(name=f"other,CN={HOST}"),
     "a wildcard for two labels": lambda: named(x509.DNSName("*.test")),
+    "a long wildcard for two labels": lambda: named(
+        x509.DNSName("*.example.test"), host=f"deep.{HOST}"
+    ),
     "another address": lambda: named(LOOPBACK, host="127.0.0.2"),
     "an address as the common name": lambda: named(x509.DNSName("x"), name=ADDRESS, host=ADDRESS),
 }
 # Java accepts these, and docs/differences.md says that kbroker does not.
 STRICTER = {
     "a name outside the root's constraints": lambda: constrained("x.test", on_root=True),
+    "a v1 leaf with its CA's subject as an issuer": lambda: signed_by_a_leaf_with_its_cas_subject(
+        v1=True
+    ),
     "a leaf that is not DER": lambda: direct(extensions=[NOT_DER]),
     "an unreadable certificate behind the chain": lambda: appended(direct(), unreadable()),
     "a leaf with the subject of its intermediate": lambda: below(sub(HOST)),
@@ -436,7 +468,10 @@ STRICTER = {
         [root],
     ),
 }
-ONLY_WITH_TLS_1_2 = {"a DSA-1024 root": lambda: direct(ca(key=dsa.generate_private_key(1024)))}
+ONLY_WITH_TLS_1_2 = {
+    "a DSA-1024 root": lambda: direct(ca(key=dsa.generate_private_key(1024))),
+    "a SHA-224 intermediate": lambda: below(sub(algorithm="sha224")),
+}
 CASES = ACCEPTED | ONLY_WITH_TLS_1_2 | REFUSED | ONLY_FOR_SERVERS | ONLY_FOR_CLIENTS | STRICTER
 
 

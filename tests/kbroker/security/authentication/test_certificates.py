@@ -11,11 +11,12 @@ import sys
 from contextlib import nullcontext, suppress
 
 import pytest
+from OpenSSL import SSL
 
 from kbroker.config import ConfigError
 from kbroker.security.authentication.errors import AuthenticationError, TlsError
 from kbroker.security.authentication.settings import SecuritySettings
-from kbroker.security.authentication.tls import contexts, hosts, session
+from kbroker.security.authentication.tls import contexts, hosts, session, trust
 from kbroker.security.authentication.tls.server import TlsServer
 
 from . import certificates as matrix
@@ -109,6 +110,7 @@ def test_a_chain_gets_the_verdict_of_java(sending_anything, name, role):
         ("a leaf with the subject of its intermediate", "another subject than its CA"),
         ("a leaf that is not DER", "cannot be checked: ValueError"),
         ("a key only for encipherment before an unreadable certificate", "key usage"),
+        ("a signing leaf with its CA's subject as an issuer", "CA:TRUE"),
         ("localhost outside constraints", "outside the name constraints"),
         ("the less specific of two common names", f"not valid for '{HOST}'"),
         ("another host", f"not valid for '{HOST}'"),
@@ -119,8 +121,9 @@ def test_a_refusal_names_its_cause(name, expected):
     assert expected in refusal(CASES[name]())
 
 
-def test_a_chain_that_is_signed_with_dsa_is_refused_with_tls_1_3():
-    assert "TLS 1.3 has no DSA" in refusal(CASES["a DSA-1024 root"]())
+@pytest.mark.parametrize("name", matrix.ONLY_WITH_TLS_1_2)
+def test_a_signature_that_only_tls_1_2_has_is_refused_with_tls_1_3(name):
+    assert "TLSv1.3 does not allow" in refusal(CASES[name]())
 
 
 def test_a_host_name_is_not_verified_if_the_algorithm_is_empty_but_the_chain_is():
@@ -228,7 +231,9 @@ def test_a_weak_own_certificate_changes_no_verdict(sending_anything, name):
 
 def test_only_the_listed_suites_of_tls_1_3_are_enabled():
     case = direct()
-    small, large = ({"ssl.cipher.suites": each} for each in contexts._TLS_1_3_SUITES[:2])
+    small, large = (
+        {"ssl.cipher.suites": f"TLS_AES_{each}"} for each in ("128_GCM_SHA256", "256_GCM_SHA384")
+    )
     listener = server(case.chain, **small)
     assert shake(listener, client([], case.trusted, **small)) is None
     assert "no shared cipher" in shake(listener, client([], case.trusted, **large))
@@ -238,6 +243,62 @@ def test_a_key_for_encipherment_is_accepted_if_a_suite_uses_it():
     case = CASES["a key only for encipherment"]()
     suite = {"ssl.cipher.suites": "TLS_RSA_WITH_AES_128_GCM_SHA256"}
     assert shake(server(case.chain, **suite), client([], case.trusted, **suite)) is None
+
+
+def test_a_servers_key_usage_must_suit_the_negotiated_suite():
+    exchange, signed = "TLS_RSA_WITH_AES_128_GCM_SHA256", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"
+    for use, suite in ("key_encipherment", signed), ("digital_signature", exchange):
+        case = direct(key=rsa_key(2048), extensions=[matrix.usage(use)])
+        both = client([], case.trusted, **{"ssl.cipher.suites": f"{exchange},{signed}"})
+        assert "key usage" in shake(server(case.chain, **{"ssl.cipher.suites": suite}), both)
+
+
+def connected(listener, dialler):
+    """Return a listener's session after a handshake with a bare pyOpenSSL connection."""
+    accepted = listener.accept()
+    dialler.set_connect_state()
+    for _ in range(3):
+        with suppress(SSL.WantReadError):
+            dialler.recv(1)  # also takes the tickets of TLS 1.3
+        with suppress(SSL.WantReadError):
+            accepted.feed(dialler.bio_read(1 << 16))
+        accepted.shake_hands()
+        if output := accepted.take_output():
+            dialler.bio_write(output)
+    return accepted
+
+
+def bare_client(case, version):
+    context = SSL.Context(SSL.TLS_CLIENT_METHOD)
+    context.set_max_proto_version(version)
+    context.use_certificate(case.chain[0].certificate)
+    context.use_privatekey(case.chain[0].key)
+    return context
+
+
+@pytest.mark.parametrize("version", [SSL.TLS1_2_VERSION, SSL.TLS1_3_VERSION])
+def test_a_client_that_offers_its_last_session_is_verified_again(version):
+    case = direct()
+    listener, context = server(case.chain, case.trusted), bare_client(case, version)
+    first, second = SSL.Connection(context), SSL.Connection(context)
+    still_open = connected(listener, first)
+    second.set_session(first.get_session())
+    assert connected(listener, second).peer_certificate == still_open.peer_certificate
+    assert still_open.peer_certificate == case.chain[0].certificate
+
+
+def test_a_client_cannot_renegotiate():
+    case = direct()
+    dialler = SSL.Connection(bare_client(case, SSL.TLS1_2_VERSION))
+    accepted = connected(server(case.chain, case.trusted), dialler)
+    assert dialler.renegotiate()
+    with pytest.raises(SSL.WantReadError):
+        dialler.do_handshake()
+    accepted.feed(dialler.bio_read(1 << 16))
+    assert accepted.read_into(memoryview(bytearray(1))) is None
+    dialler.bio_write(accepted.take_output())
+    with pytest.raises(SSL.Error, match="no renegotiation"):
+        dialler.do_handshake()
 
 
 def certificate_request(context):
@@ -321,6 +382,11 @@ def test_a_peer_that_leaves_without_close_notify_is_no_tls_error():
 def test_an_error_in_a_check_refuses_the_peer_and_is_named(monkeypatch):
     monkeypatch.setattr(hosts, "is_named", lambda *_: 1 / 0)
     assert "not trusted: it cannot be checked: ZeroDivisionError" in refusal(direct())
+
+
+def test_an_error_while_a_complaint_is_judged_refuses_the_peer(monkeypatch):
+    monkeypatch.setattr(trust, "_is_signed_by", lambda *_: 1 / 0)
+    assert "ZeroDivisionError" in refusal(CASES["a third CA of the same name"]())
 
 
 def test_a_client_whose_subject_is_a_t61_string_with_an_umlaut_is_told_the_cause():
