@@ -92,7 +92,7 @@ class Modes(NamedTuple):
     allow: tuple[str, ...] = ()
     chaos: int | None = None
     release: str = DEFAULT.name
-    is_strict: bool = False
+    is_strict: bool = False  # the key itself, and not what chaos implies
 
 
 class Hub:

@@ -58,7 +58,7 @@ class OwnKeys(Keyed):
         False,
         doc="Whether the conveniences are off that can hide a client's bugs: a new topic is "
         "unknown at first, coordinators load first, every record is validated, and the registry "
-        "refuses the requests that Confluent's refuses. kbroker.chaos implies it.",
+        "refuses the requests that Confluent's refuses. kbroker.chaos implies all but the last.",
     )
     kbroker_check = Key(
         "kbroker.check",

@@ -113,7 +113,7 @@ class Agent(Calls):
             modes = (config.kbroker_check, config.kbroker_check_allow, config.kbroker_chaos)
             joined = {
                 "node": self._node_id,
-                "modes": (*modes, config.release.name, config.is_strict),
+                "modes": (*modes, config.release.name, config.kbroker_strict),
             }
             await self.set_state(state=await self._call_hub("join", joined))
             async with plain_nursery() as self._nursery:

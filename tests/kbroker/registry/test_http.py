@@ -159,8 +159,10 @@ def test_the_registry_of_a_fixture_follows_kbroker_strict(start):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("strict", "code"), [("false", None), ("true", 415)])
-def test_the_registry_of_a_command_follows_kbroker_strict(strict, code):
-    words = "serve", "--listen=127.0.0.1:0", "--registry=0", f"--set=kbroker.strict={strict}"
+@pytest.mark.parametrize(
+    ("key", "code"), [("strict=false", None), ("strict=true", 415), ("chaos=1", None)]
+)
+def test_the_registry_of_a_command_follows_kbroker_strict(key, code):
+    words = "serve", "--listen=127.0.0.1:0", "--registry=0", f"--set=kbroker.{key}"
     with started(*words) as found:
         assert post_as_curl(found["SCHEMA_REGISTRY_URL"]).get("error_code") == code
