@@ -5,7 +5,6 @@ import json
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from difflib import unified_diff
 from http import HTTPStatus
 from typing import Annotated, Any, Final
 from urllib.parse import quote
@@ -17,8 +16,9 @@ from kbroker.control.messages import Fields
 from kbroker.control.schema import About
 
 from .context import Page, Search, matches, paged
+from .difference import unified_difference
 
-DIFF_LINES_MAX: Final = 5000  # of each version; comparing takes quadratic time at worst
+DIFF_LINES_MAX: Final = 5000  # of each version
 INDENTED_LENGTH_MAX: Final = 4 << 20  # deep nesting makes a schema a hundred times as long
 # Contexts, whose settings apply to many subjects, and path segments that a proxy would resolve.
 _NOT_A_SUBJECT: Final = re.compile(r"\.\.?|:[.*][^:]*:?")
@@ -89,7 +89,7 @@ async def describe(
         if max(len(old), len(new)) > DIFF_LINES_MAX:
             warnings.append(f"Schemas of more than {DIFF_LINES_MAX} lines are not compared.")
         else:
-            differences = await trio.to_thread.run_sync(_diff, old, new, abandon_on_cancel=True)
+            differences = await trio.to_thread.run_sync(unified_difference, old, new)
     return {
         **_summary(found),
         "versions": versions,
@@ -170,7 +170,3 @@ def _text(found: Fields) -> str:
 def _lines(text: str, found: Fields) -> list[str]:
     references = [f"reference: {json.dumps(each)}" for each in found.get("references") or ()]
     return [*text.splitlines(), *references]
-
-
-def _diff(old: list[str], new: list[str]) -> list[str]:
-    return list(unified_diff(old, new, lineterm=""))[2:]  # without the names of the files
