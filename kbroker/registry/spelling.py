@@ -7,6 +7,7 @@ import json
 import re
 from typing import TYPE_CHECKING, Any, Final, cast
 
+from .budget import within
 from .errors import InvalidSchema
 from .formats import imports_of, parse
 from .schema import AVRO, PROTOBUF
@@ -39,11 +40,14 @@ def is_respelt(one: Schema, other: Schema, resolve: Resolve) -> bool:
     """Tell whether a schema differs only in spelling from a stored one with its outline."""
     if one.type != PROTOBUF:
         return True
-    try:
-        first, second = parse(one, resolve), parse(other, resolve)
-    except InvalidSchema:  # an unreadable stored text must not block the registration of others
-        return False
-    return cast("ProtobufSchema", first).is_respelling_of(cast("ProtobufSchema", second))
+    # What an earlier release stored is not charged to the request, or it could block the
+    # registration of others. Each parse has its own budget, and that bounds the comparison too.
+    with within(None):
+        try:
+            first, second = parse(one, resolve), parse(other, resolve)
+        except InvalidSchema:
+            return False
+        return cast("ProtobufSchema", first).is_respelling_of(cast("ProtobufSchema", second))
 
 
 def avro_structure(schema: Schema, resolve: Resolve) -> str:

@@ -27,6 +27,7 @@ class Comparison:
 
     def __init__(self) -> None:
         self._known: dict[tuple[Type, Type], list[str]] = {}
+        self._branches: dict[Type, dict[str, list[Type]]] = {}  # by union and name
 
     def check(self, reader: Type, writer: Type, path: str = "") -> list[str]:
         """List the first conflicts, each with Avro's name for its kind."""
@@ -36,7 +37,7 @@ class Comparison:
             names = len(reader.aliases) + len(reader.symbols) + len(writer.symbols)
             spend(names // 8 + (len(reader.name) + len(writer.name) + len(path)) // 512)
             self._known[pair] = list(islice(self._conflicts(reader, writer, path), CONFLICTS_MAX))
-            spend(0, sum(map(len, self._known[pair])))
+            spend(9 * bool(self._known[pair]), sum(map(len, self._known[pair])))
         return self._known[pair]
 
     def _conflicts(self, reader: Type, writer: Type, path: str) -> Iterator[str]:
@@ -45,7 +46,7 @@ class Comparison:
             for each in writer.members:
                 yield from self.check(reader, each, path)
         elif reader.kind == "union":
-            if all(self.check(each, writer, path) for each in reader.members):
+            if all(self.check(each, writer, path) for each in self._candidates(reader, writer)):
                 yield f"MISSING_UNION_BRANCH {at}: no branch of the reader can read {written}"
         elif reader.kind != writer.kind:
             if writer.kind not in _ALSO_READS.get(reader.kind, ()):
@@ -61,6 +62,17 @@ class Comparison:
             yield from self._fields(reader, writer, path)
         elif reader.default is None and (lost := set(writer.symbols) - set(reader.symbols)):
             yield f"MISSING_ENUM_SYMBOLS {at}: the reader lacks {', '.join(sorted(lost))}"
+
+    def _candidates(self, union: Type, writer: Type) -> Iterator[Type]:
+        """Yield the branches of a reader's union whose names allow them to read a type."""
+        if (branches := self._branches.get(union)) is None:
+            branches = self._branches[union] = {}
+            for each in union.members:
+                spend(1 + len(each.aliases) + len(each.name) // 512)
+                for name in {each.name, _simple(each), *each.aliases}:
+                    branches.setdefault(name, []).append(each)
+        for name in (writer.name, _simple(writer)):  # the likely ones first
+            yield from branches.get(name, ())
 
     def _fields(self, reader: Type, writer: Type, path: str) -> Iterator[str]:
         spend(len(writer.fields) // 8)

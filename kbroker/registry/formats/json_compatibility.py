@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from kbroker.registry.schema import Fields
 
 Conflict: TypeAlias = tuple[str, str]  # its kind, and its path below the compared schemas
+Members: TypeAlias = dict[tuple[str, str], Node]  # of a combination, by identity
 
 CONFLICTS_MAX: Final = 10
 _ANYTHING: Final = ("true", "empty")
@@ -80,7 +81,8 @@ class Comparison:
 
     def _matches(self, pattern: str, name: str) -> bool:
         if (compiled := self._patterns.get(pattern)) is None:
-            spend(len(pattern))
+            classes = pattern.lower().count("\\p")  # compiling expands each to hundreds of ranges
+            spend(len(pattern) + 200 * classes, 8192 * classes)
             compiled = self._patterns[pattern] = re2.compile(pattern)
             re2.purge()  # its own cache would keep 128 programs of up to 8 MB
             spend(20 + compiled.programsize, 64 * compiled.programsize)
@@ -94,6 +96,7 @@ class Comparison:
             self._known[pair] = []
             found = (each for each in self._conflicts(*pair) if each[0] not in self._tolerated)
             self._known[pair] = list(islice(found, CONFLICTS_MAX))
+            spend(3 * bool(self._known[pair]))
         elif not self._known[pair]:
             self._assumed.append(pair)
         spend(0, sum(len(path) + len(below) for _, below in self._known[pair]))
@@ -148,30 +151,49 @@ class Comparison:
             yield "COMBINED_TYPE_CHANGED", ""
             return
         spend((len(old.members) + len(new.members)) // 4)
-        before, after = (
-            {self._identity(m): m for m in each.members}.values() for each in (old, new)
-        )
+        before, after = ({self._identity(m): m for m in each.members} for each in (old, new))
         if len(after) > len(before) and new.kind == "allOf":
             yield "PRODUCT_TYPE_EXTENDED", ""
         if len(after) < len(before) and old.kind != "allOf":
             yield "SUM_TYPE_NARROWED", ""
-        # Each member of the shorter list needs a compatible partner of its own in the other.
-        candidates = {a: [b for b in after if not self._check(a, b)] for a in before}
-        partners: dict[Node, Node] = {}
+        if not self._have_partners(before, after):
+            yield "COMBINED_TYPE_SUBSCHEMAS_CHANGED", ""
+
+    def _have_partners(self, before: Members, after: Members) -> bool:
+        """Tell whether each member of the shorter list has a compatible partner of its own.
+
+        The likely partners are tried first, so that a usual change does not compare all pairs.
+        """
+        partners = {
+            after[key]: member
+            for key, member in before.items()
+            if key in after and not self._check(member, after[key])
+        }
+        free = dict.fromkeys(each for each in after.values() if each not in partners)
 
         def pair_off(member: Node, tried: set[Node]) -> bool:
-            spend(len(candidates[member]) // 8)
-            for each in sorted(candidates[member], key=partners.__contains__):
-                spend(1)
-                if each not in tried:
+            for each in free:
+                if not self._check(member, each):
+                    partners[each] = member
+                    del free[each]
+                    return True
+            spend(len(partners) // 8)
+            for each in partners:
+                if each not in tried and not self._check(member, each):
                     tried.add(each)
-                    if each not in partners or pair_off(partners[each], tried):
+                    if pair_off(partners[each], tried):
                         partners[each] = member
                         return True
             return False
 
-        if sum(pair_off(each, set()) for each in before) < min(len(before), len(after)):
-            yield "COMBINED_TYPE_SUBSCHEMAS_CHANGED", ""
+        paired = set(partners.values())
+        spare = max(len(before) - len(after), 0)  # so many may stay without a partner
+        for member in before.values():
+            if free and member not in paired and not pair_off(member, set()):
+                if not spare:
+                    return False
+                spare -= 1
+        return True
 
     def _properties(self, old: Fields, new: Fields) -> Iterator[Conflict]:
         before, after = (side.get("properties", {}) for side in (old, new))

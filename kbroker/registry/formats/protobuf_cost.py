@@ -24,7 +24,8 @@ class MessageParser:
 
     def __init__(self, pool: Any) -> None:
         self._pool = pool
-        self._printed_bytes: dict[Any, int] = {}  # by message or enum descriptor
+        self._printed_bytes: dict[Any, int] = {}  # by enum descriptor
+        self._message_costs: dict[Any, tuple[int, int]] = {}  # steps and bytes, by descriptor
 
     def parse(self, descriptor: Any, content: bytes) -> Any:
         """Return the message. Raises TooCostly, ValueError or DecodeError."""
@@ -96,11 +97,16 @@ class MessageParser:
             return None
 
     def _count_message(self, descriptor: Any) -> bool:
-        if descriptor not in self._printed_bytes:
-            sizes = (_FIELD_BYTES + self._value_bytes(each) for each in descriptor.fields)
-            names = sum(len(each.name) for each in descriptor.fields)
-            self._printed_bytes[descriptor] = len(descriptor.full_name) + names + sum(sizes)
-        spend(2 + len(descriptor.fields) // 2, self._printed_bytes[descriptor])
+        if descriptor not in self._message_costs:
+            fields = descriptor.fields
+            printed = [each for each in fields if not each.has_presence]  # even if not set
+            slots = len(descriptor.oneofs) + sum(not each.containing_oneof for each in fields)
+            texts = sum(len(each.name) + self._value_bytes(each) for each in printed)
+            self._message_costs[descriptor] = (
+                2 + (3 * len(printed) + len(fields)) // 8,
+                len(descriptor.full_name) + _FIELD_BYTES * slots + texts,
+            )
+        spend(*self._message_costs[descriptor])
         return bool(descriptor.full_name == _ANY)
 
     def _count_field(self, field: Any, size: int) -> None:
@@ -109,7 +115,7 @@ class MessageParser:
             return
         is_packed = field.cpp_type not in (field.CPPTYPE_STRING, field.CPPTYPE_MESSAGE)
         count = max(size, 1) if is_packed else 1
-        name_bytes = len(field.full_name) if field.is_extension else 0
+        name_bytes = len(field.full_name if field.is_extension else field.name)
         spend(1 + count, name_bytes + count * self._value_bytes(field))
 
     def _value_bytes(self, field: Any) -> int:

@@ -46,6 +46,12 @@ def wide(count=5000):
     )
 
 
+def branches(count, step=1, base=0):
+    """Build a JSON Schema. With the step -1 it reads the one with 1, in the worst order."""
+    members = [{"minimum": base + 100 * n + step} for n in range(count)[::step]]
+    return {"anyOf": members}
+
+
 def text_of(schema):
     return schema if isinstance(schema, str) else json.dumps(schema)
 
@@ -83,15 +89,19 @@ SCHEMAS = {
     ),
 }
 
-# Each value builds a format, and a schema that is compared with a copy of itself.
+# Each value builds a format, and a reader's schema, and the writer's unless it is the same.
 COMPARISONS = {
-    "a wide union": lambda: ("AVRO", [*map(fixed, names(2000))]),
-    "a union of types with many aliases": lambda: (
+    "a union of types with one name": lambda: (
         "AVRO",
-        [fixed("F", aliases=[f"x{n}" for n in range(20_000)]), *map(fixed, names(400))],
+        *([fixed(f"{side}{n}.F", size=n) for n in range(1000)] for side in "rw"),
     ),
-    "many branches": lambda: ("JSON", {"anyOf": [{"const": n} for n in range(1000)]}),
-    "long numbers": lambda: ("JSON", {"anyOf": [{"minimum": 10**4000 + n} for n in range(50)]}),
+    "many branches in another order": lambda: ("JSON", branches(1000, -1), branches(1000)),
+    "a pattern of many classes": lambda: (
+        "JSON",
+        {"patternProperties": {"[\\pL\\pN]" * 1500: {}}},
+        {"properties": {"a": {}}},
+    ),
+    "long numbers": lambda: ("JSON", branches(60, -1, 10**4000), branches(60, 1, 10**4000)),
 }
 
 # Each value builds a format, a schema and a payload.

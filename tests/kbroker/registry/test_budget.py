@@ -42,8 +42,8 @@ def test_a_small_schema_that_costs_too_much_is_refused(api, name):
 
 @pytest.mark.parametrize("name", cases(costly.COMPARISONS, "long numbers"))
 def test_a_comparison_that_costs_too_much_is_not_decided(name):
-    kind, schema = costly.COMPARISONS[name]()
-    reader, writer = (Schema(kind, text_of(schema) + end) for end in ("", " "))
+    kind, *schemas = costly.COMPARISONS[name]()
+    reader, writer = Schema(kind, text_of(schemas[0])), Schema(kind, text_of(schemas[-1]) + " ")
     (reason,) = incompatibilities(reader, writer, None)
     assert "cannot be decided, because it is too complex" in reason
 
@@ -100,13 +100,15 @@ def test_a_schema_costs_the_same_whether_it_is_cached_or_not():
 
 def test_the_comparisons_of_one_request_share_a_budget(api, monkeypatch):
     def version(number):
-        return {"title": str(number), "anyOf": [{"const": n} for n in range(40)]}
+        return costly.branches(40, -1 if number == 10 else 1, base=-number)
 
-    monkeypatch.setattr(budget, "STEPS_BASE", 20_000)
+    monkeypatch.setattr(budget, "STEPS_BASE", 10_000)
     assert [api.register("s", version(n), "JSON") for n in range(10)] == [*range(1, 11)]
-    api("PUT /config", compatibility="FULL_TRANSITIVE")
+    api("PUT /config", compatibility="BACKWARD_TRANSITIVE")
     assert api.register("s", version(10), "JSON") == 40901
     assert "too complex" in api.message
+    api("PUT /config", compatibility="BACKWARD")
+    assert api.register("s", version(10), "JSON") == 11
 
 
 @pytest.mark.parametrize("is_canonical", [False, True])
