@@ -389,6 +389,19 @@ def test_an_error_while_a_complaint_is_judged_refuses_the_peer(monkeypatch):
     assert "ZeroDivisionError" in refusal(CASES["a third CA of the same name"]())
 
 
+def test_a_path_that_openssl_passes_must_still_end_in_the_trust_store():
+    verification = trust.Verification({ca().certificate})
+    with pytest.raises(trust.Untrusted, match="its CA is unknown"):
+        verification.confirm(leaf(None).certificate, 0, "TLSv1.3")
+
+
+def test_a_ca_for_e_mail_below_a_ca_of_the_system_may_not_sign_a_server(monkeypatch, tmp_path):
+    case = CASES["a CA for e-mail"]()
+    (tmp_path / "system.pem").write_text(matrix.pem(case.trusted))
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "system.pem"))
+    assert "extended key usage" in shake(server(case.chain), client([], []))
+
+
 def test_a_client_whose_subject_is_a_t61_string_with_an_umlaut_is_told_the_cause():
     own = leaf(None, "Muller", respelled=T61_NAME)
     listener = TlsServer(SecuritySettings(matrix.settings(direct().chain, [own])), "SSL")
