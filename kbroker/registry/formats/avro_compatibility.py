@@ -69,7 +69,7 @@ class Comparison:
             branches = self._branches[union] = {}
             for each in union.members:
                 spend(1 + len(each.aliases) + len(each.name) // 512)
-                for name in {each.name, _simple(each), *each.aliases}:
+                for name in dict.fromkeys((each.name, _simple(each), *each.aliases)):
                     branches.setdefault(name, []).append(each)
         for name in (writer.name, _simple(writer)):  # the likely ones first
             yield from branches.get(name, ())

@@ -38,6 +38,13 @@ def test_a_json_branch_gives_up_its_partner_to_one_that_has_no_other():
     assert reasons("JSON", reader, writer) == []
 
 
+def test_one_branch_of_an_all_of_may_be_dropped_but_not_replaced():
+    first, second = ({"type": "string", "pattern": each} for each in "ab")
+    writer = {"allOf": [first, second, {"type": "string", "pattern": "c"}]}
+    assert reasons("JSON", {"allOf": [second, {"type": "string", "pattern": "c"}]}, writer) == []
+    assert reasons("JSON", {"allOf": [second, {"type": "string", "pattern": "d"}]}, writer)
+
+
 def test_a_wide_avro_union_is_compared_by_names_and_aliases():
     branches = [*map(fixed, names(2000))]
     reader = [fixed("n.a0"), fixed("New", aliases=["a1"]), *branches[2:], "long"]

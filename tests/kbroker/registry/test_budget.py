@@ -58,6 +58,22 @@ def test_a_small_record_that_costs_too_much_is_refused(name):
         decode(kind, schema, payload)
 
 
+@pytest.mark.parametrize("schema", [["int", "null"], costly.enum(["A", "B"])])
+@pytest.mark.parametrize(("payload", "index"), [(b"\1", -1), (b"\4", 2)])
+def test_an_avro_index_outside_its_choices_is_refused(schema, payload, index):
+    with pytest.raises(ValueError, match=f"no index {index}"):
+        decode("AVRO", schema, payload)
+
+
+def test_a_record_with_every_protobuf_wire_type_is_counted_and_decoded():
+    schema = f"{costly.P3} message M {{ fixed32 a = 1; fixed64 b = 2; int32 c = 3; M d = 4; }}"
+    fields = b"\x0d" + b"\7" * 4 + b"\x11" + b"\7" * 8 + b"\x18\x80\1"
+    unknown_group = b"\x2b\x08\1\x2c"
+    value = {"a": 0x07070707, "b": str(0x0707070707070707), "c": 128}
+    payload = b"\0" + delimited(4, unknown_group + fields) + fields
+    assert decode("PROTOBUF", schema, payload) == value | {"d": value}
+
+
 def test_an_any_is_decoded_if_its_type_is_known():
     def packed(name):
         return b"\0" + delimited(2, delimited(1, b"x/" + name) + delimited(2, b"\x98\3\7"))
@@ -120,6 +136,10 @@ def test_a_stored_schema_that_costs_too_much_is_served_and_can_be_succeeded(api,
     assert api.register("s", record()) == 40901
     api("PUT /config/s", compatibility="NONE")
     assert api.register("s", record()) == 8
+
+
+def test_avro_types_that_differ_only_in_their_namespace_are_different_schemas(api):
+    assert [api.register("s", record(f"{each}.R")) for each in "ab"] == [1, 2]
 
 
 def test_the_cache_drops_the_values_used_longest_ago_when_they_take_too_many_bytes():

@@ -85,6 +85,13 @@ async def test_a_request_that_confluent_refuses_is_accepted_with_one_warning_unl
     assert list(strict.state.subjects) == ["s"]
 
 
+async def test_a_strict_registry_finds_a_known_schema_with_the_id_0_in_import_mode():
+    registry = Registry(is_strict=True)
+    await registry.send(REGISTER, SCHEMA)
+    registry.state.replay({"keytype": "MODE", "subject": "s", "magic": 0}, {"mode": "IMPORT"})
+    assert (await registry.send(REGISTER, SCHEMA | {"id": 0}))[2]["id"] == 1
+
+
 async def test_each_kind_of_tolerated_request_has_its_own_warning(caplog):
     registry = Registry()
     for content_type in (FORM, "text/plain"):

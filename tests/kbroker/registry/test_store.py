@@ -11,6 +11,7 @@ from kbroker.registry.decoding import Decoder
 from kbroker.registry.schema import Schema
 from kbroker.registry.state import Version
 from tests.kbroker.registry.clients import Http, record, reference
+from tests.kbroker.registry.costly import array, branches, varint
 
 pytestmark = pytest.mark.slow
 
@@ -136,6 +137,18 @@ def test_a_value_is_decoded_with_the_guid_or_the_id_in_its_header(api, shared):
         decode(b"\4", guid[:-1])
     with pytest.raises(ValueError, match="does not have it"):
         decode(b"\4", b"\1" + bytes(16))
+
+
+def test_a_served_request_and_a_decoded_record_each_have_a_budget(api, shared):
+    api.register("nulls", array("null"))
+    for number in range(4):
+        assert api.register("s", branches(300, base=-number), "JSON") == number + 2
+    api("PUT /config", compatibility="BACKWARD_TRANSITIVE")
+    assert api.register("s", branches(300, -1, base=-4), "JSON") == 40901
+    assert "version 4" not in api.message  # each comparison alone would fit
+    assert "too complex" in api.message
+    with pytest.raises(ValueError, match="schema 1: it is too complex"):
+        Decoder(shared.registry_url).decode(b"\0\0\0\0\1" + varint(500_000) + b"\0")
 
 
 def test_the_registry_names_its_cluster_and_version(api):
